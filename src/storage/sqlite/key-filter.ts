@@ -1,6 +1,6 @@
 import { BloomFilter } from "../../core/kernel/bloom-filter.ts";
-import type { RowKey, SoughtKey } from "../store.ts";
 import type { Connection } from "./connection.ts";
+import { hashOfKey, hashOfSlot, type KeyHash } from "./key-hash.ts";
 
 // A Bloom filter of the table `rows`, so that a write of a new key, or of a request with a new Idempotency-Key, reads nothing.
 //
@@ -55,22 +55,21 @@ export class KeyFilter {
   }
 
   /** False only if the table has no row at this key, and none in its slot. */
-  mayHave(sought: SoughtKey): boolean {
+  mayHave(key: KeyHash, slot: number | undefined): boolean {
     const filter = this.#filter;
     if (!filter || !this.#isComplete) return true;
-    hashKey(sought);
-    if (filter.mayHave(hashed.block, hashed.bits)) return true;
-    if (sought.slot === undefined) return false;
-    hashSlot(sought.slot);
-    return filter.mayHave(hashed.block, hashed.bits);
+    if (filter.mayHave(key.block, key.bits)) return true;
+    if (slot === undefined) return false;
+    const { block, bits } = hashOfSlot(slot);
+    return filter.mayHave(block, bits);
   }
 
   /** Must be called in a flush's turn, before it writes this row. */
-  add(key: RowKey, slot: number): void {
+  add(key: KeyHash, slot: number): void {
     const filter = this.#filter;
     if (!filter) return;
-    addKey(filter, key);
-    addSlot(filter, slot);
+    addHash(filter, key);
+    addHash(filter, hashOfSlot(slot));
     // It still has the keys of all rows that were deleted since it was built.
     if (filter.isSaturated) this.#drop();
   }
@@ -110,8 +109,9 @@ export class KeyFilter {
       const after = afterId;
       const step = await readOn((file) => file.all<Scanned>(SQL.step, after));
       for (const { bucket, id, keys, slots } of step) {
-        for (const hex of keys.split(",")) addKey(filter, { bucket, key: Buffer.from(hex, "hex").toString() });
-        for (const slot of JSON.parse(slots) as number[]) addSlot(filter, slot);
+        for (const hex of keys.split(","))
+          addHash(filter, hashOfKey({ bucket, key: Buffer.from(hex, "hex").toString() }));
+        for (const slot of JSON.parse(slots) as number[]) addHash(filter, hashOfSlot(slot));
         afterId = Math.max(afterId, id);
       }
       // Rows that are appended from here on came by a flush that has added them.
@@ -120,54 +120,6 @@ export class KeyFilter {
   }
 }
 
-function addKey(filter: BloomFilter, key: RowKey): void {
-  hashKey(key);
-  filter.add(hashed.block, hashed.bits);
-}
-
-function addSlot(filter: BloomFilter, slot: number): void {
-  hashSlot(slot);
-  filter.add(hashed.block, hashed.bits);
-}
-
-/** The result of the last hash, so that none allocates. Keys that a client chooses to collide only cost the reads that the filter saves. */
-const hashed = { block: 0, bits: 0 };
-
-/** The hash of the last key without its bucket. A receipt is sought at one key in the buckets of three days. */
-const ofKey = { key: "", block: 0x811c9dc5 | 0, bits: 0 };
-
-function hashKey({ bucket, key }: RowKey): void {
-  if (key !== ofKey.key) {
-    hashText(key, 0x811c9dc5 | 0, key.length);
-    ofKey.key = key;
-    ofKey.block = hashed.block;
-    ofKey.bits = hashed.bits;
-  }
-  hashText(bucket, ofKey.block, ofKey.bits);
-  hashed.block = mixed(hashed.block);
-  hashed.bits = mixed(hashed.bits);
-}
-
-function hashText(text: string, blockBefore: number, bitsBefore: number): void {
-  let block = blockBefore;
-  let bits = bitsBefore;
-  for (let i = 0; i < text.length; i++) {
-    const unit = text.charCodeAt(i);
-    block = Math.imul(block ^ unit, 0x01000193);
-    bits = Math.imul(bits + unit, 0x9e3779b1) ^ (bits >>> 13);
-  }
-  hashed.block = block;
-  hashed.bits = bits;
-}
-
-function hashSlot(slot: number): void {
-  hashed.block = mixed(slot);
-  hashed.bits = mixed(hashed.block + 0x9e3779b1);
-}
-
-/** The finaliser of MurmurHash3. */
-function mixed(word: number): number {
-  const first = Math.imul(word ^ (word >>> 16), 0x85ebca6b);
-  const second = Math.imul(first ^ (first >>> 13), 0xc2b2ae35);
-  return second ^ (second >>> 16);
+function addHash(filter: BloomFilter, { block, bits }: KeyHash): void {
+  filter.add(block, bits);
 }

@@ -6,7 +6,7 @@ import type { EncodedRow } from "./write-behind/commit-codec.ts";
 // taking fields out of a JSON array cost SQLite as much as inserting the row.
 
 /** More rows per statement save no time, and hold up the event loop for longer. */
-const BATCH_ROWS = 2_048;
+const BATCH_ROWS = 1_024;
 /** The offset of a row has 23 bits. */
 const BATCH_BYTES = 2 ** 22;
 

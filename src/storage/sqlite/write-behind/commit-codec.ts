@@ -124,7 +124,16 @@ export function rowAt(payload: Buffer, at: number): EncodedRow {
 }
 
 export function keyAt(payload: Buffer, at: number): string {
-  return payload.toString("utf8", at + ROW_HEAD_BYTES, at + ROW_HEAD_BYTES + payload.readUInt32LE(at + 4));
+  return payload.toString("utf8", at + ROW_HEAD_BYTES, at + ROW_HEAD_BYTES + keyLengthAt(payload, at));
+}
+
+export function keyLengthAt(payload: Buffer, at: number): number {
+  return payload.readUInt32LE(at + 4);
+}
+
+/** 0 beyond the key's end. */
+export function keyByteAt(payload: Buffer, at: number, index: number): number {
+  return index < keyLengthAt(payload, at) ? (payload[at + ROW_HEAD_BYTES + index] as number) : 0;
 }
 
 function rowBytes(rows: Commit["rows"]): number {

@@ -2,7 +2,11 @@ import { assert } from "../../../core/kernel/assert.ts";
 import type { ActorId } from "../../../core/kernel/ids.ts";
 import { nameOfKey } from "../../check-commit.ts";
 import type { LogRecord, RowKey, SlotRange } from "../../store.ts";
-import { type CommitRest, type EncodedCommit, type EncodedRow, keyAt, rowAt } from "./commit-codec.ts";
+import { hashOfKey, type KeyHash } from "../key-hash.ts";
+import type { CommitRest, EncodedCommit, EncodedRow } from "./commit-codec.ts";
+import { keyAt, keyByteAt, keyLengthAt, rowAt } from "./commit-codec.ts";
+import { inFlushOrder } from "./flush-order.ts";
+import { ABSENT, HashIndex } from "./hash-index.ts";
 import { type KeyCursor, SortedKeys } from "./sorted-keys.ts";
 
 // A memtable, as in an LSM tree (O'Neil et al., 1996): commits that are durable in the commit log and not yet in SQLite. A new row
@@ -16,20 +20,25 @@ export interface LogPart {
 
 interface Bucket {
   readonly name: string;
-  /** The number of each key's newest row. */
-  readonly rows: Map<string, number>;
-  readonly keys: SortedKeys;
+  readonly index: HashIndex;
+  /** The numbers of its keys, in the order of their first writes. */
+  readonly numbers: number[];
+  /** The first so many of these keys. */
+  readonly sorted: SortedKeys;
 }
 
 export class Memtable {
   /** The memtable that takes the commits after this one. It stays linked after a flush, for reads that began before. */
   next: Memtable | null = null;
   readonly #buckets = new Map<string, Bucket>();
-  // By the number of a row. A row has no object of its own, because the garbage collector would copy each one twice.
+  // The newest row of each key, by the key's number. A row has no object of its own, because the garbage collector would copy each
+  // one twice.
   readonly #payloads: Buffer[] = [];
   readonly #offsets: number[] = [];
   readonly #slots: number[] = [];
   readonly #bucketOf: Bucket[] = [];
+  readonly #hashBlocks: number[] = [];
+  readonly #hashBits: number[] = [];
   readonly #deletions = new Map<string, Uint8Array | null>();
   /** By actor and partition: the last seq of the records here. */
   readonly #lastSeqs = new Map<ActorId, number[]>();
@@ -61,15 +70,10 @@ export class Memtable {
     for (let i = 0; i < rows.length; i++) {
       const row = rows[i] as EncodedCommit["rows"][number];
       if (bucket?.name !== row.bucket) bucket = this.#bucket(row.bucket);
-      const keysBefore = bucket.rows.size;
-      if (bucket.rows.set(row.key, this.#offsets.length).size > keysBefore) {
-        bucket.keys.add(row.key);
-        this.keys += 1;
-      }
-      this.#payloads.push(payload);
-      this.#offsets.push(rowOffsets[i] as number);
-      this.#slots.push(row.slot);
-      this.#bucketOf.push(bucket);
+      const number = this.#numberFor(bucket, row);
+      this.#payloads[number] = payload;
+      this.#offsets[number] = rowOffsets[i] as number;
+      this.#slots[number] = row.slot;
       this.hasConflicts ||= row.conflict;
     }
     if (log.length > 0) this.logParts.push({ log, lastPos });
@@ -79,6 +83,27 @@ export class Memtable {
     this.sizeBytes += payload.length;
     this.logRecords += commit.logRecords;
     this.logBytes += commit.logBytes;
+  }
+
+  /** Gives a key the next number, if it is new here. */
+  #numberFor(bucket: Bucket, key: RowKey): number {
+    const hash = hashOfKey(key);
+    const known = this.#find(bucket, key.key, hash);
+    if (known !== ABSENT) return known;
+    bucket.index.add(hash.bits, this.keys);
+    bucket.numbers.push(this.keys);
+    this.#bucketOf.push(bucket);
+    this.#hashBlocks.push(hash.block);
+    this.#hashBits.push(hash.bits);
+    return this.keys++;
+  }
+
+  #find({ index }: Bucket, key: string, { bits }: KeyHash): number {
+    return index.find(bits, (number) => this.#keyOf(number) === key);
+  }
+
+  #keyOf(number: number): string {
+    return keyAt(this.#payloads[number] as Buffer, this.#offsets[number] as number);
   }
 
   /** Throws InternalError if a record repeats one that `noteOrder` has seen. In the commit log it would fail the flush at each start. */
@@ -107,15 +132,24 @@ export class Memtable {
   }
 
   #bucket(name: string): Bucket {
-    const bucket = this.#buckets.get(name) ?? { name, rows: new Map(), keys: new SortedKeys() };
+    const bucket = this.#buckets.get(name) ?? { name, index: new HashIndex(), numbers: [], sorted: new SortedKeys() };
     this.#buckets.set(name, bucket);
     return bucket;
   }
 
   /** The newest row at a key; undefined if no commit here has touched it. */
-  row(bucket: string, key: string): EncodedRow | undefined {
-    const number = this.#buckets.get(bucket)?.rows.get(key);
-    return number === undefined ? undefined : rowAt(this.#payloads[number] as Buffer, this.#offsets[number] as number);
+  row({ bucket: name, key }: RowKey, hash: KeyHash): EncodedRow | undefined {
+    const bucket = this.#buckets.get(name);
+    const number = bucket ? this.#find(bucket, key, hash) : ABSENT;
+    return number === ABSENT ? undefined : this.rowOf(number);
+  }
+
+  rowOf(number: number): EncodedRow {
+    return rowAt(this.#payloads[number] as Buffer, this.#offsets[number] as number);
+  }
+
+  hashOf(number: number): KeyHash {
+    return { block: this.#hashBlocks[number] as number, bits: this.#hashBits[number] as number };
   }
 
   /** Null if the deletion was forgotten; undefined if no commit here has touched it. */
@@ -124,24 +158,30 @@ export class Memtable {
   }
 
   /** See SortedKeys. */
-  cursors(bucket: string, isPast: (key: string) => boolean): KeyCursor[] {
-    return this.#buckets.get(bucket)?.keys.cursors(isPast) ?? [];
+  cursors(name: string, isPast: (key: string) => boolean): KeyCursor[] {
+    const bucket = this.#buckets.get(name);
+    if (!bucket) return [];
+    const { numbers, sorted } = bucket;
+    while (sorted.size < numbers.length) sorted.add(this.#keyOf(numbers[sorted.size] as number));
+    return sorted.cursors(isPast);
   }
 
-  /** The keys of all rows that were written to these slots. A key may come several times. */
+  /** The keys whose newest rows are in these slots. */
   *keysInSlots({ from, to }: SlotRange): Generator<RowKey> {
     const slots = this.#slots;
-    for (let n = 0; n < slots.length; n++) {
-      if ((slots[n] as number) < from || (slots[n] as number) >= to) continue;
-      const key = keyAt(this.#payloads[n] as Buffer, this.#offsets[n] as number);
-      yield { bucket: (this.#bucketOf[n] as Bucket).name, key };
-    }
+    for (let n = 0; n < slots.length; n++)
+      if ((slots[n] as number) >= from && (slots[n] as number) < to)
+        yield { bucket: (this.#bucketOf[n] as Bucket).name, key: this.#keyOf(n) };
   }
 
-  /** The keys of each bucket, slice by slice, in about the order of SQLite's index. */
-  *keysByBucket(): Generator<{ readonly bucket: string; readonly keys: readonly string[] }> {
-    for (const { name, keys } of this.#buckets.values())
-      for (const slice of keys.slices()) yield { bucket: name, keys: slice };
+  /** The numbers of each bucket's keys, in about the order of SQLite's index. */
+  *byBucket(): Generator<{ readonly bucket: string; readonly groups: Iterable<readonly number[]> }> {
+    const [payloads, offsets] = [this.#payloads, this.#offsets];
+    const keys = {
+      lengthOf: (n: number) => keyLengthAt(payloads[n] as Buffer, offsets[n] as number),
+      byteOf: (n: number, at: number) => keyByteAt(payloads[n] as Buffer, offsets[n] as number, at),
+    };
+    for (const { name, numbers } of this.#buckets.values()) yield { bucket: name, groups: inFlushOrder(numbers, keys) };
   }
 }
 
@@ -153,9 +193,9 @@ export function memtablesFrom(oldest: Memtable): Memtable[] {
 }
 
 /** The newest row at a key in this memtable and all later ones. */
-export function newestRow(oldest: Memtable, bucket: string, key: string): EncodedRow | undefined {
+export function newestRow(oldest: Memtable, key: RowKey, hash: KeyHash = hashOfKey(key)): EncodedRow | undefined {
   let found: EncodedRow | undefined;
   for (let memtable: Memtable | null = oldest; memtable; memtable = memtable.next)
-    found = memtable.row(bucket, key) ?? found;
+    found = memtable.row(key, hash) ?? found;
   return found;
 }

@@ -2,6 +2,7 @@ import { utf8Length } from "../../../core/kernel/bytes.ts";
 import { nameOfKey } from "../../check-commit.ts";
 import { compareSlots, compareUtf8 } from "../../key-order.ts";
 import type { KeyRange, RowKey, RowRead, SlotPage, SlotPlace, SlotRange } from "../../store.ts";
+import type { KeyHash } from "../key-hash.ts";
 import { PAGE_ROWS_MAX } from "../reads.ts";
 import type { EncodedRow } from "./commit-codec.ts";
 import { type Memtable, memtablesFrom, newestRow } from "./memtable.ts";
@@ -16,8 +17,13 @@ import type { KeyCursor } from "./sorted-keys.ts";
 const PAGES_MAX = 4;
 
 /** @param stored what the file has at this key */
-export function overlaid(oldest: Memtable, key: RowKey, stored: RowRead | undefined): RowRead | undefined {
-  const newer = newestRow(oldest, key.bucket, key.key);
+export function overlaid(
+  oldest: Memtable,
+  key: RowKey,
+  stored: RowRead | undefined,
+  hash?: KeyHash,
+): RowRead | undefined {
+  const newer = newestRow(oldest, key, hash);
   return newer ? readOf(key, newer) : stored;
 }
 
@@ -103,7 +109,7 @@ export async function pageMerged(
   const page = await pageFile(after, maxBytes);
   if (isUntouched(oldest, left, page.rows)) return page;
   if (after || (page.last && (await pageFile(page.last, 1)).last)) return null;
-  const rows = page.rows.filter(({ bucket, key }) => !newestRow(oldest, bucket, key));
+  const rows = page.rows.filter((row) => !newestRow(oldest, row));
   let bytes = rows.reduce((sum, row) => sum + bytesOf(row), 0);
   const seen = new Set<string>();
   for (const memtable of memtablesFrom(oldest))
@@ -119,6 +125,6 @@ export async function pageMerged(
 
 function isUntouched(oldest: Memtable, slots: SlotRange, stored: readonly RowKey[]): boolean {
   // A row whose slot is damaged is replaced by one in another slot.
-  if (stored.some(({ bucket, key }) => newestRow(oldest, bucket, key))) return false;
+  if (stored.some((row) => newestRow(oldest, row))) return false;
   return memtablesFrom(oldest).every((memtable) => memtable.keysInSlots(slots).next().done);
 }

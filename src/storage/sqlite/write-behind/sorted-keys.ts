@@ -1,14 +1,9 @@
 import { compareUtf8 } from "../../key-order.ts";
 
-// The keys of a memtable in order, as two sorted runs. They are sorted only when somebody scans them, so a write costs one push.
+// The keys of a memtable in order, as two sorted runs. Only a scan fills and sorts them, so a write pays nothing for them.
 
 /** The short run is merged into the long one beyond this length. More: each scan sorts more; fewer: the long run is copied more often. */
 const SHORT_RUN_MAX = 256;
-
-const SLICE_KEYS = 1_024;
-/** Keys that were chosen to defeat the pivots cost one long sort, and no more. */
-const DEPTH_MAX = 12;
-const PIVOT_SAMPLES = 15;
 
 /** The keys of a sorted run from `at` on. */
 export interface KeyCursor {
@@ -19,6 +14,10 @@ export interface KeyCursor {
 export class SortedKeys {
   #long: string[] = [];
   #short: string[] = [];
+
+  get size(): number {
+    return this.#long.length + this.#short.length;
+  }
 
   /** Adds a key that is not here yet. */
   add(key: string): void {
@@ -34,17 +33,6 @@ export class SortedKeys {
     return [this.#long, this.#short].map((keys) => ({ keys, at: firstIndex(keys, 0, isPast) }));
   }
 
-  /** All keys, in the order of UTF-16, which differs from that of UTF-8 for rare characters only. This is an incremental quicksort: to
-   *  sort a full memtable at once would hold up the event loop for tens of milliseconds. */
-  *slices(): Generator<readonly string[]> {
-    const parts = [{ keys: this.#long.concat(this.#short), depth: 0 }];
-    for (let part = parts.pop(); part; part = parts.pop()) {
-      const { keys, depth } = part;
-      if (keys.length <= SLICE_KEYS || depth === DEPTH_MAX) yield keys.sort();
-      else for (const half of halvesOf(keys).reverse()) parts.push({ keys: half, depth: depth + 1 });
-    }
-  }
-
   #merge(): void {
     const merged: string[] = [];
     let at = 0;
@@ -56,15 +44,6 @@ export class SortedKeys {
     this.#long = merged.concat(this.#long.slice(at));
     this.#short = [];
   }
-}
-
-function halvesOf(keys: readonly string[]): [low: string[], high: string[]] {
-  const step = Math.floor(keys.length / PIVOT_SAMPLES);
-  const pivot = Array.from({ length: PIVOT_SAMPLES }, (_, i) => keys[i * step]).sort()[PIVOT_SAMPLES >> 1] as string;
-  const low: string[] = [];
-  const high: string[] = [];
-  for (const key of keys) (key < pivot ? low : high).push(key);
-  return [low, high];
 }
 
 function firstIndex(keys: readonly string[], from: number, isPast: (key: string) => boolean): number {
