@@ -270,6 +270,16 @@ export class Writer {
     return this;
   }
 
+  /** Writes a text that has only ASCII, without its length. */
+  ascii(text: string): this {
+    this.#reserve(text.length);
+    const out = this.#bytes;
+    const start = this.#length;
+    for (let i = 0; i < text.length; i++) out[start + i] = text.charCodeAt(i);
+    this.#length = start + text.length;
+    return this;
+  }
+
   bytes(bytes: Uint8Array): this {
     return this.uint(bytes.length).raw(bytes);
   }
@@ -322,9 +332,10 @@ export class Reader {
   readonly #bytes: Uint8Array;
   #at = 0;
 
-  constructor(bytes: Uint8Array) {
+  /** @param length how many of the bytes to read */
+  constructor(bytes: Uint8Array, length: number = bytes.length) {
     // A Buffer's slice would share its memory: what is read must outlive what it was read from.
-    this.#bytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.#bytes = new Uint8Array(bytes.buffer, bytes.byteOffset, length);
   }
 
   #fail(): never {

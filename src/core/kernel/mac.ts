@@ -29,6 +29,14 @@ export class Mac {
   end(message: Writer): Writer {
     return message.raw(this.#sha256(message.soFar), MAC_BYTES);
   }
+
+  /** Finishes a message that `begin` started, and says whether `sealed` has its MAC at this offset. It takes constant time, too. */
+  verify(message: Writer, sealed: Uint8Array, at: number): boolean {
+    const made = message.finishInto(this.#sha256);
+    let difference = sealed.length - at - MAC_BYTES;
+    for (let i = 0; i < MAC_BYTES; i++) difference |= (made[i] as number) ^ (sealed[at + i] as number);
+    return difference === 0;
+  }
 }
 
 /** Compares two MACs in a time that doesn't depend on where they differ. Otherwise an attacker could guess a MAC byte by byte. */

@@ -305,11 +305,11 @@ export class Tokens {
 
   #unsealed(purpose: Purpose, scope: string, text: string, maxChars: number): { version: number; input: Reader } {
     const bytes = text.length > maxChars ? new Uint8Array(0) : tryBase64Url(text);
-    const signed = bytes.slice(0, Math.max(0, bytes.length - MAC_BYTES));
-    const { out, start } = this.#draft(purpose, scope);
-    const resealed = this.#mac.end(out.raw(signed)).finishInto((made) => made.slice(start));
-    if (signed.length === 0 || !equalMacs(bytes, resealed)) throw new InputError(`bad-${purpose}`, WHAT_TO_DO[purpose]);
-    const input = new Reader(signed);
+    const signedBytes = bytes.length - MAC_BYTES;
+    const isSealed =
+      signedBytes > 0 && this.#mac.verify(this.#draft(purpose, scope).out.raw(bytes, signedBytes), bytes, signedBytes);
+    if (!isSealed) throw new InputError(`bad-${purpose}`, WHAT_TO_DO[purpose]);
+    const input = new Reader(bytes, signedBytes);
     return { version: input.u8(), input };
   }
 }
@@ -355,13 +355,13 @@ const WHAT_TO_DO: Readonly<Record<Purpose, string>> = {
 
 /** Joins what was seen, to one vector for each partition. */
 export function joinSeen(seen: readonly PartitionSeen[]): PartitionSeen[] {
-  const joined = new Map<number, VersionVector>();
-  for (const { partition, vector } of seen) {
-    const known = joined.get(partition);
-    if (known) known.join(vector);
-    else joined.set(partition, vector.copy());
+  const joined: PartitionSeen[] = [];
+  for (const { partition, vector } of seen.toSorted((a, b) => a.partition - b.partition)) {
+    const last = joined.at(-1);
+    if (last?.partition === partition) last.vector.join(vector);
+    else joined.push({ partition, vector: vector.copy() });
   }
-  return [...joined].sort(([a], [b]) => a - b).map(([partition, vector]) => ({ partition, vector }));
+  return joined;
 }
 
 function base64Url({ buffer, byteOffset, length }: Uint8Array, from: number): string {

@@ -39,7 +39,7 @@ export function writeSeen(
   seen.forEach(({ partition }, i) => {
     const entries = vectors[i] ?? [];
     out.uint(partition).uint(entries.length);
-    for (const [actor, seq] of entries) out.uint(actors.indexOf(actor)).uint(seq);
+    for (const entry of entries) out.uint(actors.indexOf(entry[0])).uint(entry[1]);
   });
 }
 
@@ -54,16 +54,22 @@ export function writeOneSeen(out: Writer, partition: number, entries: Entries): 
 
 /** All actors in these entries, sorted. */
 function actorsOf(vectors: readonly Entries[]): ActorId[] {
-  return [...new Set(vectors.flatMap((entries) => entries.map(([actor]) => actor)))].sort();
+  const actors = new Set<ActorId>();
+  for (const entries of vectors) for (const entry of entries) actors.add(entry[0]);
+  return [...actors].sort();
 }
 
 /** @param before what the token covers in addition, by partition */
 export function readSeen(input: Reader, before: readonly VersionVector[] | null = null): PartitionSeen[] {
-  const actors = Array.from({ length: input.count(2) }, () => parseActorId(input.text()));
-  return Array.from({ length: input.count(2) }, () => {
+  // Each request of a session comes here, and `Array.from` costs more than all the reading.
+  const actors: ActorId[] = [];
+  for (let left = input.count(2); left > 0; left--) actors.push(parseActorId(input.text()));
+  const seen: PartitionSeen[] = [];
+  for (let left = input.count(2); left > 0; left--) {
     const partition = input.uint();
-    return { partition, vector: readIndexed(input, actors, before?.[partition]?.copy() ?? new VersionVector()) };
-  });
+    seen.push({ partition, vector: readIndexed(input, actors, before?.[partition]?.copy() ?? new VersionVector()) });
+  }
+  return seen;
 }
 
 function readIndexed(input: Reader, actors: readonly ActorId[], vector: VersionVector): VersionVector {

@@ -23,7 +23,7 @@ function plain(_: string, value: unknown): unknown {
 function writeValue(out: Writer, value: unknown): void {
   const prototype: unknown = typeof value === "object" && value !== null && Object.getPrototypeOf(value);
   if (typeof value === "string") writeString(out, value);
-  else if (prototype === Uint8Array.prototype) writeUnescaped(out, toBase64Url(value as Uint8Array));
+  else if (prototype === Uint8Array.prototype) writeUnescaped(out, base64Of(value as Uint8Array));
   else if (prototype === Array.prototype) writeArray(out, value as unknown[]);
   else if (prototype === Object.prototype && !Object.hasOwn(value as object, "toJSON"))
     writeObject(out, value as Record<string, unknown>);
@@ -64,6 +64,11 @@ function needsEncoding(text: string): boolean {
 function writeUnescaped(out: Writer, text: string): void {
   out.u8(0x22); // "
   if (text.length > SHORT_TEXT) out.raw(utf8(text));
-  else for (let i = 0; i < text.length; i++) out.u8(text.charCodeAt(i));
+  else out.ascii(text);
   out.u8(0x22);
+}
+
+/** Node's own encoder makes the same text as `toBase64Url`, in less time. */
+function base64Of({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString("base64url");
 }
