@@ -1,11 +1,14 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import { type Address, type Env, formatAddress } from "../env/env.ts";
+import { type Address, type Env, formatAddress, type Timer } from "../env/env.ts";
 import { encodeFrame, FRAME, type Hello, parseBody, refuseBody, type Welcome, welcomeBody } from "./frames.ts";
 import { Link, LinkError, type LinkHandlers } from "./link.ts";
 
 // The client side of the peer handshake.
 
 const DIAL_TIMEOUT_MS = 2_000;
+/** A welcome has all version vectors, and after a restart the welcomes of all peers share the node's line. So it may take this long,
+ *  while its bytes flow. */
+const WELCOME_MS_MAX = 120_000;
 
 export interface DialOptions {
   readonly env: Env;
@@ -37,7 +40,16 @@ export async function dial(options: DialOptions): Promise<{ readonly link: Link;
     throw new LinkError(`${formatAddress(address)}: ${error instanceof Error ? error.message : String(error)}`);
   });
   return new Promise((resolve, reject) => {
-    const timer = env.timers.after(DIAL_TIMEOUT_MS, () => link.close("no welcome in time"));
+    const untilMs = env.clock.monotonicMs() + WELCOME_MS_MAX;
+    const watch = (bytesBefore: number): Timer =>
+      env.timers.after(DIAL_TIMEOUT_MS, () => {
+        if (link.receivedBytes === bytesBefore || env.clock.monotonicMs() >= untilMs) link.close("no welcome in time");
+        else {
+          link.keepAlive();
+          timer = watch(link.receivedBytes);
+        }
+      });
+    let timer = watch(0);
     const link: Link = new Link(
       env,
       stream,

@@ -50,6 +50,12 @@ export interface LinkHandlers {
   onClose(reason: string): void;
 }
 
+interface Ping {
+  readonly sent: Instant;
+  /** True if its round trip is measured. */
+  readonly isTimed: boolean;
+}
+
 interface Pending {
   readonly done: (body: unknown) => void;
   readonly failed: (error: Error) => void;
@@ -71,6 +77,8 @@ const SILENT_HEARTBEATS = 5;
 /** Size of the other side's unanswered requests above which this node stops reading from it. */
 const MAX_INBOUND_BYTES = 8 * 2 ** 20;
 const MAX_PENDING = 1_024;
+/** A peer that has left so many pings unanswered gets no more. */
+const MAX_PINGS = 256;
 /** Size of the answers that the other side hasn't read yet, four of the longest. Above it, the other side asks for more than it
  *  reads. */
 export const MAX_UNREAD_BYTES: number = 4 * MAX_FRAME_BYTES;
@@ -93,11 +101,8 @@ export class Link {
   #unpacking: Promise<void> | null = null;
   #lastHeardMs: number;
   #heartbeat: Timer;
-  #pingsSent = 0;
-  #pongsHeard = 0;
-  /** The ping whose round trip is measured. Pongs come in the order of the pings, so its number shows which pong answers it: a
-   *  late pong must not count for a newer ping. */
-  #timedPing: { readonly number: number; readonly sent: Instant } | null = null;
+  /** The pings that have no pong yet. Pongs come in the order of the pings. */
+  readonly #pings: Ping[] = [];
   rttMs: number | null = null;
   sentBytes = 0;
   receivedBytes = 0;
@@ -238,23 +243,25 @@ export class Link {
     }
   }
 
-  #ping(): void {
-    this.#pingsSent += 1;
-    this.#timedPing ??= { number: this.#pingsSent, sent: this.#now() };
+  /** For the side that waits for a long welcome: the other side has accepted the link, and would close it after some silence. */
+  keepAlive(): void {
+    this.#ping(false);
+  }
+
+  #ping(isTimed = !this.#pings.some((ping) => ping.isTimed)): void {
+    if (this.#pings.length >= MAX_PINGS) return;
+    this.#pings.push({ sent: this.#now(), isTimed });
     this.send(FRAME.ping, null);
   }
 
   #onPong(body: unknown): void {
     const pong = parseBody(pongBody, body);
-    if (this.#pongsHeard === this.#pingsSent) return; // nobody asked
-    this.#pongsHeard += 1;
-    const timed = this.#timedPing;
     // A late answer taken for that of the next question makes the round trip too short, and a sound clock is accused.
-    if (timed?.number !== this.#pongsHeard) return;
-    this.#timedPing = null;
+    const ping = this.#pings.shift();
+    if (!ping?.isTimed) return;
     const answered = this.#now();
-    this.rttMs = answered.monotonicMs - timed.sent.monotonicMs;
-    if (pong) this.#handlers.onClock?.({ asked: timed.sent, answered, peerWallMs: pong.wallMs });
+    this.rttMs = answered.monotonicMs - ping.sent.monotonicMs;
+    if (pong) this.#handlers.onClock?.({ asked: ping.sent, answered, peerWallMs: pong.wallMs });
   }
 
   #now(): Instant {
