@@ -6,6 +6,7 @@ import type { Durability } from "./peers/durability.ts";
 import type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
+import type { WriterSums } from "./read/writer-sums.ts";
 import type {
   Deletion,
   Page,
@@ -27,6 +28,8 @@ export { levelOf as roomLevelOf } from "./limits/disk-space.ts";
 export type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 export type { ReplicaEvent } from "./read/event-bus.ts";
 export { dotsIn } from "./read/log-positions.ts";
+export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.ts";
+export { placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
 export type { BackoffState } from "./types/backoff.ts";
 export * from "./types/records.ts";
 export { RetiredActors, type RunsBefore } from "./types/retired-actors.ts";
@@ -106,6 +109,8 @@ export interface ReplicaApi {
 
   /** The vectors that this replica had when they covered so many dots; null if its log doesn't lead there. */
   seenAtDots(dots: number): Promise<PartitionSeen[] | null>;
+  /** The same for sums that any replica has made. Waits up to `timeoutMs` for entries that they cover. */
+  seenAtSums(sums: WriterSums, timeoutMs: number): Promise<PartitionSeen[] | null>;
 
   /** Sends a hint to every peer that can be reached. It may be lost. */
   hint(hint: PeerHint): void;

@@ -1,6 +1,7 @@
 import type { Dot, Entry, Layout, VersionVector } from "../../crdt/index.ts";
 import { isMarkKey } from "../core/kernel/device-mark-keys.ts";
 import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
+import { pollUntil } from "../runtime/env/timeout.ts";
 import type { PeerListener } from "../runtime/transport/listener.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
 import type {
@@ -29,8 +30,9 @@ import { ChangedKeys } from "./read/changed-keys.ts";
 import { DocumentStore } from "./read/documents.ts";
 import { EventBus } from "./read/event-bus.ts";
 import { ForwardedReads } from "./read/forwarded-reads.ts";
-import { seenAtDots } from "./read/log-positions.ts";
+import { hasSums, type LogEnd, seenAtDots, seenAtSums } from "./read/log-positions.ts";
 import { readWrites } from "./read/reader.ts";
+import type { WriterSums } from "./read/writer-sums.ts";
 import { Repairs } from "./repair/repair-run.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
@@ -299,8 +301,16 @@ export class Replica implements ReplicaApi {
   }
 
   seenAtDots(dots: number): Promise<PartitionSeen[] | null> {
-    const { lastPos } = this.#parts.pipeline.tail;
-    return seenAtDots({ store: this.#parts.store, partitions: this.#partitions, lastPos }, dots);
+    return seenAtDots(this.#logEnd, dots);
+  }
+
+  async seenAtSums(sums: WriterSums, timeoutMs: number): Promise<PartitionSeen[] | null> {
+    await pollUntil(this.#o.env, () => hasSums(this.#logEnd, sums), timeoutMs);
+    return seenAtSums(this.#logEnd, sums);
+  }
+
+  get #logEnd(): LogEnd {
+    return { store: this.#parts.store, partitions: this.#partitions, lastPos: this.#parts.pipeline.tail.lastPos };
   }
 
   hint(hint: PeerHint): void {

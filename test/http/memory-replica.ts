@@ -259,6 +259,7 @@ export class MemoryReplica implements ReplicaApi {
     return new ChangedKeys(unlogged(this.#partitions, this.owners, this.#test), wants, seen, more);
   }
   readonly seenAtDots = async (): Promise<null> => null;
+  readonly seenAtSums = async (): Promise<null> => null;
   hint(): void {}
   noteShownElsewhere(): void {}
   readonly heard: ReplicaApi["heard"] = () => [];

@@ -110,7 +110,7 @@ function parse(args: readonly string[]): Asked | string {
     const [first, last] = seedsOf(range);
     const until = values["until-ms"];
     const plan = {
-      ...(values.nodes !== undefined && { nodes: within("nodes", values.nodes, 1, 9) }),
+      ...(values.nodes !== undefined && { nodes: within("nodes", values.nodes, 1, 12) }),
       ...(values.regions !== undefined && { regions: within("regions", values.regions, 1, 3) }),
       ...(values.hours !== undefined && {
         busyMs: Math.round(within("hours", values.hours, 0.001, 1_000) * 3_600_000),

@@ -1,6 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
+import { SHORT_TOKENS_LEVEL } from "../consistency/tokens.ts";
 import type { Context } from "../context.ts";
 import { checkBucket } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -18,6 +19,7 @@ import {
   openFeedToken,
   openHomeToken,
   scopeFor,
+  shortFeedToken,
 } from "./feed-token.ts";
 import { HomeFeeds } from "./home-feeds.ts";
 import { Readers, type Subscription } from "./readers.ts";
@@ -58,9 +60,13 @@ export class Changes {
   async #openHere({ caller }: Context, asked: Subscription): Promise<Texts> {
     const local = this.#everywhere;
     local.replica.owners.mustServe(asked.scope.bucket);
-    const from = startOf(local, asked);
+    const start = startOf(local, asked);
     await mustBeReadable(local);
     const leave = this.#readers.take(caller, asked.scope.bucket);
+    const from = await placeOf(local, start).catch((error: unknown) => {
+      leave();
+      throw error;
+    });
     const feed = new Feed(local, { ...asked, from });
     feed.onEnd = leave;
     const textOf = makeTexts(local, asked);
@@ -87,7 +93,9 @@ function subscriptionOf(local: LocalShard, context: Context, request: WatchReque
   return { scope: { ...scope, marks: marksOf(local, context, device) }, form, since: isPartial ? null : since };
 }
 
-function startOf({ tokens }: LocalShard, { scope, since }: Subscription): FeedOptions["from"] {
+type Start = ReturnType<typeof openFeedToken> | "snapshot" | "now";
+
+function startOf({ tokens }: LocalShard, { scope, since }: Subscription): Start {
   if (since === null || since === "now") return since ?? "snapshot";
   if (!isHomeToken(since)) {
     const place = openFeedToken(tokens, scope, since);
@@ -98,11 +106,25 @@ function startOf({ tokens }: LocalShard, { scope, since }: Subscription): FeedOp
   return "snapshot";
 }
 
-function makeTexts({ tokens }: LocalShard, { scope, form, since }: Subscription): (piece: FeedChunk) => string {
+/** How long a node waits for entries that a short token covers. Without them the reader gets a snapshot. */
+const ARRIVAL_MS = 1_000;
+
+async function placeOf({ replica }: LocalShard, start: Start): Promise<FeedOptions["from"]> {
+  if (typeof start === "string" || !start.sums) return start;
+  const seen = await replica.seenAtSums(start.sums, ARRIVAL_MS);
+  return seen ? { reached: { ...start.reached, seen }, policies: start.policies } : "snapshot";
+}
+
+function makeTexts({ tokens, plane }: LocalShard, { scope, form, since }: Subscription): (piece: FeedChunk) => string {
   let isFirst = since === null;
+  // Vectors seldom shrink, and to find out that they don't fit costs as much as a token.
+  let isShort = false;
   const tokenOf = (place: FeedCheckpoint | undefined): string => {
-    const token = place ? feedToken(tokens, scope, place) : null;
-    // The token is too long if many nodes started often. Such a stream can't go on elsewhere; it begins anew.
+    if (!place) return "";
+    const whole = isShort ? null : feedToken(tokens, scope, place);
+    isShort = whole === null && (plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL;
+    const token = isShort ? shortFeedToken(tokens, scope, place) : whole;
+    // A reader without a new token goes on from its last one.
     return token === null ? "" : form.event("token", "{}", token);
   };
   return (piece) => {

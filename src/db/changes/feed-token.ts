@@ -3,7 +3,13 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { type Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
 import { parseActorId } from "../../core/kernel/ids.ts";
-import type { FeedPosition, PartitionSeen } from "../../replica/api.ts";
+import {
+  asOneWriter,
+  type FeedPosition,
+  type PartitionSeen,
+  type WriterSums,
+  writerSumsOf,
+} from "../../replica/api.ts";
 import { type RuleRange, rangesMark, under } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -12,10 +18,17 @@ import type { Tokens } from "../consistency/tokens.ts";
 // A token of `/v1/changes` says for each partition up to where its changes were sent. A stream needs some more facts to go on.
 // The token holds them as if they belonged to partitions with numbers that no cluster has. Versions that don't know these facts
 // skip them, so a reader may move between versions while a cluster is upgraded.
+//
+// With some thirty writers the vectors no longer fit. A *short* token has one sum for each writer instead, as further facts
+// (replica/read/writer-sums.ts).
 
 /** More partitions than a cluster can have. */
 const AHEAD = 2 ** 15;
 const FACTS = 2 ** 16;
+/** The two words of a short token's hash. */
+const HASH = FACTS + 6;
+/** The sum of a writer stands at this number plus the writer's. */
+const SUMS = 2 ** 17;
 /** The actor under which the facts are stored. It never ends, because it begins in some thousand years. */
 const NOBODY = parseActorId("0@zzzzzzzzz.00000000");
 
@@ -49,11 +62,27 @@ export function policyMark(mark: string): number {
 }
 
 /** Returns null if the token would be too long. */
-export function feedToken(
-  tokens: Pick<Tokens, "feed">,
+export function feedToken(tokens: Pick<Tokens, "feed">, scope: Scope, place: FeedCheckpoint): string | null {
+  return tokens.feed([...place.reached.seen.filter(({ vector }) => vector.size > 0), ...besidesSeen(scope, place)]);
+}
+
+/** Needs SHORT_TOKENS_LEVEL. Returns null only while the reader knows very much that this node lacks. */
+export function shortFeedToken(
+  tokens: Pick<Tokens, "feedOfFacts">,
   scope: Scope,
-  { reached, policies }: FeedCheckpoint,
+  place: FeedCheckpoint,
 ): string | null {
+  const tokenOf = ({ dots, hash }: WriterSums): string | null =>
+    tokens.feedOfFacts([
+      ...besidesSeen(scope, place),
+      ...hash.flatMap((word, i) => factAt(HASH + i, 1 + word)),
+      ...[...dots].flatMap(([writer, sum]) => factAt(SUMS + writer, sum)),
+    ]);
+  const sums = writerSumsOf(place.reached.seen);
+  return tokenOf(sums) ?? tokenOf(asOneWriter(sums));
+}
+
+function besidesSeen(scope: Scope, { reached, policies }: FeedCheckpoint): PartitionSeen[] {
   const facts = [
     scopeMark(scope),
     reached.endsMs,
@@ -62,26 +91,46 @@ export function feedToken(
     rangesMark(scope.ranges),
     toldMark(scope),
   ];
-  return tokens.feed([
-    ...reached.seen.filter(({ vector }) => vector.size > 0),
+  return [
     ...reached.ahead.map(({ partition, vector }) => ({ partition: AHEAD + partition, vector })),
-    ...facts.flatMap((fact, i) =>
-      fact > 0 ? [{ partition: FACTS + i, vector: new VersionVector([[NOBODY, fact]]) }] : [],
-    ),
-  ]);
+    ...facts.flatMap((fact, i) => factAt(FACTS + i, fact)),
+  ];
+}
+
+function factAt(partition: number, fact: number): PartitionSeen[] {
+  return fact > 0 ? [{ partition, vector: new VersionVector([[NOBODY, fact]]) }] : [];
+}
+
+function factIn(all: readonly PartitionSeen[], at: number): number {
+  return all.find(({ partition }) => partition === at)?.vector.seq(NOBODY) ?? 0;
+}
+
+/** Undefined unless the token is short. */
+function sumsIn(all: readonly PartitionSeen[]): WriterSums | undefined {
+  if (factIn(all, HASH) === 0) return undefined;
+  const sums = between(all, SUMS, Number.POSITIVE_INFINITY);
+  const dots = new Map(sums.map(({ partition, vector }) => [partition, vector.seq(NOBODY)]));
+  return { dots, hash: [factIn(all, HASH) - 1, factIn(all, HASH + 1) - 1] };
+}
+
+/** A short token has `sums`, from which a replica must find `seen`. */
+interface MayBeShort {
+  readonly sums?: WriterSums | undefined;
 }
 
 /** Throws InputError `bad-feed` if the text is no token of this stream. */
-export function openFeedToken(tokens: Pick<Tokens, "openFeed">, scope: Scope, text: string): FeedCheckpoint {
+export function openFeedToken(
+  tokens: Pick<Tokens, "openFeed">,
+  scope: Scope,
+  text: string,
+): FeedCheckpoint & MayBeShort {
   const all = tokens.openFeed(text);
-  const [mark = 0, endsMs = 0, policies = 0, latestMs = 0] = [0, 1, 2, 3].map(
-    (i) => all.find(({ partition }) => partition === FACTS + i)?.vector.seq(NOBODY) ?? 0,
-  );
+  const [mark = 0, endsMs = 0, policies = 0, latestMs = 0] = [0, 1, 2, 3].map((i) => factIn(all, FACTS + i));
   // Tokens of earlier versions have no such mark.
   if (mark > 0) mustBeOf(scope, mark);
   const times = { endsMs: Math.floor(endsMs), latestMs: Math.floor(latestMs) };
   const reached = { seen: between(all, 0, AHEAD), ahead: between(all, AHEAD, FACTS), ...times };
-  return { reached, policies: policies > 0 ? policies - 1 : null };
+  return { reached, policies: policies > 0 ? policies - 1 : null, sums: sumsIn(all) };
 }
 
 function between(all: readonly PartitionSeen[], from: number, to: number): PartitionSeen[] {
@@ -95,11 +144,8 @@ function between(all: readonly PartitionSeen[], from: number, to: number): Parti
 export function hasSameRanges(tokens: Pick<Tokens, "openFeed" | "openHomeFeed">, scope: Scope, text: string): boolean {
   const mark = isHomeToken(text)
     ? marksIn(tokens.openHomeFeed(text.slice(OF_HOME.length))).ranges
-    : tokens
-        .openFeed(text)
-        .find(({ partition }) => partition === FACTS + 4)
-        ?.vector.seq(NOBODY);
-  return (mark ?? 0) === rangesMark(scope.ranges);
+    : factIn(tokens.openFeed(text), FACTS + 4);
+  return mark === rangesMark(scope.ranges);
 }
 
 /** 0 for a reader that lacks records. Else it says how long the prefix is, so that a writer need not name it. */
@@ -114,7 +160,7 @@ export interface TokenCoverage {
   /** The length of the prefix. -1 if the reader was not told all records, or if an earlier version made the token. */
   readonly prefixChars: number;
   readonly place:
-    | (Pick<FeedPosition, "seen" | "ahead" | "endsMs"> & { readonly isSure: boolean })
+    | (Pick<FeedPosition, "seen" | "ahead" | "endsMs"> & MayBeShort & { readonly isSure: boolean })
     | { readonly inShards: Reader };
 }
 
@@ -126,8 +172,9 @@ export function openCoverage(tokens: Pick<Tokens, "readFeed" | "openHomeFeed">, 
     return { ...marks, prefixChars: told - 1, place: { inShards } };
   }
   const { seen: all, isSure } = tokens.readFeed(text);
-  const fact = (i: number): number => all.find(({ partition }) => partition === FACTS + i)?.vector.seq(NOBODY) ?? 0;
-  const place = { seen: between(all, 0, AHEAD), ahead: between(all, AHEAD, FACTS), endsMs: fact(1), isSure };
+  const fact = (i: number): number => factIn(all, FACTS + i);
+  const vectors = { seen: between(all, 0, AHEAD), ahead: between(all, AHEAD, FACTS) };
+  const place = { ...vectors, endsMs: fact(1), isSure, sums: sumsIn(all) };
   return { scope: fact(0), ranges: fact(4), prefixChars: fact(5) - 1, place };
 }
 

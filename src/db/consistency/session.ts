@@ -5,7 +5,7 @@ import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { toJson } from "../values/json.ts";
 import { readLevel, usualLevel } from "./levels.ts";
-import { joinSeen, type Tokens } from "./tokens.ts";
+import { joinSeen, SHORT_TOKENS_LEVEL, type Tokens } from "./tokens.ts";
 
 // Session guarantees (read your writes, monotonic reads). A token names what a client has seen, and a read waits until this replica has it.
 
@@ -117,9 +117,11 @@ function notJoined(level: string, missing: readonly string[], timeoutMs: number)
   );
 }
 
-/** One token; in a cluster with homes, a list of tokens if one is too small. Null if even that is too long. */
+/** One token. If that is too small, a list of tokens in a cluster with homes, or else an abbreviated token. Null if even that is too
+ *  long. */
 export function sessionText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[]): string | null {
-  return tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
+  const whole = tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
+  return whole ?? ((plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL ? tokens.abbreviatedSession(seen) : null);
 }
 
 /** Several tokens that cover a session together, as a value of `Starling-Session`. Each shard has actors of its own, so one token holds

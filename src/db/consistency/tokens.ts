@@ -18,9 +18,11 @@ import { rowMark } from "../values/etag.ts";
 import {
   BAD_SESSION,
   type Entries,
+  readAbbreviated,
   readSeen,
   renumbered,
   SHARD_PARTITIONS,
+  writeAbbreviated,
   writeOneSeen,
   writeSeen,
 } from "./vector-codec.ts";
@@ -43,6 +45,11 @@ const VERSION = 1;
 /** The version of a feed token that covers ended runs: it begins with the point up to which the reader has seen all of them. From
  *  feature level 3 on. */
 const VERSION_ENDED = 2;
+/** The version of a session token that names runs by their random bytes. */
+const VERSION_ABBREVIATED = 3;
+
+/** From this feature level on, all members read the short forms of session tokens and feed tokens. */
+export const SHORT_TOKENS_LEVEL = 4;
 
 /** What the writer had seen when it wrote with `Starling-Context` (WriteRequest.seen). */
 export type CausalContext = { readonly dots: readonly Dot[] } | { readonly vector: VersionVector };
@@ -175,6 +182,14 @@ export class Tokens {
     return this.#sealFitting(token, MAX_TOKEN_CHARS);
   }
 
+  /** The same in a fifth of the room, for a session that has seen many writers. Needs SHORT_TOKENS_LEVEL. */
+  abbreviatedSession(seen: readonly PartitionSeen[]): string | null {
+    const token = this.#draft("session", "");
+    const vectors = seen.map((one) => this.#unended(one));
+    writeAbbreviated(token.out.u8(VERSION_ABBREVIATED), renumbered(seen, this.#base), vectors);
+    return this.#sealFitting(token, MAX_TOKEN_CHARS);
+  }
+
   /** A run that has ended here may still have entries under way in another replica. */
   #unended({ partition, vector }: PartitionSeen): Entries {
     return partition < SHARD_PARTITIONS ? this.#endedRuns.unended(vector) : vector.entries();
@@ -198,6 +213,13 @@ export class Tokens {
       );
       writeSeen(token.out, seen, besides);
     }
+    return this.#sealFitting(token, MAX_FEED_CHARS);
+  }
+
+  /** A feed token that holds only these entries, and says nothing of ended runs. Null if it is too long. */
+  feedOfFacts(facts: readonly PartitionSeen[]): string | null {
+    const token = this.#draft("feed", "");
+    writeSeen(token.out.u8(VERSION), facts);
     return this.#sealFitting(token, MAX_FEED_CHARS);
   }
 
@@ -261,8 +283,9 @@ export class Tokens {
   }
 
   openSession(text: string): PartitionSeen[] {
-    const input = this.#open("session", "", text, MAX_TOKEN_CHARS);
-    const seen = readSeen(input);
+    const { version, input } = this.#unsealed("session", "", text, MAX_TOKEN_CHARS);
+    if (version !== VERSION && version !== VERSION_ABBREVIATED) throw new InputError("bad-session", WHAT_TO_DO.session);
+    const seen = version === VERSION ? readSeen(input) : readAbbreviated(input);
     input.end();
     return renumbered(seen, this.#base);
   }

@@ -3,7 +3,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
 import { type ActorId, parseActorId } from "../../core/kernel/ids.ts";
-import type { PartitionSeen } from "../../replica/api.ts";
+import { type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
 
 // How tokens hold the version vectors of partitions.
 
@@ -35,6 +35,39 @@ export function writeSeen(
   const actors = actorsOf(vectors);
   out.uint(actors.length);
   for (const actor of actors) out.text(actor);
+  writeVectors(out, seen, vectors, actors);
+}
+
+/** Like `writeSeen`, but names each actor by its four random bytes (replica/types/abbreviated-actors.ts). */
+export function writeAbbreviated(out: Writer, seen: readonly PartitionSeen[], whole: readonly Entries[]): void {
+  const vectors = whole.map((entries) => {
+    const vector = new VersionVector();
+    for (const [actor, seq] of entries) {
+      const placeholder = placeholderOf(randomOfActor(actor));
+      if (vector.seq(placeholder) < seq) vector.rise(placeholder, seq);
+    }
+    return vector.entries();
+  });
+  const actors = actorsOf(vectors);
+  out.uint(actors.length);
+  for (const actor of actors) for (const shift of RANDOM_SHIFTS) out.u8((randomOfActor(actor) >>> shift) & 0xff);
+  writeVectors(out, seen, vectors, actors);
+}
+
+const RANDOM_SHIFTS = [24, 16, 8, 0];
+
+export function readAbbreviated(input: Reader): PartitionSeen[] {
+  const readRandom = (): number => RANDOM_SHIFTS.reduce((random, shift) => random + input.u8() * 2 ** shift, 0);
+  const actors = Array.from({ length: input.count(RANDOM_SHIFTS.length) }, () => placeholderOf(readRandom()));
+  return readVectors(input, actors, null);
+}
+
+function writeVectors(
+  out: Writer,
+  seen: readonly PartitionSeen[],
+  vectors: readonly Entries[],
+  actors: readonly ActorId[],
+): void {
   out.uint(seen.length);
   seen.forEach(({ partition }, i) => {
     const entries = vectors[i] ?? [];
@@ -64,6 +97,14 @@ export function readSeen(input: Reader, before: readonly VersionVector[] | null 
   // Each request of a session comes here, and `Array.from` costs more than all the reading.
   const actors: ActorId[] = [];
   for (let left = input.count(2); left > 0; left--) actors.push(parseActorId(input.text()));
+  return readVectors(input, actors, before);
+}
+
+function readVectors(
+  input: Reader,
+  actors: readonly ActorId[],
+  before: readonly VersionVector[] | null,
+): PartitionSeen[] {
   const seen: PartitionSeen[] = [];
   for (let left = input.count(2); left > 0; left--) {
     const partition = input.uint();

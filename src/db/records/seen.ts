@@ -89,7 +89,7 @@ export async function meetClaim(
 ): Promise<ResolvedClaim> {
   needsLevel(local.plane.state, SEEN_LEVEL, "writes that name a token of changes");
   const sight = token === "" ? null : openCoverage(local.tokens, token);
-  const told: Told = sight ? await toldBy(local, sight) : { seen: [], doubt: null };
+  const told: Told = sight ? await toldBy(local, sight, isLate) : { seen: [], doubt: null };
   const vectors = new Map(told.seen.map(({ partition, vector }) => [partition, vector]));
   const ahead = new Set(told.ahead?.map(({ partition }) => partition));
   const hasLeft = hasLeftSince(local, targets[0]?.bucket, told.endsMs ?? 0);
@@ -161,9 +161,12 @@ interface Told {
 }
 
 /** Leaves out what a token only has from an earlier node (`ahead`): its reader may have been told the record without that since. */
-async function toldBy({ shard, replica, env }: LocalShard, { place }: TokenCoverage): Promise<Told> {
+async function toldBy({ shard, replica, env }: LocalShard, { place }: TokenCoverage, isLate: boolean): Promise<Told> {
   const isInHome = shard.number !== 0;
-  if ("seen" in place && !isInHome) return { ...place, doubt: place.isSure ? null : "here" };
+  if ("seen" in place && !isInHome) {
+    const seen = place.sums ? await replica.seenAtSums(place.sums, isLate ? 0 : ARRIVAL_MS) : place.seen;
+    return { ...place, seen: seen ?? [], doubt: seen && place.isSure ? null : "here" };
+  }
   const inShards = isInHome && "inShards" in place ? readPlaces(place.inShards, shard.number - shard.index) : null;
   const start = inShards?.[shard.index]?.start;
   // The bucket has moved, and its values have other dots now.

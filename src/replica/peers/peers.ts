@@ -5,7 +5,7 @@ import type { SyncHost, SyncMessage } from "../../../gossip/antientropy/session.
 import { answerSync, HASH_BYTES } from "../../../gossip/antientropy/session.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { concatBytes } from "../../core/kernel/bytes.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Address, Env, Stream } from "../../runtime/env/env.ts";
@@ -27,6 +27,7 @@ import type { PeerHandlers } from "../sync/inbound-peers.ts";
 import { InboundPeers } from "../sync/inbound-peers.ts";
 import { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { WanCompression } from "../sync/wan-compression.ts";
+import { expanded, isPlaceholder } from "../types/abbreviated-actors.ts";
 import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { PeerSync } from "../types/status.ts";
@@ -184,7 +185,11 @@ export class Peers implements PeerHost {
       const held = this.partitions[partition];
       // Nothing is known here about the partitions of other replicas.
       const acks = held ? [held.state.vector, ...ids.map((id) => held.acks.get(id))] : [undefined];
-      const entries = vector.entries().filter(([actor, seq]) => acks.some((known) => (known?.seq(actor) ?? 0) < seq));
+      const isLacked = ([actor, seq]: [ActorId, number]): boolean =>
+        acks.some((known) => (known?.seq(actor) ?? 0) < seq);
+      let entries = vector.entries().filter(isLacked);
+      if (held && entries.some(([actor]) => isPlaceholder(actor)))
+        entries = expanded(vector, held.state.vector).entries().filter(isLacked);
       if (entries.length > 0) left.push({ partition, vector: new VersionVector(entries) });
     }
     return left;

@@ -3,9 +3,10 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { PartitionSeen } from "../types/records.ts";
+import { ALL_WRITERS, asOneWriter, type WriterSums, writerOf, writerSumsOf } from "./writer-sums.ts";
 
-// Scalar log positions: one number for a point in a replica's past, which is how many dots its vectors covered then. The log leads back
-// from that number to the vectors.
+// Short log positions: numbers for a point in a replica's past, which say how many dots its vectors covered then, in all or for each
+// writer. The log leads back from these numbers to the vectors.
 
 const PAGE_RECORDS = 512;
 const PAGE_BYTES = 2 ** 20;
@@ -25,22 +26,56 @@ export interface LogEnd {
 
 /** Returns the vectors that a replica had when they covered so many dots. Null if they never did, if the log was cut since, or if copies
  *  took its place. A log that went back may lead to other vectors than it once did, so the caller must compare them. */
-export async function seenAtDots(
-  { store, partitions, lastPos }: LogEnd,
-  dots: number,
-): Promise<PartitionSeen[] | null> {
+export function seenAtDots(end: LogEnd, dots: number): Promise<PartitionSeen[] | null> {
+  return walkBack(end, new Map([[ALL_WRITERS, dots]]));
+}
+
+/** Returns the vectors that these sums stand for. Null if this replica lacks some of their entries, if its log was cut since, or if a
+ *  writer's entries came in another order here. */
+export async function seenAtSums(end: LogEnd, { dots, hash }: WriterSums): Promise<PartitionSeen[] | null> {
+  const seen = await walkBack(end, dots);
+  return seen && writerSumsOf(seen).hash.every((word, i) => word === hash[i]) ? seen : null;
+}
+
+/** Does the replica have at least so many dots of each writer? */
+export function hasSums({ partitions }: Pick<LogEnd, "partitions">, { dots }: Pick<WriterSums, "dots">): boolean {
+  const here = dotsLike(dots, partitions, "vector");
+  return [...dots].every(([writer, wanted]) => (here.get(writer) ?? 0) >= wanted);
+}
+
+type Dots = WriterSums["dots"];
+
+function dotsLike(wanted: Dots, partitions: LogEnd["partitions"], which: "vector" | "floor"): Dots {
+  const sums = writerSumsOf(partitions.map(({ state }, partition) => ({ partition, vector: state[which] })));
+  return (wanted.has(ALL_WRITERS) ? asOneWriter(sums) : sums).dots;
+}
+
+/** Takes each writer's newest records off the vectors, until they cover the wanted dots. */
+async function walkBack(end: LogEnd, wanted: Dots): Promise<PartitionSeen[] | null> {
+  const { store, partitions, lastPos } = end;
+  const floors = [...dotsLike(wanted, partitions, "floor")];
+  if (!hasSums(end, { dots: wanted })) return null;
+  // Otherwise the whole log would be read in search of records that it has lost.
+  if (floors.some(([writer, dots]) => dots > (wanted.get(writer) ?? 0))) return null;
   const seqs = partitions.map(({ state }) => new Map<ActorId, number>(state.vector.entries()));
-  let left = dotsIn(partitions.map(({ state }, partition) => ({ partition, vector: state.vector }))) - dots;
+  const surplus = new Map<number, number>();
+  for (const [writer, dots] of dotsLike(wanted, partitions, "vector"))
+    surplus.set(writer, dots - (wanted.get(writer) ?? 0));
+  let left = [...surplus.values()].reduce((sum, dots) => sum + dots, 0);
   for (let toPos = lastPos; left > 0 && toPos > 0; ) {
-    const afterPos = Math.max(0, toPos - Math.min(left, PAGE_RECORDS));
+    // Pages grow, because the records of other writers may lie in between.
+    const afterPos = Math.max(0, toPos - Math.min(Math.max(left, lastPos - toPos), PAGE_RECORDS));
     const records = await between(store, afterPos, toPos);
-    if (records.length < toPos - afterPos) return null;
+    if (records.length === 0) return null;
     for (const { partition, actor, first, last } of records.reverse()) {
-      if (left <= 0) break;
-      if (seqs[partition]?.get(actor) !== last) return null;
+      const writer = wanted.has(ALL_WRITERS) ? ALL_WRITERS : writerOf(actor);
+      const [more, dots] = [surplus.get(writer) ?? 0, last - first + 1];
+      if (more === 0) continue;
+      if (more < dots || seqs[partition]?.get(actor) !== last) return null;
       if (first > 1) seqs[partition].set(actor, first - 1);
       else seqs[partition].delete(actor);
-      left -= last - first + 1;
+      surplus.set(writer, more - dots);
+      left -= dots;
     }
     toPos = afterPos;
   }

@@ -66,7 +66,7 @@ function plus({ a, b, entries }: Lanes, actor: ActorId, seq: number, sign: 1 | -
 }
 
 /** The last step of MurmurHash3, over both numbers. */
-function mixed(x: number, y: number): number {
+export function mixed(x: number, y: number): number {
   let h = (Math.imul(x, 0x9e3779b1) + y + 1) | 0;
   h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
   h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);

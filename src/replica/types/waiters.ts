@@ -1,5 +1,6 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
+import { expanded } from "./abbreviated-actors.ts";
 import type { PartitionSeen } from "./records.ts";
 import { Unavailable } from "./unavailable.ts";
 
@@ -83,7 +84,10 @@ export class VectorWaiters {
   }
 
   #missing(seen: readonly PartitionSeen[]): PartitionSeen[] {
-    return seen.filter(({ partition, vector }) => !this.#vectorOf(partition).reaches(vector));
+    return seen.filter(({ partition, vector }) => {
+      const here = this.#vectorOf(partition);
+      return !here.reaches(vector) && !here.reaches(expanded(vector, here));
+    });
   }
 
   /** To be called after a commit that touched these partitions. */

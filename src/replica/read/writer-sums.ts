@@ -1,0 +1,97 @@
+import type { Settled } from "../../../crdt/index.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
+import { fnv1a } from "../../core/kernel/hashing.ts";
+import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
+import { mixed } from "../types/actor-digest.ts";
+import type { PartitionSeen } from "../types/records.ts";
+
+// A short form of all vectors of a replica: for each writer, how many dots of its runs they cover in all partitions. A writer pushes its
+// entries in one order, so the log of any node leads back to the vectors (log-positions.ts). A hash proves that they are the same.
+
+export interface WriterSums {
+  /** By `writerOf`. If there is only ALL_WRITERS, it leads back only in a log that has passed through the same vectors. */
+  readonly dots: ReadonlyMap<number, number>;
+  /** It guards against chance, not against forgers: tokens have a MAC. */
+  readonly hash: readonly [number, number];
+}
+
+export const ALL_WRITERS = 0;
+
+interface Known {
+  readonly writer: number;
+  readonly seed: number;
+}
+
+/** Each token asks for each actor in each partition. */
+const actors = new LruMap<ActorId, Known>(4_096);
+
+function knownOf(actor: ActorId): Known {
+  let known = actors.get(actor);
+  if (!known) {
+    known = { writer: 1 + fnv1a(utf8(nodeOfActor(actor))), seed: fnv1a(utf8(actor)) };
+    actors.set(actor, known, 1);
+  }
+  return known;
+}
+
+/** A number for the actor's node. Two nodes with the same number count as one writer. */
+export function writerOf(actor: ActorId): number {
+  return knownOf(actor).writer;
+}
+
+class Tally {
+  readonly dots = new Map<number, number>();
+  low = 0;
+  high = 0;
+
+  note(actor: ActorId, seq: number, sign: 1 | -1): void {
+    if (seq === 0) return;
+    const { writer, seed } = knownOf(actor);
+    this.addDots(writer, sign * seq);
+    this.low = (this.low + sign * mixed(seed, seq >>> 0)) >>> 0;
+    this.high = (this.high + sign * mixed(mixed(seq >>> 0, writer >>> 0), seed)) >>> 0;
+  }
+
+  addDots(writer: number, dots: number): void {
+    this.dots.set(writer, (this.dots.get(writer) ?? 0) + dots);
+  }
+}
+
+/** The settled entries of a vector never change, and each restart adds some. */
+const ofSettled = new WeakMap<Settled, Tally>();
+
+function tallyOf(settled: Settled): Tally {
+  let tally = ofSettled.get(settled);
+  if (!tally) {
+    tally = new Tally();
+    for (const [actor, seq] of settled) tally.note(actor, seq, 1);
+    ofSettled.set(settled, tally);
+  }
+  return tally;
+}
+
+export function writerSumsOf(seen: readonly PartitionSeen[]): WriterSums {
+  const all = new Tally();
+  let [low, high] = [0, 0];
+  for (const { partition, vector } of seen) {
+    if (vector.size === 0) continue;
+    const { settled, recent } = vector.parts;
+    const before = tallyOf(settled);
+    for (const [writer, dots] of before.dots) all.addDots(writer, dots);
+    all.low = before.low;
+    all.high = before.high;
+    for (const [actor, seq] of recent) {
+      all.note(actor, settled.get(actor) ?? 0, -1);
+      all.note(actor, seq, 1);
+    }
+    low = (low + mixed(all.low, partition)) >>> 0;
+    high = (high + mixed(all.high, partition)) >>> 0;
+  }
+  return { dots: all.dots, hash: [low, high] };
+}
+
+/** The same with one sum, which fits a token whatever the number of writers. */
+export function asOneWriter({ dots, hash }: WriterSums): WriterSums {
+  return { dots: new Map([[ALL_WRITERS, [...dots.values()].reduce((sum, some) => sum + some, 0)]]), hash };
+}
