@@ -1,7 +1,7 @@
 // `starlingdb/client/query`: SQL over a cluster's tables. It is a separate entry point, because most applications don't need it.
 
 import { lastingLines, type Sender } from "./reconnect.ts";
-import type { Ask } from "./transport.ts";
+import type { Ask, ReadOptions } from "./transport.ts";
 
 export type Param = string | number | boolean | null;
 /** The values of a row, by the names of the columns. If a second column is called `name`, it becomes `name:1`. */
@@ -30,8 +30,14 @@ export interface LiveOptions {
 }
 
 /** Returns the rows of a SELECT, as the nearest node has them. */
-export async function query<R = Row>(starling: Sender, sql: string, params: readonly Param[] = []): Promise<R[]> {
-  const response = await starling.send(askFor("/v1/query", sql, params));
+export async function query<R = Row>(
+  starling: Sender,
+  sql: string,
+  params: readonly Param[] = [],
+  { maxStaleness }: Pick<ReadOptions, "maxStaleness"> = {},
+): Promise<R[]> {
+  const bound = maxStaleness === undefined ? "" : `?maxStaleness=${encodeURIComponent(maxStaleness)}`;
+  const response = await starling.send(askFor(`/v1/query${bound}`, sql, params));
   const { columns, rows } = (await response.json()) as { columns: Columns; rows: Values[] };
   return rows.map((values) => rowOf<R>(columns, values));
 }

@@ -50,6 +50,9 @@ interface Named extends Placed {
 export interface ReadOptions {
   /** The same as in `connect`, for this read only. */
   readonly evenIfOlder?: boolean | undefined;
+  /** The answer includes every write that any node confirmed longer ago than this: `2s`, `500ms`. If no node can prove that, the read
+   *  rejects with `staleness-not-met`. */
+  readonly maxStaleness?: string | undefined;
 }
 
 const TIMEOUT_MS = 5_000;
@@ -122,14 +125,20 @@ export class Transport {
 
   /** Reads everything that this session has seen; with `evenIfOlder`, as much of it as a node has.
    *  @param ask its path must end so that a query parameter can follow */
-  async read(ask: Placed, { evenIfOlder = this.options.evenIfOlder }: ReadOptions = {}): Promise<Response> {
+  async read(
+    given: Placed,
+    { evenIfOlder = this.options.evenIfOlder, maxStaleness }: ReadOptions = {},
+  ): Promise<Response> {
+    const bound = maxStaleness === undefined ? "" : `&maxStaleness=${encodeURIComponent(maxStaleness)}`;
+    const ask = { ...given, path: given.path + bound };
     const one = { isWhole: true };
     if (this.#session.length === 0) return this.#send(ask, one);
     const path = `${ask.path}&r=session${evenIfOlder ? `&timeoutMs=${OLDER_AFTER_MS}` : ""}`;
     try {
       return await this.#send({ ...ask, path }, one);
     } catch (error) {
-      if (!evenIfOlder || (error as StarlingError).slug !== "session-not-met") throw error;
+      // The short wait may have been too short for the bound, too.
+      if (!evenIfOlder || !/^(?:session|staleness)-not-met$/.test((error as StarlingError).slug)) throw error;
       return this.#send(ask, one);
     }
   }

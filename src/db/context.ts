@@ -1,4 +1,5 @@
 import type { Span } from "../core/kernel/span.ts";
+import type { StalenessBound } from "../replica/api.ts";
 import type { Principal } from "../security/auth/principal.ts";
 
 /** Who asks, and on which terms. Every protocol fills this in, and every operation of the database takes it. It holds only data, because
@@ -15,6 +16,8 @@ export interface Context {
   /** Consistency levels as the client has named them. Without them, the bucket's defaults apply. */
   readonly readLevel?: string | undefined;
   readonly writeLevel?: string | undefined;
+  /** How old the answer to a read may be. */
+  readonly bound?: StalenessBound | undefined;
   /** How long to wait for other nodes. */
   readonly timeoutMs?: number | undefined;
   readonly idempotencyKey?: string | undefined;

@@ -28,8 +28,6 @@ export interface LocalShard extends DatabaseDeps {
   /** The view of a row that was just written. */
   readonly writtenFactsOf: ViewOf;
   readonly loadDocuments: LoadDocuments;
-  /** How old this node's view of any key can be, as `120ms` or `unknown`. */
-  staleness(): string;
 }
 
 /** The shard of the data that every node holds. */
@@ -63,32 +61,6 @@ function open(deps: DatabaseDeps, shard: Shard, policies: Policies, idempotency:
     recordViewOf: views.read,
     writtenFactsOf: views.written,
     loadDocuments: makeDocumentLoader(deps),
-    staleness: makeStaleness(deps),
-  };
-}
-
-/** How long a figure is used again: every read asks for it, and `replica.status()` is not free. */
-const STALENESS_KEPT_MS = 100;
-
-/** Returns how old this node's view of any key can be: the time since it last had all changes of the other owner that it is
- *  furthest behind. */
-function makeStaleness({ replica, env }: DatabaseDeps): () => string {
-  const levelledMs = new Map<string, number>();
-  let text = "unknown";
-  let askedMs = Number.NEGATIVE_INFINITY;
-  return () => {
-    const nowMs = env.clock.monotonicMs();
-    if (nowMs - askedMs < STALENESS_KEPT_MS) return text;
-    askedMs = nowMs;
-    // A comparison of vectors alone doesn't mean that this node has caught up: after a long partition many changes are still to
-    // come.
-    for (const { node, lastSyncMs, behindEntries } of replica.status().peers)
-      if (lastSyncMs !== null && behindEntries === 0) levelledMs.set(node, lastSyncMs);
-    const wallMs = env.clock.wallMs();
-    const { others } = replica.owners;
-    const oldestMs = Math.min(wallMs, ...others.map(({ id }) => levelledMs.get(id) ?? Number.NEGATIVE_INFINITY));
-    text = oldestMs === Number.NEGATIVE_INFINITY ? "unknown" : `${Math.round(wallMs - oldestMs)}ms`;
-    return text;
   };
 }
 

@@ -84,6 +84,7 @@ const STATUS = new Map<string, number>([
   ["store-closed", 503],
   ["session-not-met", 504],
   ["level-not-met", 504],
+  ["staleness-not-met", 504],
   ["quota-exceeded", 507],
 ]);
 

@@ -18,6 +18,7 @@ import type {
 } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { Loss, PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
+import type { Watermarks } from "./watermarks/watermarks.ts";
 import type { Received } from "./write/jobs.ts";
 
 // The replica's interface to the layers above it, so that they depend on no part of its inside.
@@ -39,6 +40,7 @@ export { type Loss, totalLoss } from "./types/status.ts";
 export { ignoreTransient, isTransient } from "./types/transient-errors.ts";
 export { Unavailable } from "./types/unavailable.ts";
 export { isMet, type Level, levelName, levelOf } from "./types/write-levels.ts";
+export type { LateOwner, StalenessBound } from "./watermarks/watermarks.ts";
 export type { ConflictChange } from "./write/conflict-tracker.ts";
 
 /** What a replica offers to the HTTP API and to other parts of the node. A method that takes user input rejects with InputError (a slug,
@@ -51,6 +53,8 @@ export interface ReplicaApi {
   readonly owners: ReplicaSet;
   /** Knows which nodes have a write on disk, and waits until enough of them do. */
   readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "refresh" | "join" | "secondCopy">;
+  /** Knows how old this copy can be, and waits until it is new enough. */
+  readonly watermarks: Pick<Watermarks, "stalenessMs" | "reach">;
   readonly documents: Pick<DocumentStore, "read" | "all" | "settled" | "isKnownToAll" | "replace" | "list">;
   /** Says whether this node's copy may be read. It may not while this node lacks what others had when it started. For several records
    *  that belong `together`, it also may not while partitions are being copied from peers. */

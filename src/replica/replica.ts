@@ -38,6 +38,7 @@ import type { Partition } from "./rows/partitions.ts";
 import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
 import { sizesOf, statusOf } from "./status.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
+import type { Watermarks } from "./watermarks/watermarks.ts";
 import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
 import { connectReadiness, makeParts, openStored } from "./wiring.ts";
 import type { Published } from "./write/pipeline.ts";
@@ -59,6 +60,7 @@ export class Replica implements ReplicaApi {
   readonly bucketTransfer: BucketTransfer;
   readonly bucketBytes: BucketBytes;
   readonly durability: Durability;
+  readonly watermarks: Watermarks;
   readonly readiness: Readiness;
   readonly ends: ExpiredKeys;
   readonly actorRetirement: ActorRetirement;
@@ -107,6 +109,7 @@ export class Replica implements ReplicaApi {
     this.#buckets = new BucketCounts({ store: options.store, alone: (run) => parts.pipeline.alone(run) });
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
     this.durability = parts.durability;
+    this.watermarks = parts.peers.watermarks;
     this.ends = new ExpiredKeys(options.store, parts.expiryFilter, parts.earliestNowMs);
     const { endedRuns } = this.owners;
     endedRuns.vectors = () => partitions.map(({ state }) => state.vector);
@@ -386,6 +389,7 @@ export class Replica implements ReplicaApi {
 
   #onCommit(published: Published): void {
     this.#parts.waiting.check(published.partitions);
+    this.watermarks.committed();
     this.#parts.peers.pump();
     this.readiness.committed();
     this.#buckets.committed(published.rows);

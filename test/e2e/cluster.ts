@@ -243,7 +243,7 @@ ${this.#options.extra ?? ""}`;
   }
 
   /** What this node's drivers let through, on all nodes. */
-  async network(rules: { cut?: [string, string][] }): Promise<void> {
+  async network(rules: { cut?: [string, string][]; delayMs?: Record<string, number> }): Promise<void> {
     for (const { url } of this.nodes.filter((node) => node.process !== null)) {
       const response = await fetch(
         `${url}/v1/dev/network`,

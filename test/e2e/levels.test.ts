@@ -1,4 +1,6 @@
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { connect } from "../../src/client/index.ts";
+import { query } from "../../src/client/query.ts";
 import { json, RealCluster, until } from "./cluster.ts";
 
 interface Told {
@@ -51,4 +53,30 @@ it("what a majority has is read by any majority; what it hasn't is told, kept, a
     },
     20_000,
   );
+});
+
+it("the client library's reads with maxStaleness have what another region has just confirmed, or go to a node that has it", async () => {
+  const clientOf = (...names: string[]) => connect({ nodes: names.map((name) => cluster.node(name).url) });
+  await at("eu", "/v1/tables/news", json("PUT", { bucket: "news", columns: [], indexes: [] }));
+  const eu = clientOf("eu");
+  await until("the table is built", () => query(eu, "SELECT key FROM news").then(Boolean, () => false), 30_000);
+  const [writer, news, now] = [clientOf("us").bucket("news"), eu.bucket("news"), { maxStaleness: "0s" }];
+  const reads = {
+    get: async (key: string) => (await news.at(key).get(now)) !== undefined,
+    getAll: async (key: string) => (await news.getAll([key], now)).has(key),
+    entries: async (key: string) => !(await news.entries(key, now)[Symbol.asyncIterator]().next()).done,
+    query: async (key: string) => (await query(eu, "SELECT key FROM news WHERE key = ?", [key], now)).length === 1,
+  };
+  await cluster.network({ delayMs: { "eu-us": 50 } });
+  for (const [key, has] of Object.entries(reads)) {
+    await writer.at(`of-${key}.`).set(1, { durable: "node" });
+    expect([key, await has(`of-${key}.`)]).toEqual([key, true]);
+  }
+
+  await cluster.network({ cut: [["eu", "us"]] });
+  await writer.at("apart").set(2);
+  const refused = { slug: "staleness-not-met", problem: { late: [{ node: "us", region: "us" }] } };
+  await expect(news.at("apart").get(now)).rejects.toMatchObject(refused);
+  expect(await clientOf("eu", "ap").bucket("news").at("apart").get(now)).toBe(2);
+  await cluster.network({});
 });

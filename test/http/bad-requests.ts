@@ -10,7 +10,10 @@ export const BAD_REQUESTS: readonly Case[] = [
   },
   { name: "a limit of zero", call: ["GET", "/v1/kv/b?limit=0"], gets: [400, "bad-parameter"] },
   { name: "a limit above 1000", call: ["GET", "/v1/kv/b?limit=1001"], gets: [400, "bad-parameter"] },
-  { name: "an unknown parameter", call: ["GET", "/v1/kv/b/text?maxStaleness=2s"], gets: [400, "unknown-parameter"] },
+  { name: "an unknown parameter", call: ["GET", "/v1/kv/b/text?maxAge=2s"], gets: [400, "unknown-parameter"] },
+  { name: "a bound without a unit", call: ["GET", "/v1/kv/b/text?maxStaleness=2"], gets: [400, "bad-parameter"] },
+  { name: "late members without a bound", call: ["GET", "/v1/kv/b/text?without=1"], gets: [400, "bad-parameter"] },
+  { name: "late members by name", call: ["GET", "/v1/kv/b?maxStaleness=2s&without=us"], gets: [400, "bad-parameter"] },
   { name: "a parameter given twice", call: ["GET", "/v1/kv/b?limit=1&limit=2"], gets: [400, "bad-parameter"] },
   {
     name: "an If-Match without quotes",

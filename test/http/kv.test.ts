@@ -253,15 +253,13 @@ describe("views", () => {
     ]);
   });
 
-  test("staleness is the time since this node had all that the peer had whom it heard from least", async () => {
+  test("a read says how stale the replica is, or that it has no proof", async () => {
     const node = makeNode();
     await node.call("PUT", "/v1/kv/b/k", { body: "x" });
     const staleness = async (): Promise<string> =>
       header(await node.call("GET", "/v1/kv/b/k"), "starling-staleness") ?? "";
     expect(await staleness()).toBe("1500ms");
-    // They compare, and much is still to come.
-    node.replica.behindEntries = 3;
-    node.advance(60_000);
-    expect(await staleness()).toBe("61500ms");
+    node.replica.stalenessMs = null;
+    expect(await staleness()).toBe("unknown");
   });
 });

@@ -259,6 +259,12 @@ export class MemoryReplica implements ReplicaApi {
     return new ChangedKeys(unlogged(this.#partitions, this.owners, this.#test), wants, seen, more);
   }
   readonly seenAtDots = async (): Promise<null> => null;
+  /** How old its copy is. No peer ever sends it a watermark. */
+  stalenessMs: number | null = 1_500;
+  readonly watermarks: ReplicaApi["watermarks"] = {
+    stalenessMs: () => this.stalenessMs,
+    reach: async () => this.owners.others.map(({ id, region }) => ({ id, region, stalenessMs: this.stalenessMs })),
+  };
   readonly seenAtSums = async (): Promise<null> => null;
   hint(): void {}
   noteShownElsewhere(): void {}

@@ -57,6 +57,7 @@ export function healthyPeer(node: NodeId, region: Region, { nowMs }: TestEnv): R
     sumDifferences: 0,
     lagEntries: 0,
     behindEntries: 0,
+    stalenessMs: 1_500,
     sentBytes: 10,
     receivedBytes: 20,
     rttMs: 1.5,

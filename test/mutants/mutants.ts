@@ -16,6 +16,7 @@ import { ofTheRaft } from "./of-the-raft.ts";
 import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
 import { ofTheStore } from "./of-the-store.ts";
 import { ofTheKernel, ofTheTypes } from "./of-the-types.ts";
+import { ofTheWatermarks } from "./of-the-watermarks.ts";
 
 export const MUTANTS: readonly Mutant[] = [
   ...ofTheModel,
@@ -24,6 +25,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheTypes,
   ...ofTheNode,
   ...ofTheStore,
+  ...ofTheWatermarks,
   ...ofTheDocuments,
   ...ofTheGossip,
   ...ofTheRaft,

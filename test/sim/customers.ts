@@ -3,6 +3,7 @@ import { seededRng } from "../../src/core/kernel/rng.ts";
 import type { TableRow } from "../../src/db/sql/rows.ts";
 import { Asker } from "./asker.ts";
 import { Archivist } from "./backups.ts";
+import { BoundedReads } from "./bounded-reads.ts";
 import type { Violations } from "./checkers/history.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { Customer } from "./customer.ts";
@@ -35,6 +36,7 @@ export const PROMISES = [
   "backups",
   "rules",
   "devices",
+  "staleness",
 ] as const;
 export type PromiseName = (typeof PROMISES)[number];
 
@@ -52,11 +54,8 @@ const MAKE: Readonly<Record<PromiseName, (asker: Asker, plan: Asked) => Customer
   documents: (asker) => new Texts(asker),
   backups: (asker) => new Archivist(asker),
   rules: (asker, plan) => new Persons(asker, hasSoundClocks(plan)),
-  devices: (asker, plan) =>
-    new Devices(
-      asker,
-      FORGETFUL.some((fault) => plan.faults.has(fault)),
-    ),
+  devices: (asker, plan) => new Devices(asker, hasAny(plan, FORGETFUL)),
+  staleness: (asker, plan) => new BoundedReads(asker, hasAny(plan, GOING_BACK)),
 };
 
 /** With these faults a write that was confirmed may be lost, or a node may forget a request's name. */
@@ -64,6 +63,11 @@ const FORGETFUL: readonly Fault[] = [
   ...(["rollback", "damage", "emptied", "remove", "wrong-clock"] as const),
   ...(["emptied-shard", "old-directory", "holders", "absent-holder", "lost-mover"] as const),
 ];
+
+/** With these faults a node may start with less than it had. */
+const GOING_BACK: readonly Fault[] = ["rollback", "damage", "emptied", "emptied-shard", "old-directory"];
+
+const hasAny = ({ faults }: Asked, some: readonly Fault[]): boolean => some.some((fault) => faults.has(fault));
 
 /** What a plan says of customers. */
 interface Asked {

@@ -141,6 +141,9 @@ const BRIEF_PACE: Pace = { heartbeatMs: 2_000, syncIntervalMs: 4_000, gossip: "g
 /** One in so many small seeds has devices, whose queues may take half a minute longer to empty. */
 const DEVICES_EACH = 16;
 const DEVICES_AT = 7;
+/** One in so many has reads with a bound on their staleness. */
+const BOUNDED_EACH = 8;
+const BOUNDED_AT = 6;
 const isAway = (fault: Fault): boolean => fault === "away";
 
 export function drawPlan(options: PlanOptions): Plan {
@@ -208,11 +211,12 @@ function strainOf({ seed, promises, faults }: PlanOptions): (typeof STRAINS)[num
  *  named: with these they take minutes, and gigabytes. */
 function drawPromises(seed: number, moves: MoveOutline | null): readonly PromiseName[] {
   const rng = seededRng(seed + 0x9a17);
-  const drawn = PROMISES.filter((name) => name !== "rules" && name !== "devices");
+  const drawn = PROMISES.filter((name) => name !== "rules" && name !== "devices" && name !== "staleness");
   const persons = seed % PERSONS_EACH === PERSONS_AT ? (["rules"] as const) : [];
   const devices = seed % DEVICES_EACH === DEVICES_AT ? (["devices"] as const) : [];
-  if (moves) return [...(moves.hasCustomers ? [pick(drawn, rng), ...persons] : []), ...devices];
-  return [...drawn.filter(() => rng.below(2) === 0), ...persons, ...devices];
+  const bounded = seed % BOUNDED_EACH === BOUNDED_AT ? (["staleness"] as const) : [];
+  if (moves) return [...(moves.hasCustomers ? [pick(drawn, rng), ...persons] : []), ...devices, ...bounded];
+  return [...drawn.filter(() => rng.below(2) === 0), ...persons, ...devices, ...bounded];
 }
 
 /** Short enough for a region to be away for longer, where one is to be.

@@ -39,6 +39,7 @@ import { kv, ops } from "./records/kv.ts";
 import { keyHistory, SIBLINGS_TYPE } from "./records/kv-read.ts";
 import { MERGE_PATCH_TYPE, OPS_TYPE } from "./records/kv-write.ts";
 import { getReceipt, VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
+import { BOUND_PARAMETERS } from "./request/context.ts";
 import { changeGossipKeys, listGossipKeys } from "./security/gossip-keys.ts";
 import { accessRoutes } from "./security/routes.ts";
 import { serviceRoutes } from "./services/routes.ts";
@@ -62,6 +63,7 @@ const WRITE_HEADERS = [
 const READ_HEADERS = ["Starling-Session", "If-None-Match"];
 const NOT_MET =
   "`level-not-met`: written here, and not yet where `w` asked for; `have`, `missing` and `receipt` say more";
+const TOO_STALE = "`session-not-met`, `level-not-met`; `staleness-not-met`: `late` names the members";
 const TOKENS = `Starling-Context and Starling-Session are opaque and at most ${MAX_TOKEN_CHARS} characters; one that would be longer is left out, and Starling-Context-Omitted or Starling-Session-Omitted says so.`;
 
 export function makeRoutes(api: Api): Route[] {
@@ -106,11 +108,14 @@ function dataRoutes(api: Api): Route[] {
       id: "listKeys",
       right: "read keys",
       response: "records.keyPage",
-      responseHeaders: [...HEADERS.session, "Starling-Staleness"],
+      responseHeaders: [...HEADERS.session, "Starling-Staleness", "Starling-Late"],
       summary: "Lists keys in the order of their UTF-8 bytes",
-      query: ["prefix", "delimiter", "limit", "cursor", "values", "partial", "r", "timeoutMs"],
+      query: ["prefix", "delimiter", "limit", "cursor", "values", "partial", "r", "timeoutMs", ...BOUND_PARAMETERS],
       headers: ["Starling-Session"],
-      answers: { 200: "a page of keys with type, size and conflict mark, which may be empty; `cursor` goes on" },
+      answers: {
+        200: "a page of keys with type, size and conflict mark, which may be empty; `cursor` goes on",
+        504: TOO_STALE,
+      },
       handle,
     },
     {
@@ -142,11 +147,11 @@ function keyRoutes(api: Api, handle: Route["handle"]): Route[] {
       id: "getRecord",
       right: "read key",
       response: "records.readValue",
-      responseHeaders: HEADERS.read,
+      responseHeaders: [...HEADERS.read, "Starling-Late"],
       summary: `Returns the value of a record that shows. ${TOKENS}`,
-      query: ["view", "siblings", "int", "key64", "r", "timeoutMs"],
+      query: ["view", "siblings", "int", "key64", "r", "timeoutMs", ...BOUND_PARAMETERS],
       headers: READ_HEADERS,
-      answers: { 200: "the value", 304: "unchanged", 404: "`unknown` or `deleted`" },
+      answers: { 200: "the value", 304: "unchanged", 404: "`unknown` or `deleted`", 504: TOO_STALE },
       types: ["*/*", JSON_BODY, SIBLINGS_TYPE],
       handle,
     },
@@ -235,7 +240,7 @@ function recordRoutes(api: Api): Route[] {
       response: "records.batchResults",
       responseHeaders: [...HEADERS.session, "Preference-Applied"],
       summary: "Makes many puts, operations, deletes and gets. The writes are committed together",
-      query: ["atomic", "w", "r", "timeoutMs"],
+      query: ["atomic", "w", "r", "timeoutMs", "maxStaleness"],
       headers: ["Idempotency-Key", "Starling-Session", "Starling-Reason", "Prefer"],
       body: { [JSON_BODY]: batchSchema },
       answers: { 200: "a result per item", 504: NOT_MET },

@@ -19,6 +19,10 @@ export const PANELS: Readonly<Record<string, Panel>> = {
     unit: "reqps",
   },
   "Writes that another node lacks": { expr: "max by (job, instance, peer) (starling_peer_lag_entries)", unit: "short" },
+  "Proven lag behind each region": {
+    expr: "max by (job, writer_region) (starling_region_staleness_seconds)",
+    unit: "s",
+  },
   "Commits: 99 % take": { expr: p99("starling_commit_seconds_bucket"), unit: "s" },
   "Writing 4 KiB to the disk takes": {
     expr: `rate(starling_disk_sync_seconds_sum[5m]) / rate(starling_disk_sync_seconds_count[5m])`,

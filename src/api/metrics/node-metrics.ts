@@ -1,3 +1,4 @@
+import { groupBy } from "../../core/kernel/group-by.ts";
 import type { GrayReason, PeerSync } from "../../replica/api.ts";
 import type { Value } from "./metric.ts";
 import {
@@ -162,6 +163,14 @@ export const NODE_METRICS: Metrics = {
   starling_peer_behind_entries: gauge(
     "Entries that this peer showed and we lack.",
     byPeer(({ behindEntries }) => behindEntries),
+  ),
+  starling_region_staleness_seconds: gauge(
+    "This node provably has all that the other nodes of this region wrote longer ago, outside homes; Inf without a proof.",
+    ({ status }) =>
+      [...groupBy(status.peers, ({ region }) => region)].map(([region, peers]) => ({
+        labels: { writer_region: region },
+        value: Math.max(...peers.map(({ stalenessMs }) => stalenessMs ?? Number.POSITIVE_INFINITY)) / 1_000,
+      })),
   ),
   starling_peer_differences: gauge(
     "Partitions that differed at the last comparison.",

@@ -87,7 +87,7 @@ export async function meetSession(
 }
 
 /** A node for which the bucket is closed may have missed the switch, and with it writes in the new home. Throws Unavailable. */
-async function mustBeBeforeSwitch(local: LocalShard, bucket: string, timeoutMs: number): Promise<void> {
+export async function mustBeBeforeSwitch(local: LocalShard, bucket: string, timeoutMs: number): Promise<void> {
   if (local.plane.state?.moves.get(bucket)?.phase === "closing")
     await local.plane.read(timeoutMs).catch((error: unknown) => {
       if (!(error instanceof InputError || error instanceof Unavailable)) throw error;

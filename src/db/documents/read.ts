@@ -6,6 +6,7 @@ import { asOf } from "../../replica/documents/history.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { meetSession, type SessionState, sessionAfterRead } from "../consistency/session.ts";
+import { stalenessText } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { absenceOf, placeOf, type Read, readOf } from "../records/read.ts";
@@ -118,7 +119,7 @@ function stateAfter(
   read: ReadResult,
 ): SessionState & Pick<DocumentRead, "staleness"> {
   const session = sessionAfterRead(local, before, read);
-  return { session, dependsOnSession: before.length > 0, staleness: local.staleness() };
+  return { session, dependsOnSession: before.length > 0, staleness: stalenessText(local) };
 }
 
 async function bodyOf(doc: OpenDocument, { form, field, since }: Selection): Promise<DocumentRead["body"]> {

@@ -8,6 +8,7 @@ import { scanning, sizeOfRead } from "../../security/auth/covered-keys.ts";
 import type { KeyRange, RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../consistency/session.ts";
+import { type Freshness, joinLate, meetBound, mustOfferBound, stalenessText } from "../consistency/staleness.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { renumbered, SHARD_PARTITIONS } from "../consistency/vector-codec.ts";
 import type { Context } from "../context.ts";
@@ -47,7 +48,7 @@ export interface ScanRequest extends KeyPrefix {
   readonly cursor?: string | undefined;
 }
 
-export interface KeyPage {
+export interface KeyPage extends Freshness {
   /** Undefined without a delimiter. */
   readonly folders: readonly string[] | undefined;
   readonly items: readonly RawJson[];
@@ -55,8 +56,6 @@ export interface KeyPage {
   readonly cursor: string | null;
   /** The names of the shards whose keys the page lacks. */
   readonly missing: readonly string[];
-  /** How old the oldest shard's view can be, as `120ms` or `unknown`. */
-  readonly staleness: string;
   /** The session after this page. Null if it is too long. */
   readonly session: string | null;
   /** True if the page depends on what the caller's session had seen before. */
@@ -67,6 +66,7 @@ export async function scan(router: Router, context: Context, request: ScanReques
   const { everywhere } = router;
   const { bucket, prefix, delimiter, cursor } = request;
   context.caller.mustAnyRecord("read", bucket);
+  mustOfferBound(everywhere, context);
   const scope = `list\0${bucket}\0${prefix}${delimiter && `\0${delimiter}`}`;
   const after = cursor === undefined ? undefined : everywhere.tokens.openCursor(scope, cursor)[0];
   const { entries, next, parts, missing } = await readUnmoved(router, () => gather(router, context, request, after));
@@ -78,6 +78,7 @@ export async function scan(router: Router, context: Context, request: ScanReques
     cursor: next === null ? null : everywhere.tokens.cursor(scope, [next]),
     missing,
     staleness: missing.length > 0 ? "unknown" : oldestOf(parts.map(({ staleness }) => staleness)),
+    late: context.bound && joinLate(parts.map(({ late }) => late)),
     session: await router.sessions.after(before, seen),
     dependsOnSession: before.length > 0,
   };
@@ -128,12 +129,15 @@ export const stretchSchema = z.object({
 });
 
 const askedSchema = rangeSchema.extend({ delimiter: z.string(), withValues: z.boolean() });
-const pageSchema = stretchSchema.extend({ seen: z.string(), staleness: z.string() });
+const pageSchema = stretchSchema.extend({
+  seen: z.string(),
+  staleness: z.string(),
+  late: z.array(z.string()).optional(),
+});
 
-interface ShardPage extends ScanPage {
+interface ShardPage extends ScanPage, Freshness {
   /** With the numbers that partitions have in tokens. */
   readonly seen: readonly PartitionSeen[];
-  readonly staleness: string;
 }
 
 export const KEY_PAGE: ShardOp<z.infer<typeof askedSchema>, ShardPage> = {
@@ -149,6 +153,7 @@ export const KEY_PAGE: ShardOp<z.infer<typeof askedSchema>, ShardPage> = {
   async run(local, context, { after, delimiter, withValues, ...range }) {
     const { bucket } = range;
     await mustBeReadable(local);
+    const late = await meetBound(local, context, bucket);
     await meetSession(local, context, { bucket });
     const from = after === undefined ? range : { ...range, after };
     const own = scanning(local.replica, context.caller.keyRanges("read", bucket));
@@ -161,7 +166,7 @@ export const KEY_PAGE: ShardOp<z.infer<typeof askedSchema>, ShardPage> = {
       ...rows.map(({ row, facts }): Entry => [row.key, toJson(itemView(row, facts, withValues))]),
     ];
     const seen = rows.map(({ row }) => ({ partition: row.partition, vector: row.sessionVector }));
-    return { entries, next: next?.key ?? null, seen: forSession(local, seen), staleness: local.staleness() };
+    return { entries, next: next?.key ?? null, seen: forSession(local, seen), staleness: stalenessText(local), late };
   },
 };
 

@@ -5,6 +5,7 @@ import type { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import { durabilityStatusOf, notMet, notMetAt } from "../consistency/durability.ts";
 import { sessionAfter, sessionOf } from "../consistency/session.ts";
+import { mustOfferBound } from "../consistency/staleness.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { renumbered, SHARD_PARTITIONS } from "../consistency/vector-codec.ts";
 import type { Context } from "../context.ts";
@@ -102,6 +103,7 @@ export async function routeBatch(router: Router, context: Context, batch: Batch)
   const { everywhere } = router;
   const { batchItems } = everywhere.config.limits;
   if (batch.items.length > batchItems) throw tooManyItems(batchItems);
+  mustOfferBound(everywhere, context);
   const parts = plan(router, context, batch);
   if (parts.every(({ shard }) => shard === EVERYWHERE)) return batchAt(everywhere, context, batch);
   const before = sessionOf(everywhere, context);

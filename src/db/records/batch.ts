@@ -10,6 +10,7 @@ import { durableText, waitsFor } from "../consistency/durability.ts";
 import { readLevel, usualLevel, type WriteLevel, writeLevel } from "../consistency/levels.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession, type SessionState, sessionOf } from "../consistency/session.ts";
+import { meetBound } from "../consistency/staleness.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { followSession } from "../consistency/write-order.ts";
 import type { WritePosition } from "../consistency/write-position.ts";
@@ -141,6 +142,7 @@ async function meetAll(
   items: readonly BatchItem[],
 ): Promise<readonly PartitionSeen[]> {
   const read = items.filter(({ action }) => action === "get").map(({ bucket }) => bucket);
+  for (const bucket of context.bound ? new Set(read) : []) await meetBound(local, context, bucket);
   const oneOfLevel = new Map(read.map((bucket) => [context.readLevel ?? usualLevel(local, "r", bucket), bucket]));
   let seen: readonly PartitionSeen[] = [];
   for (const bucket of oneOfLevel.values()) seen = await meetSession(local, context, { bucket });

@@ -138,6 +138,7 @@ const readJson = z.object({
     })
     .nullable(),
   staleness: text,
+  late: z.array(text).optional(),
 });
 
 /** A read travels as its row, and the asking node makes the view of it.

@@ -3,6 +3,7 @@ import type { Shard } from "../../cluster/placement/shard-map.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isPlain, meetSession, type SessionState, sessionAfterRead } from "../consistency/session.ts";
+import { type Freshness, meetBound, stalenessText } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
 import type { LoadedRecord } from "../documents/document-loader.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
@@ -11,7 +12,7 @@ import { rfc3339 } from "../values/rfc3339.ts";
 
 // A read of one key at its replica, after the wait that its consistency level or its session asks for.
 
-export interface Read extends SessionState {
+export interface Read extends SessionState, Freshness {
   readonly key: RowKey;
   readonly shard: Shard;
   /** The row, which is empty if the key is absent. */
@@ -20,8 +21,6 @@ export interface Read extends SessionState {
   readonly view: RecordView | null;
   /** Null if the record exists. */
   readonly absence: Absence | null;
-  /** How old the replica's data can be, as `120ms` or `unknown`. */
-  readonly staleness: string;
 }
 
 export interface Absence {
@@ -47,11 +46,13 @@ export async function readRecord<T>(
   render: (read: Read) => T,
 ): Promise<T> {
   context.caller.mustRecord("read", key.bucket, key.key);
+  const late = context.bound && (await meetBound(local, context, key.bucket));
   const before = isPlain(local, context, key.bucket) ? NOTHING : await meetSession(local, context, placeOf(local, key));
   let read = await local.replica.read(key);
   let facts = local.recordViewOf(key, read);
   if (facts?.lacksDocument) ({ read, facts } = await local.loadDocuments(key, { read, facts }));
-  return render(readOf(local, key, { read, facts }, before, facts ? null : await absenceOf(local, key)));
+  const found = readOf(local, key, { read, facts }, before, facts ? null : await absenceOf(local, key));
+  return render(late ? { ...found, late } : found);
 }
 
 export function readOf(
@@ -69,7 +70,7 @@ export function readOf(
     absence,
     session: sessionAfterRead(local, before, read),
     dependsOnSession: before.length > 0,
-    staleness: local.staleness(),
+    staleness: stalenessText(local),
   };
 }
 

@@ -5,6 +5,7 @@ import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callerFrom, grantsText } from "../../security/auth/principal.ts";
+import { boundFrom, boundParameters } from "../consistency/bound-parameters.ts";
 import { type Context, TIMEOUT_MS_MAX } from "../context.ts";
 import type { DatabaseDeps } from "../deps.ts";
 import { PROBLEM_TYPE, type Problem } from "../problems.ts";
@@ -104,7 +105,8 @@ export function bytesOf(body: Uint8Array | string = EMPTY_BYTES): Uint8Array {
 export function headOf(op: { name: string; isRead: boolean }, context: Context, request: WireRequest): RequestHead {
   const { caller, requestId, from, session, idempotencyKey, reason, readLevel, writeLevel, timeoutMs } = context;
   const { method = op.isRead ? "GET" : "POST", path = `/${op.name}`, named = "" } = request;
-  const parameters = { r: readLevel, w: writeLevel, timeoutMs: timeoutMs?.toString(), ...request.parameters };
+  const terms = { r: readLevel, w: writeLevel, timeoutMs: timeoutMs?.toString(), ...boundParameters(context.bound) };
+  const parameters = { ...terms, ...request.parameters };
   const search = defined(parameters).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
   const headers = {
     "starling-session": session,
@@ -143,6 +145,7 @@ export function received(head: RequestHead, bytes: Uint8Array = EMPTY_BYTES): [C
     session: headers["starling-session"],
     readLevel: parameters.get("r") ?? undefined,
     writeLevel: parameters.get("w") ?? undefined,
+    bound: boundFrom(parameters),
     timeoutMs: timeoutIn(parameters.get("timeoutMs")),
     idempotencyKey: headers["idempotency-key"],
     reason: reason && fromUtf8(Uint8Array.from(reason, (char) => char.charCodeAt(0))),

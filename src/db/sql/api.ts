@@ -1,5 +1,6 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { AgreedTable, Column } from "../../core/metadata/tables.ts";
+import type { StalenessBound } from "../../replica/api.ts";
 import type { Reads } from "./row-security.ts";
 
 // The interface of SQL queries and live queries, for the protocols that offer them.
@@ -19,6 +20,12 @@ export interface Query {
   readonly params: readonly SqlValue[];
   /** For the statement, the rows of other keys don't exist, nor do tables that can have only such rows. */
   readonly reads: Reads;
+  /** How old the rows may be. Live queries take none. */
+  readonly bound?: TimedBound | undefined;
+}
+
+export interface TimedBound extends StalenessBound {
+  readonly timeoutMs: number;
 }
 
 export interface ResultColumn {
@@ -30,6 +37,8 @@ export interface ResultColumn {
 export interface QueryResult {
   readonly columns: readonly ResultColumn[];
   readonly rows: readonly (readonly SqlValue[])[];
+  /** For a query with a bound: the owners whose writes the rows may lack. */
+  readonly late?: readonly string[] | undefined;
 }
 
 /** A row of a live query. Its `id` is the same at every node: it is made from the keys among the row's columns, else from the
@@ -106,7 +115,7 @@ export interface QueriesApi {
   /** The tables that the caller sees. Asks the keepers of those in homes. Never rejects. */
   statuses(reads: Reads): Promise<readonly TableStatus[]>;
   /** Runs a statement. Rejects with InputError: `bad-sql`, `bad-params`, `table-building`, `query-too-long`, `too-many-rows`,
-   *  `too-heavy`, `too-many-queries`, `no-queries`, `catching-up`; with homes also `apart`, `lives-elsewhere`, `table-waits`,
+   *  `too-heavy`, `too-many-queries`, `no-queries`, `catching-up`, `staleness-not-met`; with homes also `apart`, `lives-elsewhere`, `table-waits`,
    *  `no-keeper`. */
   run(query: Query): Promise<QueryResult>;
   /** Starts a live query. Rejects as `run` does if it can't begin. */

@@ -1,10 +1,13 @@
 import { type ChangedKeys, type PartitionSeen, StoreFailedError, Unavailable } from "../../replica/api.ts";
 import type { Timer } from "../../runtime/env/env.ts";
+import { pollUntil } from "../../runtime/env/timeout.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
+import { reachBound } from "../consistency/staleness.ts";
+import type { TimedBound } from "./api.ts";
 import { type Copied, type KeptTable, TableDamaged, type TableSink, type Watermark } from "./backend.ts";
 import { ChangeBatch } from "./change-batch.ts";
 import { type Found, type TableRow, tableRow } from "./rows.ts";
-import type { MaterializerParts, TableMaterializer } from "./table-state.ts";
+import { type MaterializerParts, type TableMaterializer, tableIsLate } from "./table-state.ts";
 import { seenOf, UNFILLED } from "./watermarks.ts";
 
 // Incremental maintenance of a materialized view, from the replica's change feed.
@@ -42,6 +45,9 @@ export class Materializer implements TableMaterializer {
   #endedMs = 0;
   /** Commits in any bucket since the last page. */
   #others = 0;
+  /** How many changes of its records were noted, and how many of them the rows have. */
+  #noted = 0;
+  #applied = 0;
   #timer: Timer | null = null;
   #wake: (() => void) | null = null;
   #stopped = false;
@@ -68,6 +74,7 @@ export class Materializer implements TableMaterializer {
   note(key: RowKey): void {
     this.#others += 1;
     if (!this.#wants(key)) return;
+    this.#noted += 1;
     this.#changes.noteCommit(key);
     this.rouse();
   }
@@ -75,6 +82,17 @@ export class Materializer implements TableMaterializer {
   /** Records that have changed, but whose rows still show their earlier state. */
   get behind(): number {
     return this.#stuck.size;
+  }
+
+  async reach(bound: TimedBound): Promise<readonly string[]> {
+    const { env, replica, mayHaveMoved } = this.#o;
+    const untilMs = env.clock.monotonicMs() + bound.timeoutMs;
+    const late = await reachBound(replica, bound, bound.timeoutMs);
+    const noted = this.#noted;
+    const isMoving = (): boolean => mayHaveMoved?.(this.table) ?? false;
+    const isCurrent = (): boolean => this.isReady && this.#applied >= noted && !isMoving();
+    if (await pollUntil(env, isCurrent, untilMs - env.clock.monotonicMs())) return late;
+    throw tableIsLate(this.table, bound, isMoving() ? "is moving to another home" : "is still applying changes");
   }
 
   /** Wakes the keeper, because something may have changed. */
@@ -283,7 +301,9 @@ export class Materializer implements TableMaterializer {
    *  change while others are read are read again, until none has changed. */
   async #catchUp(file: TableSink): Promise<void> {
     let moment = new ChangeBatch();
+    let noted = 0;
     for (let isWhole = false; !isWhole; ) {
+      noted = this.#noted;
       const { keys, seen } = await this.#changes.take();
       if (!this.#changes.reachesBack()) return; // all records will be read again
       for (const key of keys) this.#stuck.set(key.key, key);
@@ -303,6 +323,7 @@ export class Materializer implements TableMaterializer {
       isWhole &&= !this.#changes.hasAnyChanged(moment.keys);
     }
     await this.#write(file, moment);
+    if (this.#stuck.size === 0 && !this.#stopped) this.#applied = noted;
   }
 
   /** Reads records, except damaged ones that can't be healed now. */
@@ -358,8 +379,10 @@ export class Materializer implements TableMaterializer {
   async #quiet(file: TableSink): Promise<void> {
     await this.#pause(MARK_MS, true);
     if (this.#changes.isWaiting || !this.#changes.reachesBack()) return;
+    const noted = this.#noted;
     const { keys, seen } = await this.#changes.take();
     for (const key of keys) this.#stuck.set(key.key, key);
+    if (this.#stuck.size === 0) this.#applied = noted;
     this.#seen = seen;
     const mark = keys.length === 0 && !this.#stopped ? this.#markIfDue() : null;
     if (mark) await file.write([], [], mark);

@@ -3,11 +3,21 @@ import { areSame } from "../../core/kernel/key-ranges.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
-import { type LiveEvent, type LiveQuery, type Query, type QueryResult, TableMissing, type TableStatus } from "./api.ts";
+import { joinLate } from "../consistency/staleness.ts";
+import {
+  type LiveEvent,
+  type LiveQuery,
+  type Query,
+  type QueryResult,
+  TableMissing,
+  type TableStatus,
+  type TimedBound,
+} from "./api.ts";
 import type { Engine, EngineQuery } from "./backend.ts";
 import { LiveQueryLimits, LiveQueryScheduler } from "./live-query-limits.ts";
 import { rowsSeen, sees, seesProgress } from "./row-security.ts";
 import { readStatement } from "./statement.ts";
+import type { TableMaterializer } from "./table-state.ts";
 import { Tables, type TablesParts } from "./tables.ts";
 
 // Runs statements and live queries on the local materialized tables.
@@ -51,7 +61,23 @@ export class Queries {
 
   async run(query: Query): Promise<QueryResult> {
     this.#mustBeReady();
-    return this.#asking(query, (engine, ask) => engine.run(ask));
+    const run = (): Promise<QueryResult> => this.#asking(query, (engine, ask) => engine.run(ask));
+    return query.bound ? this.#runBounded(query, query.bound, run) : run();
+  }
+
+  /** Only SQLite can tell a table from a column, so each table counts whose name is a word of the statement. */
+  async #runBounded(query: Query, bound: TimedBound, run: () => Promise<QueryResult>): Promise<QueryResult> {
+    const { words } = readStatement(query.sql, query.params);
+    const reached = new Map<TableMaterializer, readonly string[]>();
+    // Another version of a table may take over meanwhile.
+    for (;;) {
+      const named = this.#tables.answering.filter(({ table }) => words.has(table.table) && sees(query.reads, table));
+      const left = named.filter((one) => !reached.has(one));
+      if (left.length === 0) break;
+      await Promise.all(left.map(async (one) => reached.set(one, await one.reach(bound))));
+    }
+    this.#mustBeReady();
+    return { ...(await run()), late: joinLate([...reached.values()]) };
   }
 
   async subscribe(query: Query): Promise<LiveQuery> {

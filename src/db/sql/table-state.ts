@@ -1,8 +1,10 @@
 import type { Policies } from "../../core/conflicts/policy.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ExpiredKeys, ReplicaApi } from "../../replica/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { TableState } from "./api.ts";
+import { notMet } from "../consistency/staleness.ts";
+import type { TableState, TimedBound } from "./api.ts";
 import type { KeptTable, TableFiles, TableSink } from "./backend.ts";
 
 // The interface and the status of a materialized table, alike with and without a home.
@@ -18,6 +20,8 @@ export interface TableMaterializer extends Omit<TableState, "state"> {
   rouse(): void;
   /** Called if the table's file can't be read: the table is then built again. */
   damage(): void;
+  /** Waits until the rows meet the bound, and returns the owners that were left out. Throws 504 `staleness-not-met`. */
+  reach(bound: TimedBound): Promise<readonly string[]>;
   stop(): Promise<void>;
 }
 
@@ -25,7 +29,10 @@ export interface TableMaterializer extends Omit<TableState, "state"> {
 export type OnChange = (materializer: TableMaterializer, keys?: readonly string[]) => void;
 
 export interface MaterializerParts {
-  readonly replica: Pick<ReplicaApi, "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners"> & {
+  readonly replica: Pick<
+    ReplicaApi,
+    "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners" | "watermarks"
+  > & {
     readonly ends: Pick<ExpiredKeys, "nowMs" | "between">;
     /** Brings all records to their place in the file that `TableSink.copy` reads. */
     readonly placeRows: () => Promise<void>;
@@ -44,4 +51,10 @@ export function stateOf(materializer: TableMaterializer | null): TableState {
   const { isReady = false, done = 0, total = 0, behind = 0, problem = null } = materializer ?? {};
   const state = problem !== null ? "failed" : isReady ? "ready" : "building";
   return { state, done, total: Math.max(done, total), behind, problem };
+}
+
+/** The 504 for a table whose rows are behind its records. */
+export function tableIsLate({ table }: KeptTable, bound: TimedBound, why: string): ProblemError {
+  const message = `${notMet(bound, bound.timeoutMs)}: table ${table} ${why}. Ask again, or wait longer (timeoutMs)`;
+  return new ProblemError("staleness-not-met", message, { members: { late: [] } });
 }

@@ -63,10 +63,15 @@ export class Tables {
 
   /** The tables that can answer queries. */
   get ready(): readonly KeptTable[] {
+    return this.answering.map(({ table }) => table);
+  }
+
+  /** Those who keep them. */
+  get answering(): readonly TableMaterializer[] {
     return [...(this.#wanted?.values() ?? [])].flatMap(({ table, firstShard }) => {
       const kept = this.#kept.get(table);
       const materializer = kept?.now.isReady ? kept.now : kept?.before;
-      return materializer?.isReady && materializer.table.firstShard === firstShard ? [materializer.table] : [];
+      return materializer?.isReady && materializer.table.firstShard === firstShard ? [materializer] : [];
     });
   }
 

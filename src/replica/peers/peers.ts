@@ -32,6 +32,9 @@ import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { PeerSync } from "../types/status.ts";
 import type { Traces } from "../types/traces.ts";
+import { READS_WATERMARKS } from "../watermarks/codec.ts";
+import { WatermarkSender } from "../watermarks/sender.ts";
+import { Watermarks } from "../watermarks/watermarks.ts";
 import type { Received } from "../write/jobs.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { FormerHolders } from "./former-holders.ts";
@@ -81,6 +84,7 @@ export class Peers implements PeerHost {
   /** Accepts all links that peers open to this node. */
   readonly peerListener: PeerListener;
   readonly formerHolders: FormerHolders;
+  readonly watermarks: Watermarks;
   readonly #mine: Omit<Hello, "traffic">;
   #outgoing: readonly OutboundPeer[] = [];
   readonly #quorumFence: QuorumFence;
@@ -101,9 +105,11 @@ export class Peers implements PeerHost {
     this.#quorumFence = new QuorumFence(options.partitions, () => this.#outgoing);
     const { env, layout, heartbeatMs, attribute } = options;
     const { cluster, node } = options.config;
-    const features = env.packing ? [READS_PACKED] : [];
+    const features = [READS_WATERMARKS, ...(env.packing ? [READS_PACKED] : [])];
     this.#mine = { ...makeHello({ cluster, node, layout }, env.sha256), features };
     this.wanCompression = options.wanCompression;
+    const ask = (id: NodeId): void => this.#outgoing.find((peer) => peer.node === id)?.askWatermark();
+    this.watermarks = new Watermarks({ env, owners: options.owners, partitions: options.partitions, ask });
     this.peerListener = new PeerListener({ env, mine: this.#mine, heartbeatMs, attribute });
     this.peerListener.serve(["delta", "bulk"], new InboundPeers(this, this.#answers()));
     this.formerHolders = new FormerHolders(this, options.catchUp);
@@ -153,6 +159,7 @@ export class Peers implements PeerHost {
     this.#isStarted = false;
     for (const peer of this.outgoing) peer.stop();
     this.formerHolders.stop();
+    this.watermarks.stop();
     this.peerListener.stop();
   }
 
@@ -205,7 +212,8 @@ export class Peers implements PeerHost {
   }
 
   #answers(): PeerHandlers {
-    const { repair, copies, startRepair, onHint } = this.#o;
+    const { repair, copies, startRepair, onHint, owners } = this.#o;
+    const sender = new WatermarkSender(this.partitions, owners);
     return {
       sync: (message) => this.#answerSync(message),
       rows: repair.answerRows,
@@ -214,6 +222,7 @@ export class Peers implements PeerHost {
       copyClose: (id) => copies.close(id),
       repair: startRepair,
       hint: onHint,
+      watermarks: () => sender.open(),
     };
   }
 

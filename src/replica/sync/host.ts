@@ -9,6 +9,7 @@ import type { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { PeerSync } from "../types/status.ts";
 import type { Traces } from "../types/traces.ts";
+import type { Watermarks } from "../watermarks/watermarks.ts";
 import type { Received } from "../write/jobs.ts";
 import type { WanCompression } from "./wan-compression.ts";
 
@@ -33,6 +34,7 @@ export interface PeerHost {
   readonly syncIntervalMs: number;
   readonly heartbeatMs: number;
   readonly wanCompression: WanCompression;
+  readonly watermarks: Pick<Watermarks, "open" | "noteRound" | "stalenessMsOf">;
   partition(id: number): Partition;
   maySendTo(node: string): boolean;
   hello(traffic: "delta" | "bulk"): Hello;

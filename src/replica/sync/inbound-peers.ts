@@ -4,6 +4,7 @@ import { parseActorId } from "../../core/kernel/ids.ts";
 import { type Hello, parseBody } from "../../runtime/transport/frames.ts";
 import type { PeerService } from "../../runtime/transport/listener.ts";
 import type { PeerHint } from "../types/records.ts";
+import { READS_WATERMARKS } from "../watermarks/codec.ts";
 import type { PeerHost } from "./host.ts";
 import type { CopiedRows, CopyOpen, CopyOpened, CopyRead, RowsRequest, RowsResponse } from "./messages.ts";
 import {
@@ -29,6 +30,7 @@ export interface PeerHandlers {
   copyClose(id: number): Promise<void>;
   repair(): void;
   hint(hint: PeerHint): void;
+  watermarks(): () => Uint8Array;
 }
 
 const RANGE_RECORDS = 512;
@@ -49,6 +51,10 @@ export class InboundPeers implements PeerService {
 
   vectors(): Uint8Array[] {
     return this.#host.partitions.map(({ state }) => state.vector.encode());
+  }
+
+  watermarks({ traffic, features }: Hello): (() => Uint8Array) | undefined {
+    return traffic === "delta" && features.includes(READS_WATERMARKS) ? this.#answers.watermarks() : undefined;
   }
 
   hint(body: unknown): void {

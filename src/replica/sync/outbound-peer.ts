@@ -11,6 +11,7 @@ import { type ClockExchange, type Link, LinkError } from "../../runtime/transpor
 import type { PeerHint } from "../types/records.ts";
 import type { GrayReason, PeerSync } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
+import { READS_WATERMARKS } from "../watermarks/codec.ts";
 import { AntiEntropy } from "./anti-entropy.ts";
 import { BulkLink } from "./bulk-link.ts";
 import { DeltaPush } from "./delta-push.ts";
@@ -135,6 +136,7 @@ export class OutboundPeer implements BulkSource {
           // A bulk link's answers wait behind megabytes of rows.
           if (traffic === "delta") this.#beat(exchange);
         },
+        onWatermark: this.#host.watermarks.open(this.node),
         onStall: (lateMs) => {
           if (traffic === "delta") this.#phiAccrual.slept(lateMs, this.#env.clock.monotonicMs());
         },
@@ -204,6 +206,10 @@ export class OutboundPeer implements BulkSource {
     return this.#delta?.request(op, body, timeoutMs) ?? Promise.reject(new LinkError(`no link to ${this.node}`));
   }
 
+  askWatermark(): void {
+    this.#delta?.askWatermark();
+  }
+
   bulk(): Promise<Link> {
     return this.#bulk.get();
   }
@@ -248,7 +254,7 @@ export class OutboundPeer implements BulkSource {
   async #runRound(eager: boolean): Promise<void> {
     const link = this.#delta;
     if (!link) return;
-    const beganMs = this.#env.clock.monotonicMs();
+    const began = { wallMs: this.#env.clock.wallMs(), monotonicMs: this.#env.clock.monotonicMs() };
     if (this.deltaPush.stalled) await this.#refreshOutbox(link);
     const session = new SyncSession(this.#host.syncHost());
     const askedMs = this.#env.clock.monotonicMs();
@@ -265,7 +271,8 @@ export class OutboundPeer implements BulkSource {
           this.#onEffect(effect, { askedMs, snapshot }, pulls, eager);
       effects = answer ? session.step({ kind: "message", message: answer }) : [];
     }
-    this.shownSinceMs = beganMs;
+    this.shownSinceMs = began.monotonicMs;
+    if (!this.features.includes(READS_WATERMARKS)) this.#host.watermarks.noteRound(this.node, began);
     await this.antiEntropy.all(link, pulls);
   }
 
@@ -350,6 +357,7 @@ export class OutboundPeer implements BulkSource {
       behindEntries: this.antiEntropy.behindEntries,
       sentBytes: this.#sentBytes + (this.#delta?.sentBytes ?? 0),
       receivedBytes: this.#receivedBytes + (this.#delta?.receivedBytes ?? 0),
+      stalenessMs: this.#host.watermarks.stalenessMsOf(this.node),
       rttMs: this.rttMs,
       phi: this.#phiAccrual.phi(this.#env.clock.monotonicMs()),
       gray: this.grayReasons(),

@@ -168,6 +168,8 @@ export interface PeerSync {
   readonly lagEntries: number | null;
   /** Entries that the peer showed and this node lacks; null while it has shown nothing. */
   readonly behindEntries: number | null;
+  /** All that the peer wrote more than this time ago is provably here (replica/watermarks); null without a proof. */
+  readonly stalenessMs: number | null;
   readonly sentBytes: number;
   readonly receivedBytes: number;
   readonly rttMs: number | null;

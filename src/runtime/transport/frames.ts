@@ -165,7 +165,7 @@ export const welcomeBody = z.object({
 });
 export type Welcome = z.infer<typeof welcomeBody>;
 /** Null from nodes of earlier versions, which don't tell their time. */
-export const pongBody = z.object({ wallMs: z.number().int() }).nullable();
+export const pongBody = z.object({ wallMs: z.number().int(), watermark: bytes.optional() }).nullable();
 export const refuseBody = z.object({
   reason: text,
   /** The version of the control state by which the caller is no member, or not the member that it claims to be. */

@@ -45,6 +45,10 @@ export interface LinkHandlers {
   /** Called when the other side told its time. If this handler is given, the link asks for the time at once, not only with the
    *  first heartbeat. */
   onClock?(exchange: ClockExchange): void;
+  /** Returns what goes with each pong (replica/watermarks). */
+  watermark?(): Uint8Array | undefined;
+  /** Takes that from the other side, with the moment at which its ping was sent. Throws InputError if the link must end. */
+  onWatermark?(watermark: Uint8Array, asked: Instant): void;
   /** Called when this process stood still for so long. */
   onStall?(lateMs: number): void;
   onClose(reason: string): void;
@@ -216,7 +220,7 @@ export class Link {
     }
     switch (frame.type) {
       case FRAME.ping:
-        this.send(FRAME.pong, { wallMs: Math.floor(this.#env.clock.wallMs()) });
+        this.#pong();
         return;
       case FRAME.pong:
         this.#onPong(frame.body);
@@ -248,16 +252,29 @@ export class Link {
     this.#ping(false);
   }
 
+  /** Asks for a watermark between two heartbeats. Callers share a ping that is under way, and ask again after its answer. */
+  askWatermark(): void {
+    if (this.#pings.every(({ isTimed }) => isTimed)) this.#ping(false);
+  }
+
   #ping(isTimed = !this.#pings.some((ping) => ping.isTimed)): void {
     if (this.#pings.length >= MAX_PINGS) return;
     this.#pings.push({ sent: this.#now(), isTimed });
     this.send(FRAME.ping, null);
   }
 
+  #pong(): void {
+    const wallMs = Math.floor(this.#env.clock.wallMs());
+    const watermark = this.#handlers.watermark?.();
+    this.send(FRAME.pong, watermark ? { wallMs, watermark } : { wallMs });
+  }
+
   #onPong(body: unknown): void {
     const pong = parseBody(pongBody, body);
     // A late answer taken for that of the next question makes the round trip too short, and a sound clock is accused.
     const ping = this.#pings.shift();
+    if (!ping && pong?.watermark) throw new InputError("bad-frame", "a watermark that nobody asked for");
+    if (ping && pong?.watermark) this.#handlers.onWatermark?.(pong.watermark, ping.sent);
     if (!ping?.isTimed) return;
     const answered = this.#now();
     this.rttMs = answered.monotonicMs - ping.sent.monotonicMs;

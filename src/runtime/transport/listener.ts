@@ -17,6 +17,8 @@ export interface PeerService {
   note?(body: unknown, caller: Hello): void;
   /** Takes a message that may be lost without harm. */
   hint?(body: unknown, caller: Hello): void;
+  /** Returns the function that makes the watermarks of a new link; undefined if its caller gets none. */
+  watermarks?(caller: Hello): (() => Uint8Array) | undefined;
   /** For a service that sends on the caller's link by itself. The result takes that link's notes instead of `note`. */
   linked?(link: Link, caller: Hello): LinkUser;
 }
@@ -118,6 +120,7 @@ export class PeerListener {
     const timer = env.timers.after(FIRST_FRAME_MS, () => link.close("no hello in time"));
     let caller: Caller | null = null;
     let user: LinkUser | undefined;
+    let watermark: (() => Uint8Array) | undefined;
     const handlers: LinkHandlers = {
       firstBytesMax: MAX_HELLO_BYTES,
       onFirst: (_, frame) => {
@@ -128,6 +131,7 @@ export class PeerListener {
         const { peerListener, hello, service } = caller;
         peerListener.#links.set(link, hello);
         user = service.linked?.(link, hello);
+        watermark = service.watermarks?.(hello);
         peerListener.onCaller(hello);
         return true;
       },
@@ -137,6 +141,7 @@ export class PeerListener {
         const answer = hello.traffic === "security" ? undefined : peerListener.#answers.get(op);
         return answer ? answer(op, body, hello) : service.answer(op, body, hello);
       },
+      watermark: () => watermark?.(),
       onNote: (body) => {
         const { service, hello } = present(caller, "notes come after the hello");
         if (user) return user.note(body);

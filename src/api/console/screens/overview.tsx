@@ -1,7 +1,7 @@
 import { groupBy } from "../compare.ts";
 import { hrefOf } from "../hash-route.ts";
 import { useAsked, type Watched } from "../node.ts";
-import { Ago, grouped, Table, Terminal, Waiting } from "../parts.tsx";
+import { Ago, grouped, lengthText, Table, Terminal, Waiting } from "../parts.tsx";
 import type { NodeView, Reach, Status, Summary } from "../response-types.ts";
 import { Warnings } from "./warnings.tsx";
 
@@ -34,7 +34,7 @@ export function Overview({ status, summary }: { status: Watched<Status>; summary
         <Ring regions={regions} reach={reach} />
       </div>
       <h2>Regions</h2>
-      <Table heads={["region", "nodes", "data", "as of"]} label="Regions">
+      <Table heads={["region", "nodes", "data", "as of", "proven lag"]} numbers={["proven lag"]} label="Regions">
         {regions.map(([region, nodes]) => {
           const worst = nodes.map(dataOf).sort((a, b) => b.rank - a.rank)[0];
           const alive = nodes.filter(({ state }) => state === "alive").length;
@@ -46,13 +46,24 @@ export function Overview({ status, summary }: { status: Watched<Status>; summary
               </td>
               <td class={worst?.tone}>{worst?.text}</td>
               <td>{worst?.asOf === undefined ? "now" : <Ago at={worst.asOf} />}</td>
+              <td class="number">{provenLagOf(nodes)}</td>
             </tr>
           );
         })}
       </Table>
+      <p class="quiet">{data.node} has every write that a region confirmed longer ago than its proven lag.</p>
       <Terminal path="/cluster/status" command="cluster status" />
     </>
   );
+}
+
+/** A node that is no owner has no `lag`, and confirms no write. */
+function provenLagOf(nodes: readonly NodeView[]): string {
+  const all = nodes.flatMap(({ lag }) => (lag ? [lag.stalenessMs ?? null] : []));
+  if (all.length === 0) return nodes.some(({ self }) => self) ? "none" : "–";
+  if (all.includes(null)) return "not known";
+  const lagMs = Math.max(...all.map(Number));
+  return lagMs < 60_000 ? `${(Math.ceil(lagMs / 100) / 10).toFixed(1)} s` : lengthText(lagMs);
 }
 
 interface DataState {

@@ -130,7 +130,9 @@ function toldView(told: ReceivedHealthReport | undefined): View {
 
 /** Log entries that still have to go to the peer, and to come from it; null if unknown. */
 function lagView(peer: PeerSync | undefined): View {
-  return peer ? { link: peer.link, to: peer.lagEntries, from: peer.behindEntries } : null;
+  if (!peer) return null;
+  const { link, lagEntries, behindEntries, stalenessMs } = peer;
+  return { link, to: lagEntries, from: behindEntries, stalenessMs: stalenessMs && Math.ceil(stalenessMs) };
 }
 
 /** `GET /cluster/nodes`, and `/cluster/peers`, which leaves out this node. */

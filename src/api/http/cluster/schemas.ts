@@ -42,9 +42,9 @@ const check = z
     detail: z.string(),
   })
   .openapi("Check");
-const lag = z.object({ link: z.string(), to: known, from: known }).openapi("Lag", {
+const lag = z.object({ link: z.string(), to: known, from: known, stalenessMs: known.optional() }).openapi("Lag", {
   description:
-    "`to`: entries that the other node lacks. `from`: entries that the other node has and the asked node lacks.",
+    "`to`: entries that the other node lacks. `from`: entries that the other node has and the asked node lacks. `stalenessMs`: the asked node provably has all that the other one wrote longer ago.",
 });
 const condition = z
   .object({

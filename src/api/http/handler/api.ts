@@ -72,6 +72,13 @@ export function addSessionState(headers: HeaderMap, { session, dependsOnSession 
   sendSession(headers, session);
 }
 
+/** A cache would make an answer with a bound older than that. */
+export function addLate(headers: HeaderMap, late: readonly string[] | undefined): void {
+  if (!late) return;
+  headers["cache-control"] = "no-store";
+  if (late.length > 0) headers["starling-late"] = late.join(", ");
+}
+
 export function sendSession(headers: HeaderMap, token: string | null): void {
   if (token === null) headers["starling-session-omitted"] = "too-large";
   else headers["starling-session"] = token;

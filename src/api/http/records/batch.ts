@@ -1,4 +1,4 @@
-import { present } from "../../../core/kernel/assert.ts";
+import { InputError, present } from "../../../core/kernel/assert.ts";
 import { PROBLEM_TYPE, problemOf } from "../../../db/problems.ts";
 import { type Batch, tooManyItems } from "../../../db/records/batch.ts";
 import { seenTermsOf } from "../../../db/records/seen-batch.ts";
@@ -21,12 +21,14 @@ export async function admitBatch(api: Api, call: HttpRequest): Promise<Batch> {
 
 async function readBatch(api: Api, call: HttpRequest): Promise<Batch> {
   const query = parseQuery(call.search);
-  checkParameters(query, ["atomic", "w", "r", "timeoutMs"]);
+  checkParameters(query, ["atomic", "w", "r", "timeoutMs", "maxStaleness"]);
   checkType(call, ["application/json"]);
   refuseClaim(call);
   const { bodyBytes, batchItems } = api.config.limits;
   const body = await readList(call, bodyBytes, batchItems, () => tooManyItems(batchItems));
   const { items, ...terms } = check(batchSchema, body, "bad-item");
+  if (query.has("maxStaleness") && !items.some(({ action }) => action === "get"))
+    throw new InputError("bad-parameter", "maxStaleness is a bound for reads, and this batch has no get");
   const isMinimal = wantsMinimal(call) && items.some(({ action }) => action === "ops");
   return { items, terms, isAtomic: flagOf(query, "atomic"), isMinimal };
 }

@@ -13,6 +13,7 @@ import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from
 import {
   type Api,
   addContext,
+  addLate,
   addSessionState,
   addShown,
   baseHeaders,
@@ -20,13 +21,13 @@ import {
   jsonResponse,
   problemAnswer,
 } from "../handler/api.ts";
-import { contextOf } from "../request/context.ts";
+import { BOUND_PARAMETERS, contextOf } from "../request/context.ts";
 import { keyOf } from "../request/target.ts";
 
 const HISTORY = "/v1/history";
 
 export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
-const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs"];
+const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs", ...BOUND_PARAMETERS];
 
 /** `GET /v1/kv/{bucket}/{key}`, also as HEAD. */
 export function getKey(api: Api, call: HttpRequest, key: RowKey, query: Query): Promise<BufferedResponse> {
@@ -41,6 +42,7 @@ function sendRead(api: Api, call: HttpRequest, read: Read, view: ViewName): Buff
   headers.etag = view === "value" ? facts.etag : etag(facts.revisedTag, view);
   addRecordHeaders(headers, facts);
   addSessionState(headers, read);
+  addLate(headers, read.late);
   headers["starling-staleness"] = read.staleness;
   const ifNoneMatch = call.headers.get("if-none-match");
   if (ifNoneMatch !== null && matchesView(parseTags(ifNoneMatch), facts.revisedTag, view))
@@ -109,6 +111,7 @@ export function sendAbsence(api: Api, call: HttpRequest, read: Read): BufferedRe
   const { context, deletion } = present(read.absence, "the key is absent");
   const headers: HeaderMap = { "starling-staleness": read.staleness };
   addSessionState(headers, read);
+  addLate(headers, read.late);
   addContext(headers, context);
   const where = `${read.key.bucket}/${read.key.key}`;
   const error = deletion

@@ -2,8 +2,8 @@ import { toJson } from "../../../db/values/json.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
-import { type Api, baseHeaders, type HeaderMap, sendSession } from "../handler/api.ts";
-import { contextOf } from "../request/context.ts";
+import { type Api, addLate, baseHeaders, type HeaderMap, sendSession } from "../handler/api.ts";
+import { BOUND_PARAMETERS, contextOf } from "../request/context.ts";
 
 /** `GET /v1/kv`. */
 export async function listBuckets(api: Api, call: HttpRequest, query: Query): Promise<BufferedResponse> {
@@ -17,7 +17,17 @@ export async function listBuckets(api: Api, call: HttpRequest, query: Query): Pr
   return { status: 200, headers: { ...baseHeaders(api, call), "content-type": JSON_TYPE }, body };
 }
 
-const LIST_PARAMETERS = ["prefix", "delimiter", "limit", "cursor", "values", "partial", "r", "timeoutMs"];
+const LIST_PARAMETERS = [
+  "prefix",
+  "delimiter",
+  "limit",
+  "cursor",
+  "values",
+  "partial",
+  "r",
+  "timeoutMs",
+  ...BOUND_PARAMETERS,
+];
 
 /** `GET /v1/kv/{bucket}`: keys in the order of their UTF-8 bytes. */
 export async function listKeys(api: Api, call: HttpRequest, bucket: string, query: Query): Promise<BufferedResponse> {
@@ -40,6 +50,7 @@ export async function listKeys(api: Api, call: HttpRequest, bucket: string, quer
   // An answer that depends on one client's session must not be given to others.
   if (page.dependsOnSession) headers["cache-control"] = "no-store";
   sendSession(headers, page.session);
+  addLate(headers, page.late);
   const body = toJson({
     bucket,
     prefix: request.prefix,

@@ -1,9 +1,13 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { boundFrom } from "../../../db/consistency/bound-parameters.ts";
 import { type Context, TIMEOUT_MS_MAX } from "../../../db/context.ts";
 import { checkReason } from "../../../db/keys.ts";
 import { prefersMinimal } from "../../../db/records/codecs.ts";
 import { type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
+
+/** The parameters of a read with a bound on its staleness. */
+export const BOUND_PARAMETERS: readonly string[] = ["maxStaleness", "without"];
 
 /** The terms of a request, as the database takes them. Throws InputError `bad-parameter`.
  *  @param query absent for a route without consistency levels */
@@ -16,6 +20,7 @@ export function contextOf({ caller, id, from, isSecure, headers, span }: HttpReq
     session: headers.get("starling-session") ?? undefined,
     readLevel: query?.get("r"),
     writeLevel: query?.get("w"),
+    bound: query?.size ? boundFrom(query) : undefined,
     timeoutMs: query?.has("timeoutMs")
       ? integerOf(query, "timeoutMs", { min: 0, max: TIMEOUT_MS_MAX, otherwise: 0 })
       : undefined,

@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { BUCKET_TYPES, TYPE_NAMES } from "../../../../crdt/index.ts";
+import { OWNERS_MAX } from "../../../replica/types/replica-set.ts";
 
 // Describes the parameters and headers of requests and answers, each in one place.
 
@@ -68,6 +69,13 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   }),
   live: flag.openapi({ description: "Sends the rows first, and then each change of them." }),
   limit: z.int().min(1).max(1_000).openapi({ description: "The most items in one page; the default is 100." }),
+  maxStaleness: z.string().openapi({
+    description:
+      "A duration such as `2s`. The answer includes every write that any member confirmed longer ago than this, or it is 504 `staleness-not-met`.",
+  }),
+  without: z.int().min(0).max(OWNERS_MAX).openapi({
+    description: "With maxStaleness: the answer may lack the writes of so many late members. Starling-Late names them.",
+  }),
   partial: flag.openapi({
     description: "For a bucket in a home: lists the keys of the shards that answer, and names the others in `missing`.",
   }),
@@ -165,7 +173,7 @@ export function parametersOf(names: readonly string[], described: Readonly<Recor
 /** The headers that answers may have, with their descriptions. */
 export const ANSWER_HEADERS = {
   "Cache-Control":
-    "no-cache: a cache may store the answer, but must check it before each use. no-store: the answer depends on one session, or has a secret.",
+    "no-cache: a cache may store the answer, but must check it before each use. no-store: the answer depends on one session, has a bound on its staleness, or has a secret.",
   ETag: "The tag of the record; it is equal on all nodes that have the same values. For the configuration: the number of the version.",
   Location: "The address where you can follow the operation, or the address of the leader.",
   "Preference-Applied": "return=minimal: the answer leaves out the new value.",
@@ -178,6 +186,7 @@ export const ANSWER_HEADERS = {
   "Starling-Context-Omitted": "too-large: the token doesn't fit into a header.",
   "Starling-Durable": "How many owners in each region have the write on disk now: eu=1, us=0.",
   "Starling-Expires": "When the record expires. The header is absent if it never does.",
+  "Starling-Late": "With ?without: the members whose writes the answer may lack in spite of maxStaleness.",
   "Starling-Left-Out": "The homes whose buckets the answer lacks, because only nodes of other regions serve them.",
   "Starling-Node": "The node that answered. While the node that you asked is still catching up, this is another node.",
   "Starling-Region": "The region of that node.",
@@ -190,7 +199,7 @@ export const ANSWER_HEADERS = {
   "Starling-Shard-Map":
     "The version of the bucket's shard map, if clients can route its keys: see GET /v1/buckets/{bucket}/shards.",
   "Starling-Staleness":
-    "How old the data of this node can be, in ms: the time since this node last had everything that the other owners had. `unknown` until it has heard from all of them.",
+    "How old the data of this node can be, in ms: it provably has all that any owner wrote longer ago. `unknown` until it has heard from all of them.",
   "Starling-Type": `The type of the value: ${BUCKET_TYPES.join(", ")}.`,
 } as const;
 export type ResponseHeader = keyof typeof ANSWER_HEADERS;

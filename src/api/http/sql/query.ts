@@ -2,6 +2,8 @@ import { z } from "@hono/zod-openapi";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { mustBeReadable } from "../../../db/consistency/readiness.ts";
+import { BOUND_MS, mustOfferBound } from "../../../db/consistency/staleness.ts";
+import type { Context } from "../../../db/context.ts";
 import { problemOf } from "../../../db/problems.ts";
 import type { LiveEvent, LiveQuery, Query, QueryResult, SqlValue } from "../../../db/sql/api.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
@@ -9,13 +11,16 @@ import { check } from "../../../db/values/validate.ts";
 import { toBase64 } from "../../../db/values/values.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
-import { type Api, baseHeaders } from "../handler/api.ts";
+import { type Api, addLate, baseHeaders } from "../handler/api.ts";
 import { readSmallJson } from "../handler/control.ts";
 import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
+import { BOUND_PARAMETERS, contextOf } from "../request/context.ts";
 
 const BODY_BYTES = 2 ** 20;
 const PART_ROWS = 500;
 const NDJSON = "application/x-ndjson";
+
+export const QUERY_PARAMETERS: readonly string[] = ["live", ...BOUND_PARAMETERS, "timeoutMs"];
 
 export const queryRequest = z.strictObject({
   sql: z.string(),
@@ -26,7 +31,10 @@ export const queryRequest = z.strictObject({
  *  event stream, it sends the rows and then their changes. */
 export async function postQuery(api: Api, call: HttpRequest): Promise<Response> {
   const parameters = parseQuery(call.search);
-  checkParameters(parameters, ["live"]);
+  checkParameters(parameters, QUERY_PARAMETERS);
+  const accept = call.headers.get("accept") ?? "";
+  const isLive = parameters.has("live") || accept.includes("text/event-stream");
+  const bound = boundOf(api, contextOf(call, parameters), isLive);
   const { sql, params = [] } = check(queryRequest, await readSmallJson(call, BODY_BYTES), "bad-query");
   const { queries } = api;
   if (!queries) throw new InputError("no-queries", "this node keeps no tables: ask another one");
@@ -36,14 +44,26 @@ export async function postQuery(api: Api, call: HttpRequest): Promise<Response> 
     params: params.map((value) => (typeof value === "boolean" ? Number(value) : value)),
     // Checked each time, because a right may be withdrawn while a live query runs.
     reads: (bucket) => call.caller.keyRanges("read", bucket),
+    bound,
   };
-  const accept = call.headers.get("accept") ?? "";
-  if (parameters.has("live") || accept.includes("text/event-stream"))
-    return eventStream(api, call, liveBody(api, await queries.subscribe(query)));
+  if (isLive) return eventStream(api, call, liveBody(api, await queries.subscribe(query)));
   const isLines = accept.includes(NDJSON);
   const result = await queries.run(query);
   const headers = { ...baseHeaders(api, call), "content-type": isLines ? NDJSON : "application/json" };
+  addLate(headers, result.late);
   return new Response(inParts(api, isLines ? linesOf(result) : jsonOf(result)), { headers });
+}
+
+function boundOf(api: Api, { bound, timeoutMs }: Context, isLive: boolean): Query["bound"] {
+  if (!bound && timeoutMs !== undefined)
+    throw new InputError(
+      "bad-parameter",
+      "timeoutMs says how long a query waits for maxStaleness, and this one has none",
+    );
+  if (bound && isLive)
+    throw new InputError("bad-parameter", "a live query takes no maxStaleness: it sends each change when it arrives");
+  mustOfferBound(api, { bound });
+  return bound && { ...bound, timeoutMs: timeoutMs ?? BOUND_MS };
 }
 
 /** Writes a large answer in parts, so that other requests are served in between. */

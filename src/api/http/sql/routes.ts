@@ -1,7 +1,7 @@
 import { tableRequestSchema } from "../../../core/metadata/tables.ts";
 import type { Api } from "../handler/api.ts";
 import type { Route } from "../handler/route.ts";
-import { postQuery, queryRequest } from "./query.ts";
+import { postQuery, QUERY_PARAMETERS, queryRequest } from "./query.ts";
 import { deleteTable, getTable, listTables, putTable } from "./tables.ts";
 
 const JSON_BODY = "application/json";
@@ -24,7 +24,8 @@ export function queryRoutes(api: Api): Route[] {
       response: "sql.result",
       summary:
         "Runs a SELECT of SQLite over the tables of buckets that you may read. With ?live, or as an event stream, the answer is a `snapshot` and then `changes`: remove the rows that these name, then insert the new rows at their places, in order",
-      query: ["live"],
+      query: QUERY_PARAMETERS,
+      responseHeaders: ["Starling-Late"],
       headers: ["Accept"],
       body: { [JSON_BODY]: queryRequest },
       answers: {
@@ -33,6 +34,7 @@ export function queryRoutes(api: Api): Route[] {
         421: "`lives-elsewhere`",
         413: "`query-too-long`, `too-many-rows`, `too-heavy`: it was ended",
         503: "`table-building`, `table-waits`, `no-keeper`, `too-many-queries`",
+        504: "`staleness-not-met`: `late` names the members",
       },
       types: [JSON_BODY, "application/x-ndjson", "text/event-stream"],
       handle: (call) => postQuery(api, call),

@@ -105,6 +105,7 @@ export class ClusterQueries implements QueriesApi {
     return {
       sql: query.sql,
       params: query.params,
+      ...(query.bound && { bound: query.bound }),
       buckets: all.flatMap(({ bucket, ranges }) => (ranges === null ? [bucket] : [])),
       parts: all.flatMap(({ bucket, ranges }) => (ranges?.length ? [{ bucket, ranges }] : [])),
     };

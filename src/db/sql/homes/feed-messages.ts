@@ -1,5 +1,8 @@
 import { z } from "zod";
+import { InputError } from "../../../core/kernel/assert.ts";
 import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { Unavailable } from "../../../replica/api.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, decodeBody, encodeBody, parseBody } from "../../../runtime/transport/frames.ts";
 import type { SqlValue } from "../api.ts";
@@ -19,6 +22,29 @@ export const progressShape = { done: count, total: count, behind: count, problem
 
 const row = z.object({ key: z.string(), values: sqlValues, conflict: z.boolean(), expiresMs: z.number().nullable() });
 
+export const boundSchema = z.object({ maxMs: count, without: count, timeoutMs: count });
+
+/** A keeper asks a holder to say when the rows that it has told meet this bound. */
+export const barrierSchema = z.object({ id: count, bound: boundSchema });
+export type Barrier = z.infer<typeof barrierSchema>;
+
+/** A refusal as it travels. `late` is the member of a `staleness-not-met`. */
+export const refusalShape = {
+  slug: z.string(),
+  message: z.string(),
+  late: z.array(z.object({ node: z.string(), region: z.string(), stalenessMs: count.nullable() })).optional(),
+};
+type Refusal = z.infer<z.ZodObject<typeof refusalShape>>;
+
+export function refusalOf(error: InputError | Unavailable): Refusal {
+  const late = error instanceof ProblemError ? (error.members.late as Refusal["late"]) : undefined;
+  return { slug: error.slug, message: error.message, ...(late && { late }) };
+}
+
+export function errorOf({ slug, message, late }: Refusal): InputError {
+  return late ? new ProblemError(slug, message, { members: { late } }) : new InputError(slug, message);
+}
+
 const toldSchema = z.discriminatedUnion("kind", [
   /** All rows of the shard come anew. */
   z.object({ kind: z.literal("anew") }),
@@ -29,6 +55,13 @@ const toldSchema = z.discriminatedUnion("kind", [
   /** The rows show the shard as of this mark (db/sql/watermarks.ts). */
   z.object({ kind: z.literal("mark"), mark: z.string() }),
   z.object({ kind: z.literal("state"), isReady: z.boolean(), ...progressShape }),
+  /** The answer to a barrier: the owners that the rows so far leave out, or why they don't meet its bound. */
+  z.object({
+    kind: z.literal("reached"),
+    id: count,
+    late: z.array(z.string()).readonly(),
+    refusal: z.object(refusalShape).nullable(),
+  }),
 ]);
 export type FeedMessage = z.infer<typeof toldSchema>;
 

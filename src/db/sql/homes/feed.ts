@@ -1,11 +1,13 @@
 import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { Unavailable } from "../../../replica/api.ts";
 import { Mutex } from "../../../storage/mutex.ts";
 import type { KeptTable, TableSink, Watermark } from "../backend.ts";
 import { Materializer } from "../materializer.ts";
 import type { TableRow } from "../rows.ts";
 import { type MaterializerParts, stateOf, type TableMaterializer } from "../table-state.ts";
 import { markFrom, markText, seenOf } from "../watermarks.ts";
-import type { FeedMessage, Resume } from "./feed-messages.ts";
+import { type Barrier, type FeedMessage, type Resume, refusalOf } from "./feed-messages.ts";
 
 // Change data capture at a shard, for a table that is materialized at another node or at this one.
 
@@ -37,6 +39,9 @@ export class Feed implements TableSink {
   /** The last mark that was told, and how often. A keeper relies on a mark when the next one comes, so each is told twice. */
   #marked = { text: "", times: 0 };
   #state = "";
+  #materializer: Materializer | null = null;
+  readonly #begun: Promise<void>;
+  #begin: () => void = () => {};
 
   /** @param tell if it rejects, the feed ends */
   constructor(
@@ -53,12 +58,27 @@ export class Feed implements TableSink {
     const asksToEnd = new Promise<string>((resolve) => {
       this.#end = resolve;
     });
+    this.#begun = new Promise((resolve) => {
+      this.#begin = resolve;
+    });
     this.ended = this.#run(parts, asked.table, asksToEnd);
   }
 
   end(why: string): void {
     this.#isEnded = true;
     this.#end(why);
+  }
+
+  /** Answers behind the rows that the bound needs. Without an answer, the feed has ended. */
+  async barrier({ id, bound }: Barrier): Promise<void> {
+    await this.#begun;
+    try {
+      const late = await this.#materializer?.reach(bound);
+      if (late) await this.#send({ kind: "reached", id, late, refusal: null });
+    } catch (error) {
+      if (!(error instanceof InputError || error instanceof Unavailable)) throw error;
+      await this.#send({ kind: "reached", id, late: [], refusal: refusalOf(error) });
+    }
   }
 
   async #run({ plane, ...parts }: FeedParts, table: KeptTable, asksToEnd: Promise<string>): Promise<string> {
@@ -71,6 +91,8 @@ export class Feed implements TableSink {
     const files = { copiesFrom: Number.POSITIVE_INFINITY, open: async () => this, remove: async () => {} };
     const onChange = (one: TableMaterializer): void => this.#changed(one);
     const materializer = this.#isEnded ? null : new Materializer({ ...parts, replica, files, onChange }, table);
+    this.#materializer = materializer;
+    this.#begin();
     stops.push(replica.subscribe((event) => event.kind === "committed" && materializer?.note(event.key)));
     stops.push(plane.onChange(() => materializer?.rouse()));
     const why = await asksToEnd;

@@ -10,6 +10,8 @@ import type { KeptTable } from "../backend.ts";
 import { checkMark } from "../watermarks.ts";
 import { Feed, type FeedParts, mayFeed, reasonOf } from "./feed.ts";
 import {
+  type Barrier,
+  barrierSchema,
   bodyOf,
   type FeedMessage,
   nextFeedMessage,
@@ -32,6 +34,8 @@ export interface FeedSource {
   readonly node: string;
   /** Resolves with the reason when nothing more is told. Never rejects. */
   readonly ended: Promise<string>;
+  /** The holder answers with a message `reached`. Needs feature level 4. */
+  barrier(barrier: Barrier): void;
   end(why: string): void;
 }
 
@@ -62,7 +66,8 @@ export class Feeds {
     if (reached.here === null) return (hear) => sourceOn(reached.node, reached.channel, hear);
     return (hear) => {
       const feed = this.#begin(reached.here, { table, ...resume }, hear);
-      return { node: reached.here.replica.node, ended: feed.ended, end: (why) => feed.end(why) };
+      const barrier = (asked: Barrier): void => void feed.barrier(asked);
+      return { node: reached.here.replica.node, ended: feed.ended, barrier, end: (why) => feed.end(why) };
     };
   }
 
@@ -90,8 +95,17 @@ export class Feeds {
     if (channel.isEnded) feed.end("the keeper has left");
     // A feed that waits for room on the channel ends only with the channel.
     const stop = held.onEnd(() => channel.close(`${held.replica.node} no longer serves the shard`));
+    void takeBarriers(channel, feed);
     channel.close(await feed.ended);
     stop();
+  }
+}
+
+async function takeBarriers(channel: Channel, feed: Feed): Promise<void> {
+  try {
+    for (;;) void feed.barrier(parseBody(barrierSchema, (await channel.next()).head));
+  } catch (error) {
+    feed.end(reasonOf(error));
   }
 }
 
@@ -110,5 +124,5 @@ function sourceOn(node: string, channel: Channel, hear: FeedHandler): FeedSource
       return reasonOf(error);
     }
   };
-  return { node, ended: listen(), end };
+  return { node, ended: listen(), barrier: (head) => channel.send({ head }), end };
 }

@@ -2,6 +2,8 @@ import { type Hashing, shardIn, shardsOf } from "../../../cluster/placement/shar
 import type { Home } from "../../../core/metadata/homes.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { within } from "../../../runtime/env/timeout.ts";
+import { joinLate } from "../../consistency/staleness.ts";
+import type { TimedBound } from "../api.ts";
 import { type KeptTable, TableDamaged, type TableFiles } from "../backend.ts";
 import type { OnChange, TableMaterializer } from "../table-state.ts";
 import { reasonOf } from "./feed.ts";
@@ -75,6 +77,10 @@ export class HomeTable implements TableMaterializer {
   note(): void {}
 
   rouse(): void {}
+
+  async reach(bound: TimedBound): Promise<readonly string[]> {
+    return joinLate(await Promise.all(this.#shards.map((shard) => shard.reach(bound))));
+  }
 
   damage(): void {
     this.#fail(new TableDamaged("the table's file can't be read"));

@@ -3,11 +3,12 @@ import type { ClientLinks } from "../../../cluster/placement/rpc/client-links.ts
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { RuleRanges } from "../../../core/kernel/key-ranges.ts";
 import { columnSchema } from "../../../core/metadata/tables.ts";
+import { Unavailable } from "../../../replica/api.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, encodeBody } from "../../../runtime/transport/frames.ts";
 import { type LiveQuery, type Query, type QueryResult, TableMissing, type TableState } from "../api.ts";
 import type { Queries } from "../queries.ts";
-import { bodyOf, progressShape, sqlValues } from "./feed-messages.ts";
+import { bodyOf, boundSchema, errorOf, progressShape, refusalOf, refusalShape, sqlValues } from "./feed-messages.ts";
 
 // The RPC by which one node lets another one run a statement. That node uses only its own tables, so a statement goes one hop.
 
@@ -21,11 +22,12 @@ const statementSchema = z.object({
   buckets: z.array(z.string()).readonly(),
   /** Those of which it may read some keys. Earlier versions ignore this, and show no row of them. */
   parts: z.array(z.object({ bucket: z.string(), ranges: rangesSchema })).default([]),
+  bound: boundSchema.optional(),
 });
 export type SentStatement = z.infer<typeof statementSchema>;
 
 const columns = z.array(z.object({ name: z.string(), type: columnSchema.shape.type.nullable() }));
-const resultSchema = z.object({ columns, rows: z.array(sqlValues) });
+const resultSchema = z.object({ columns, rows: z.array(sqlValues), late: z.array(z.string()).optional() });
 const liveRow = z.object({ id: z.string(), values: sqlValues });
 const change = z.union([
   liveRow.extend({ change: z.enum(["insert", "update"]), at: count }),
@@ -38,7 +40,7 @@ const eventSchema = z.discriminatedUnion("kind", [
 const statesSchema = z.array(
   z.object({ table: z.string(), version: count, state: z.enum(["building", "ready", "failed"]), ...progressShape }),
 );
-const refusalSchema = z.object({ slug: z.string(), message: z.string(), table: z.string().nullable() });
+const refusalSchema = z.object({ ...refusalShape, table: z.string().nullable() });
 /** The head of a message whose body is a refusal. */
 const REFUSED = "refused";
 
@@ -56,8 +58,8 @@ export function serveStatements(
 ): void {
   const queryOf = (first: Message, from: string): Query => {
     const statement = bodyOf(statementSchema, first);
-    const { sql, params } = statement;
-    return { sql, params, reads: (bucket) => (mayPass(bucket, from) ? keysSent(statement, bucket) : []) };
+    const { sql, params, bound } = statement;
+    return { sql, params, bound, reads: (bucket) => (mayPass(bucket, from) ? keysSent(statement, bucket) : []) };
   };
   links.serve(KINDS.run, (channel, first, from) =>
     orRefuse(channel, async () => {
@@ -77,12 +79,8 @@ async function orRefuse(channel: Channel, answer: () => Promise<void>): Promise<
   try {
     await answer();
   } catch (error) {
-    if (!(error instanceof InputError)) throw error;
-    const refusal = {
-      slug: error.slug,
-      message: error.message,
-      table: error instanceof TableMissing ? error.table : null,
-    };
+    if (!(error instanceof InputError || error instanceof Unavailable)) throw error;
+    const refusal = { ...refusalOf(error), table: error instanceof TableMissing ? error.table : null };
     channel.send({ head: REFUSED, bytes: encodeBody(refusal), isLast: true });
   }
 }
@@ -105,8 +103,8 @@ async function sendEvents(channel: Channel, live: LiveQuery): Promise<void> {
 
 function answerIn<T>(schema: z.ZodType<T>, message: Message): T {
   if (message.head !== REFUSED) return bodyOf(schema, message);
-  const { slug, message: text, table } = bodyOf(refusalSchema, message);
-  throw table === null ? new InputError(slug, text) : new TableMissing(slug, text, table);
+  const { table, ...refusal } = bodyOf(refusalSchema, message);
+  throw table === null ? errorOf(refusal) : new TableMissing(refusal.slug, refusal.message, table);
 }
 
 type Links = Pick<ClientLinks, "open">;

@@ -4,10 +4,12 @@ import { assertNever } from "../../../core/kernel/assert.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import { within } from "../../../runtime/env/timeout.ts";
+import type { TimedBound } from "../api.ts";
 import type { KeptTable } from "../backend.ts";
+import { tableIsLate } from "../table-state.ts";
 import { markFrom, seenOf } from "../watermarks.ts";
 import { mayFeed, reasonOf } from "./feed.ts";
-import type { FeedMessage } from "./feed-messages.ts";
+import { errorOf, type FeedMessage } from "./feed-messages.ts";
 import type { FeedSource, Feeds } from "./feeds.ts";
 import type { FeedProgress } from "./progress.ts";
 import type { SharedFile } from "./shared-file.ts";
@@ -18,6 +20,11 @@ import type { SharedFile } from "./shared-file.ts";
 export const SILENCE_MS = 4_000;
 /** How long to wait before a holder is asked again, if none was found or the last one told nothing. */
 const AGAIN_MS = 500;
+
+/** A holder waits for the whole timeout of a bound before it names the late owners. Its answer may take this long on top. */
+const ANSWER_MS = 1_000;
+
+type Reached = Extract<FeedMessage, { kind: "reached" }>;
 
 export interface ShardRowsParts {
   readonly env: Pick<Env, "timers">;
@@ -45,6 +52,9 @@ export class ShardRows {
   #isSilent = false;
   #why = "no holder has answered yet";
   #isStopped = false;
+  /** Those who wait for the answers to barriers, by their ids. */
+  readonly #barriers = new Map<number, (answer: Reached) => void>();
+  #lastBarrier = 0;
   #wake: () => void = () => {};
   /** True if the rows show the shard as it was at one moment. */
   isWhole = false;
@@ -75,6 +85,27 @@ export class ShardRows {
     this.#silence?.cancel();
     this.#source?.end("the keeper has left");
     this.#wake();
+  }
+
+  /** Does what `TableMaterializer.reach` says, for this shard's rows. */
+  async reach(bound: TimedBound): Promise<readonly string[]> {
+    const source = this.#source;
+    const id = ++this.#lastBarrier;
+    let answer = null as Reached | null;
+    const answered = new Promise<void>((resolve) => {
+      this.#barriers.set(id, (told) => {
+        answer = told;
+        resolve();
+      });
+    });
+    source?.barrier({ id, bound });
+    if (source) await within(this.#o.env, bound.timeoutMs + ANSWER_MS, answered);
+    this.#barriers.delete(id);
+    // Another holder may have told older rows since.
+    if (!answer || this.#source !== source)
+      throw tableIsLate(this.#o.table, bound, `hears nothing from a holder of shard ${this.#shard.name}`);
+    if (answer.refusal) throw errorOf(answer.refusal);
+    return answer.late;
   }
 
   /** Leaves a node that holds the shard no more. Returns to this node's own copy once that is ready, because no cut of the network hides
@@ -133,7 +164,7 @@ export class ShardRows {
       if (!this.#isStopped) this.#o.onFailure(error);
       throw error;
     }
-    if (told.kind === "mark" || this.#isStopped) return;
+    if (told.kind === "mark" || told.kind === "reached" || this.#isStopped) return;
     const keys = told.kind === "rows" ? [...told.rows.map(({ key }) => key), ...told.gone] : [];
     this.#o.onChange(isReady && this.isReady && problem === this.problem ? keys : undefined);
   }
@@ -157,6 +188,8 @@ export class ShardRows {
       }
       case "mark":
         return file.write({ rows: [], gone: [], notes: progress.marked(told.mark) });
+      case "reached":
+        return this.#barriers.get(told.id)?.(told);
       case "state":
         this.told = told;
         if (!told.isReady) return;

@@ -1,0 +1,83 @@
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { needsLevel } from "../../core/metadata/state.ts";
+import { type LateOwner, type ReplicaApi, type StalenessBound, Unavailable } from "../../replica/api.ts";
+import { formatDuration } from "../../runtime/config/units.ts";
+import type { Context } from "../context.ts";
+import { type LocalShard, livesHere } from "../local-shard.ts";
+import { mustBeBeforeSwitch } from "./session.ts";
+
+// Bounded staleness: a read includes each write that was confirmed more than some time before it, or says which owners are late.
+
+/** From this feature level on, all members send watermarks. A holder of an earlier release would also ignore a bound. */
+const WATERMARKS_LEVEL = 4;
+
+/** How long a read waits. A watermark takes at most two round trips, and a longer wait is mostly one for a member that is away. */
+export const BOUND_MS = 1_000;
+
+/** What an answer says about its age. */
+export interface Freshness {
+  /** How old the replica's data can be, as `120ms` or `unknown`. */
+  readonly staleness: string;
+  /** The owners whose writes the answer may lack in spite of its bound. Undefined if the read had none. */
+  readonly late?: readonly string[] | undefined;
+}
+
+export function stalenessText({ replica }: Pick<LocalShard, "replica">): string {
+  const stalenessMs = replica.watermarks.stalenessMs();
+  return stalenessMs === null ? "unknown" : `${Math.ceil(stalenessMs)}ms`;
+}
+
+/** Throws `level-not-final`. The node that takes a request must call this before it asks a holder. */
+export function mustOfferBound({ plane }: Pick<LocalShard, "plane">, { bound }: Pick<Context, "bound">): void {
+  if (bound) needsLevel(plane.state, WATERMARKS_LEVEL, "reads with maxStaleness");
+}
+
+/** Waits for the context's bound, if it has one, and returns the owners that were left out. Throws 504 `staleness-not-met`. */
+export async function meetBound(local: LocalShard, context: Context, bucket: string): Promise<Freshness["late"]> {
+  const { bound, timeoutMs = BOUND_MS } = context;
+  if (!bound) return undefined;
+  mustOfferBound(local, context);
+  const late = await reachBound(local.replica, bound, timeoutMs);
+  if (local.plane.state?.moves.has(bucket) || !livesHere(local, bucket))
+    await mustBeBeforeSwitch(local, bucket, timeoutMs);
+  return late;
+}
+
+export async function reachBound(
+  replica: Pick<ReplicaApi, "watermarks" | "owners">,
+  bound: StalenessBound,
+  timeoutMs: number,
+): Promise<string[]> {
+  const { owners, watermarks } = replica;
+  if (owners.others.length === 0 && owners.mayBeMore())
+    throw new Unavailable("catching-up", "this node doesn't know the other members yet: ask another one");
+  const late = await watermarks.reach(bound, timeoutMs);
+  if (late.length <= bound.without) return late.map(({ id }) => id);
+  const members = late.map(({ id, region, stalenessMs }) => ({
+    node: id,
+    region,
+    stalenessMs: stalenessMs && Math.ceil(stalenessMs),
+  }));
+  throw new ProblemError(
+    "staleness-not-met",
+    `${notMet(bound, timeoutMs)}: ${owners.self} may lack writes of ${namesOf(late)}. Ask again, wait longer (timeoutMs), ask another node, or let the answer leave them out (without=${late.length})`,
+    { members: { late: members } },
+  );
+}
+
+export function notMet({ maxMs }: StalenessBound, timeoutMs: number): string {
+  return `maxStaleness=${formatDuration(maxMs)} was not met within ${timeoutMs} ms`;
+}
+
+/** A cut may make a hundred owners late. The problem's `late` has them all. */
+const NAMES_MAX = 8;
+
+function namesOf(late: readonly LateOwner[]): string {
+  const names = late.slice(0, NAMES_MAX).map(({ id }) => id);
+  return late.length > NAMES_MAX ? `${names.join(", ")} and ${late.length - NAMES_MAX} more` : names.join(", ");
+}
+
+/** The owners that any part of an answer has left out. */
+export function joinLate(parts: readonly Freshness["late"][]): string[] {
+  return [...new Set(parts.flatMap((late) => late ?? []))].sort();
+}
