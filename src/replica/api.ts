@@ -30,7 +30,7 @@ export type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 export type { ReplicaEvent } from "./read/event-bus.ts";
 export { dotsIn } from "./read/log-positions.ts";
 export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.ts";
-export { placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
+export { isPlaceholder, placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
 export type { BackoffState } from "./types/backoff.ts";
 export * from "./types/records.ts";
 export { RetiredActors, type RunsBefore } from "./types/retired-actors.ts";
@@ -40,6 +40,7 @@ export { type Loss, totalLoss } from "./types/status.ts";
 export { ignoreTransient, isTransient } from "./types/transient-errors.ts";
 export { Unavailable } from "./types/unavailable.ts";
 export { isMet, type Level, levelName, levelOf } from "./types/write-levels.ts";
+export { WATERMARKS_LEVEL } from "./watermarks/codec.ts";
 export type { LateOwner, StalenessBound } from "./watermarks/watermarks.ts";
 export type { ConflictChange } from "./write/conflict-tracker.ts";
 

@@ -94,9 +94,10 @@ describe("the cluster as one node sees it", () => {
     const node = makeNode();
     node.replica.lagEntries = null;
     node.replica.behindEntries = null;
+    node.replica.stalenessMs = null;
     const { nodes, converged } = await node.json("GET", "/cluster/status");
-    expect([nodes[1].lag, converged]).toEqual([{ link: "up", to: null, from: null }, false]);
-    expect((await node.json("GET", "/cluster/sync/status")).peers[0].lag).toEqual({ link: "up", to: null, from: null });
+    expect([nodes[1].lag, converged]).toEqual([{ link: "up", to: null, from: null, stalenessMs: null }, false]);
+    expect((await node.json("GET", "/cluster/sync/status")).peers[0].lag).toEqual(nodes[1].lag);
     expect(await (await node.call("GET", "/metrics")).text()).not.toMatch(/^starling_peer_(lag|behind)_entries/m);
   });
 

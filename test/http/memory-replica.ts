@@ -372,6 +372,7 @@ export class MemoryReplica implements ReplicaApi {
         ...healthyPeer(id, region, this.#test),
         lagEntries: this.lagEntries,
         behindEntries: this.behindEntries,
+        stalenessMs: this.stalenessMs,
       })),
       ready: this.failed === undefined && this.catchingUp === null,
       behindEntries: this.behindEntries,

@@ -174,3 +174,14 @@ describe("tokens", () => {
     expect(tokens.session([{ partition: 0, vector: vectors(40) }])).toBeNull();
   });
 });
+
+test("an abbreviated session holds 60 writers, and none that it can't tell apart", () => {
+  const tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c" });
+  const tokenOf = (randoms: number[]) => {
+    const actors = randoms.map((random, i) => makeActorId(parseNodeId(`n-${i}`), 1e12, random));
+    return tokens.abbreviatedSession([{ partition: 5, vector: new VersionVector(actors.map((one) => [one, 2e6])) }]);
+  };
+  const distinct = (length: number) => Array.from({ length }, (_, i) => 2 ** 32 - 1 - i);
+  expect(tokens.openSession(tokenOf(distinct(60)) ?? "")[0]?.vector.size).toBe(60);
+  expect([tokenOf(distinct(70)), tokenOf([7, 7])]).toEqual([null, null]);
+});

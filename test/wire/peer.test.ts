@@ -2,7 +2,8 @@ import { expect, test } from "vitest";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { recordPeerFrames, samplesOf } from "./peer-recording.ts";
 
-// The file was recorded with commit 91f4ad6b, which knows no homes. CONTRIBUTING.md says when to record it again.
+// The file has the frames of commit 91f4ad6b, which knows no homes, and the watermarks that pongs carry from feature level 4 on.
+// CONTRIBUTING.md says when to record it again.
 
 /** The feature level of the version whose frames were recorded. */
 const RECORDED_LEVEL = 3;
@@ -16,6 +17,6 @@ function atRecordedLevel(frames: string): string {
   );
 }
 
-test("nodes without homes send each other the same bytes as a version that knows no homes", async () => {
+test("nodes without homes send each other the same bytes as a version that knows no homes, and watermarks", async () => {
   await expect(atRecordedLevel(samplesOf(await recordPeerFrames()))).toMatchFileSnapshot("peer-frames.txt");
 });

@@ -1,15 +1,18 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
-import { type LateOwner, type ReplicaApi, type StalenessBound, Unavailable } from "../../replica/api.ts";
+import {
+  type LateOwner,
+  type ReplicaApi,
+  type StalenessBound,
+  Unavailable,
+  WATERMARKS_LEVEL,
+} from "../../replica/api.ts";
 import { formatDuration } from "../../runtime/config/units.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
 import { mustBeBeforeSwitch } from "./session.ts";
 
 // Bounded staleness: a read includes each write that was confirmed more than some time before it, or says which owners are late.
-
-/** From this feature level on, all members send watermarks. A holder of an earlier release would also ignore a bound. */
-const WATERMARKS_LEVEL = 4;
 
 /** How long a read waits. A watermark takes at most two round trips, and a longer wait is mostly one for a member that is away. */
 export const BOUND_MS = 1_000;
@@ -27,7 +30,8 @@ export function stalenessText({ replica }: Pick<LocalShard, "replica">): string 
   return stalenessMs === null ? "unknown" : `${Math.ceil(stalenessMs)}ms`;
 }
 
-/** Throws `level-not-final`. The node that takes a request must call this before it asks a holder. */
+/** Throws `level-not-final`. The node that takes a request must call this before it asks a holder, because one of an earlier release
+ *  would ignore the bound. */
 export function mustOfferBound({ plane }: Pick<LocalShard, "plane">, { bound }: Pick<Context, "bound">): void {
   if (bound) needsLevel(plane.state, WATERMARKS_LEVEL, "reads with maxStaleness");
 }

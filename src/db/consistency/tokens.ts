@@ -17,6 +17,7 @@ import type { RowKey } from "../../storage/store.ts";
 import { rowMark } from "../values/etag.ts";
 import {
   BAD_SESSION,
+  canAbbreviate,
   type Entries,
   readAbbreviated,
   readSeen,
@@ -184,8 +185,9 @@ export class Tokens {
 
   /** The same in a fifth of the room, for a session that has seen many writers. Needs SHORT_TOKENS_LEVEL. */
   abbreviatedSession(seen: readonly PartitionSeen[]): string | null {
-    const token = this.#draft("session", "");
     const vectors = seen.map((one) => this.#unended(one));
+    if (!canAbbreviate(vectors)) return null;
+    const token = this.#draft("session", "");
     writeAbbreviated(token.out.u8(VERSION_ABBREVIATED), renumbered(seen, this.#base), vectors);
     return this.#sealFitting(token, MAX_TOKEN_CHARS);
   }

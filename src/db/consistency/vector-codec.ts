@@ -3,7 +3,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
 import { type ActorId, parseActorId } from "../../core/kernel/ids.ts";
-import { type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
+import { isPlaceholder, type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
 
 // How tokens hold the version vectors of partitions.
 
@@ -52,6 +52,12 @@ export function writeAbbreviated(out: Writer, seen: readonly PartitionSeen[], wh
   out.uint(actors.length);
   for (const actor of actors) for (const shift of RANDOM_SHIFTS) out.u8((randomOfActor(actor) >>> shift) & 0xff);
   writeVectors(out, seen, vectors, actors);
+}
+
+/** False if two of these runs have the same random bytes. */
+export function canAbbreviate(vectors: readonly Entries[]): boolean {
+  const runs = actorsOf(vectors).filter((actor) => !isPlaceholder(actor));
+  return new Set(runs.map(randomOfActor)).size === runs.length;
 }
 
 const RANDOM_SHIFTS = [24, 16, 8, 0];

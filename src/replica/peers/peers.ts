@@ -32,7 +32,6 @@ import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { PeerSync } from "../types/status.ts";
 import type { Traces } from "../types/traces.ts";
-import { READS_WATERMARKS } from "../watermarks/codec.ts";
 import { WatermarkSender } from "../watermarks/sender.ts";
 import { Watermarks } from "../watermarks/watermarks.ts";
 import type { Received } from "../write/jobs.ts";
@@ -105,7 +104,7 @@ export class Peers implements PeerHost {
     this.#quorumFence = new QuorumFence(options.partitions, () => this.#outgoing);
     const { env, layout, heartbeatMs, attribute } = options;
     const { cluster, node } = options.config;
-    const features = [READS_WATERMARKS, ...(env.packing ? [READS_PACKED] : [])];
+    const features = env.packing ? [READS_PACKED] : [];
     this.#mine = { ...makeHello({ cluster, node, layout }, env.sha256), features };
     this.wanCompression = options.wanCompression;
     const ask = (id: NodeId): void => this.#outgoing.find((peer) => peer.node === id)?.askWatermark();

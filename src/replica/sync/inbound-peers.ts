@@ -4,7 +4,6 @@ import { parseActorId } from "../../core/kernel/ids.ts";
 import { type Hello, parseBody } from "../../runtime/transport/frames.ts";
 import type { PeerService } from "../../runtime/transport/listener.ts";
 import type { PeerHint } from "../types/records.ts";
-import { READS_WATERMARKS } from "../watermarks/codec.ts";
 import type { PeerHost } from "./host.ts";
 import type { CopiedRows, CopyOpen, CopyOpened, CopyRead, RowsRequest, RowsResponse } from "./messages.ts";
 import {
@@ -30,7 +29,7 @@ export interface PeerHandlers {
   copyClose(id: number): Promise<void>;
   repair(): void;
   hint(hint: PeerHint): void;
-  watermarks(): () => Uint8Array;
+  watermarks(): () => Uint8Array | undefined;
 }
 
 const RANGE_RECORDS = 512;
@@ -53,8 +52,8 @@ export class InboundPeers implements PeerService {
     return this.#host.partitions.map(({ state }) => state.vector.encode());
   }
 
-  watermarks({ traffic, features }: Hello): (() => Uint8Array) | undefined {
-    return traffic === "delta" && features.includes(READS_WATERMARKS) ? this.#answers.watermarks() : undefined;
+  watermarks({ traffic }: Hello): (() => Uint8Array | undefined) | undefined {
+    return traffic === "delta" ? this.#answers.watermarks() : undefined;
   }
 
   hint(body: unknown): void {

@@ -11,7 +11,6 @@ import { type ClockExchange, type Link, LinkError } from "../../runtime/transpor
 import type { PeerHint } from "../types/records.ts";
 import type { GrayReason, PeerSync } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import { READS_WATERMARKS } from "../watermarks/codec.ts";
 import { AntiEntropy } from "./anti-entropy.ts";
 import { BulkLink } from "./bulk-link.ts";
 import { DeltaPush } from "./delta-push.ts";
@@ -272,7 +271,7 @@ export class OutboundPeer implements BulkSource {
       effects = answer ? session.step({ kind: "message", message: answer }) : [];
     }
     this.shownSinceMs = began.monotonicMs;
-    if (!this.features.includes(READS_WATERMARKS)) this.#host.watermarks.noteRound(this.node, began);
+    this.#host.watermarks.noteRound(this.node, began);
     await this.antiEntropy.all(link, pulls);
   }
 

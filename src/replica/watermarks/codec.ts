@@ -10,8 +10,8 @@ import type { Owner } from "../types/replica-set.ts";
 // It has exact seqs, and not one sum for the writer. So the receiver checks it against its own vectors, and it holds however the entries
 // came: pushed, pulled partition by partition, or in a snapshot.
 
-/** In a hello: this node wants a watermark with each pong. */
-export const READS_WATERMARKS = "watermarks";
+/** From this feature level on, all owners send watermarks. */
+export const WATERMARKS_LEVEL = 4;
 
 export interface Risen {
   readonly partition: number;

@@ -3,7 +3,7 @@ import { compareText } from "../../core/kernel/bytes.ts";
 import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
-import { ownersHashOf, type Risen, WatermarkCodec } from "./codec.ts";
+import { ownersHashOf, type Risen, WATERMARKS_LEVEL, WatermarkCodec } from "./codec.ts";
 
 // Makes this node's watermarks. They cover its own entries of all runs. They also cover those of nodes that are no owners any more,
 // because nobody else speaks for them.
@@ -33,11 +33,12 @@ export class WatermarkSender {
     });
   }
 
-  /** Returns the function that makes each next watermark of a new link. */
-  open(): () => Uint8Array {
+  /** Returns the function that makes each next watermark of a new link. It makes none below WATERMARKS_LEVEL. */
+  open(): () => Uint8Array | undefined {
     const codec = new WatermarkCodec();
     const told: VersionVector[] = [];
     return () => {
+      if (this.#owners.featureLevel < WATERMARKS_LEVEL) return undefined;
       const risen: Risen[] = [];
       for (const [partition, { state }] of this.#partitions.entries()) {
         const vector = this.#coveredOf(partition, state.vector);

@@ -5,7 +5,7 @@ import type { Partition } from "../rows/partitions.ts";
 import type { Owner, ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { Waiters } from "../types/waiters.ts";
-import { ownersHashOf, type Risen, WatermarkCodec } from "./codec.ts";
+import { ownersHashOf, type Risen, WATERMARKS_LEVEL, WatermarkCodec } from "./codec.ts";
 import { PendingWatermarks } from "./pending.ts";
 
 // For each other owner, a moment on this node's own clock: all that the owner had written by then is here. It is the moment at which
@@ -70,8 +70,9 @@ export class Watermarks {
     };
   }
 
-  /** For a peer of an earlier version, which sends no watermarks: what it showed in a round of anti-entropy stands for one. */
+  /** Below WATERMARKS_LEVEL, what a peer showed in a round of anti-entropy stands for its watermark. */
   noteRound(node: NodeId, began: Instant): void {
+    if (this.#o.owners.featureLevel >= WATERMARKS_LEVEL) return;
     const risen = this.#o.partitions.flatMap(({ state, shown }, partition) =>
       (shown.get(node)?.vector.missingFrom(state.vector) ?? []).map(({ actor, to }) => ({ partition, actor, seq: to })),
     );

@@ -18,7 +18,7 @@ export interface PeerService {
   /** Takes a message that may be lost without harm. */
   hint?(body: unknown, caller: Hello): void;
   /** Returns the function that makes the watermarks of a new link; undefined if its caller gets none. */
-  watermarks?(caller: Hello): (() => Uint8Array) | undefined;
+  watermarks?(caller: Hello): (() => Uint8Array | undefined) | undefined;
   /** For a service that sends on the caller's link by itself. The result takes that link's notes instead of `note`. */
   linked?(link: Link, caller: Hello): LinkUser;
 }
@@ -120,7 +120,7 @@ export class PeerListener {
     const timer = env.timers.after(FIRST_FRAME_MS, () => link.close("no hello in time"));
     let caller: Caller | null = null;
     let user: LinkUser | undefined;
-    let watermark: (() => Uint8Array) | undefined;
+    let watermark: (() => Uint8Array | undefined) | undefined;
     const handlers: LinkHandlers = {
       firstBytesMax: MAX_HELLO_BYTES,
       onFirst: (_, frame) => {
