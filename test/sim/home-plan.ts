@@ -10,6 +10,8 @@ import { BUCKET, pick } from "./workload.ts";
 // holder that is behind.
 
 export const HOME = "home";
+/** The most that a home takes as a number for one region. */
+const COPIES_MAX = 9;
 
 /** Trouble that only a cluster with a home can have. No seed draws `absent-holder`, because it makes a run twice as long, and only seeds with moves draw
  *  the last four. */
@@ -70,7 +72,7 @@ export function drawHome(
   const inside = all.filter((_, i) => i === 0 || rng.below(3) > 0);
   const copiesIn = (region: string): number | "all" => {
     const count = nodes.filter((node) => node.region === region).length;
-    return rng.below(4) === 0 ? "all" : Math.max(1, count - pick([0, 1, 1, 1, 2], rng));
+    return rng.below(4) === 0 ? "all" : Math.min(COPIES_MAX, Math.max(1, count - pick([0, 1, 1, 1, 2], rng)));
   };
   const regions = Object.fromEntries(inside.map((region) => [region, copies ?? copiesIn(region)]));
   const [shards, isRefused, isTogether] = [pick([1, 1, 2, 2, 4], rng), rng.below(4) === 0, rng.below(4) === 0];
