@@ -37,6 +37,7 @@ const NO_ANSWER =
   /net::ERR_(?:CONNECTION|EMPTY_RESPONSE|INCOMPLETE_CHUNKED|CONTENT_LENGTH|SOCKET|NETWORK_CHANGED)|^WebSocket connection .* failed/;
 
 type Json = Record<string, unknown>;
+const ONE_CONFLICT = /\/v1\/conflicts\/[\w-]{30,}$/;
 
 describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chromium)", () => {
   let cluster: RealCluster;
@@ -62,6 +63,8 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
     page.on("console", (message) => {
       if (message.type() !== "error" || NO_ANSWER.test(message.text())) return;
       if (isRestarting && message.text().includes("status of 503")) return;
+      // The page of a conflict polls it, and a poll that is under way can come after the conflict was settled.
+      if (message.text().includes("status of 404") && ONE_CONFLICT.test(message.location().url)) return;
       complaints.push(`${expect.getState().currentTestName}: ${message.text()} (${message.location().url})`);
     });
   });

@@ -114,6 +114,8 @@ export function useAsked<P extends string>(path: P | null, everyMs?: number): Wa
         if (!isGone) setState({ path: asked, data, atMs: Date.now() });
       } catch (problem) {
         if (!(problem instanceof Problem)) throw problem;
+        // A write that began meanwhile may have removed what was asked for. Its own answer says so.
+        if (sending > 0 && timer !== 0) return;
         if (!isGone) setState((old) => ({ ...(old.path === asked ? old : { atMs: 0 }), path: asked, problem }));
       }
     };
