@@ -34,6 +34,14 @@ export class VersionVector {
     this.#settle();
   }
 
+  /** Makes a vector without sorting. The entries must be in order of actors, each actor once. */
+  static ofSorted(entries: readonly (readonly [ActorId, number])[]): VersionVector {
+    if (entries.length <= RECENT_MAX) return new VersionVector(entries);
+    const vector = new VersionVector();
+    vector.#settled = new Map(entries);
+    return vector;
+  }
+
   #shareOf(other: VersionVector): Map<ActorId, number> {
     this.#settled = other.#settled;
     this.#isShared = true;

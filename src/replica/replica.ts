@@ -36,7 +36,7 @@ import type { WriterSums } from "./read/writer-sums.ts";
 import { Repairs } from "./repair/repair-run.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
-import { sizesOf, statusOf } from "./status.ts";
+import { peerViews, sizesOf, statusOf } from "./status.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { Watermarks } from "./watermarks/watermarks.ts";
 import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
@@ -120,6 +120,7 @@ export class Replica implements ReplicaApi {
       endedRuns,
       pipeline: parts.pipeline,
       others,
+      owners: this.owners,
     });
     this.readiness = new Readiness({
       env: options.env,
@@ -359,7 +360,7 @@ export class Replica implements ReplicaApi {
 
   async syncNow(): Promise<PeerSync[]> {
     await Promise.all(this.#parts.peers.outgoing.map((peer) => peer.sync(true)));
-    return this.#parts.peers.outgoing.map((peer) => peer.view());
+    return peerViews(this.#parts.peers);
   }
 
   repair(): RepairProgress {
@@ -389,8 +390,7 @@ export class Replica implements ReplicaApi {
 
   #onCommit(published: Published): void {
     this.#parts.waiting.check(published.partitions);
-    this.watermarks.committed();
-    this.#parts.peers.pump();
+    this.#parts.peers.committed(published);
     this.readiness.committed();
     this.#buckets.committed(published.rows);
     this.bucketBytes.committed(published);

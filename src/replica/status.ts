@@ -1,14 +1,14 @@
 import { toHex } from "../core/kernel/bytes.ts";
-import type { NodeId } from "../core/kernel/ids.ts";
 import type { Store } from "../storage/store.ts";
 import type { LogRetention } from "./gc/log-retention.ts";
 import type { DiskSpaceMonitor } from "./limits/disk-space.ts";
 import { lackedHere, lackedInAll, lackedThere } from "./peers/lag.ts";
-import { digestOfAll, type Peers } from "./peers/peers.ts";
+import type { Peers } from "./peers/peers.ts";
 import type { Readiness } from "./peers/readiness.ts";
 import { isBeyondHealing, type Partition } from "./rows/partitions.ts";
 import type { CatchUp } from "./snapshot/catch-up.ts";
 import type { SnapshotServer } from "./snapshot/server.ts";
+import { digestOfAll } from "./sync/comparison.ts";
 import type { OutboundPeer } from "./sync/outbound-peer.ts";
 import type { PeerSync, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
 import type { Pipeline } from "./write/pipeline.ts";
@@ -29,12 +29,18 @@ export interface StatusSources {
 }
 
 /** Counts missing entries from the vectors that are known now: the counts of a sync round are as old as that round. */
-function viewOf(peer: OutboundPeer, partitions: readonly Partition[], self: NodeId): PeerSync {
-  return {
+export function peerViews(peers: Peers): PeerSync[] {
+  return peers.outgoing.map((peer) => ({
     ...peer.view(),
-    lagEntries: lackedThere(peer.node, partitions, peer.isUp ? self : null),
-    behindEntries: lackedHere(peer.node, partitions),
-  };
+    lagEntries: lagOf(peer, peers),
+    behindEntries: lackedHere(peer.node, peers.partitions),
+  }));
+}
+
+/** A peer that takes this node's entries from a relay acknowledges none, and says with each heartbeat how many it has. */
+function lagOf({ node, isUp, receivedDots }: OutboundPeer, peers: Peers): number | null {
+  if (receivedDots !== null && peers.isRelayed(node)) return Math.max(0, peers.runs.dotsOf(peers.node) - receivedDots);
+  return lackedThere(node, peers.partitions, isUp ? peers.node : null);
 }
 
 export async function sizesOf(store: Pick<Store, "usage" | "logSize">): Promise<ReplicaSizes> {
@@ -64,7 +70,7 @@ export function statusOf(sources: StatusSources): ReplicaStatus {
     records: partitions.reduce((sum, { records }) => sum + records, 0),
     digest: toHex(digestOfAll(sources.partitions)),
     partitions,
-    peers: peers.outgoing.map((peer) => viewOf(peer, sources.partitions, peers.node)),
+    peers: peerViews(peers),
     behindEntries: lackedInAll(sources.partitions),
     ready: ready && !failed,
     ...(warning !== undefined && { readyWarning: warning }),

@@ -133,16 +133,18 @@ function ofNodeIn({ shard, env, config, owners }: ReplicaOptions): OfNode {
 /** Connects the parts with the replica's readiness, which is made after them. */
 export function connectReadiness(
   { shard, store }: ReplicaOptions,
-  { ofNode, expiryHorizon, expiryFilter, catchUp }: Parts,
+  { ofNode, expiryHorizon, expiryFilter, catchUp, peers }: Parts,
   readiness: Readiness,
 ): void {
   const mayHaveEnds = watchEnds(store, expiryFilter);
   readiness.isClockUnchecked = () => ofNode.clockCheck.isPending && (mayHaveEnds() || catchUp.copiedAtMs !== null);
+  peers.rounds.isReady = () => readiness.check(true).ready;
   expiryHorizon.isAlive = (node) => readiness.hearsay.isAlive(node);
   if (!shard) ofNode.clockCheck.reachablePeers = () => readiness.reachablePeers();
 }
 
-type Served = "store" | "partitions" | "layout" | "wanCompression" | "pipeline" | "repair" | "catchUp" | "copies";
+type Served =
+  "store" | "waiting" | "partitions" | "layout" | "wanCompression" | "pipeline" | "repair" | "catchUp" | "copies";
 
 function makePeers(
   options: ReplicaOptions,
@@ -219,7 +221,7 @@ export function makeParts(
   const nearestFirst = () => [...peers.nearestFirst(), ...peers.formerHolders.sources];
   const catchUp = new CatchUp({ ...repairOptions, nearestFirst, isNear }, repair);
   const retention = new LogRetention({ ...repairOptions, replication, owners, room }, repair);
-  const served = { store, partitions, layout, wanCompression, pipeline, repair, catchUp, copies };
+  const served = { store, waiting, partitions, layout, wanCompression, pipeline, repair, catchUp, copies };
   const peers: Peers = makePeers(options, served, { ...events, timestamper, waiters });
   const durability = new Durability({ env, store, config, owners, partitions, peers, waiting, waiters });
   const reader = new RowReader({ ...context, env, store, pipeline, repair, peers: () => peers.nearestFirst() });

@@ -117,8 +117,8 @@ export class MemoryReplica implements ReplicaApi {
       store: { readLogOf: async () => [] },
       config,
       owners: this.owners,
-      partitions: this.#partitions.map((state) => ({ state, acks: new Map() })),
-      peers: { outgoing: [], acknowledge: () => {}, isCaughtUp: true },
+      partitions: this.#partitions.map((state) => ({ state, acks: new Map(), stable: null })),
+      peers: { outgoing: [], acknowledge: () => {}, isCaughtUp: true, hurry: () => {}, isRelayed: () => false },
       waiting: this.#waiting,
       waiters: new Waiters(test.env),
     });

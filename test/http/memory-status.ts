@@ -57,6 +57,7 @@ export function healthyPeer(node: NodeId, region: Region, { nowMs }: TestEnv): R
     sumDifferences: 0,
     lagEntries: 0,
     behindEntries: 0,
+    via: null,
     stalenessMs: 1_500,
     sentBytes: 10,
     receivedBytes: 20,
@@ -92,7 +93,7 @@ export function seenDots(row: Row, seen: WriteRequest["seen"]): "blind" | WriteR
 
 /** For changes as they come: nothing is told of what was before. */
 export function unlogged(states: readonly PartitionState[], owners: ReplicaSet, test: TestEnv): ChangesOptions {
-  const partitions = states.map((state) => ({ state, shown: new Map() }));
+  const partitions = states.map((state) => ({ state, shown: new Map(), stable: null }));
   const ends = { nowMs: () => test.nowMs, async *between() {} };
   return { store: { readLogOf: async () => [] }, partitions, owners, clock: test.env.clock, ends };
 }

@@ -8,7 +8,7 @@ it("a reader is told nothing of a log that was cut while it was read: it begins 
   const state = emptyPartition();
   state.vector.rise(actor, 5);
   const options = {
-    partitions: [{ state, shown: new Map() }],
+    partitions: [{ state, shown: new Map(), stable: null }],
     owners: { others: [] },
     clock: { monotonicMs: () => 0 },
     ends: { nowMs: () => 0, between: async function* () {} },

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
 import type { ClockReading } from "../../src/replica/write/clock-skew.ts";
 import { ClockSkewEstimator, isOff, isSound, sampleOf } from "../../src/replica/write/clock-skew.ts";
-import type { Instant } from "../../src/runtime/transport/link.ts";
+import type { Instant } from "../../src/runtime/transport/instant.ts";
 
 const [B, C, D] = ["b", "c", "d"].map(parseNodeId) as [NodeName, NodeName, NodeName];
 type NodeName = ReturnType<typeof parseNodeId>;

@@ -33,7 +33,7 @@ test("is told after each commit what nobody will push any more: all of it, where
   await withPipeline(async (pipeline, _, { peers }) => {
     await pipeline.write([put("k", "v")]);
     expect(pipeline.tail.after(0, 10)).toHaveLength(1);
-    peers.pump();
+    peers.committed({ vectors: [], log: [] });
     expect(pipeline.tail.after(0, 10)).toBeNull();
   });
 });

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
-import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { nodeOfActor, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { LogTail } from "../../src/replica/rows/log-tail.ts";
 import { DeltaPush } from "../../src/replica/sync/delta-push.ts";
 import type { PeerHost } from "../../src/replica/sync/host.ts";
@@ -20,14 +20,14 @@ async function framesOf(
   await kernel.run(async () => {
     const beganMs = kernel.nowMs;
     const wanCompression = { concerns: () => false };
-    const host = { env, tail, node: "eu", partitions: [], isOwn: () => true, acknowledge: () => {}, wanCompression };
+    const host = { env, tail, node: "eu", partitions: [], isOwner: () => true, acknowledge: () => {}, wanCompression };
     const peer = { node: parseNodeId("us"), region: "eu", features: [] };
     const outbox = new DeltaPush(host as unknown as PeerHost, peer);
     const request = async (_: string, { entries }: { entries: readonly Uint8Array[] }): Promise<unknown> => {
       frames.push({ atMs: kernel.nowMs - beganMs, records: entries.length });
       return { gaps: [] };
     };
-    outbox.open({ request } as unknown as Link, [new VersionVector()]);
+    outbox.open({ request } as unknown as Link, [new VersionVector()], [nodeOfActor(recordOf(1).actor)]);
     let pos = 0;
     for (const { atMs, records, isAwaited } of writes) {
       await kernel.sleep(beganMs + atMs - kernel.nowMs);

@@ -30,9 +30,19 @@ export const SEGMENT_MS_MAX = 13_500;
 /** Everything but the place itself, in `cut` and `heal`. */
 export const EVERYONE = "*";
 
+/** A datagram, or what one call wrote to a connection. */
+export interface Sent {
+  readonly from: Place;
+  readonly to: Place;
+  readonly bytes: Uint8Array;
+  /** `port` is that of the server. */
+  readonly stream?: { readonly port: number; readonly end: object; readonly otherEnd: object };
+}
+
 /** The ways between places: their quality, and where nothing passes. Names are those of regions or of nodes. */
 export class Links {
   readonly connections: Connections = new Connections();
+  onSent: ((sent: Sent) => void) | null = null;
   readonly #rng: Rng;
   /** By region and region. */
   readonly #qualities = new Map<string, Map<string, LinkQuality>>();

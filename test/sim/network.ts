@@ -165,6 +165,7 @@ export class LifeNetwork implements Network {
     const target = this.#target(to.host);
     trace.record(scheduler.nowMs, this.#life.index, "send", hash, target?.name);
     if (target === undefined || this.#links.isCut(this.#machine, target)) return;
+    this.#links.onSent?.({ from: this.#machine, to: target, bytes });
     const from = { host: this.#machine.host, port: fromPort };
     for (const delayMs of this.#links.datagramDelaysMs(this.#machine, target)) {
       scheduler.at(scheduler.nowMs + delayMs, PHASE_IO, () => {

@@ -28,6 +28,7 @@ export class StreamEnd implements Stream {
   readonly #machine: Machine;
   readonly #links: Links;
   #peer: StreamEnd | undefined;
+  #serverPort = 0;
   #handlers: StreamHandlers | undefined;
   #reason: string | undefined;
   #paused = false;
@@ -62,6 +63,7 @@ export class StreamEnd implements Stream {
     ];
     ends[0].#peer = ends[1];
     ends[1].#peer = ends[0];
+    for (const end of ends) end.#serverPort = server.address.port;
     links.connections.opened(ends[0]);
     return ends;
   }
@@ -79,6 +81,11 @@ export class StreamEnd implements Stream {
 
   write(bytes: Uint8Array): void {
     if (this.closed || !this.#life.alive || bytes.length === 0) return;
+    const otherEnd = this.#peer;
+    if (otherEnd && this.#links.onSent) {
+      const stream = { port: this.#serverPort, end: this, otherEnd };
+      this.#links.onSent({ from: this.#machine, to: otherEnd.#machine, bytes, stream });
+    }
     this.#queue.push(bytes);
     this.#queuedBytes += bytes.length;
     this.#flushAtTurnEnd();

@@ -139,6 +139,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/db/sql/homes",
       "src/runtime/transport/frames.ts",
       "src/replica/sync/messages.ts",
+      "src/replica/relay/messages.ts",
       "src/replica/encryption/key-rpc.ts",
       "src/cluster/backup/create/holder-rpc.ts",
       "src/core/metadata",

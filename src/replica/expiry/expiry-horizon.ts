@@ -10,7 +10,7 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 export interface ExpiryHorizonOptions {
   readonly env: Pick<Env, "clock">;
   readonly owners: Pick<ReplicaSet, "others" | "notServing">;
-  readonly partitions: readonly Pick<Partition, "state" | "shown">[];
+  readonly partitions: readonly Pick<Partition, "state" | "shown" | "stable">[];
   readonly maxDriftMs: number;
   /** `historyMs`: how long to wait for owners that can't be reached. */
   readonly replication: Pick<Config["replication"], "historyMs">;
@@ -64,7 +64,8 @@ export class ExpiryHorizon {
     const aliveMs = (id: NodeId): number => (this.isAlive(id) ? monotonicMs : (this.#aliveMs.get(id) ?? NEVER));
     this.#aliveMs = new Map(owners.others.map(({ id }) => [id, aliveMs(id)]));
     return [...this.#aliveMs].map(([id, lastAliveMs]) => {
-      const askedMs = partitions[partition]?.shown.get(id)?.askedMs ?? NEVER;
+      const { shown, stable } = partitions[partition] ?? {};
+      const askedMs = Math.max(shown?.get(id)?.askedMs ?? NEVER, stable?.completeMs ?? NEVER);
       return {
         heardMs: this.#heardMs(id, partition, nowMs),
         reachedMs: nowMs - (monotonicMs - Math.max(askedMs, lastAliveMs)) + REACHED_MS,
@@ -78,7 +79,7 @@ export class ExpiryHorizon {
     const { partitions, maxDriftMs, env } = this.#o;
     const p = partitions[partition];
     const shown = p?.shown.get(owner);
-    if (!shown || !p?.state.vector.reaches(shown.vector)) return NEVER;
-    return nowMs - (env.clock.monotonicMs() - shown.askedMs) - 2 * maxDriftMs;
+    const shownMs = shown && p?.state.vector.reaches(shown.vector) ? shown.askedMs : NEVER;
+    return nowMs - (env.clock.monotonicMs() - Math.max(shownMs, p?.stable?.completeMs ?? NEVER)) - 2 * maxDriftMs;
   }
 }

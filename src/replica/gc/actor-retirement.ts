@@ -3,6 +3,7 @@ import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core
 import type { Partition } from "../rows/partitions.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import { type ActorDigest, actorDigestOf } from "../types/actor-digest.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
 import type { AgreedRuns, RetiredActors } from "../types/retired-actors.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
@@ -19,7 +20,8 @@ export interface ActorRetirementOptions {
   readonly node: NodeId;
   readonly partitions: readonly Partition[];
   readonly endedRuns: RetiredActors;
-  readonly pipeline: Pick<Pipeline, "actor" | "alone" | "beginRunAfter">;
+  readonly pipeline: Pick<Pipeline, "actor" | "alone" | "beginRunAfter" | "runs">;
+  readonly owners: Pick<ReplicaSet, "regions">;
   /** All other owners. */
   readonly others: () => readonly Pick<OutboundPeer, "node" | "shownAtStart">[];
 }
@@ -29,7 +31,7 @@ const FORMER_MAX = 1_024;
 
 /** Finds runs that vectors need not name any more. Whether runs are over is said by a node that knows: each node for its own earlier
  *  runs, and whichever node is asked to for a former member. Whether every owner has all their entries is seen from the vectors that
- *  owners showed over their links since this process began. By then, whatever such a run wrote had reached some owner. So if all owners
+ *  owners showed over their links since this process began, or from their watermarks. By then, whatever such a run wrote had reached some owner. So if all owners
  *  have the same, nobody has more. */
 export class ActorRetirement {
   readonly #o: ActorRetirementOptions;
@@ -114,6 +116,9 @@ export class ActorRetirement {
 
   /** Does every owner have the same entries of all runs of `node`? The run `but`, which goes on, doesn't count. */
   #isEverywhere(node: string, but: ActorId | null = null): boolean {
+    const { owners, pipeline } = this.#o;
+    const isOver = but === pipeline.actor || !owners.regions.has(node as NodeId);
+    if (isOver && pipeline.runs.isPastAgreed()) return true;
     const isIts = ({ actor }: { readonly actor: ActorId }): boolean => actor !== but && nodeOfActor(actor) === node;
     return this.#o.others().every((other) => {
       if (other.shownAtStart === null) return false;

@@ -30,7 +30,7 @@ export interface GcSchedulerOptions extends ReceiptGcOptions {
   readonly replication: ExpiryHorizonOptions["replication"];
   readonly expiryReaper: ExpiryReaper;
   readonly owners: ReplicaSet;
-  readonly peers: Pick<Peers, "nearestFirst">;
+  readonly peers: Pick<Peers, "nearestFirst" | "isRelayed">;
 }
 
 /** What a node does for its data again and again: it cuts the log, heals what is damaged, and saves what the next start would have to
@@ -119,9 +119,14 @@ export class GcScheduler {
   /** Saves the sums with the log position that they include, and the peers' acknowledgements, so that a start need not work them out.
    *  Must run inside a job that runs alone. */
   async save(): Promise<void> {
-    const { partitions, pipeline } = this.#o;
+    const { partitions, pipeline, peers } = this.#o;
+    // Those of all regions would grow with the square of the number of owners, and nothing needs them before their links are up.
     const acks = partitions.flatMap(({ id, acks: held }) =>
-      [...held].map(([peer, vector]) => ({ peer, partition: id, vector: vector.encode() })),
+      [...held].map(([peer, vector]) => ({
+        peer,
+        partition: id,
+        vector: peers.isRelayed(peer) ? null : vector.encode(),
+      })),
     );
     // With every mark of damage: sums that were worked out anew must never be found without them.
     const damaged = partitions.flatMap(({ id, damaged: leaves }) =>

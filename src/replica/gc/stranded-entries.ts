@@ -44,6 +44,7 @@ export class StrandedEntries {
     const { owners, partitions } = this.#o;
     const sinceMs = this.#seenMs.get(entry);
     if (sinceMs === undefined) return false;
+    if (p.stable && p.stable.completeMs > sinceMs) return true;
     const needed = [p, ...(entry.group?.elsewhere ?? []).flatMap(({ partition }) => partitions[partition] ?? [])];
     return owners.others.every(({ id }) =>
       needed.every((one) => {

@@ -22,8 +22,8 @@ export interface DurabilityOptions {
   readonly store: Pick<Store, "readLogOf">;
   readonly config: Pick<Config, "node">;
   readonly owners: ReplicaSet;
-  readonly partitions: readonly Pick<Partition, "state" | "acks">[];
-  readonly peers: Pick<Peers, "outgoing" | "acknowledge" | "isCaughtUp">;
+  readonly partitions: readonly Pick<Partition, "state" | "acks" | "stable">[];
+  readonly peers: Pick<Peers, "outgoing" | "acknowledge" | "isCaughtUp" | "isRelayed" | "hurry">;
   /** Requests that wait for what this node hasn't got yet. */
   readonly waiting: VectorWaiters;
   /** Requests that wait for what others have not acknowledged yet. */
@@ -32,6 +32,8 @@ export interface DurabilityOptions {
 
 /** What is pushed to this node anyway is here after this time. */
 const PUSHED_MS = 25;
+/** If the nodes of this region can meet a level, other regions are asked only after this time. */
+const NEAR_FIRST_MS = 100;
 const CARRY_EVERY_MS = 100;
 /** A node that has just started is asked again after this time: its copy soon counts. */
 const ASK_AGAIN_MS = 100;
@@ -68,11 +70,16 @@ export class Durability {
   }
 
   #has(node: NodeId, seen: readonly PartitionSeen[]): boolean {
-    return seen.every(({ partition, vector }) => this.#knownOf(node, partition)?.reaches(vector) ?? false);
+    return seen.every(
+      ({ partition, vector }) =>
+        this.#knownOf(node, partition)?.reaches(vector) ||
+        this.#o.partitions[partition]?.stable?.vector.reaches(vector),
+    );
   }
 
   #isMet(level: Level, have: readonly NodeId[]): boolean {
-    return isMet(level, this.#placed, (id) => have.includes(id));
+    const having = new Set(have);
+    return isMet(level, this.#placed, (id) => having.has(id));
   }
 
   #knownOf(node: NodeId, partition: number): VersionVector | undefined {
@@ -96,9 +103,11 @@ export class Durability {
     const holders = (): NodeId[] => this.holders(seen).map(({ id }) => id);
     const isSo = (): boolean => this.#isMet(level, holders());
     if (isSo()) return Promise.resolve(true);
-    for (const peer of this.#o.peers.outgoing) peer.deltaPush.hurry();
+    this.#o.peers.hurry();
     const untilMs = this.#o.env.clock.monotonicMs() + timeoutMs;
-    if (!this.#isPushedFromHere(seen)) void this.#carry(seen, () => isSo() || this.#isAfter(untilMs));
+    const isOver = (): boolean => this.#isStopped || this.#isAfter(untilMs) || isSo();
+    if (this.#isPushedFromHere(seen)) void this.#askRelayed(seen, level, isOver);
+    else void this.#carry(seen, isOver);
     const partitions = seen.map(({ partition }) => partition);
     return this.#o.waiters.until(partitions, isSo, timeoutMs);
   }
@@ -123,10 +132,29 @@ export class Durability {
     return seen.every(({ vector }) => vector.entries().every(([actor]) => nodeOfActor(actor) === this.#self));
   }
 
+  /** Nodes that take this node's entries from a relay acknowledge them only if they are asked. */
+  async #askRelayed(seen: readonly PartitionSeen[], level: Level, isOver: () => boolean): Promise<void> {
+    const { peers } = this.#o;
+    const relayed = peers.outgoing.filter(({ node }) => peers.isRelayed(node));
+    if (relayed.length === 0) return;
+    const near = peers.outgoing.filter(({ node, isUp }) => isUp && !peers.isRelayed(node)).map(({ node }) => node);
+    if (this.#isMet(level, [this.#self, ...near])) await this.#pause(NEAR_FIRST_MS);
+    if (!isOver()) for (const peer of relayed) void this.#askUntilThere(peer, seen, isOver);
+  }
+
+  async #askUntilThere(peer: OutboundPeer, seen: readonly PartitionSeen[], isOver: () => boolean): Promise<void> {
+    do {
+      const there = peer.isUp ? await peer.ackRequests.ask(seen).catch(ignoreTransient) : [];
+      for (const { partition, vector } of there ?? []) this.#o.peers.acknowledge(peer.node, partition, vector);
+      if (this.#has(peer.node, seen)) return;
+      await this.#pause(ASK_AGAIN_MS);
+    } while (!isOver());
+  }
+
   /** What another node wrote is pushed by that node alone. It tells nobody here who has the write, and may be gone. So this node asks
    *  the others, and gives them what they lack. */
   async #carry(seen: readonly PartitionSeen[], isOver: () => boolean): Promise<void> {
-    while (!isOver() && !this.#isStopped) {
+    while (!isOver()) {
       const lacking = this.#o.peers.outgoing.filter((peer) => peer.isUp && !this.#has(peer.node, seen));
       await Promise.all(lacking.map((peer) => this.#carryTo(peer, seen).catch(ignoreTransient)));
       if (!isOver()) await this.#pause(CARRY_EVERY_MS);

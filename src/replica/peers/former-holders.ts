@@ -18,7 +18,7 @@ export const COPY_OFFER = "copy-offer";
 /** A former holder repeats its offer every few seconds for as long as the holders lack something. */
 const OFFER_MS = 30_000;
 
-type Host = Pick<PeerHost, "env" | "partitions" | "heartbeatMs" | "hello" | "addressOf" | "isOwner"> & {
+type Host = Pick<PeerHost, "env" | "node" | "partitions" | "heartbeatMs" | "hello" | "addressOf" | "isOwner"> & {
   readonly peerListener: Pick<PeerListener, "answerTo">;
 };
 
@@ -53,7 +53,7 @@ export class FormerHolders {
 
   #take(node: NodeId, encoded: readonly Uint8Array[]): void {
     const { env, partitions } = this.#host;
-    if (!this.#host.isOwner()) throw new InputError("not-holder", "this node doesn't hold the shard");
+    if (!this.#host.isOwner(this.#host.node)) throw new InputError("not-holder", "this node doesn't hold the shard");
     if (encoded.length !== partitions.length)
       throw new InputError("bad-frame", "an offer has one floor for each partition");
     const floors = encoded.map((floor) => VersionVector.decode(floor));

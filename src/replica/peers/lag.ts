@@ -7,7 +7,14 @@ import type { Partition } from "../rows/partitions.ts";
 
 /** How many entries a peer has, as far as it told, and this node lacks. Null if it told nothing. */
 export function lackedHere(peer: NodeId, partitions: readonly Partition[]): number | null {
-  return sumOf(partitions, ({ state, acks }) => acks.get(peer)?.missingFrom(state.vector));
+  return sumOf(partitions, (partition) => (partition.acks.has(peer) ? leadOf(peer, partition) : undefined));
+}
+
+/** Vectors are searched only while a peer leads, or a status would cost the square of the number of owners. */
+function leadOf(peer: NodeId, { state, acks, leading }: Partition): Runs {
+  const lead = leading.has(peer) ? (acks.get(peer)?.missingFrom(state.vector) ?? []) : [];
+  if (lead.length === 0) leading.delete(peer);
+  return lead;
 }
 
 /** How many entries this node has and a peer lacks, as far as it told. Null if it told nothing.
@@ -16,19 +23,20 @@ export function lackedHere(peer: NodeId, partitions: readonly Partition[]): numb
 export function lackedThere(peer: NodeId, partitions: readonly Partition[], by: NodeId | null): number | null {
   const isKnown = partitions.some(({ acks }) => acks.has(peer));
   if (!isKnown) return null;
-  return sumOf(partitions, ({ state, acks }) =>
+  return sumOf(partitions, ({ state, acks, stable }) =>
     state.vector
       .missingFrom(acks.get(peer) ?? new VersionVector())
-      .filter(({ actor }) => by === null || nodeOfActor(actor) === by),
+      .filter(({ actor }) => by === null || nodeOfActor(actor) === by)
+      .map(({ actor, from, to }) => ({ from: Math.max(from, stable?.vector.seq(actor) ?? 0), to })),
   );
 }
 
 /** How many entries any other node has told of and this node lacks. Null if nobody told anything. */
 export function lackedInAll(partitions: readonly Partition[]): number | null {
-  return sumOf(partitions, ({ state, acks }) => {
+  return sumOf(partitions, ({ state, acks, leading }) => {
     if (acks.size === 0) return undefined;
     const all = new VersionVector();
-    for (const vector of acks.values()) all.join(vector);
+    for (const peer of leading) all.join(acks.get(peer) ?? all);
     return all.missingFrom(state.vector);
   });
 }

@@ -1,45 +1,53 @@
-import type { Layout } from "../../../crdt/index.ts";
-import { addDigest, readSum, VersionVector } from "../../../crdt/index.ts";
-import { childSums, type LeafSums } from "../../../gossip/antientropy/merkle.ts";
-import type { SyncHost, SyncMessage } from "../../../gossip/antientropy/session.ts";
-import { answerSync, HASH_BYTES } from "../../../gossip/antientropy/session.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
-import { concatBytes } from "../../core/kernel/bytes.ts";
+import { type Layout, VersionVector } from "../../../crdt/index.ts";
+import { present } from "../../core/kernel/assert.ts";
 import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
-import type { Address, Env, Stream } from "../../runtime/env/env.ts";
+import type { Address, Env, Stream, Timer } from "../../runtime/env/env.ts";
 import { READS_PACKED } from "../../runtime/transport/compression.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
 import { makeHello } from "../../runtime/transport/handshake.ts";
 import type { ClockExchange } from "../../runtime/transport/link.ts";
 import { PeerListener } from "../../runtime/transport/listener.ts";
 import { Mutex } from "../../storage/mutex.ts";
-import type { LogRecord, Store } from "../../storage/store.ts";
+import type { Store } from "../../storage/store.ts";
+import { AWAIT_MS } from "../relay/ack-requests.ts";
+import { Relay } from "../relay/relay.ts";
+import { Sources } from "../relay/sources.ts";
+import { isFullMesh, isRelayed } from "../relay/topology.ts";
 import type { MerkleRepair } from "../repair/merkle-repair.ts";
 import type { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
+import { RunTable } from "../rows/run-table.ts";
 import type { CatchUp } from "../snapshot/catch-up.ts";
 import type { SnapshotServer } from "../snapshot/server.ts";
+import { Comparison } from "../sync/comparison.ts";
+import type { DeltaPush } from "../sync/delta-push.ts";
 import { checkGroup, decodeInParts } from "../sync/entries.ts";
+import { Gaps } from "../sync/gaps.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
 import type { PeerHandlers } from "../sync/inbound-peers.ts";
 import { InboundPeers } from "../sync/inbound-peers.ts";
 import { OutboundPeer } from "../sync/outbound-peer.ts";
+import { RoundSchedule } from "../sync/round-schedule.ts";
 import type { WanCompression } from "../sync/wan-compression.ts";
 import { expanded, isPlaceholder } from "../types/abbreviated-actors.ts";
 import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { PeerSync } from "../types/status.ts";
 import type { Traces } from "../types/traces.ts";
-import { WatermarkSender } from "../watermarks/sender.ts";
+import type { VectorWaiters } from "../types/waiters.ts";
+import { WATERMARKS_LEVEL, WatermarkCodec } from "../watermarks/codec.ts";
+import { Stability } from "../watermarks/stability.ts";
 import { Watermarks } from "../watermarks/watermarks.ts";
 import type { Received } from "../write/jobs.ts";
-import type { Pipeline } from "../write/pipeline.ts";
+import type { Pipeline, Published } from "../write/pipeline.ts";
 import { FormerHolders } from "./former-holders.ts";
 import { QuorumFence } from "./quorum-fence.ts";
 
 // The connection manager of replication: one outbound peer for each other owner, and the server for their requests.
+
+/** How often in a heartbeat the sources are chosen and stability advances, at most. */
+const REVIEWS = 4;
 
 export interface PeersOptions {
   readonly config: Config;
@@ -56,6 +64,7 @@ export interface PeersOptions {
   readonly repair: MerkleRepair;
   readonly catchUp: CatchUp;
   readonly copies: SnapshotServer;
+  readonly waiting: VectorWaiters;
   readonly addressOf: (node: NodeId) => Address | null;
   /** The share of gossip's probes that the node did not answer directly; null if unknown. */
   readonly directLossOf: (node: NodeId) => number | null;
@@ -83,13 +92,21 @@ export class Peers implements PeerHost {
   /** Accepts all links that peers open to this node. */
   readonly peerListener: PeerListener;
   readonly formerHolders: FormerHolders;
+  readonly runs: RunTable;
+  readonly comparison: Comparison;
   readonly watermarks: Watermarks;
+  readonly rounds: RoundSchedule;
+  readonly #stability: Stability;
+  readonly #sources: Sources;
+  readonly #relay: Relay;
+  readonly #gaps = new Gaps();
+  #review: Timer | null = null;
+  #reviewedMs = Number.NEGATIVE_INFINITY;
   readonly #mine: Omit<Hello, "traffic">;
   #outgoing: readonly OutboundPeer[] = [];
   readonly #quorumFence: QuorumFence;
   #isStarted = false;
   readonly #pulls = new Map<number, Mutex>();
-  readonly #vectorHashes = new Map<number, { readonly vector: VersionVector; readonly hash: Uint8Array }>();
 
   constructor(options: PeersOptions) {
     this.#o = options;
@@ -107,8 +124,32 @@ export class Peers implements PeerHost {
     const features = env.packing ? [READS_PACKED] : [];
     this.#mine = { ...makeHello({ cluster, node, layout }, env.sha256), features };
     this.wanCompression = options.wanCompression;
-    const ask = (id: NodeId): void => this.#outgoing.find((peer) => peer.node === id)?.askWatermark();
-    this.watermarks = new Watermarks({ env, owners: options.owners, partitions: options.partitions, ask });
+    const { owners, partitions, pipeline } = options;
+    const runs = new RunTable(partitions);
+    this.runs = runs;
+    this.comparison = new Comparison(partitions, env.sha256);
+    this.#relay = new Relay(this, owners);
+    const watermarks = new Watermarks({
+      env,
+      owners,
+      partitions,
+      runs,
+      actor: () => pipeline.actor,
+      ask: (id) => this.#peer(id)?.askWatermark(),
+      onNewer: (id) => this.#relay.heard(id),
+    });
+    this.watermarks = watermarks;
+    pipeline.runs.isPastAgreed = () => watermarks.ofAllOwners() !== null;
+    const shared = {
+      clock: env.clock,
+      owners,
+      watermarks,
+      peers: () => this.#outgoing,
+      logPos: () => this.tail.lastPos,
+    };
+    this.#stability = new Stability({ ...shared, partitions });
+    this.#sources = new Sources({ ...shared, heartbeatMs, runs, canRelay: () => this.isCaughtUp });
+    this.rounds = new RoundSchedule({ ...shared, syncIntervalMs: this.syncIntervalMs, region: node.region });
     this.peerListener = new PeerListener({ env, mine: this.#mine, heartbeatMs, attribute });
     this.peerListener.serve(["delta", "bulk"], new InboundPeers(this, this.#answers()));
     this.formerHolders = new FormerHolders(this, options.catchUp);
@@ -128,6 +169,11 @@ export class Peers implements PeerHost {
     this.#outgoing = others.map(({ id, region }) => stays.get(id) ?? new OutboundPeer(this, id, region));
     for (const peer of stays.values()) if (!this.#outgoing.includes(peer)) this.#drop(peer);
     if (this.#isStarted) for (const peer of this.#outgoing) if (!stays.has(peer.node)) peer.start();
+    this.sourcesChanged();
+  }
+
+  #peer(node: NodeId): OutboundPeer | undefined {
+    return this.#outgoing.find((peer) => peer.node === node);
   }
 
   #drop(peer: OutboundPeer): void {
@@ -157,6 +203,7 @@ export class Peers implements PeerHost {
   stop(): void {
     this.#isStarted = false;
     for (const peer of this.outgoing) peer.stop();
+    this.#review?.cancel();
     this.formerHolders.stop();
     this.watermarks.stop();
     this.peerListener.stop();
@@ -164,18 +211,34 @@ export class Peers implements PeerHost {
 
   /** To be called when gossip hears of a node: there is no need to wait for the next attempt to dial it. */
   seen(node: NodeId): void {
-    this.outgoing.find((peer) => peer.node === node)?.dialNow();
+    this.#peer(node)?.dialNow();
   }
 
-  /** To be called after a commit: sends this node's new entries. */
-  pump(): void {
-    for (const peer of this.outgoing) peer.deltaPush.pump();
-    this.tail.forget(Math.min(...this.outgoing.map((peer) => peer.deltaPush.pushedPos)));
+  /** To be called after a commit: sends its entries to those that take them from this node. */
+  committed({ vectors, log }: Pick<Published, "vectors" | "log">): void {
+    const writers = this.runs.rise(vectors);
+    this.watermarks.committed(writers);
+    const beforePos = (log[0]?.pos ?? this.tail.lastPos + 1) - 1;
+    let pushedPos = Number.POSITIVE_INFINITY;
+    const push = (stream: DeltaPush): void => {
+      stream.committed(beforePos, writers);
+      pushedPos = Math.min(pushedPos, stream.pushedPos);
+    };
+    for (const { deltaPush } of this.#outgoing) push(deltaPush);
+    for (const { stream } of this.#relay.streaming) push(stream);
+    this.tail.forget(pushedPos);
+  }
+
+  /** To be called when somebody waits for what was written up to now. */
+  hurry(): void {
+    for (const { deltaPush } of this.#outgoing) deltaPush.hurry();
+    for (const { stream } of this.#relay.streaming) stream.hurry();
   }
 
   /** Do all peers that can be reached have everything up to these vectors, and are they at least half of the others? Then this node may
    *  leave. What other nodes wrote counts as well: its author may be gone, and this copy the only one. */
   isHandedOver(upTo: readonly VersionVector[]): boolean {
+    this.rounds.wantAll();
     const up = this.outgoing.filter(({ isUp }) => isUp);
     return up.length * 2 >= this.outgoing.length && up.every(({ node }) => this.#hasAll(node, upTo));
   }
@@ -192,7 +255,7 @@ export class Peers implements PeerHost {
       // Nothing is known here about the partitions of other replicas.
       const acks = held ? [held.state.vector, ...ids.map((id) => held.acks.get(id))] : [undefined];
       const isLacked = ([actor, seq]: [ActorId, number]): boolean =>
-        acks.some((known) => (known?.seq(actor) ?? 0) < seq);
+        (held?.stable?.vector.seq(actor) ?? 0) < seq && acks.some((known) => (known?.seq(actor) ?? 0) < seq);
       let entries = vector.entries().filter(isLacked);
       if (held && entries.some(([actor]) => isPlaceholder(actor)))
         entries = expanded(vector, held.state.vector).entries().filter(isLacked);
@@ -211,24 +274,78 @@ export class Peers implements PeerHost {
   }
 
   #answers(): PeerHandlers {
-    const { repair, copies, startRepair, onHint, owners } = this.#o;
-    const sender = new WatermarkSender(this.partitions, owners);
+    const { repair, copies, startRepair, onHint, owners, waiting } = this.#o;
     return {
-      sync: (message) => this.#answerSync(message),
+      sync: (message) => this.comparison.answer(message),
       rows: repair.answerRows,
       copyOpen: (asked) => copies.open(asked),
       copyRead: (asked) => copies.read(asked),
       copyClose: (id) => copies.close(id),
       repair: startRepair,
       hint: onHint,
-      watermarks: () => sender.open(),
+      watermarks: ({ node }) => this.#watermarksFor(node as NodeId),
+      linked: (link, caller) => this.#relay.linked(link, caller),
+      awaitEntries: async (seen) => {
+        const lacking = await waiting.wait(seen, AWAIT_MS);
+        owners.mustTakeEntries();
+        return lacking;
+      },
     };
+  }
+
+  /** Returns the function that makes each next watermark of a new link. */
+  #watermarksFor(caller: NodeId): () => Uint8Array | undefined {
+    const codec = new WatermarkCodec(this.node, this.partitions.length);
+    return () =>
+      this.#o.owners.featureLevel < WATERMARKS_LEVEL
+        ? undefined
+        : codec.encode(this.watermarks.own(), this.isRelayed(caller) ? this.runs.dotsOf(caller) : 0);
   }
 
   // ---- PeerHost
 
   get isCaughtUp(): boolean {
     return this.#quorumFence.isCaughtUp;
+  }
+
+  get sharedGaps(): Gaps | null {
+    return isFullMesh(this.#o.owners) ? null : this.#gaps;
+  }
+
+  get hasVectorDiffs(): boolean {
+    return this.#o.owners.featureLevel >= WATERMARKS_LEVEL;
+  }
+
+  isRelayed(node: NodeId): boolean {
+    return isRelayed(this.#o.owners, this.node, node);
+  }
+
+  isPushingTo(node: NodeId): boolean {
+    return this.#peer(node)?.deltaPush.isOpen ?? false;
+  }
+
+  isOnlyAt(peer: NodeId, writer: NodeId): boolean {
+    return this.#sources.isSteady(peer) && this.#sources.isUnheard(writer);
+  }
+
+  viaOf(writer: NodeId): NodeId | null {
+    return this.#sources.viaOf(writer);
+  }
+
+  sourcesChanged(): void {
+    if (this.#review || !this.#isStarted || this.#o.owners.featureLevel < WATERMARKS_LEVEL) return;
+    const { clock, timers } = this.env;
+    this.#review = timers.after(
+      Math.max(0, this.#reviewedMs + this.heartbeatMs / REVIEWS - clock.monotonicMs()),
+      () => {
+        this.#review = null;
+        this.#reviewedMs = clock.monotonicMs();
+        this.#stability.advance();
+        this.#sources.choose();
+        this.#relay.offer(this.#sources.offers);
+        for (const peer of this.#outgoing) peer.followOwners();
+      },
+    );
   }
 
   partition(id: number): Partition {
@@ -255,6 +372,7 @@ export class Peers implements PeerHost {
 
   linkChanged(node: NodeId, state: PeerSync["link"], reason: string | undefined): void {
     this.#o.onLink(node, state, reason);
+    this.sourcesChanged();
   }
 
   keysTold({ node, keys, hasHomes }: Parameters<PeerHost["keysTold"]>[0]): void {
@@ -267,8 +385,10 @@ export class Peers implements PeerHost {
   }
 
   forgetAcknowledged(node: NodeId): void {
-    for (const { acks, levelled } of this.partitions) {
+    this.#stability.forget(node);
+    for (const { acks, levelled, leading } of this.partitions) {
       acks.delete(node);
+      leading.delete(node);
       levelled.delete(node);
     }
   }
@@ -286,6 +406,7 @@ export class Peers implements PeerHost {
     const known = p.acks.get(node) ?? new VersionVector();
     known.join(vector);
     p.acks.set(node, known);
+    if (!p.state.vector.reaches(vector)) p.leading.add(node);
     this.#o.onAcknowledged(partition);
     // A peer that knows more of my actor than I do saw what my memory or disk lost (docs/internals/design.md, Actors, dots and vectors).
     const actor = this.#o.pipeline.currentActor;
@@ -293,14 +414,6 @@ export class Peers implements PeerHost {
       this.env.log.error("actor.known-better-elsewhere", { peer: node, partition, actor });
       this.#o.pipeline.renewActor();
     }
-  }
-
-  unacknowledged(node: NodeId): number {
-    let entries = 0;
-    for (const { state, acks } of this.partitions)
-      for (const { actor, from, to } of state.vector.missingFrom(acks.get(node) ?? new VersionVector()))
-        if (nodeOfActor(actor) === this.node) entries += to - from;
-    return entries;
   }
 
   async takeEntries(bodies: readonly Uint8Array[]): Promise<Received> {
@@ -314,13 +427,16 @@ export class Peers implements PeerHost {
     return { gaps };
   }
 
-  isOwner(): boolean {
-    const { owners } = this.#o;
-    return owners.find(owners.self) !== undefined;
+  isOwner(node: NodeId): boolean {
+    return this.#o.owners.regions.has(node);
+  }
+
+  get isPushedTo(): boolean {
+    return this.isOwner(this.node) || this.#o.owners.isFollower;
   }
 
   inTurn(partition: number, pull: () => Promise<void>): Promise<void> {
-    if (this.#o.shard === undefined || this.isOwner()) return pull();
+    if (this.#o.shard === undefined || this.isOwner(this.node)) return pull();
     const turns = this.#pulls.get(partition) ?? new Mutex();
     this.#pulls.set(partition, turns);
     return turns.run(pull);
@@ -330,10 +446,6 @@ export class Peers implements PeerHost {
     return this.#o.owners.isLeft;
   }
 
-  isOwn(record: LogRecord): boolean {
-    return nodeOfActor(record.actor) === this.node;
-  }
-
   needsCopy(node: NodeId, partition: number, floor: VersionVector): void {
     this.#o.catchUp.offer(node, partition, floor);
   }
@@ -341,71 +453,4 @@ export class Peers implements PeerHost {
   async compareLeaves(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<void> {
     await this.#o.repair.compareLeaves(peer, partition, leaves);
   }
-
-  // ---- anti-entropy
-
-  syncHost(): SyncHost {
-    return {
-      partitions: this.partitions.length,
-      summary: () => this.#summary(),
-      hashes: () => this.#hashes(),
-      compare: (partition, vector, floor) => {
-        const mine = this.partition(partition).state.vector;
-        const theirs = VersionVector.decode(vector);
-        if (mine.reaches(theirs)) return "even";
-        return mine.reaches(VersionVector.decode(floor)) ? "behind" : "below-floor";
-      },
-      tree: (partition) => this.#tree(partition),
-    };
-  }
-
-  #tree(partition: number): LeafSums {
-    const { sums } = this.partition(partition);
-    return { leaves: sums.recordCounts.length, sumOf: (leaf) => sums.digestOf(leaf) };
-  }
-
-  #hashes(): Uint8Array {
-    return concatBytes(
-      this.partitions.flatMap((p) => [
-        this.#vectorHash(p).subarray(0, HASH_BYTES),
-        p.sums.total().subarray(0, HASH_BYTES),
-      ]),
-    );
-  }
-
-  /** Each round asks for all of these hashes, and most vectors are the same as in the round before. */
-  #vectorHash({ id, state: { vector } }: Partition): Uint8Array {
-    const held = this.#vectorHashes.get(id);
-    if (held?.vector.equals(vector)) return held.hash;
-    const hash = this.env.sha256(vector.encode());
-    this.#vectorHashes.set(id, { vector: vector.copy(), hash });
-    return hash;
-  }
-
-  #summary(): { vectors: Uint8Array; sums: Uint8Array } {
-    const vectors = concatBytes(this.partitions.map((p) => this.#vectorHash(p)));
-    return { vectors: this.env.sha256(vectors).slice(0, 16), sums: digestOfAll(this.partitions) };
-  }
-
-  #answerSync(message: SyncMessage): SyncMessage {
-    const host = {
-      ...this.syncHost(),
-      vectorOf: (partition: number) => {
-        const { vector, floor } = this.partition(partition).state;
-        return { vector: vector.encode(), floor: floor.encode() };
-      },
-    };
-    const answer = answerSync(host, message, (partition, level, index) =>
-      childSums(this.#tree(partition), level, index),
-    );
-    if (!answer) throw new InputError("bad-sync", "this message asks nothing");
-    return answer;
-  }
-}
-
-/** The sum over all partitions: equal on all owners when they have converged. */
-export function digestOfAll(partitions: readonly Partition[]): Uint8Array {
-  const sum = new Uint32Array(4);
-  for (const { sums } of partitions) addDigest(sum, 0, sums.total());
-  return readSum(sum, 0);
 }

@@ -182,7 +182,7 @@ export class ChangedKeys {
 }
 
 interface UnreplicatedReadsOptions {
-  readonly partitions: readonly Pick<Partition, "state" | "shown">[];
+  readonly partitions: readonly Pick<Partition, "state" | "shown" | "stable">[];
   readonly owners: Pick<ReplicaSet, "others">;
   readonly clock: Pick<Env["clock"], "monotonicMs">;
 }
@@ -232,6 +232,7 @@ class UnreplicatedReads {
     const { partitions, owners } = this.#o;
     const p = partitions[partition];
     if (!p) return false;
+    if (p.stable && p.stable.completeMs > this.#byMs + CLOCKS_MS) return !p.state.vector.reaches(vector);
     const all = p.state.vector.copy();
     for (const { id } of owners.others) {
       const shown = p.shown.get(id);

@@ -89,18 +89,19 @@ export class DocumentStore {
   /** Says of an edit whether nobody will extend its base any more. That is so when each owner has the edit, and this node has all that
    *  those owners had written until then. */
   settled(key: RowKey): (dot: Dot) => boolean {
-    const levelled = this.#levelled(key);
-    return (dot) => levelled.every((vector) => vector?.covers(dot));
+    const { stable, levelled } = this.#knownOf(key);
+    return (dot) => stable?.covers(dot) || levelled.every((vector) => vector?.covers(dot));
   }
 
   /** Does each other owner have all that `vector` covers, and does this node have all that those owners had written until then? */
   isKnownToAll(key: RowKey, vector: VersionVector): boolean {
-    return this.#levelled(key).every((levelled) => levelled?.reaches(vector));
+    const { stable, levelled } = this.#knownOf(key);
+    return stable?.reaches(vector) || levelled.every((known) => known?.reaches(vector));
   }
 
-  #levelled(key: RowKey): (VersionVector | undefined)[] {
-    const { levelled } = this.#o.pipeline.partition(this.#o.pipeline.place(key).partition);
-    return this.#o.owners.others.map(({ id }) => levelled.get(id));
+  #knownOf(key: RowKey): { stable: VersionVector | undefined; levelled: (VersionVector | undefined)[] } {
+    const { levelled, stable } = this.#o.pipeline.partition(this.#o.pipeline.place(key).partition);
+    return { stable: stable?.vector, levelled: this.#o.owners.others.map(({ id }) => levelled.get(id)) };
   }
 
   /** Replaces parts by others that say the same. Nothing changes for readers. Returns false if there was no room. */

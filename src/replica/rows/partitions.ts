@@ -23,6 +23,17 @@ export interface Partition {
   readonly levelled: Map<NodeId, VersionVector>;
   /** What each other owner had when it was last asked, in this run, and when that was (monotonic ms). */
   readonly shown: Map<NodeId, { readonly vector: VersionVector; readonly askedMs: number }>;
+  /** The owners in whose `acks` there may be entries that this node lacks. */
+  readonly leading: Set<NodeId>;
+  /** What the watermarks of all owners prove together (replica/watermarks/stability.ts). Null while they prove nothing. */
+  stable: Stable | null;
+}
+
+export interface Stable {
+  /** Every owner has this, and this node has all that each of them had written by the time it had this. */
+  readonly vector: VersionVector;
+  /** This node has all that was written before this time and that any owner still has (monotonic ms). */
+  readonly completeMs: number;
 }
 
 /** After so many tries, the entries that were under way have come, and no peer will heal the leaves. */
@@ -54,11 +65,16 @@ export async function loadPartitions(store: Store, saved: StoreState, layout: La
     acks: new Map(),
     levelled: new Map(),
     shown: new Map(),
+    leading: new Set(),
+    stable: null,
   }));
   const at = (id: number): Partition => present(partitions[id], "a stored partition is one of the layout");
   for (const { partition, actor, seq } of saved.vectors) at(partition).state.vector.rise(actor, seq);
   for (const { partition, actor, seq } of saved.floors) at(partition).state.floor.rise(actor, seq);
-  for (const { partition, peer, vector } of saved.acks) at(partition).acks.set(peer, VersionVector.decode(vector));
+  for (const { partition, peer, vector } of saved.acks) {
+    at(partition).acks.set(peer, VersionVector.decode(vector));
+    at(partition).leading.add(peer);
+  }
   for (const { partition, leaf, vector } of saved.damaged)
     at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector), lack: null });
   for (const { id, state } of partitions) Object.assign(state, readSnapshotCheckpoint(saved.settings, id));

@@ -3,6 +3,7 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { AnsweredError, LinkError } from "../../runtime/transport/link.ts";
+import { isRelayed } from "../relay/topology.ts";
 import type { Replica } from "../replica.ts";
 import { CHECK_CHARS, CHECKS_MAX, conditionBody } from "../sync/messages.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
@@ -14,6 +15,8 @@ import { LoadHistory } from "./load-history.ts";
 /** How many heartbeats lie between two reports. Longer: problems elsewhere show later; shorter: more small messages, as many as there
  *  are pairs of nodes. */
 const TELL_EVERY = 5;
+/** The same between regions that use relays, as long as nothing but the load changes. Each step of the load history still gets one. */
+const TELL_RELAYED_EVERY = 12.5;
 const TIMEOUT_MS = 5_000;
 /** A node that doesn't know the question yet (an older version) isn't asked again for this time. */
 const DEAF_MS = 600_000;
@@ -37,6 +40,8 @@ export class HealthReports {
   /** Called with each report that comes, and the node that sent it. */
   onTold: (node: string, condition: HealthReport) => void = () => {};
   #made: { readonly condition: HealthReport; readonly isReady: boolean; readonly untilMs: number } | null = null;
+  /** What the last periodic report said, without its figures. */
+  #state = "";
   #timer: Timer | null = null;
   #readyTimer: Timer | null = null;
 
@@ -60,10 +65,22 @@ export class HealthReports {
   start(): void {
     const { peerListener, readiness } = this.#replica;
     this.#timer = this.#env.timers.after(TELL_EVERY * peerListener.heartbeatMs, () => {
-      this.lastHour.note(this.#replica.node, this.#ownNow());
-      for (const peer of readiness.peers()) if (peer.isUp) void this.#exchange(peer);
+      const own = this.#ownNow();
+      this.lastHour.note(this.#replica.node, own);
+      const state = JSON.stringify([own.ready, own.disk, own.checks.map(({ name }) => name)]);
+      const hasChanged = state !== this.#state;
+      this.#state = state;
+      for (const peer of readiness.peers())
+        if (peer.isUp && (hasChanged || this.#isDue(peer))) void this.#exchange(peer);
       this.start();
     });
+  }
+
+  #isDue({ node }: OutboundPeer): boolean {
+    const { owners, peerListener } = this.#replica;
+    if (!isRelayed(owners, owners.self, node) && !owners.isFollower) return true;
+    const sinceMs = this.#env.clock.wallMs() - (this.#told.get(node)?.atMs ?? 0);
+    return sinceMs < 0 || sinceMs >= TELL_RELAYED_EVERY * peerListener.heartbeatMs;
   }
 
   /** Others may wait until this node is ready, so they hear of it at once. */

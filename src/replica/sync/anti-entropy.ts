@@ -1,9 +1,10 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import { firstToAsk } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
+import { type ActorId, type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
+import { Gaps } from "./gaps.ts";
 import type { PeerHost } from "./host.ts";
 import { rangeReply } from "./messages.ts";
 
@@ -16,11 +17,7 @@ export class AntiEntropy {
   readonly #host: PeerHost;
   readonly #peer: NodeId;
   readonly #link: () => Link | null;
-  /** How many missing entries this round has found. */
-  behindEntries = 0;
-  /** What was missing in the round before. Only what is still missing is pulled, because a push may be bringing the rest. Nobody pushes
-   *  to a node that owns nothing yet. So such a node pulls at once, or it would lack something for as long as others write. */
-  readonly #missingBefore = new Map<string, number>();
+  readonly #gaps = new Gaps();
 
   constructor(host: PeerHost, peer: NodeId, link: () => Link | null) {
     this.#host = host;
@@ -54,16 +51,32 @@ export class AntiEntropy {
 
   /** Pulls what the peer's log has above this node's vector, in order. */
   async level(partition: number, theirs: VersionVector, eager: boolean): Promise<void> {
-    const mine = (): VersionVector => this.#host.partition(partition).state.vector;
-    for (const { actor, from, to } of theirs.missingFrom(mine())) {
-      this.behindEntries += to - from;
-      const key = `${partition}:${actor}`;
-      const stuck = this.#missingBefore.get(key) === from;
-      this.#missingBefore.set(key, from);
-      if (!stuck && !eager && this.#host.isOwner()) continue;
+    for (const { actor, from, to } of this.#missing(partition, theirs)) {
+      if (!this.#isOverdue(partition, actor, from) && !eager) continue;
       await this.#host.inTurn(partition, () => this.pull(partition, actor, to));
-      this.#missingBefore.delete(key);
+      (this.#host.sharedGaps ?? this.#gaps).close(partition, actor);
     }
+  }
+
+  /** Would `level` pull anything? */
+  needsPull(partition: number, theirs: VersionVector): boolean {
+    return (
+      this.#missing(partition, theirs).filter(({ actor, from }) => this.#isOverdue(partition, actor, from)).length > 0
+    );
+  }
+
+  #missing(partition: number, theirs: VersionVector): ReturnType<VersionVector["missingFrom"]> {
+    return theirs.missingFrom(this.#host.partition(partition).state.vector);
+  }
+
+  /** Only what was missing in an earlier round is pulled, because a push may be bringing the rest. Nobody pushes to a node that owns
+   *  nothing yet. So such a node pulls at once, or it would lack something for as long as others write. */
+  #isOverdue(partition: number, actor: ActorId, from: number): boolean {
+    const { sharedGaps, env, syncIntervalMs } = this.#host;
+    const openMs = (sharedGaps ?? this.#gaps).note(partition, actor, from, env.clock.monotonicMs());
+    if (!this.#host.isPushedTo) return true;
+    if (!sharedGaps) return openMs !== null;
+    return (openMs ?? 0) >= syncIntervalMs / 2 || this.#host.isOnlyAt(this.#peer, nodeOfActor(actor));
   }
 
   /** Pulls the entries of one actor up to `to`. Rejects with LinkError, InputError or Unavailable. */

@@ -35,13 +35,14 @@ interface Push {
   readonly traced: { end(): void } | null | undefined;
 }
 
-/** Pushes this node's own entries to one peer. It keeps a position in the log, not a queue of entries, so a slow or dead peer costs
+/** Pushes the entries of some writers to one peer: this node's own, or those that it relays. It keeps a position in the log, not a queue of entries, so a slow or dead peer costs
  *  nothing more than that. Each actor's entries are sent in order: an entry that the peer could not apply next is not sent, and
  *  anti-entropy finds it. */
 export class DeltaPush {
   readonly #host: PeerHost;
   readonly #peer: Receiver & { readonly node: NodeId };
   #link: Link | null = null;
+  #writers: ReadonlySet<NodeId> = new Set();
   #cursor = 0;
   /** By partition: what the peer has, or will have when everything under way has arrived. */
   #sent: VersionVector[] = [];
@@ -63,8 +64,9 @@ export class DeltaPush {
   }
 
   /** Starts from what the peer says that it has. */
-  open(link: Link, vectors: readonly VersionVector[]): void {
+  open(link: Link, vectors: readonly VersionVector[], writers: readonly NodeId[]): void {
     this.#link = link;
+    this.#writers = new Set(writers);
     this.#generation += 1;
     this.#sent = vectors.map((vector) => vector.copy());
     this.#inFlightBytes = 0;
@@ -87,6 +89,10 @@ export class DeltaPush {
     return this.#link ? this.#cursor : Number.POSITIVE_INFINITY;
   }
 
+  get isOpen(): boolean {
+    return this.#link !== null;
+  }
+
   close(): void {
     this.#gathering?.cancel();
     this.#gathering = null;
@@ -94,14 +100,14 @@ export class DeltaPush {
     this.#generation += 1;
   }
 
-  /** The log position before the first entry of ours that the peer lacks. */
+  /** The log position before the first entry of these writers that the peer lacks. */
   async #findCursor(): Promise<number> {
-    const { partitions, node, store, tail } = this.#host;
+    const { partitions, store, tail } = this.#host;
     let cursor = tail.lastPos;
     const lacking = partitions.flatMap(({ id, state }) =>
       state.vector
         .missingFrom(this.#sent[id] ?? new VersionVector())
-        .filter(({ actor }) => nodeOfActor(actor) === node)
+        .filter(({ actor }) => this.#writers.has(nodeOfActor(actor)))
         .map(({ actor, from }) => ({ partition: id, actor, from })),
     );
     for (const { partition, actor, from } of lacking) {
@@ -111,7 +117,16 @@ export class DeltaPush {
     return cursor;
   }
 
-  /** Sends new entries as far as the window allows. Called after each commit and each answer. */
+  /** To be called after each commit, with the log position before it and the nodes that wrote it. */
+  committed(beforePos: number, writers: ReadonlySet<NodeId>): void {
+    if (this.#link === null) return;
+    let isWanted = this.#cursor !== beforePos || this.#pumping;
+    for (const node of writers) isWanted ||= this.#writers.has(node);
+    if (isWanted) this.pump();
+    else this.#cursor = this.#host.tail.lastPos;
+  }
+
+  /** Sends new entries as far as the window allows. */
   pump(): void {
     if (this.#pumping) {
       this.#again = true;
@@ -185,7 +200,7 @@ export class DeltaPush {
 
   #isNext(record: LogRecord): boolean {
     const sent = this.#sent[record.partition];
-    if (!sent || !this.#host.isOwn(record) || sent.seq(record.actor) >= record.last) return false;
+    if (!sent || !this.#writers.has(nodeOfActor(record.actor)) || sent.seq(record.actor) >= record.last) return false;
     if (sent.seq(record.actor) + 1 !== record.first) {
       this.stalled = true;
       return false;
@@ -227,6 +242,7 @@ export class DeltaPush {
   #onAnswer(records: readonly LogRecord[], answer: unknown): void {
     const { gaps } = this.#parse(answer);
     for (const { partition, actor, from } of gaps) this.#rewind(partition, actor, from);
+    if (!this.#host.isOwner(this.#peer.node)) return;
     const vectors = new Map<number, VersionVector>();
     for (const { partition, actor, last } of records) {
       if (gaps.some((gap) => gap.partition === partition && gap.actor === actor)) continue;

@@ -4,13 +4,16 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
 import type { ClockExchange, Link } from "../../runtime/transport/link.ts";
-import type { LogRecord, Store } from "../../storage/store.ts";
+import type { Store } from "../../storage/store.ts";
 import type { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
+import type { RunTable } from "../rows/run-table.ts";
 import type { PeerSync } from "../types/status.ts";
 import type { Traces } from "../types/traces.ts";
 import type { Watermarks } from "../watermarks/watermarks.ts";
 import type { Received } from "../write/jobs.ts";
+import type { Gaps } from "./gaps.ts";
+import type { RoundSchedule } from "./round-schedule.ts";
 import type { WanCompression } from "./wan-compression.ts";
 
 // The interface from the peer links to their replica, so that they don't depend on its parts.
@@ -34,7 +37,23 @@ export interface PeerHost {
   readonly syncIntervalMs: number;
   readonly heartbeatMs: number;
   readonly wanCompression: WanCompression;
-  readonly watermarks: Pick<Watermarks, "open" | "noteRound" | "stalenessMsOf">;
+  readonly runs: RunTable;
+  readonly watermarks: Pick<Watermarks, "take" | "newestOf" | "noteRound" | "stalenessMsOf" | "ownersDigest">;
+  readonly rounds: Pick<RoundSchedule, "isDue">;
+  /** Null in a full mesh. In a larger cluster each round has another peer, so all rounds share what they found missing. */
+  readonly sharedGaps: Gaps | null;
+  /** True from the feature level on at which all peers send their vectors as differences. */
+  readonly hasVectorDiffs: boolean;
+  /** True if this node and that one take each other's entries from relays, and don't push to each other unasked. */
+  isRelayed(node: NodeId): boolean;
+  /** Is this node pushing its own entries to that node now, on its own link? */
+  isPushingTo(node: NodeId): boolean;
+  /** True if no stream can bring this writer's entries, and what `peer` has of them can only be pulled. */
+  isOnlyAt(peer: NodeId, writer: NodeId): boolean;
+  /** The relay from which this node takes a writer's entries; null if it takes them from the writer. */
+  viaOf(writer: NodeId): NodeId | null;
+  /** Called when something has come on which the choice of sources depends. */
+  sourcesChanged(): void;
   partition(id: number): Partition;
   maySendTo(node: string): boolean;
   hello(traffic: "delta" | "bulk"): Hello;
@@ -53,23 +72,19 @@ export interface PeerHost {
   showed(node: NodeId, partition: number, vector: VersionVector, askedMs: number): void;
   /** Forgets what the peer had acknowledged. From now on only what it shows anew counts. */
   forgetAcknowledged(node: NodeId): void;
-  /** How many of this node's own entries the peer lacks. It gets the entries of other nodes from them, and says only once in a round
-   *  what it has. */
-  unacknowledged(node: NodeId): number;
   /** Takes all entries that come from peers. Rejects with InputError on something that is not an entry of this cluster. */
   takeEntries(bodies: readonly Uint8Array[]): Promise<Received>;
-  syncHost(): SyncHost;
+  readonly comparison: SyncHost;
   /** Does this node's copy count for reads at a level? */
   readonly isCaughtUp: boolean;
   /** Called when this peer's log begins above what is here. */
   needsCopy(node: NodeId, partition: number, floor: VersionVector): void;
   compareLeaves(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<void>;
-  /** Is this node an owner, so that others push to it? */
-  isOwner(): boolean;
+  isOwner(node: NodeId): boolean;
+  /** False while this node joins: it gets entries only by pulling them. */
+  readonly isPushedTo: boolean;
   /** Runs a pull. A node that comes to a shard pulls a partition from one holder at a time, or each holder would send it everything. */
   inTurn(partition: number, pull: () => Promise<void>): Promise<void>;
   /** True if this node only hands over what it has, and fetches nothing. */
   readonly isLeft: boolean;
-  /** Is this record one of this node's own entries (of any run)? The node pushes only those. */
-  isOwn(record: LogRecord): boolean;
 }

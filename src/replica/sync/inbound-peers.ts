@@ -1,9 +1,12 @@
+import { VersionVector } from "../../../crdt/index.ts";
 import type { SyncMessage } from "../../../gossip/antientropy/session.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { parseActorId } from "../../core/kernel/ids.ts";
-import { type Hello, parseBody } from "../../runtime/transport/frames.ts";
-import type { PeerService } from "../../runtime/transport/listener.ts";
-import type { PeerHint } from "../types/records.ts";
+import { bytes, type Hello, parseBody } from "../../runtime/transport/frames.ts";
+import type { Link } from "../../runtime/transport/link.ts";
+import type { LinkUser, PeerService } from "../../runtime/transport/listener.ts";
+import { awaitBody } from "../relay/messages.ts";
+import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { PeerHost } from "./host.ts";
 import type { CopiedRows, CopyOpen, CopyOpened, CopyRead, RowsRequest, RowsResponse } from "./messages.ts";
 import {
@@ -16,6 +19,7 @@ import {
   rowsBody,
   syncMessage,
 } from "./messages.ts";
+import { answerVectors } from "./vector-diff.ts";
 import type { Urgency } from "./wan-throttle.ts";
 
 // The server side of the replication protocol.
@@ -29,7 +33,10 @@ export interface PeerHandlers {
   copyClose(id: number): Promise<void>;
   repair(): void;
   hint(hint: PeerHint): void;
-  watermarks(): () => Uint8Array | undefined;
+  watermarks(caller: Hello): () => Uint8Array | undefined;
+  linked(link: Link, caller: Hello): LinkUser;
+  /** Waits a while for these entries. Resolves with those that have not come. */
+  awaitEntries(seen: readonly PartitionSeen[]): Promise<readonly PartitionSeen[]>;
 }
 
 const RANGE_RECORDS = 512;
@@ -52,8 +59,16 @@ export class InboundPeers implements PeerService {
     return this.#host.partitions.map(({ state }) => state.vector.encode());
   }
 
-  watermarks({ traffic }: Hello): (() => Uint8Array | undefined) | undefined {
-    return traffic === "delta" ? this.#answers.watermarks() : undefined;
+  runs(question: Uint8Array): Uint8Array {
+    return answerVectors(this.#host.runs, question);
+  }
+
+  watermarks(caller: Hello): (() => Uint8Array | undefined) | undefined {
+    return caller.traffic === "delta" ? this.#answers.watermarks(caller) : undefined;
+  }
+
+  linked(link: Link, caller: Hello): LinkUser | undefined {
+    return caller.traffic === "delta" ? this.#answers.linked(link, caller) : undefined;
   }
 
   hint(body: unknown): void {
@@ -76,7 +91,11 @@ export class InboundPeers implements PeerService {
     switch (op) {
       case "entries":
         this.#host.keysTold(caller);
-        return this.#takeEntries(parseBody(entriesBody, body));
+        return takePushed(this.#host, body);
+      case "await":
+        return this.#await(body);
+      case "runs":
+        return this.runs(parseBody(bytes, body));
       case "sync":
         return this.#sync(body);
       case "range":
@@ -100,9 +119,12 @@ export class InboundPeers implements PeerService {
     }
   }
 
-  #takeEntries({ entries, traces }: ReturnType<typeof entriesBody.parse>): ReturnType<PeerHost["takeEntries"]> {
-    const take = (): ReturnType<PeerHost["takeEntries"]> => this.#host.takeEntries(entries);
-    return traces && this.#host.traces ? this.#host.traces.applying(traces, take) : take();
+  async #await(body: unknown): Promise<{ lacking: number[] }> {
+    const seen = parseBody(awaitBody, body).seen.map(([partition, vector]) => {
+      if (partition >= this.#host.partitions.length) throw new InputError("bad-frame", "there is no such partition");
+      return { partition, vector: VersionVector.decode(vector) };
+    });
+    return { lacking: (await this.#answers.awaitEntries(seen)).map(({ partition }) => partition) };
   }
 
   #sync(body: unknown): SyncMessage & { readonly levelled?: boolean } {
@@ -120,4 +142,11 @@ export class InboundPeers implements PeerService {
       ? { entries: records.map((r) => r.body), more: records.length === RANGE_RECORDS }
       : { entries: [], more: false };
   }
+}
+
+/** Takes the body of a request `entries`. */
+export function takePushed(host: PeerHost, body: unknown): ReturnType<PeerHost["takeEntries"]> {
+  const { entries, traces } = parseBody(entriesBody, body);
+  const take = (): ReturnType<PeerHost["takeEntries"]> => host.takeEntries(entries);
+  return traces && host.traces ? host.traces.applying(traces, take) : take();
 }

@@ -1,13 +1,17 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import type { SyncEffect, SyncMessage } from "../../../gossip/antientropy/session.ts";
 import { SyncSession } from "../../../gossip/antientropy/session.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import type { Address, Env, Timer } from "../../runtime/env/env.ts";
 import { formatAddress } from "../../runtime/env/env.ts";
 import { dial } from "../../runtime/transport/dial.ts";
-import { FRAME, parseBody } from "../../runtime/transport/frames.ts";
+import { bytes, FRAME, parseBody } from "../../runtime/transport/frames.ts";
+import { instantOf } from "../../runtime/transport/instant.ts";
 import { type ClockExchange, type Link, LinkError } from "../../runtime/transport/link.ts";
+import { AckRequests } from "../relay/ack-requests.ts";
+import type { Subscription } from "../relay/messages.ts";
+import { SourceLink } from "../relay/source-link.ts";
 import type { PeerHint } from "../types/records.ts";
 import type { GrayReason, PeerSync } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -17,6 +21,7 @@ import { DeltaPush } from "./delta-push.ts";
 import type { BulkSource, PeerHost } from "./host.ts";
 import { syncMessage, vectorsReply } from "./messages.ts";
 import { PhiAccrual } from "./phi-accrual.ts";
+import { VectorQuestion } from "./vector-diff.ts";
 import { VectorProbe } from "./vector-probe.ts";
 
 // The client side of the replication protocol, for one peer.
@@ -41,8 +46,11 @@ export class OutboundPeer implements BulkSource {
   readonly deltaPush: DeltaPush;
   readonly antiEntropy: AntiEntropy;
   readonly standing: VectorProbe;
+  readonly ackRequests: AckRequests;
   readonly #phiAccrual: PhiAccrual;
   #delta: Link | null = null;
+  /** Of the delta link. */
+  #source: SourceLink | null = null;
   readonly #bulk: BulkLink;
   /** What the peer said in the handshake that it can do. */
   features: readonly string[] = [];
@@ -59,6 +67,8 @@ export class OutboundPeer implements BulkSource {
   shownAtStart: VersionVector[] | null = null;
   /** When the last completed round began (monotonic ms). What the peer showed in that round is no older. */
   shownSinceMs: number | null = null;
+  roundBeganMs: number | null = null;
+  wasEven = false;
   /** When the link broke last (monotonic ms); null if it never did. */
   brokeAtMs: number | null = null;
   #lastSync: { atMs: number; differences: number; sumDifferences: number } | null = null;
@@ -73,6 +83,7 @@ export class OutboundPeer implements BulkSource {
     this.deltaPush = new DeltaPush(host, this);
     this.antiEntropy = new AntiEntropy(host, node, () => this.#delta);
     this.standing = new VectorProbe(host.env, this);
+    this.ackRequests = new AckRequests(host.env, this);
     this.#phiAccrual = new PhiAccrual(host.heartbeatMs);
     this.#bulk = new BulkLink(host.env, () => this.#openBulk());
     this.#sinceMs = host.env.clock.wallMs();
@@ -110,10 +121,11 @@ export class OutboundPeer implements BulkSource {
     this.#setState("connecting", address ? undefined : "its peer address is not known yet");
     try {
       if (!address) throw new LinkError("its peer address is not known yet");
-      const { link, vectors } = await this.#open(address, "delta");
+      const source = new SourceLink(this.#host, this.node);
+      const { link, vectors } = await this.#open(address, source);
       if (this.#stopped) link.close("this node is stopping");
       else if (link.isClosed) throw new LinkError("the connection closed at once");
-      else this.#up(link, vectors);
+      else this.#up(link, source, vectors);
     } catch (error) {
       if (!(error instanceof LinkError || error instanceof InputError)) throw error;
       this.failedDials += 1;
@@ -121,13 +133,16 @@ export class OutboundPeer implements BulkSource {
     }
   }
 
-  /** Connects and says hello. Rejects with LinkError if nobody is there, and with InputError if either side refuses. */
-  async #open(address: Address, traffic: "delta" | "bulk"): Promise<{ link: Link; vectors: VersionVector[] }> {
+  /** Connects and says hello. Rejects with LinkError if nobody is there, and with InputError if either side refuses.
+   *  @param source null for a bulk link, which needs no vectors */
+  async #open(address: Address, source: SourceLink | null): Promise<{ link: Link; vectors: VersionVector[] }> {
+    const traffic = source ? "delta" : "bulk";
+    const question = this.#host.hasVectorDiffs ? new VectorQuestion(this.#host.runs) : null;
     const { link, welcome } = await dial({
       env: this.#env,
       address,
       node: this.node,
-      hello: this.#host.hello(traffic),
+      hello: { ...this.#host.hello(traffic), ...(question && { runs: question.bytes }) },
       heartbeatMs: this.#host.heartbeatMs,
       handlers: {
         onClock: (exchange) => {
@@ -135,7 +150,11 @@ export class OutboundPeer implements BulkSource {
           // A bulk link's answers wait behind megabytes of rows.
           if (traffic === "delta") this.#beat(exchange);
         },
-        onWatermark: this.#host.watermarks.open(this.node),
+        ...(source && {
+          onWatermark: (watermark, asked) => source.takeWatermark(watermark, asked),
+          onNote: (body, { answeredPing }) => source.takeNote(body, answeredPing),
+          onRequest: (op, body) => source.answer(op, body),
+        }),
         onStall: (lateMs) => {
           if (traffic === "delta") this.#phiAccrual.slept(lateMs, this.#env.clock.monotonicMs());
         },
@@ -150,19 +169,22 @@ export class OutboundPeer implements BulkSource {
     this.#host.keysTold(welcome);
     this.features = welcome.features ?? [];
     try {
-      return { link, vectors: welcome.vectors.map((bytes) => VersionVector.decode(bytes)) };
+      if (!source) return { link, vectors: [] };
+      return { link, vectors: question && welcome.runs ? question.read(welcome.runs) : decodeAll(welcome.vectors) };
     } catch (error) {
       link.close("its vectors are malformed");
       throw error;
     }
   }
 
-  #up(link: Link, vectors: VersionVector[]): void {
+  #up(link: Link, source: SourceLink, vectors: VersionVector[]): void {
     if (vectors.length !== this.#host.partitions.length) {
       link.close("it has another number of partitions");
       return;
     }
     this.#delta = link;
+    this.#source = source;
+    this.wasEven = false;
     this.#retryMs = FIRST_RETRY_MS;
     this.#phiAccrual.opened(this.#env.clock.monotonicMs());
     this.shownAtStart ??= vectors.map((vector) => vector.copy());
@@ -171,12 +193,13 @@ export class OutboundPeer implements BulkSource {
     for (const [partition, vector] of vectors.entries()) this.#host.acknowledge(this.node, partition, vector);
     // Who hears of it may ask what is lacking here.
     this.#setState("up");
-    this.deltaPush.open(link, vectors);
+    this.#openPush(link, vectors);
     this.#scheduleSync(this.#env.rng.below(1_000));
   }
 
   #down(reason: string, state: "down" | "refused"): void {
     this.#delta = null;
+    this.#source = null;
     this.#bulk.close(reason);
     this.deltaPush.close();
     this.#syncTimer?.cancel();
@@ -216,12 +239,53 @@ export class OutboundPeer implements BulkSource {
   async #openBulk(): Promise<Link> {
     const address = this.#host.addressOf(this.node);
     if (!address || !this.#delta) throw new LinkError(`no link to ${this.node}`);
-    return (await this.#open(address, "bulk")).link;
+    return (await this.#open(address, null)).link;
   }
 
   /** Sends a hint if there is a link that isn't busy. Otherwise the hint is lost. */
   hint(hint: PeerHint): void {
     if (this.#delta && this.#delta.queuedBytes < HINTS_QUEUED_MAX) this.#delta.send(FRAME.hint, hint);
+  }
+
+  // ---- pushing and relaying
+
+  #openPush(link: Link, vectors: readonly VersionVector[]): void {
+    if (this.#host.isRelayed(this.node)) this.#closePush();
+    else this.deltaPush.open(link, vectors, [this.#host.node]);
+  }
+
+  #closePush(): void {
+    this.deltaPush.close();
+    this.deltaPush.stalled = false;
+  }
+
+  /** Begins or ends pushing if the cluster has shrunk or grown. */
+  followOwners(): void {
+    if (this.#host.isRelayed(this.node)) this.#closePush();
+    else if (this.#delta && !this.deltaPush.isOpen && !this.deltaPush.stalled) {
+      this.deltaPush.stalled = true;
+      void this.sync(false);
+    }
+  }
+
+  subscribe(subscription: Subscription): void {
+    if (this.#delta) this.#source?.subscribe(this.#delta, subscription);
+  }
+
+  get offered(): SourceLink["offered"] {
+    return this.#source?.offered ?? null;
+  }
+
+  get receivedDots(): number | null {
+    return this.#source?.receivedDots ?? null;
+  }
+
+  get streamedFrames(): number {
+    return this.#source?.streamedFrames ?? 0;
+  }
+
+  get silentMs(): number {
+    return this.#delta?.silentMs ?? Number.POSITIVE_INFINITY;
   }
 
   // ---- anti-entropy
@@ -234,7 +298,8 @@ export class OutboundPeer implements BulkSource {
         if (this.#delta && !this.#stopped)
           this.#scheduleSync(syncIntervalMs + this.#env.rng.below(syncIntervalMs / 4 + 1));
       };
-      void this.sync(false).then(next);
+      if (this.deltaPush.stalled || this.#host.rounds.isDue(this)) void this.sync(false).then(next);
+      else next();
     });
   }
 
@@ -253,19 +318,23 @@ export class OutboundPeer implements BulkSource {
   async #runRound(eager: boolean): Promise<void> {
     const link = this.#delta;
     if (!link) return;
-    const began = { wallMs: this.#env.clock.wallMs(), monotonicMs: this.#env.clock.monotonicMs() };
-    if (this.deltaPush.stalled) await this.#refreshOutbox(link);
-    const session = new SyncSession(this.#host.syncHost());
+    const began = instantOf(this.#env.clock);
+    this.roundBeganMs = began.monotonicMs;
+    // Some entries could not be sent in order: the push starts over from where the peer stands.
+    if (this.deltaPush.stalled) this.#openPush(link, await this.#askVectors(link));
+    const session = new SyncSession(this.#host.comparison);
     const askedMs = this.#env.clock.monotonicMs();
     const snapshot = this.#host.partitions.map(({ state }) => state.vector.copy());
     const pulls: (() => Promise<void>)[] = [];
-    this.antiEntropy.behindEntries = 0;
+    let differing = 0;
     let effects: SyncEffect[] = session.step({ kind: "begin" });
     while (effects.length > 0) {
       let answer: SyncMessage | null = null;
       for (const effect of effects)
-        if (effect.kind === "send")
-          answer = parseBody(syncMessage, await link.request("sync", effect.message, REQUEST_TIMEOUT_MS));
+        if (effect.kind === "send") {
+          if (effect.message.kind === "want-vectors") differing = effect.message.partitions.length;
+          answer = await this.#send(link, effect.message, eager);
+        } else if (effect.kind === "done") this.#noteEnd(differing, effect.sumDifferences);
         else if (!(this.#host.isLeft && FETCHING.has(effect.kind)))
           this.#onEffect(effect, { askedMs, snapshot }, pulls, eager);
       effects = answer ? session.step({ kind: "message", message: answer }) : [];
@@ -275,8 +344,35 @@ export class OutboundPeer implements BulkSource {
     await this.antiEntropy.all(link, pulls);
   }
 
+  /** In a large cluster the vectors come as a difference. Whole ones, with the log's floor, are asked for only where this node pulls. */
+  async #send(link: Link, message: SyncMessage, eager: boolean): Promise<SyncMessage> {
+    const send = async (asked: SyncMessage): Promise<SyncMessage> =>
+      parseBody(syncMessage, await link.request("sync", asked, REQUEST_TIMEOUT_MS));
+    if (message.kind !== "want-vectors" || eager || !this.#host.sharedGaps) return send(message);
+    const askedMs = this.#env.clock.monotonicMs();
+    const vectors = await this.#askVectors(link);
+    const partitions = message.partitions.filter((partition) => {
+      const vector = present(vectors[partition], "a difference has all partitions");
+      this.#host.showed(this.node, partition, vector, askedMs);
+      return this.antiEntropy.needsPull(partition, vector);
+    });
+    return partitions.length > 0 ? send({ ...message, partitions }) : { kind: "vectors", items: [] };
+  }
+
+  async #askVectors(link: Link): Promise<VersionVector[]> {
+    if (!this.#host.hasVectorDiffs)
+      return decodeAll(parseBody(vectorsReply, await link.request("vectors", null, REQUEST_TIMEOUT_MS)).vectors);
+    const question = new VectorQuestion(this.#host.runs);
+    return question.read(parseBody(bytes, await link.request("runs", question.bytes, REQUEST_TIMEOUT_MS)));
+  }
+
+  #noteEnd(differences: number, sumDifferences: number): void {
+    this.#lastSync = { atMs: this.#env.clock.wallMs(), differences, sumDifferences };
+    this.wasEven = differences + sumDifferences === 0;
+  }
+
   #onEffect(
-    effect: Exclude<SyncEffect, { kind: "send" }>,
+    effect: Exclude<SyncEffect, { kind: "send" | "done" }>,
     { askedMs, snapshot }: { readonly askedMs: number; readonly snapshot: readonly VersionVector[] },
     pulls: (() => Promise<void>)[],
     eager: boolean,
@@ -298,23 +394,7 @@ export class OutboundPeer implements BulkSource {
         return;
       case "compare-leaves":
         pulls.push(() => this.#host.compareLeaves(this, effect.partition, effect.leaves));
-        return;
-      case "done":
-        this.#lastSync = {
-          atMs: this.#env.clock.wallMs(),
-          differences: effect.vectorDifferences,
-          sumDifferences: effect.sumDifferences,
-        };
     }
-  }
-
-  /** After entries could not be sent in order: asks where the peer stands now and starts over from there. */
-  async #refreshOutbox(link: Link): Promise<void> {
-    const { vectors } = parseBody(vectorsReply, await link.request("vectors", null, REQUEST_TIMEOUT_MS));
-    this.deltaPush.open(
-      link,
-      vectors.map((bytes) => VersionVector.decode(bytes)),
-    );
   }
 
   #beat({ asked, answered }: ClockExchange): void {
@@ -338,7 +418,7 @@ export class OutboundPeer implements BulkSource {
     return { heardMs: clock.wallMs() - silence.ms, isSilent: this.#delta === null || silence.isLong };
   }
 
-  view(): PeerSync {
+  view(): Omit<PeerSync, "lagEntries" | "behindEntries"> {
     const address = this.#host.addressOf(this.node);
     const copies = this.#bulk.waiting;
     return {
@@ -352,8 +432,7 @@ export class OutboundPeer implements BulkSource {
       lastSyncMs: this.#lastSync?.atMs ?? null,
       differences: this.#lastSync?.differences ?? 0,
       sumDifferences: this.#lastSync?.sumDifferences ?? 0,
-      lagEntries: this.#host.unacknowledged(this.node),
-      behindEntries: this.antiEntropy.behindEntries,
+      via: this.#host.viaOf(this.node),
       sentBytes: this.#sentBytes + (this.#delta?.sentBytes ?? 0),
       receivedBytes: this.#receivedBytes + (this.#delta?.receivedBytes ?? 0),
       stalenessMs: this.#host.watermarks.stalenessMsOf(this.node),
@@ -363,4 +442,8 @@ export class OutboundPeer implements BulkSource {
       ...this.heard(),
     };
   }
+}
+
+function decodeAll(vectors: readonly Uint8Array[]): VersionVector[] {
+  return vectors.map((vector) => VersionVector.decode(vector));
 }

@@ -44,6 +44,8 @@ export class ReplicaSet {
   readonly endedRuns: RetiredActors = new RetiredActors();
   /** Why this node's copy may not be read (the node is joining, or no longer a member). Null while it may be read. */
   notServing: string | null = null;
+  /** True if this node copies all data and answers reads, but owns nothing: nobody waits for it. */
+  isFollower = false;
   /** True if this node has held the replica and no longer does. It hands over what it has, and fetches nothing more. */
   isLeft = false;
   /** True once this node is about to erase the replica. A peer would count its acknowledgement as one more disk. */

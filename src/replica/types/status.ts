@@ -168,6 +168,8 @@ export interface PeerSync {
   readonly lagEntries: number | null;
   /** Entries that the peer showed and this node lacks; null while it has shown nothing. */
   readonly behindEntries: number | null;
+  /** The node from which this node takes the peer's entries: a relay, or a detour round a broken link. Null if they come directly. */
+  readonly via: NodeId | null;
   /** All that the peer wrote more than this time ago is provably here (replica/watermarks); null without a proof. */
   readonly stalenessMs: number | null;
   readonly sentBytes: number;

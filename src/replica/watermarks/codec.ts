@@ -1,62 +1,97 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import { Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
-import { fnv1a } from "../../core/kernel/hashing.ts";
-import { type ActorId, parseActorId } from "../../core/kernel/ids.ts";
-import type { Owner } from "../types/replica-set.ts";
+import { Reader, Writer } from "../../core/kernel/bytes.ts";
+import { type NodeId, nodeOfActor, parseActorId } from "../../core/kernel/ids.ts";
+import type { RunSeqs } from "../rows/run-table.ts";
 
-// A watermark on the wire. It answers a ping, and says what its sender had committed then. It names only what has risen since the last
-// one on the same link, so an idle node sends five bytes.
+// A watermark on the wire: what its writer had committed at one moment. It names only what has changed since the last one on the same
+// link, so an idle node sends three bytes.
 //
-// It has exact seqs, and not one sum for the writer. So the receiver checks it against its own vectors, and it holds however the entries
-// came: pushed, pulled partition by partition, or in a snapshot.
+// It has the exact seqs of the writer's present run, and not their sum. So the receiver checks it against its own vectors, and it holds
+// however the entries came: pushed, relayed, pulled partition by partition, or in a snapshot.
 
-/** From this feature level on, all owners send watermarks. */
+/** From this feature level on, all owners send watermarks and relay entries. */
 export const WATERMARKS_LEVEL = 4;
 
-export interface Risen {
-  readonly partition: number;
-  readonly actor: ActorId;
-  readonly seq: number;
+export interface Watermark extends RunSeqs {
+  /** The other entries that the writer speaks for (digests.ts). */
+  readonly ownDigest: number;
+  /** Its entries of all runs that are over (digests.ts). */
+  readonly pastDigest: number;
+  /** The writer had all that any owner had written this long before. Null if it had no proof. */
+  readonly lagMs: number | null;
 }
 
-export interface Watermark {
-  /** `ownersHashOf` the owners that the sender knows. */
-  readonly ownersHash: number;
-  readonly risen: readonly Risen[];
+export interface Heartbeat {
+  readonly watermark: Watermark;
+  /** How many dots of the receiver's own the sender has. Only where it takes them from a relay, and so acknowledges none; else 0. */
+  readonly receivedDots: number;
 }
 
-export function ownersHashOf(owners: readonly Pick<Owner, "id">[]): number {
-  const names = owners.map(({ id }) => id).sort();
-  return fnv1a(utf8(names.join()));
-}
+const HAS = { actor: 1, ownDigest: 2, pastDigest: 4, lag: 8, receivedDots: 16 } as const;
 
-/** Both ends of a link keep one. An entry names its actor only if that is not the actor of the entry before it. */
+/** Both ends of a link keep one for each writer. */
 export class WatermarkCodec {
-  #actor: ActorId | null = null;
+  readonly #writer: NodeId;
+  readonly #partitions: number;
+  #last: Heartbeat | null = null;
 
-  encode({ ownersHash, risen }: Watermark): Uint8Array {
-    const out = new Writer().uint(ownersHash);
-    for (const { partition, actor, seq } of risen) {
-      out.uint(2 * partition + Number(actor !== this.#actor)).uint(seq);
-      if (actor !== this.#actor) out.text(actor);
-      this.#actor = actor;
-    }
+  constructor(writer: NodeId, partitions: number) {
+    this.#writer = writer;
+    this.#partitions = partitions;
+  }
+
+  encode(watermark: Watermark, receivedDots = 0): Uint8Array {
+    const { actor, seqs, ownDigest, pastDigest, lagMs } = watermark;
+    const before = this.#last?.watermark.actor === actor ? this.#last : null;
+    const has =
+      (before ? 0 : HAS.actor) |
+      (ownDigest === before?.watermark.ownDigest ? 0 : HAS.ownDigest) |
+      (pastDigest === before?.watermark.pastDigest ? 0 : HAS.pastDigest) |
+      (lagMs === null ? 0 : HAS.lag) |
+      (receivedDots === (before?.receivedDots ?? 0) ? 0 : HAS.receivedDots);
+    const out = new Writer().u8(has);
+    if (has & HAS.actor) out.text(actor);
+    if (has & HAS.ownDigest) out.uint(ownDigest);
+    if (has & HAS.pastDigest) out.uint(pastDigest);
+    if (lagMs !== null) out.uint(Math.ceil(lagMs));
+    if (has & HAS.receivedDots) out.uint(receivedDots);
+    const seqsBefore = before?.watermark.seqs;
+    if (seqs !== seqsBefore)
+      for (let partition = 0; partition < seqs.length; partition++)
+        if (seqs[partition] !== (seqsBefore?.[partition] ?? 0)) out.uint(partition).uint(seqs[partition] ?? 0);
+    this.#last = { watermark, receivedDots };
     return out.finish();
   }
 
-  /** Throws InputError if the bytes are no watermark of so many partitions. */
-  decode(bytes: Uint8Array, partitions: number): Watermark {
+  /** Throws InputError if the bytes are no watermark of this writer. */
+  decode(bytes: Uint8Array): Heartbeat {
     const input = new Reader(bytes);
-    const ownersHash = input.uint();
-    const risen: Risen[] = [];
-    while (input.left > 0) {
-      const [head, seq] = [input.uint(), input.uint()];
-      if (head % 2 === 1) this.#actor = parseActorId(input.text());
-      const partition = Math.floor(head / 2);
-      if (this.#actor === null || partition >= partitions)
-        throw new InputError("bad-frame", "a watermark is malformed");
-      risen.push({ partition, actor: this.#actor, seq });
-    }
-    return { ownersHash, risen };
+    const has = input.u8();
+    const before = has & HAS.actor ? null : this.#last;
+    const actor = has & HAS.actor ? parseActorId(input.text()) : before?.watermark.actor;
+    const ownDigest = has & HAS.ownDigest ? input.uint() : before?.watermark.ownDigest;
+    const pastDigest = has & HAS.pastDigest ? input.uint() : before?.watermark.pastDigest;
+    if (!actor || nodeOfActor(actor) !== this.#writer || ownDigest === undefined || pastDigest === undefined)
+      throw malformed();
+    const lagMs = has & HAS.lag ? input.uint() : null;
+    const receivedDots = has & HAS.receivedDots ? input.uint() : (before?.receivedDots ?? 0);
+    const seqs = readSeqs(input, before?.watermark.seqs ?? new Array<number>(this.#partitions).fill(0));
+    this.#last = { watermark: { actor, seqs, ownDigest, pastDigest, lagMs }, receivedDots };
+    return this.#last;
   }
+}
+
+function readSeqs(input: Reader, before: readonly number[]): readonly number[] {
+  if (input.left === 0) return before;
+  const seqs = [...before];
+  while (input.left > 0) {
+    const partition = input.uint();
+    if (partition >= seqs.length) throw malformed();
+    seqs[partition] = input.uint();
+  }
+  return seqs;
+}
+
+function malformed(): InputError {
+  return new InputError("bad-frame", "a watermark is malformed");
 }

@@ -1,55 +1,36 @@
-import type { Instant } from "../../runtime/transport/link.ts";
-import type { Risen } from "./codec.ts";
+import type { Instant } from "../../runtime/transport/instant.ts";
+import type { Watermark } from "./codec.ts";
 
-// The watermarks of one link that wait for their entries. Each names only what has risen since the one before, so they count in order.
+// The watermarks of one writer that wait for their entries.
 
 /** Beyond this, the newest takes the place of the one before it. A backlog then moves the watermark in larger steps. */
 const PENDING_MAX = 16;
 
-interface Pending {
-  /** When this node asked for it. Null if it proves nothing, and only leads to the next one. */
-  asked: Instant | null;
-  /** What was not here at the last look. */
-  lacking: Risen[];
+export interface TimedWatermark {
+  /** Its writer made it at this moment of this node's clocks, or later. */
+  readonly made: Instant;
+  /** Null for a round of anti-entropy that stands for one. */
+  readonly watermark: Watermark | null;
+  /** Are all its entries here? */
+  isReached(): boolean;
 }
 
 export class PendingWatermarks {
-  readonly #queue: Pending[] = [];
+  readonly #queue: TimedWatermark[] = [];
 
   get isEmpty(): boolean {
     return this.#queue.length === 0;
   }
 
-  /** When the newest one was asked for. */
-  get lastAsked(): Instant | null {
-    return this.#queue.at(-1)?.asked ?? null;
+  /** Watermarks are added in the order of `made`. */
+  add(timed: TimedWatermark): void {
+    if (this.#queue.length >= PENDING_MAX) this.#queue.pop();
+    this.#queue.push(timed);
   }
 
-  add(asked: Instant | null, risen: readonly Risen[]): void {
-    const before = this.#queue.length >= PENDING_MAX ? this.#queue.pop() : undefined;
-    if (!before) {
-      this.#queue.push({ asked, lacking: [...risen] });
-      return;
-    }
-    const newest = new Map([...before.lacking, ...risen].map((one) => [`${one.partition} ${one.actor}`, one]));
-    this.#queue.push({ asked: asked ?? before.asked, lacking: [...newest.values()] });
-  }
-
-  /** Those that wait now prove nothing any more. */
-  distrust(): void {
-    for (const pending of this.#queue) pending.asked = null;
-  }
-
-  /** Takes out those whose entries are all here. Returns when the newest of them was asked for. */
-  takeReached(isHere: (risen: Risen) => boolean): Instant | null {
-    let reached: Instant | null = null;
-    for (let [first] = this.#queue; first; [first] = this.#queue) {
-      const { lacking } = first;
-      while (lacking.length > 0 && isHere(lacking.at(-1) as Risen)) lacking.pop();
-      if (lacking.length > 0) break;
-      reached = first.asked ?? reached;
-      this.#queue.shift();
-    }
-    return reached;
+  /** Takes out the newest one whose entries are all here, and those before it. */
+  takeReached(): TimedWatermark | undefined {
+    const at = this.#queue.findLastIndex((timed) => timed.isReached());
+    return at < 0 ? undefined : this.#queue.splice(0, at + 1).at(-1);
   }
 }

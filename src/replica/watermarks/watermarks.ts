@@ -1,22 +1,29 @@
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import type { Instant } from "../../runtime/transport/link.ts";
+import { ageMs, type Instant, instantOf } from "../../runtime/transport/instant.ts";
 import type { Partition } from "../rows/partitions.ts";
+import type { RunTable } from "../rows/run-table.ts";
 import type { Owner, ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { Waiters } from "../types/waiters.ts";
-import { ownersHashOf, type Risen, WATERMARKS_LEVEL, WatermarkCodec } from "./codec.ts";
-import { PendingWatermarks } from "./pending.ts";
+import { WATERMARKS_LEVEL, type Watermark } from "./codec.ts";
+import { PastDigests } from "./digests.ts";
+import { PendingWatermarks, type TimedWatermark } from "./pending.ts";
 
-// For each other owner, a moment on this node's own clock: all that the owner had written by then is here. It is the moment at which
-// this node sent the ping that a watermark answers, so no other node's clock counts (I15).
+// For each other owner, a moment on this node's own clock: all that the owner had written by then is here. It is counted from a ping that
+// this node sent, so no other node's time of day counts (I15).
 
 export interface WatermarksOptions {
   readonly env: Pick<Env, "clock" | "timers">;
   readonly owners: ReplicaSet;
   readonly partitions: readonly Pick<Partition, "state" | "shown">[];
+  readonly runs: RunTable;
+  /** This node's present run. */
+  readonly actor: () => ActorId;
   /** Asks an owner for a watermark now, and not with the next heartbeat. */
   readonly ask: (node: NodeId) => void;
+  /** Called when a newer watermark of an owner has come. */
+  readonly onNewer: (node: NodeId) => void;
 }
 
 /** A bound on the staleness of a read. */
@@ -36,20 +43,22 @@ const ALL = 0;
 
 export class Watermarks {
   readonly #o: WatermarksOptions;
-  readonly #reached = new Map<NodeId, Instant>();
-  /** Of each owner's newest link, while some of them wait. */
+  readonly #digests: PastDigests;
+  /** Of each owner, the newest watermark whose entries are here, and the newest of all. */
+  readonly #reached = new Map<NodeId, Omit<TimedWatermark, "isReached">>();
+  readonly #newest = new Map<NodeId, TimedWatermark>();
+  /** Of the owners of which some wait. */
   readonly #pending = new Map<NodeId, PendingWatermarks>();
   readonly #waiters: Waiters;
   #others: readonly Owner[];
-  #ownersHash: number;
   /** The earliest of `#reached`; null if an owner has none. Undefined if it must be found again. */
   #oldest: Instant | null | undefined;
 
   constructor(options: WatermarksOptions) {
     this.#o = options;
     this.#waiters = new Waiters(options.env);
+    this.#digests = new PastDigests(options.runs, options.owners);
     this.#others = options.owners.others;
-    this.#ownersHash = ownersHashOf(options.owners.all);
     options.owners.onChange(() => this.#follow());
   }
 
@@ -57,47 +66,81 @@ export class Watermarks {
     this.#waiters.stop();
   }
 
+  /** Equal on two nodes if they know the same owners. */
+  get ownersDigest(): number {
+    return this.#digests.ofOwners;
+  }
+
+  // ---- sending
+
+  /** This node's watermark, as of now. */
+  own(): Watermark {
+    const { owners, runs } = this.#o;
+    const [actor, pastDigest] = [this.#o.actor(), this.#pastDigest()];
+    const lagMs = pastDigest === null ? null : this.stalenessMs();
+    const ownDigest = this.#digests.own(owners.self, actor);
+    return { actor, seqs: runs.seqsOf(actor), ownDigest, pastDigest: pastDigest ?? 0, lagMs };
+  }
+
+  /** For a node that doesn't reach the writer itself. The receiver checks it, so its entries needn't be here yet. */
+  newestOf(node: NodeId): { readonly watermark: Watermark; readonly ageMs: number } | null {
+    const { watermark, made } = this.#newest.get(node) ?? {};
+    return watermark && made ? { watermark, ageMs: Math.max(0, ageMs(made, this.#now())) } : null;
+  }
+
+  #pastDigest(): number | null {
+    const { owners, actor } = this.#o;
+    return this.#digests.past((node) => (node === owners.self ? actor() : this.#reached.get(node)?.watermark?.actor));
+  }
+
   // ---- receiving
 
-  /** Returns the function that takes the watermarks of a new link. It throws InputError if one is malformed. */
-  open(node: NodeId): (bytes: Uint8Array, asked: Instant) => void {
-    const codec = new WatermarkCodec();
-    const pending = new PendingWatermarks();
-    return (bytes, asked) => {
-      const { ownersHash, risen } = codec.decode(bytes, this.#o.partitions.length);
-      // Otherwise each of the two may count on a third node that the other doesn't know as an owner.
-      this.#take(node, pending, ownersHash === this.#ownersHash ? asked : null, risen);
-    };
+  /** @param made its writer made it at this moment of this node's clocks, or later */
+  take(node: NodeId, watermark: Watermark, made: Instant): void {
+    const { actor, ownDigest } = watermark;
+    const isReached = (): boolean => this.#digests.own(node, actor) === ownDigest && this.#o.runs.has(watermark);
+    const now = this.#now();
+    // Two machines count time a little differently.
+    this.#take(node, { watermark, made: made.monotonicMs > now.monotonicMs ? now : made, isReached });
   }
 
   /** Below WATERMARKS_LEVEL, what a peer showed in a round of anti-entropy stands for its watermark. */
   noteRound(node: NodeId, began: Instant): void {
     if (this.#o.owners.featureLevel >= WATERMARKS_LEVEL) return;
-    const risen = this.#o.partitions.flatMap(({ state, shown }, partition) =>
-      (shown.get(node)?.vector.missingFrom(state.vector) ?? []).map(({ actor, to }) => ({ partition, actor, seq: to })),
-    );
-    this.#take(node, new PendingWatermarks(), began, risen);
+    const lacking = this.#o.partitions.map((partition) => ({ partition, shown: partition.shown.get(node)?.vector }));
+    const isReached = (): boolean => {
+      for (let last = lacking.at(-1); last; last = lacking.at(-1))
+        if (!last.shown || last.partition.state.vector.reaches(last.shown)) lacking.pop();
+        else return false;
+      return true;
+    };
+    this.#take(node, { watermark: null, made: began, isReached });
   }
 
-  #take(node: NodeId, pending: PendingWatermarks, asked: Instant | null, risen: readonly Risen[]): void {
-    if (!this.#o.owners.regions.has(node)) return;
-    pending.add(asked, risen);
+  #take(node: NodeId, timed: TimedWatermark): void {
+    const { owners, onNewer } = this.#o;
+    const before = this.#newest.get(node)?.made.monotonicMs ?? Number.NEGATIVE_INFINITY;
+    if (!owners.regions.has(node) || node === owners.self || timed.made.monotonicMs < before) return;
+    const pending = this.#pending.get(node) ?? new PendingWatermarks();
+    pending.add(timed);
     this.#pending.set(node, pending);
+    this.#newest.set(node, timed);
     this.#advance(node, pending);
-    // Also if nothing was reached: a request may need a newer watermark than this one. One of other owners would only come again.
-    if (asked) this.#waiters.check(ALL);
+    onNewer(node);
+    // Also if nothing was reached: a request may need a newer watermark than this one.
+    this.#waiters.check(ALL);
   }
 
-  /** To be called after each commit. */
-  committed(): void {
-    if (this.#pending.size === 0) return;
+  /** To be called after each commit, with the nodes that wrote it. */
+  committed(writers: ReadonlySet<NodeId>): void {
+    this.#digests.committed(writers);
     let hasAdvanced = false;
     for (const [node, pending] of this.#pending) hasAdvanced = this.#advance(node, pending) || hasAdvanced;
     if (hasAdvanced) this.#waiters.check(ALL);
   }
 
   #advance(node: NodeId, pending: PendingWatermarks): boolean {
-    const reached = pending.takeReached(this.#isHere);
+    const reached = pending.takeReached();
     if (pending.isEmpty) this.#pending.delete(node);
     if (!reached) return false;
     this.#reached.set(node, reached);
@@ -105,26 +148,42 @@ export class Watermarks {
     return true;
   }
 
-  readonly #isHere = ({ partition, actor, seq }: Risen): boolean =>
-    (this.#o.partitions[partition]?.state.vector.seq(actor) ?? 0) >= seq;
-
   /** The watermarks so far left a former owner's entries to that owner. So they hold only as far as its own did. */
   #follow(): void {
     const { owners } = this.#o;
     const former = this.#others.filter(({ id }) => !owners.regions.has(id));
     this.#others = owners.others;
-    this.#ownersHash = ownersHashOf(owners.all);
     this.#oldest = undefined;
     for (const { id } of former) {
-      const last = this.#reached.get(id);
+      const last = this.#reached.get(id)?.made;
       this.#reached.delete(id);
-      this.#pending.delete(id);
-      for (const pending of this.#pending.values()) pending.distrust();
-      for (const [node, reached] of this.#reached)
+      this.#newest.delete(id);
+      this.#pending.clear();
+      for (const [node, { made, watermark }] of this.#reached)
         if (!last) this.#reached.delete(node);
-        else if (last.monotonicMs < reached.monotonicMs) this.#reached.set(node, last);
+        else if (last.monotonicMs < made.monotonicMs) this.#reached.set(node, { made: last, watermark });
     }
     this.#waiters.check(ALL);
+  }
+
+  // ---- deciding
+
+  /** Has this owner told of entries of its present run that are not here? */
+  isBehind(node: NodeId): boolean {
+    const watermark = this.#pending.has(node) && this.#newest.get(node)?.watermark;
+    return watermark ? !this.#o.runs.has(watermark) : false;
+  }
+
+  /** The reached watermarks of all other owners. Null unless all owners, this node too, agree on which runs are over, and have the same
+   *  entries of those. Then each entry that any owner has is here, or is of a run for which one of these watermarks speaks. */
+  ofAllOwners(): { readonly node: NodeId; readonly made: Instant; readonly lagMs: number | null }[] | null {
+    const { owners } = this.#o;
+    if (this.#others.length === 0 || !owners.regions.has(owners.self)) return null;
+    const pastDigest = this.#pastDigest();
+    const all = [...this.#reached].flatMap(([node, { made, watermark }]) =>
+      watermark?.pastDigest === pastDigest ? { node, made, lagMs: watermark.lagMs } : [],
+    );
+    return all.length === this.#others.length ? all : null;
   }
 
   // ---- reading
@@ -139,13 +198,13 @@ export class Watermarks {
   /** The same for the writes of one owner. */
   stalenessMsOf(node: NodeId): number | null {
     const reached = this.#reached.get(node);
-    return reached ? ageMs(reached, this.#now()) : null;
+    return reached ? ageMs(reached.made, this.#now()) : null;
   }
 
   #findOldest(): Instant | null {
     let oldest: Instant | null = null;
     for (const { id } of this.#others) {
-      const reached = this.#reached.get(id);
+      const reached = this.#reached.get(id)?.made;
       if (!reached) return null;
       if (!oldest || reached.monotonicMs < oldest.monotonicMs) oldest = reached;
     }
@@ -158,11 +217,12 @@ export class Watermarks {
     const began = this.#now();
     const isFresh = (asked: Instant | null | undefined): boolean =>
       asked ? asked.monotonicMs > began.monotonicMs || ageMs(asked, began) < maxMs : false;
-    const lateNow = (): Owner[] => this.#others.filter(({ id }) => !isFresh(this.#reached.get(id)));
+    const lateNow = (): Owner[] => this.#others.filter(({ id }) => !isFresh(this.#reached.get(id)?.made));
     const isMet = (): boolean => {
       const late = lateNow();
       if (late.length <= without) return true;
-      for (const { id } of late) if (!isFresh(this.#pending.get(id)?.lastAsked)) this.#o.ask(id);
+      for (const { id } of late)
+        if (!isFresh(this.#pending.has(id) ? this.#newest.get(id)?.made : null)) this.#o.ask(id);
       return false;
     };
     if (this.#waiters.isFull && !isMet())
@@ -173,12 +233,6 @@ export class Watermarks {
   }
 
   #now(): Instant {
-    const { clock } = this.#o.env;
-    return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() };
+    return instantOf(this.#o.env.clock);
   }
-}
-
-/** A monotonic clock stands still while its machine is suspended. So the wall clock may make a watermark older, but never younger. */
-function ageMs(then: Instant, now: Instant): number {
-  return Math.max(now.monotonicMs - then.monotonicMs, now.wallMs - then.wallMs);
 }

@@ -1,5 +1,6 @@
 import type { NodeId } from "../../core/kernel/ids.ts";
-import type { ClockExchange, Instant } from "../../runtime/transport/link.ts";
+import type { Instant } from "../../runtime/transport/instant.ts";
+import type { ClockExchange } from "../../runtime/transport/link.ts";
 
 // Estimates clock skew from round trips to peers, with error bounds. Timestamps and TTLs must not trust a clock that is off.
 

@@ -37,6 +37,8 @@ export class OwnActors {
   others: () => readonly OwnerAtStart[] | null = () => null;
   /** Could an owner that this node doesn't know of have more of its earlier runs? */
   mayBeMore: () => boolean = () => false;
+  /** Do the watermarks of all owners say that they have the same entries of all runs that are over? They also come round a broken link. */
+  isPastAgreed: () => boolean = () => false;
 
   constructor(node: NodeId, partitions: readonly Partition[], settings: ReadonlyMap<string, string>) {
     this.#node = node;
@@ -66,7 +68,9 @@ export class OwnActors {
   /** Has each other owner shown what it knows of this node's earlier runs, and is all of that here? */
   isLevel(): boolean {
     if (!this.#isLevel && this.mayBeMore()) return false;
-    this.#isLevel ||= this.others()?.every(({ shownAtStart }) => shownAtStart?.every(this.#hasOwnOf) ?? false) ?? false;
+    const others = this.#isLevel ? null : this.others();
+    if (others)
+      this.#isLevel = others.every(({ shownAtStart }) => shownAtStart?.every(this.#hasOwnOf)) || this.isPastAgreed();
     return this.#isLevel;
   }
 
@@ -78,8 +82,8 @@ export class OwnActors {
   /** Does each other owner have this dot, and does this node have all that they had then? From then on no node takes the dot's request
    *  any more, and everything else that was taken for that request is here. */
   hasAllHeard(partition: number, dot: Dot): boolean {
-    const levelled = this.#partitions[partition]?.levelled;
-    return this.others()?.every(({ node }) => levelled?.get(node)?.covers(dot)) ?? false;
+    const { levelled, stable } = this.#partitions[partition] ?? {};
+    return this.others()?.every(({ node }) => stable?.vector.covers(dot) || levelled?.get(node)?.covers(dot)) ?? false;
   }
 
   readonly #hasOwnOf = (shown: VersionVector, partition: number): boolean => {

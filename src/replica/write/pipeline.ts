@@ -47,6 +47,8 @@ export interface PipelineOptions extends TransactionContext {
 
 export interface Published {
   readonly log: readonly LogRecord[];
+  /** The seqs that rose. A snapshot raises them without entries. */
+  readonly vectors: Commit["vectors"];
   readonly rows: readonly WorkingRow[];
   readonly conflicts: readonly ConflictChange[];
   readonly edits: readonly Edit[];
@@ -272,6 +274,7 @@ export class Pipeline {
     if (!nothing)
       this.#options.onCommit({
         log: parts.log,
+        vectors: parts.vectors,
         rows: changed,
         conflicts: batch.conflicts.changes(),
         edits: batch.edits,

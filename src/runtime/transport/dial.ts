@@ -18,7 +18,9 @@ export interface DialOptions {
   readonly hello: Hello;
   readonly heartbeatMs: number;
   /** `onClose` is called at the end of every link, even of one that never came up. */
-  readonly handlers: Omit<LinkHandlers, "onFirst" | "onRequest" | "onClose"> & {
+  readonly handlers: Omit<LinkHandlers, "onFirst" | "onRequest" | "onNote" | "onClose"> & {
+    onRequest?: LinkHandlers["onRequest"];
+    onNote?(body: unknown, link: Link): void;
     onClose(reason: string, link: Link): void;
   };
 }
@@ -35,7 +37,8 @@ export class Refused extends InputError {
 
 /** Connects and says hello. Rejects with LinkError if nobody answers, and with InputError if either side refused. */
 export async function dial(options: DialOptions): Promise<{ readonly link: Link; readonly welcome: Welcome }> {
-  const { env, address, node, hello, heartbeatMs, handlers } = options;
+  const { env, address, node, hello, heartbeatMs } = options;
+  const { onNote, onRequest = refuseRequest, ...handlers } = options.handlers;
   const stream = await env.network.connect(address, DIAL_TIMEOUT_MS, "peers").catch((error: unknown) => {
     throw new LinkError(`${formatAddress(address)}: ${error instanceof Error ? error.message : String(error)}`);
   });
@@ -72,7 +75,8 @@ export async function dial(options: DialOptions): Promise<{ readonly link: Link;
           resolve({ link, welcome });
           return true;
         },
-        onRequest: () => Promise.reject(new LinkError("requests travel on links of the one who asks")),
+        onRequest,
+        ...(onNote && { onNote: (body) => onNote(body, link) }),
         onClose: (reason) => {
           timer.cancel();
           reject(new LinkError(reason));
@@ -83,4 +87,8 @@ export async function dial(options: DialOptions): Promise<{ readonly link: Link;
     );
     stream.write(encodeFrame(FRAME.hello, hello));
   });
+}
+
+function refuseRequest(): Promise<never> {
+  return Promise.reject(new LinkError("requests travel on links of the one who asks"));
 }

@@ -21,7 +21,8 @@ export const FRAME = {
 export const OPTIONAL_BIT = 0x80;
 /** Leaves room above the largest record (4 MiB by default). More would let one frame delay a link for longer. */
 export const MAX_FRAME_BYTES: number = 16 * 2 ** 20;
-/** What a caller may send before it has proved that it belongs to the cluster. A hello takes some hundred bytes. */
+/** What a caller may send before it has proved that it belongs to the cluster. A hello takes some hundred bytes, and 20 more for each
+ *  writer. */
 export const MAX_HELLO_BYTES: number = 2 ** 14;
 
 /** Frames use only one extension of MessagePack, for undefined (0). The library knows others: one of them turns four bytes into
@@ -149,6 +150,8 @@ export const helloBody = z.object({
   keys: count.optional(),
   /** Only in clusters that have made a home. */
   hasHomes: z.boolean().optional(),
+  /** Asks for the vectors in their short form (replica/sync/vector-diff.ts). */
+  runs: bytes.optional(),
 });
 export type Hello = z.infer<typeof helloBody>;
 export type Traffic = Hello["traffic"];
@@ -158,6 +161,8 @@ export const welcomeBody = z.object({
   region: text,
   protocol: count,
   vectors: z.array(bytes).max(MAX_PARTITIONS),
+  /** The answer to the hello's `runs`. It stands for `vectors`, which is empty then. */
+  runs: bytes.optional(),
   keys: count.optional(),
   hasHomes: z.boolean().optional(),
   /** Nodes of earlier versions don't send it. */

@@ -15,14 +15,9 @@ import {
   requestBody,
   responseBody,
 } from "./frames.ts";
+import { type Instant, instantOf } from "./instant.ts";
 
 // Bidirectional RPC between two nodes, on which all peer protocols run.
-
-/** This node's two clocks, read at the same moment. */
-export interface Instant {
-  readonly wallMs: number;
-  readonly monotonicMs: number;
-}
 
 /** A peer was asked for its wall time and has answered. */
 export interface ClockExchange {
@@ -107,6 +102,10 @@ export class Link {
   #heartbeat: Timer;
   /** The pings that have no pong yet. Pongs come in the order of the pings. */
   readonly #pings: Ping[] = [];
+  /** When the other side's last ping was answered (monotonic ms). */
+  #pongedMs: number | null = null;
+  /** When the last ping was sent that has its pong. What comes after that pong left the other side later. */
+  answeredPing: Instant | null = null;
   rttMs: number | null = null;
   sentBytes = 0;
   receivedBytes = 0;
@@ -124,6 +123,16 @@ export class Link {
 
   get isClosed(): boolean {
     return this.#closed;
+  }
+
+  /** For how long no byte has come. */
+  get silentMs(): number {
+    return this.#env.clock.monotonicMs() - this.#lastHeardMs;
+  }
+
+  /** How long ago this side answered the last ping. With `answeredPing`, the other side dates a message without a shared clock. */
+  get sincePingMs(): number | null {
+    return this.#pongedMs === null ? null : this.#env.clock.monotonicMs() - this.#pongedMs;
   }
 
   /** Bytes that were sent but not yet taken by the network. */
@@ -259,13 +268,14 @@ export class Link {
 
   #ping(isTimed = !this.#pings.some((ping) => ping.isTimed)): void {
     if (this.#pings.length >= MAX_PINGS) return;
-    this.#pings.push({ sent: this.#now(), isTimed });
+    this.#pings.push({ sent: instantOf(this.#env.clock), isTimed });
     this.send(FRAME.ping, null);
   }
 
   #pong(): void {
     const wallMs = Math.floor(this.#env.clock.wallMs());
     const watermark = this.#handlers.watermark?.();
+    this.#pongedMs = this.#env.clock.monotonicMs();
     this.send(FRAME.pong, watermark ? { wallMs, watermark } : { wallMs });
   }
 
@@ -274,16 +284,12 @@ export class Link {
     // A late answer taken for that of the next question makes the round trip too short, and a sound clock is accused.
     const ping = this.#pings.shift();
     if (!ping && pong?.watermark) throw new InputError("bad-frame", "a watermark that nobody asked for");
+    if (ping) this.answeredPing = ping.sent;
     if (ping && pong?.watermark) this.#handlers.onWatermark?.(pong.watermark, ping.sent);
     if (!ping?.isTimed) return;
-    const answered = this.#now();
+    const answered = instantOf(this.#env.clock);
     this.rttMs = answered.monotonicMs - ping.sent.monotonicMs;
     if (pong) this.#handlers.onClock?.({ asked: ping.sent, answered, peerWallMs: pong.wallMs });
-  }
-
-  #now(): Instant {
-    const { clock } = this.#env;
-    return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() };
   }
 
   #onRequest(frame: Frame): void {

@@ -11,6 +11,8 @@ import { Link, type LinkHandlers } from "./link.ts";
 export interface PeerService {
   /** Version vectors that are sent to a caller when its link is accepted. */
   vectors(): Uint8Array[];
+  /** The same in a short form, for a caller that asks for it. Throws InputError if the question is malformed. */
+  runs?(question: Uint8Array): Uint8Array;
   /** Answers a request. The caller gets the text of a rejection. */
   answer(op: string, body: unknown, caller: Hello): Promise<unknown>;
   /** Takes a message that needs no answer. If it throws InputError, the link ends with that reason. */
@@ -20,7 +22,7 @@ export interface PeerService {
   /** Returns the function that makes the watermarks of a new link; undefined if its caller gets none. */
   watermarks?(caller: Hello): (() => Uint8Array | undefined) | undefined;
   /** For a service that sends on the caller's link by itself. The result takes that link's notes instead of `note`. */
-  linked?(link: Link, caller: Hello): LinkUser;
+  linked?(link: Link, caller: Hello): LinkUser | undefined;
 }
 
 export interface LinkUser {
@@ -199,8 +201,16 @@ export class PeerListener {
       if (peerListener.#links.size >= MAX_LINKS) throw new InputError("refused", "this node has too many links");
       attribute(stream, hello.region);
       const { node, region, features } = mine;
-      const vectors = service.vectors();
-      link.send(FRAME.welcome, { node, region, protocol: PROTOCOL.max, vectors, ...peerListener.agreed(), features });
+      const runs = hello.runs && service.runs?.(hello.runs);
+      const vectors = runs ? { vectors: [], runs } : { vectors: service.vectors() };
+      link.send(FRAME.welcome, {
+        node,
+        region,
+        protocol: PROTOCOL.max,
+        ...vectors,
+        ...peerListener.agreed(),
+        features,
+      });
       return { peerListener, hello, service };
     } catch (error) {
       if (!(error instanceof InputError)) throw error;

@@ -1,0 +1,74 @@
+import { VersionVector } from "../../../crdt/index.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import type { ProbeTransport } from "../sync/vector-probe.ts";
+import type { PartitionSeen } from "../types/records.ts";
+import { awaitReply } from "./messages.ts";
+
+// Acknowledgements from a node that takes this node's entries from a relay. A write that waits for other regions asks their nodes
+// directly to answer when they have it, and its entry still crosses once.
+
+/** How long the asked node waits for the entries. */
+export const AWAIT_MS = 2_000;
+const TIMEOUT_MS = 10_000;
+/** So many requests may be without an answer. Further writes share the next one. */
+const IN_FLIGHT_MAX = 32;
+
+interface Request {
+  readonly vectors: Map<number, VersionVector>;
+  readonly answer: Promise<PartitionSeen[]>;
+  readonly send: () => void;
+}
+
+export class AckRequests {
+  readonly #timers: Env["timers"];
+  readonly #peer: ProbeTransport;
+  #next: Request | null = null;
+  #inFlight = 0;
+
+  constructor({ timers }: Pick<Env, "timers">, peer: ProbeTransport) {
+    this.#timers = timers;
+    this.#peer = peer;
+  }
+
+  /** Resolves with what the peer has of this, and of what others asked at the same time. Rejects with LinkError and InputError. */
+  ask(seen: readonly PartitionSeen[]): Promise<PartitionSeen[]> {
+    const { vectors, answer } = this.#next ?? this.#begin();
+    for (const { partition, vector } of seen) {
+      const joined = vectors.get(partition) ?? new VersionVector();
+      joined.join(vector);
+      vectors.set(partition, joined);
+    }
+    return answer;
+  }
+
+  #begin(): Request {
+    const vectors = new Map<number, VersionVector>();
+    let send = (): void => {};
+    const answer = new Promise<PartitionSeen[]>((done, failed) => {
+      send = () => void this.#send(vectors).then(done, failed);
+    });
+    this.#next = { vectors, answer, send };
+    this.#timers.soon(() => this.#pump());
+    return this.#next;
+  }
+
+  #pump(): void {
+    if (!this.#next || this.#inFlight >= IN_FLIGHT_MAX) return;
+    const { send } = this.#next;
+    this.#next = null;
+    send();
+  }
+
+  async #send(vectors: ReadonlyMap<number, VersionVector>): Promise<PartitionSeen[]> {
+    this.#inFlight += 1;
+    try {
+      const seen = [...vectors].map(([partition, vector]) => [partition, vector.encode()]);
+      const { lacking } = parseBody(awaitReply, await this.#peer.ask("await", { seen }, TIMEOUT_MS));
+      return [...vectors].filter(([at]) => !lacking.includes(at)).map(([partition, vector]) => ({ partition, vector }));
+    } finally {
+      this.#inFlight -= 1;
+      this.#pump();
+    }
+  }
+}

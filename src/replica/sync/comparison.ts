@@ -1,0 +1,78 @@
+import { addDigest, readSum, VersionVector } from "../../../crdt/index.ts";
+import { childSums, type LeafSums } from "../../../gossip/antientropy/merkle.ts";
+import type { Standing, SyncHost, SyncMessage } from "../../../gossip/antientropy/session.ts";
+import { answerSync, HASH_BYTES } from "../../../gossip/antientropy/session.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { concatBytes } from "../../core/kernel/bytes.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
+import type { Partition } from "../rows/partitions.ts";
+
+// This node's side of each comparison in anti-entropy: the hashes of its vectors, and its Merkle sums.
+
+export class Comparison implements SyncHost {
+  readonly partitions: number;
+  readonly #all: readonly Partition[];
+  readonly #sha256: Sha256;
+  readonly #vectorHashes = new Map<number, { readonly vector: VersionVector; readonly hash: Uint8Array }>();
+
+  constructor(partitions: readonly Partition[], sha256: Sha256) {
+    this.partitions = partitions.length;
+    this.#all = partitions;
+    this.#sha256 = sha256;
+  }
+
+  summary(): { vectors: Uint8Array; sums: Uint8Array } {
+    const vectors = concatBytes(this.#all.map((p) => this.#vectorHash(p)));
+    return { vectors: this.#sha256(vectors).slice(0, 16), sums: digestOfAll(this.#all) };
+  }
+
+  hashes(): Uint8Array {
+    return concatBytes(
+      this.#all.flatMap((p) => [this.#vectorHash(p).subarray(0, HASH_BYTES), p.sums.total().subarray(0, HASH_BYTES)]),
+    );
+  }
+
+  compare(partition: number, vector: Uint8Array, floor: Uint8Array): Standing {
+    const mine = this.#at(partition).state.vector;
+    if (mine.reaches(VersionVector.decode(vector))) return "even";
+    return mine.reaches(VersionVector.decode(floor)) ? "behind" : "below-floor";
+  }
+
+  tree(partition: number): LeafSums {
+    const { sums } = this.#at(partition);
+    return { leaves: sums.recordCounts.length, sumOf: (leaf) => sums.digestOf(leaf) };
+  }
+
+  vectorOf(partition: number): { vector: Uint8Array; floor: Uint8Array } {
+    const { vector, floor } = this.#at(partition).state;
+    return { vector: vector.encode(), floor: floor.encode() };
+  }
+
+  answer(message: SyncMessage): SyncMessage {
+    const answer = answerSync(this, message, (partition, level, index) =>
+      childSums(this.tree(partition), level, index),
+    );
+    if (!answer) throw new InputError("bad-sync", "this message asks nothing");
+    return answer;
+  }
+
+  #at(id: number): Partition {
+    return present(this.#all[id], "a partition of the layout");
+  }
+
+  /** Each round asks for all of these hashes, and most vectors are the same as in the round before. */
+  #vectorHash({ id, state: { vector } }: Partition): Uint8Array {
+    const held = this.#vectorHashes.get(id);
+    if (held?.vector.equals(vector)) return held.hash;
+    const hash = this.#sha256(vector.encode());
+    this.#vectorHashes.set(id, { vector: vector.copy(), hash });
+    return hash;
+  }
+}
+
+/** The sum over all partitions: equal on all owners when they have converged. */
+export function digestOfAll(partitions: readonly Partition[]): Uint8Array {
+  const sum = new Uint32Array(4);
+  for (const { sums } of partitions) addDigest(sum, 0, sums.total());
+  return readSum(sum, 0);
+}

@@ -1,0 +1,90 @@
+import type { VersionVector } from "../../../crdt/index.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { Clock } from "../../runtime/env/env.ts";
+import { ageMs, type Instant, instantOf } from "../../runtime/transport/instant.ts";
+import type { Partition } from "../rows/partitions.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+import type { Watermarks } from "./watermarks.ts";
+
+// Causal stability from watermarks: which entries every owner has, without a vector of any of them. Each watermark says up to when its
+// writer had everything. What this node had before the earliest of those times had been written by then, so every owner has it.
+
+/** How many earlier states of the vectors are kept. An owner that lags by more leaves decisions to the rounds of anti-entropy. */
+const SNAPSHOTS_MAX = 40;
+
+export interface StabilityOptions {
+  readonly clock: Clock;
+  readonly owners: Pick<ReplicaSet, "onChange">;
+  readonly partitions: readonly Pick<Partition, "state" | "stable">[];
+  readonly watermarks: Pick<Watermarks, "ofAllOwners">;
+  /** The position of the last commit, by which changes are noticed. */
+  readonly logPos: () => number;
+}
+
+interface Snapshot {
+  readonly taken: Instant;
+  readonly logPos: number;
+  readonly vectors: readonly VersionVector[];
+}
+
+/** Keeps `Partition.stable` up to date. */
+export class Stability {
+  readonly #o: StabilityOptions;
+  readonly #snapshots: Snapshot[] = [];
+  /** By owner: its watermarks from before this time don't count (monotonic ms). */
+  readonly #sinceMs = new Map<NodeId, number>();
+
+  constructor(options: StabilityOptions) {
+    this.#o = options;
+    options.owners.onChange(() => this.#clear());
+  }
+
+  /** To be called when an owner may have less than it had: its disk may have gone back. */
+  forget(node: NodeId): void {
+    this.#sinceMs.set(node, this.#o.clock.monotonicMs());
+    this.#clear();
+  }
+
+  #clear(): void {
+    for (const partition of this.#o.partitions) partition.stable = null;
+  }
+
+  /** To be called a few times in each heartbeat. */
+  advance(): void {
+    const now = instantOf(this.#o.clock);
+    this.#takeSnapshot(now);
+    const all = this.#o.watermarks.ofAllOwners();
+    if (!all) return;
+    let [completeAgeMs, everywhereAgeMs] = [0, 0];
+    for (const { node, made, lagMs } of all) {
+      if (lagMs === null || made.monotonicMs < (this.#sinceMs.get(node) ?? Number.NEGATIVE_INFINITY)) return;
+      this.#sinceMs.delete(node);
+      completeAgeMs = Math.max(completeAgeMs, ageMs(made, now));
+      everywhereAgeMs = Math.max(everywhereAgeMs, ageMs(made, now) + lagMs);
+    }
+    const at = this.#snapshots.findLastIndex(({ taken }) => leastAgeMs(taken, now) > everywhereAgeMs);
+    const vectors = this.#snapshots[at]?.vectors;
+    if (!vectors) return;
+    this.#snapshots.splice(0, at);
+    const completeMs = now.monotonicMs - completeAgeMs;
+    for (const [id, partition] of this.#o.partitions.entries())
+      partition.stable = { vector: vectors[id] as VersionVector, completeMs };
+  }
+
+  #takeSnapshot(now: Instant): void {
+    const [last, logPos] = [this.#snapshots.at(-1), this.#o.logPos()];
+    // A wall clock that was set back makes the last snapshot look young for as long.
+    if (last?.logPos === logPos && last.taken.wallMs <= now.wallMs && this.#isSameAs(last)) return;
+    this.#snapshots.push({ taken: now, logPos, vectors: this.#o.partitions.map(({ state }) => state.vector.copy()) });
+    if (this.#snapshots.length > SNAPSHOTS_MAX) this.#snapshots.shift();
+  }
+
+  /** A snapshot from a peer raises vectors without an entry in the log. */
+  #isSameAs({ vectors }: Snapshot): boolean {
+    return this.#o.partitions.every(({ state }, id) => vectors[id]?.reaches(state.vector));
+  }
+}
+
+function leastAgeMs(then: Instant, now: Instant): number {
+  return Math.min(now.monotonicMs - then.monotonicMs, now.wallMs - then.wallMs);
+}

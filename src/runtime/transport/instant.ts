@@ -1,0 +1,22 @@
+import type { Clock } from "../env/env.ts";
+
+// Moments on both clocks of this node, for ages that must never come out too young.
+
+/** This node's two clocks, read at the same moment. */
+export interface Instant {
+  readonly wallMs: number;
+  readonly monotonicMs: number;
+}
+
+export function instantOf(clock: Clock): Instant {
+  return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() };
+}
+
+export function shifted({ wallMs, monotonicMs }: Instant, byMs: number): Instant {
+  return { wallMs: wallMs + byMs, monotonicMs: monotonicMs + byMs };
+}
+
+/** A monotonic clock stands still while its machine is suspended. So the wall clock may make something older, but never younger. */
+export function ageMs(then: Instant, now: Instant): number {
+  return Math.max(now.monotonicMs - then.monotonicMs, now.wallMs - then.wallMs);
+}
