@@ -38,10 +38,12 @@ import type { Partition } from "./rows/partitions.ts";
 import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
 import { peerViews, sizesOf, statusOf } from "./status.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
+import type { BadEntry } from "./types/status.ts";
 import type { Watermarks } from "./watermarks/watermarks.ts";
 import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
 import { connectReadiness, makeParts, openStored } from "./wiring.ts";
 import type { Published } from "./write/pipeline.ts";
+import { badEntriesOf } from "./write/quarantine.ts";
 
 // The façade of one leaderless replica: the data that every node holds, or one shard of a home.
 
@@ -325,6 +327,10 @@ export class Replica implements ReplicaApi {
 
   status(): ReplicaStatus {
     return statusOf({ ...this.#parts, partitions: this.#partitions, readiness: this.readiness });
+  }
+
+  badEntries(): BadEntry[] {
+    return badEntriesOf(this.#partitions);
   }
 
   heard(): ReturnType<ReplicaApi["heard"]> {

@@ -12,6 +12,7 @@ import { digestOfAll } from "./sync/comparison.ts";
 import type { OutboundPeer } from "./sync/outbound-peer.ts";
 import type { PeerSync, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
 import type { Pipeline } from "./write/pipeline.ts";
+import { badEntriesOf } from "./write/quarantine.ts";
 import type { Timestamper } from "./write/timestamps.ts";
 
 // Builds a replica's status report from its parts, for the API and the metrics.
@@ -79,6 +80,7 @@ export function statusOf(sources: StatusSources): ReplicaStatus {
     commitSeconds: pipeline.commitSeconds,
     queueDepth: pipeline.depth,
     earlyEntries: sources.partitions.reduce((sum, { state }) => sum + state.early.length, 0),
+    badEntries: badEntriesOf(sources.partitions),
     disk: { level: room.level, freeBytes: room.freeBytes },
     journalBytes: sources.retention.journal.bytes,
     clock: timestamper.status(),

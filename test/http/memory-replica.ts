@@ -118,7 +118,7 @@ export class MemoryReplica implements ReplicaApi {
       config,
       owners: this.owners,
       partitions: this.#partitions.map((state) => ({ state, acks: new Map(), stable: null })),
-      peers: { outgoing: [], acknowledge: () => {}, isCaughtUp: true, hurry: () => {}, isRelayed: () => false },
+      peers: { outgoing: [], acknowledge: () => {}, countsIn: () => true, hurry: () => {}, isRelayed: () => false },
       waiting: this.#waiting,
       waiters: new Waiters(test.env),
     });

@@ -31,12 +31,13 @@ export function recordsOf(
 /** Nothing waits, and nobody copies. */
 export const IDLE: Pick<
   ReplicaStatus,
-  "commitSeconds" | "copies" | "queueDepth" | "earlyEntries" | "journalBytes" | "disk"
+  "commitSeconds" | "copies" | "queueDepth" | "earlyEntries" | "badEntries" | "journalBytes" | "disk"
 > = {
   commitSeconds: new Histogram(),
   copies: { served: 0, refused: 0 },
   queueDepth: 0,
   earlyEntries: 0,
+  badEntries: [],
   journalBytes: 0,
   disk: { level: "ample", freeBytes: null },
 };

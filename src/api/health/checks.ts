@@ -37,6 +37,7 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   members: { isOwn: false, look: members },
   links: { isOwn: false, look: links },
   rows: { isOwn: true, look: rows },
+  entries: { isOwn: true, look: entries },
   objects: { isOwn: true, look: (api, _, mayRead) => objectsFinding(api, mayRead) },
   shards: { isOwn: true, look: shardsFinding },
   homes: { isOwn: false, look: homesFinding },
@@ -164,6 +165,26 @@ function rows(_: HttpDeps, { partitions }: ReplicaStatus): Finding {
   return found(
     damaged === 0,
     damaged === 0 ? "no damaged leaf" : `${damaged} damaged leaves: ${repairAdvice(partitions)}`,
+  );
+}
+
+const ENTRIES_NAMED = 3;
+
+/** Null unless a bad entry has stopped a writer in a partition, of the data without a home or of a shard. */
+function entries({ placement }: HttpDeps, { badEntries }: ReplicaStatus, mayRead: MayRead): Finding | null {
+  const ofShards = (placement?.shards.all ?? []).flatMap(({ shard, replica }) =>
+    replica.badEntries().map((entry) => ({ ...entry, where: ` of shard ${shard.name}` })),
+  );
+  const all = [...badEntries.map((entry) => ({ ...entry, where: "" })), ...ofShards];
+  if (all.length === 0) return null;
+  const named = all.slice(0, ENTRIES_NAMED).map(({ partition, where, actor, seq, bucket, key, reason }) => {
+    const record = mayRead(bucket) ? ` (${bucket}/${JSON.stringify(key)}: ${reason})` : "";
+    return `entry ${seq} of ${actor} in partition ${partition}${where}${record}`;
+  });
+  const more = all.length > named.length ? ` and ${all.length - named.length} more` : "";
+  return found(
+    false,
+    `can't apply ${named.join(", ")}${more}. That writer's later writes to that partition wait: report this bug, and upgrade`,
   );
 }
 

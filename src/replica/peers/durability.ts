@@ -23,7 +23,7 @@ export interface DurabilityOptions {
   readonly config: Pick<Config, "node">;
   readonly owners: ReplicaSet;
   readonly partitions: readonly Pick<Partition, "state" | "acks" | "stable">[];
-  readonly peers: Pick<Peers, "outgoing" | "acknowledge" | "isCaughtUp" | "isRelayed" | "hurry">;
+  readonly peers: Pick<Peers, "outgoing" | "acknowledge" | "countsIn" | "isRelayed" | "hurry">;
   /** Requests that wait for what this node hasn't got yet. */
   readonly waiting: VectorWaiters;
   /** Requests that wait for what others have not acknowledged yet. */
@@ -203,7 +203,7 @@ export class Durability {
     const asked = partitions.map((partition) => ({ partition }));
     const answers = new Map<OutboundPeer, readonly PartitionSeen[]>();
     const answered = (): NodeId[] => [
-      ...(peers.isCaughtUp ? [this.#self] : []),
+      ...(peers.countsIn(partitions) ? [this.#self] : []),
       ...[...answers.keys()].map((peer) => peer.node),
     ];
     const isEnough = (): boolean => this.#isMet(level, answered());
@@ -217,7 +217,7 @@ export class Durability {
           );
         if (isEnough()) done();
       });
-      const levelling = this.#whenLevelled(untilMs).then(() => {
+      const levelling = this.#whenLevelled(partitions, untilMs).then(() => {
         if (isEnough()) done();
       });
       void this.#within(Promise.all([...asking, levelling]), timeoutMs).then(done);
@@ -252,8 +252,9 @@ export class Durability {
   }
 
   /** Waits until this node's own copy counts, or until `untilMs`. */
-  async #whenLevelled(untilMs: number): Promise<void> {
-    while (!this.#o.peers.isCaughtUp && !this.#isStopped && !this.#isAfter(untilMs)) await this.#pause(ASK_AGAIN_MS);
+  async #whenLevelled(partitions: readonly number[], untilMs: number): Promise<void> {
+    while (!this.#o.peers.countsIn(partitions) && !this.#isStopped && !this.#isAfter(untilMs))
+      await this.#pause(ASK_AGAIN_MS);
   }
 
   #pause(ms: number): Promise<void> {

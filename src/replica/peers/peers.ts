@@ -148,7 +148,7 @@ export class Peers implements PeerHost {
       logPos: () => this.tail.lastPos,
     };
     this.#stability = new Stability({ ...shared, partitions });
-    this.#sources = new Sources({ ...shared, heartbeatMs, runs, canRelay: () => this.isCaughtUp });
+    this.#sources = new Sources({ ...shared, heartbeatMs, runs, canRelay: () => this.#quorumFence.isCaughtUp });
     this.rounds = new RoundSchedule({ ...shared, syncIntervalMs: this.syncIntervalMs, region: node.region });
     this.peerListener = new PeerListener({ env, mine: this.#mine, heartbeatMs, attribute });
     this.peerListener.serve(["delta", "bulk"], new InboundPeers(this, this.#answers()));
@@ -304,8 +304,8 @@ export class Peers implements PeerHost {
 
   // ---- PeerHost
 
-  get isCaughtUp(): boolean {
-    return this.#quorumFence.isCaughtUp;
+  countsIn(partitions: readonly number[]): boolean {
+    return this.#quorumFence.countsIn(partitions);
   }
 
   get sharedGaps(): Gaps | null {

@@ -1,5 +1,6 @@
 import type { Partition } from "../rows/partitions.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
+import { isStopped } from "../write/quarantine.ts";
 
 // A fence that keeps a restarted node out of read quorums until it has caught up with a majority.
 
@@ -8,16 +9,23 @@ import type { OutboundPeer } from "../sync/outbound-peer.ts";
  *  has what more than half of the other owners showed it first: one of them has that write, too. It does not matter whether the copies
  *  of those owners count already. Otherwise no copy would ever count after all nodes have started at once. */
 export class QuorumFence {
-  readonly #partitions: readonly Pick<Partition, "state" | "shown">[];
+  readonly #partitions: readonly Pick<Partition, "state" | "shown" | "quarantined">[];
   readonly #peers: () => readonly Pick<OutboundPeer, "node" | "shownAtStart">[];
   #isCaughtUp = false;
 
   constructor(
-    partitions: readonly Pick<Partition, "state" | "shown">[],
+    partitions: readonly Pick<Partition, "state" | "shown" | "quarantined">[],
     peers: () => readonly Pick<OutboundPeer, "node" | "shownAtStart">[],
   ) {
     this.#partitions = partitions;
     this.#peers = peers;
+  }
+
+  /** A partition that a bad entry has stopped doesn't count. */
+  countsIn(partitions: readonly number[]): boolean {
+    return (
+      this.isCaughtUp && !this.#partitions.some((partition, id) => isStopped(partition) && partitions.includes(id))
+    );
   }
 
   get isCaughtUp(): boolean {
@@ -28,7 +36,9 @@ export class QuorumFence {
         const partition = this.#partitions[index];
         // If the peer's disk has gone back since, perhaps nobody has any more what it showed first.
         const last = partition?.shown.get(node)?.vector ?? first;
-        return partition?.state.vector.reaches(last.reaches(first) ? first : last);
+        return (
+          partition && (partition.state.vector.reaches(last.reaches(first) ? first : last) || isStopped(partition))
+        );
       }),
     );
     this.#isCaughtUp = peers.length === 0 || 2 * reached.length > peers.length;

@@ -6,6 +6,7 @@ import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { LocalState } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Ready } from "../types/status.ts";
+import { isStopped } from "../write/quarantine.ts";
 import { CatchUpProgress } from "./catch-up-progress.ts";
 import { NewOwnerBarrier } from "./new-owner-barrier.ts";
 
@@ -265,7 +266,7 @@ class CatchUpTarget {
 
   isReached(): boolean {
     for (const [partition, vector] of this.#left) {
-      if (!partition.state.vector.reaches(vector)) return false;
+      if (!partition.state.vector.reaches(vector) && !isStopped(partition)) return false;
       this.#left.delete(partition);
     }
     return true;

@@ -1,8 +1,9 @@
 import type { Digest, Dot, Layout, PartitionState } from "../../../crdt/index.ts";
 import { decodeEntry, dotKey, emptyPartition, leafOf, VersionVector } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
 import type { LogRecord, Store, StoreState, VectorEntry } from "../../storage/store.ts";
+import type { BadEntry } from "../types/status.ts";
 import { MerkleDigests } from "./merkle-digests.ts";
 import { readSnapshotCheckpoint } from "./snapshot-checkpoint.ts";
 
@@ -27,6 +28,8 @@ export interface Partition {
   readonly leading: Set<NodeId>;
   /** What the watermarks of all owners prove together (replica/watermarks/stability.ts). Null while they prove nothing. */
   stable: Stable | null;
+  /** By actor: from which seq on its entries are dropped, because one of them can't be applied (replica/write/quarantine.ts). */
+  readonly quarantined: Map<ActorId, { readonly from: number; droppedUpTo: number; readonly cause: BadEntry }>;
 }
 
 export interface Stable {
@@ -67,6 +70,7 @@ export async function loadPartitions(store: Store, saved: StoreState, layout: La
     shown: new Map(),
     leading: new Set(),
     stable: null,
+    quarantined: new Map(),
   }));
   const at = (id: number): Partition => present(partitions[id], "a stored partition is one of the layout");
   for (const { partition, actor, seq } of saved.vectors) at(partition).state.vector.rise(actor, seq);

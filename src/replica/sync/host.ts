@@ -75,8 +75,8 @@ export interface PeerHost {
   /** Takes all entries that come from peers. Rejects with InputError on something that is not an entry of this cluster. */
   takeEntries(bodies: readonly Uint8Array[]): Promise<Received>;
   readonly comparison: SyncHost;
-  /** Does this node's copy count for reads at a level? */
-  readonly isCaughtUp: boolean;
+  /** Does this node's copy of these partitions count for reads at a level? */
+  countsIn(partitions: readonly number[]): boolean;
   /** Called when this peer's log begins above what is here. */
   needsCopy(node: NodeId, partition: number, floor: VersionVector): void;
   compareLeaves(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<void>;

@@ -129,7 +129,8 @@ export class InboundPeers implements PeerService {
 
   #sync(body: unknown): SyncMessage & { readonly levelled?: boolean } {
     const answer = this.#answers.sync(parseBody(syncMessage, body));
-    return answer.kind === "vectors" ? { ...answer, levelled: this.#host.isCaughtUp } : answer;
+    if (answer.kind !== "vectors") return answer;
+    return { ...answer, levelled: this.#host.countsIn(answer.items.map(({ partition }) => partition)) };
   }
 
   /** Entries of one actor from a seq on, as many as one answer holds. Only committed entries are in the log (I1). */

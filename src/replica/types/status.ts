@@ -31,6 +31,7 @@ export interface ReplicaStatus {
   readonly commitSeconds: Histogram;
   readonly queueDepth: number;
   readonly earlyEntries: number;
+  readonly badEntries: readonly BadEntry[];
   /** At level `full` the node only serves reads. `freeBytes` is what the file system said last, null before its first answer. */
   readonly disk: { readonly level: DiskSpaceLevel; readonly freeBytes: number | null };
   /** Size of the old values that the journal keeps, as last measured. */
@@ -183,6 +184,16 @@ export interface PeerSync {
   readonly heardMs: number | null;
   /** True if the peer was silent for several heartbeats, or if there is no link: what we know about it is old then. */
   readonly isSilent: boolean;
+}
+
+/** An entry of a peer that this node failed to apply. */
+export interface BadEntry {
+  readonly partition: number;
+  readonly actor: ActorId;
+  readonly seq: number;
+  readonly bucket: string;
+  readonly key: string;
+  readonly reason: string;
 }
 
 export interface RepairProgress {

@@ -3,6 +3,7 @@ import { DiskFullError } from "../../storage/store.ts";
 import { diskFull } from "../limits/disk-space.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { type BatchJob, isFull, type Job, takeBatch } from "./jobs.ts";
+import { EntryFailed } from "./quarantine.ts";
 import type { Transaction } from "./transaction.ts";
 
 // Pipelined group commit: many writes share one fsync.
@@ -154,7 +155,7 @@ export class GroupCommit {
       const jobs = takeBatch(this.#queue, forming?.jobs, this.#jobsMax(before, forming));
       if (jobs.length > 0) {
         forming ??= { batch: this.#work.begin(under?.batch ?? null), jobs: [], answers: [] };
-        await this.#plan(forming, jobs);
+        if (!(await this.#plan(forming, jobs))) forming = null;
       }
       if (!under && forming) return forming;
       if (jobs.length > 0) continue;
@@ -174,11 +175,17 @@ export class GroupCommit {
     return Math.max(TOGETHER_JOBS, Math.ceil(atWork / 2));
   }
 
-  async #plan(forming: Forming, jobs: readonly BatchJob[]): Promise<void> {
+  /** Resolves with false if the transaction is to be given up. Its jobs wait again then. */
+  async #plan(forming: Forming, jobs: readonly BatchJob[]): Promise<boolean> {
     forming.jobs.push(...jobs);
     try {
       forming.answers.push(...(await this.#work.plan(forming.batch, jobs)));
+      return true;
     } catch (error) {
+      if (error instanceof EntryFailed && this.#failed === null) {
+        this.#queue.unshift(...forming.jobs);
+        return false;
+      }
       this.#rejectAll(forming, notCommitted());
       throw error;
     }

@@ -33,6 +33,7 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { Accepted, BatchJob, Job, Received } from "./jobs.ts";
 import { type Author, takeBack, together, write, writeOwn } from "./local-write.ts";
 import type { OwnActors } from "./own-actors.ts";
+import { dropIfStopped, dropStoppedEarly, EntryFailed, quarantine } from "./quarantine.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
 // The planning stage of the write pipeline: it prefetches rows, and applies jobs to them in memory.
@@ -71,6 +72,8 @@ export interface PlannedRows {
 interface Arrival {
   readonly kind: "entries";
   readonly placed: readonly { readonly entry: Entry; readonly partition: number }[];
+  /** For the entries that were dropped, because they lie behind a bad one. */
+  readonly gaps: Received["gaps"];
   readonly done: (result: Received) => void;
 }
 
@@ -79,6 +82,7 @@ export class Planner {
   readonly #options: PlannerOptions;
   readonly #rows: PlannedRows;
 
+  #hasQuarantined = false;
   #hasOld = true;
   #lookForOldMs = 0;
   /** By record, the last request that another node took. */
@@ -97,7 +101,11 @@ export class Planner {
 
   /** Returns functions that answer the jobs, to be called once the batch is durable. */
   async plan(batch: Transaction, jobs: readonly BatchJob[]): Promise<(() => void)[]> {
-    const steps = jobs.map((job) => (job.kind === "write" ? job : this.#placed(job)));
+    const steps = jobs.map((job) => (job.kind === "write" ? job : this.#placed(batch, job)));
+    const { partitions } = batch.context;
+    if (this.#hasQuarantined)
+      for (const { id, quarantined } of partitions)
+        if (quarantined.size > 0) dropStoppedEarly(partitions, id, batch.state(id));
     const entries = this.#ready(batch, steps);
     const requests: WriteRequest[] = [];
     for (const job of jobs) if (job.kind === "write") for (const request of job.requests) requests.push(request);
@@ -144,9 +152,16 @@ export class Planner {
     return batch.receipts.ofRecord(id, stored);
   }
 
-  #placed({ entries, done }: Job & { kind: "entries" }): Arrival {
-    const placed = entries.map((entry) => ({ entry, partition: this.#rows.place(entry).partition }));
-    return { kind: "entries", placed, done };
+  #placed({ context }: Transaction, { entries, done }: Job & { kind: "entries" }): Arrival {
+    const all = entries.map((entry) => ({ entry, partition: this.#rows.place(entry).partition }));
+    if (!this.#hasQuarantined) return { kind: "entries", placed: all, gaps: [], done };
+    const gaps = new Map<string, Received["gaps"][number]>();
+    const placed = all.filter(({ entry, partition }) => {
+      const [{ actor }, from] = [entry, dropIfStopped(context.partitions, partition, entry)];
+      if (from !== null) gaps.set(`${partition} ${actor}`, { partition, actor, from });
+      return from === null;
+    });
+    return { kind: "entries", placed, gaps: [...gaps.values()], done };
   }
 
   /** The entries that will be applied: those that peers bring, and what waited for them. Vectors alone decide. */
@@ -278,13 +293,17 @@ export class Planner {
     return { actor: this.#rows.actor, stampOf, nowMs, mayCountFor, hasAllHeard, lastTaken };
   }
 
-  #receive(batch: Transaction, { placed, done }: Arrival): () => void {
+  #receive(batch: Transaction, { placed, gaps, done }: Arrival): () => void {
     const partitions: Partitions = {
       stateNow: (partition) => batch.stateNow(partition),
       state: (partition) => batch.state(partition),
-      apply: (_, entry) => {
+      apply: (partition, entry) => {
         const working = batch.rowOf(rowId(entry));
-        batch.apply(working, entry);
+        try {
+          batch.apply(working, entry);
+        } catch (error) {
+          throw this.#failed(batch, partition, entry, error);
+        }
         if (entry.request) this.#lastTaken.set(working.id, { actor: entry.actor, seq: lastSeq(entry) }, 1);
       },
     };
@@ -301,7 +320,18 @@ export class Planner {
       if (!includes(state.vector, entry))
         waiting.set(`${partition} ${actor}`, { partition, actor, from: firstMissing(state, actor) });
     }
-    return () => done({ gaps: [...waiting.values()] });
+    return () => done({ gaps: [...waiting.values(), ...gaps] });
+  }
+
+  /** A restore must not go on without an entry. */
+  #failed({ context }: Transaction, at: number, entry: Entry, error: unknown): unknown {
+    if (this.#options.isReplaying) return error;
+    const reason = error instanceof Error ? error.message : String(error);
+    const { partition, actor, seq, bucket } = quarantine(context.partitions, at, entry, reason);
+    this.#hasQuarantined = true;
+    const failure = error instanceof Error ? error.stack : reason;
+    this.#options.env.log.error("entry.quarantined", { partition, actor, seq, bucket, failure });
+    return new EntryFailed(reason);
   }
 }
 

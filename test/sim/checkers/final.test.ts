@@ -224,6 +224,7 @@ describe("the observer rejects", () => {
     copies: { served: 0, refused: 0 },
     queueDepth: 0,
     earlyEntries: 0,
+    badEntries: [],
     journalBytes: 0,
     disk: { level: "ample", freeBytes: null },
     clock: { suspect: false, clocks: 1, offsetMs: null, uncertaintyMs: null },
