@@ -16,7 +16,7 @@ import { admitBatch, answerBatch } from "../records/batch.ts";
 import { contextOf } from "../request/context.ts";
 import { keyOf } from "../request/target.ts";
 import { postQuery } from "../sql/query.ts";
-import { type ShardProxy, withBody } from "./shard-proxy.ts";
+import type { ShardProxy } from "./shard-proxy.ts";
 import {
   type AnyResponse,
   bufferResponse,
@@ -24,6 +24,7 @@ import {
   isStream,
   type RoutedRequest,
   untilEnd,
+  withBody,
   withHeader,
 } from "./tunnel.ts";
 

@@ -2,28 +2,23 @@ import type { Placement } from "../../../cluster/placement/placement.ts";
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
-import { EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import type { Delivery, RouteOptions, Router } from "../../../db/router/router.ts";
-import { sendStream } from "../../../db/router/wire.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
-import { bodyIncomplete, readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";
 import {
   type AnyResponse,
-  answerOn,
+  answerTo,
   callOn,
   headOf,
+  isRead,
   isStream,
   type RoutedRequest,
   sendAnswer,
+  streamedBodyOf,
   untilEnd,
+  withBody,
 } from "./tunnel.ts";
-
-/** A body up to this size is read before it is sent on, so that the next holder can get it too. A larger one goes on as a stream. */
-const KEPT_BODY = { bytes: 2 ** 20, slug: "body-too-large", setting: "of a request that is sent on" } as const;
-/** Tells the asking node that this holder takes the call, and waits for its body. */
-const SEND_BODY = "send-body";
 
 export type Handler = (call: HttpRequest, named: string) => AnyResponse | Promise<AnyResponse>;
 /** The handlers of one replica, by route. */
@@ -70,17 +65,13 @@ export class ShardProxy {
         const mayRepeat = !isLast || (asking.mayRepeat ?? (isRead(method) || headers.has("idempotency-key")));
         return { head: headOf(kept), bytes: body, isLast, mayRepeat, isRead: kept.route === "kv" && isRead(method) };
       },
-      unpack(channel, first) {
-        const stream = streamedBodyOf(kept.call);
-        return stream ? answerAfter(stream, channel) : answerOn(channel, first);
-      },
+      unpack: (channel, first) => answerTo(kept.call, channel, first),
     };
     return this.router.deliver(shard, asked.call, delivery, asking);
   }
 
   async #take(held: HeldShard, channel: Channel, first: Message): Promise<void> {
     const asked = callOn(channel, first);
-    if (!first.isLast) channel.send({ head: SEND_BODY });
     await sendAnswer(channel, await this.#answerHere(held, asked));
   }
 
@@ -104,22 +95,6 @@ export class ShardProxy {
   }
 }
 
-const isRead = (method: string): boolean => method === "GET" || method === "HEAD";
-
-const streamedBodyOf = ({ body, source }: HttpRequest): ReadableStream<Uint8Array> | null | undefined =>
-  body === undefined ? source?.body : null;
-
-/** Sends a streamed body to the holder that has asked for it, and reads its answer. */
-async function answerAfter(body: ReadableStream<Uint8Array>, channel: Channel): Promise<AnyResponse> {
-  let isBroken = false;
-  void sendStream(channel, body, () => {
-    isBroken = true;
-  });
-  // If the client's body breaks off, the client is at fault, and not the holder.
-  const answer = channel.next().catch((error: unknown) => Promise.reject(isBroken ? bodyIncomplete() : error));
-  return answerOn(channel, await answer);
-}
-
 /** Never rejects. */
 async function answerAt({ api, handlers }: Site, { call, route, named }: RoutedRequest): Promise<AnyResponse> {
   try {
@@ -129,12 +104,4 @@ async function answerAt({ api, handlers }: Site, { call, route, named }: RoutedR
   } catch (error) {
     return problemAnswer(api, call, error);
   }
-}
-
-/** The same call with its body at hand, unless the body is large or its length is unknown. */
-export async function withBody(call: HttpRequest): Promise<HttpRequest> {
-  if (call.body !== undefined) return call;
-  if (isRead(call.method) || !call.source?.body) return { ...call, body: EMPTY_BYTES };
-  const length = Number(call.headers.get("content-length") ?? Number.NaN);
-  return length <= KEPT_BODY.bytes ? { ...call, body: await readBody(call, KEPT_BODY) } : call;
 }

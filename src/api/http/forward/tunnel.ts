@@ -13,9 +13,15 @@ import type { BufferedResponse, HeaderView } from "../../../runtime/env/env.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { parseBody } from "../../../runtime/transport/frames.ts";
 import { callerFrom, grantsText } from "../../../security/auth/principal.ts";
+import { bodyIncomplete, readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 
 // HTTP over a channel between two nodes: a request and its answer travel as a head and a body, which may be a stream.
+
+/** A body up to this size is read before it is sent on, so that the next holder can get it too. A larger one goes on as a stream. */
+const KEPT_BODY = { bytes: 2 ** 20, slug: "body-too-large", setting: "of a request that is sent on" } as const;
+/** Tells the asking node that this holder takes the call, and waits for its body. */
+const SEND_BODY = "send-body";
 
 /** A whole answer, or one whose body is a stream. */
 export type AnyResponse = BufferedResponse | Response;
@@ -55,7 +61,7 @@ export function headOf({ call, route, named }: RoutedRequest): RequestHead {
   return { route, named, method, path, search, headers, id, from, caller: caller.name, grants: grantsText(caller) };
 }
 
-/** The call that a channel's first message begins. The other node has admitted the client, so only the client's rights limit the call. */
+/** Takes the call that a channel's first message begins. The other node has admitted the client, so only the client's rights limit the call. */
 export function callOn(channel: Channel, first: Message): RoutedRequest {
   const { route, named, headers, caller, grants, ...rest } = parseBody(requestHead, first.head);
   // A handler that gives up a body still answers, and that answer ends the channel.
@@ -71,7 +77,38 @@ export function callOn(channel: Channel, first: Message): RoutedRequest {
     connection: null,
     caller: callerFrom(caller, grants),
   };
+  if (!first.isLast) channel.send({ head: SEND_BODY });
   return { call, route, named };
+}
+
+export const isRead = (method: string): boolean => method === "GET" || method === "HEAD";
+
+export const streamedBodyOf = ({ body, source }: HttpRequest): ReadableStream<Uint8Array> | null | undefined =>
+  body === undefined ? source?.body : null;
+
+/** The answer to a call that the other node has taken with this message. */
+export function answerTo(call: HttpRequest, channel: Channel, first: Message): AnyResponse | Promise<AnyResponse> {
+  const stream = streamedBodyOf(call);
+  return stream ? answerAfter(stream, channel) : answerOn(channel, first);
+}
+
+/** Sends a streamed body to the holder that has asked for it, and reads its answer. */
+async function answerAfter(body: ReadableStream<Uint8Array>, channel: Channel): Promise<AnyResponse> {
+  let isBroken = false;
+  void sendStream(channel, body, () => {
+    isBroken = true;
+  });
+  // If the client's body breaks off, the client is at fault, and not the holder.
+  const answer = channel.next().catch((error: unknown) => Promise.reject(isBroken ? bodyIncomplete() : error));
+  return answerOn(channel, await answer);
+}
+
+/** The same call with its body at hand, unless the body is large or its length is unknown. */
+export async function withBody(call: HttpRequest): Promise<HttpRequest> {
+  if (call.body !== undefined) return call;
+  if (isRead(call.method) || !call.source?.body) return { ...call, body: EMPTY_BYTES };
+  const length = Number(call.headers.get("content-length") ?? Number.NaN);
+  return length <= KEPT_BODY.bytes ? { ...call, body: await readBody(call, KEPT_BODY) } : call;
 }
 
 function viewOf(headers: Readonly<Record<string, string>>): HeaderView {
