@@ -1,9 +1,9 @@
 import { expect, test } from "vitest";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import { replicateAtLevelThree } from "../sim/level-three.ts";
 import { recordPeerFrames, samplesOf } from "./peer-recording.ts";
 
-// The file has the frames of commit 91f4ad6b, which knows no homes, and the watermarks that pongs carry from feature level 4 on.
-// CONTRIBUTING.md says when to record it again.
+// peer-frames.txt has the frames of commit 91f4ad6b, which knows no homes. CONTRIBUTING.md says when to record frames again.
 
 /** The feature level of the version whose frames were recorded. */
 const RECORDED_LEVEL = 3;
@@ -17,6 +17,11 @@ function atRecordedLevel(frames: string): string {
   );
 }
 
-test("nodes without homes send each other the same bytes as a version that knows no homes, and watermarks", async () => {
+test("below feature level 4, nodes without homes send each other the same bytes as a version that knows no homes", async () => {
+  replicateAtLevelThree();
   await expect(atRecordedLevel(samplesOf(await recordPeerFrames()))).toMatchFileSnapshot("peer-frames.txt");
+});
+
+test("from feature level 4 on, they also send watermarks, subscriptions and differences of vectors", async () => {
+  await expect(samplesOf(await recordPeerFrames())).toMatchFileSnapshot("peer-frames-level-4.txt");
 });

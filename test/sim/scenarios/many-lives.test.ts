@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { inCluster, startOne } from "../../control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
+import { replicateAtLevelThree } from "../level-three.ts";
 import { allReady, get, ops } from "./kit.ts";
 
 // A record expires and is created anew again and again, while its node doesn't hear every member.
@@ -41,19 +42,30 @@ it("keeps the life that a member has extended, also after many lives in which an
     expect(await get(c, "eu", "cart")).toEqual(["extended", "received"]);
   }));
 
-it("refuses one more life while a member gets them through others, until a node that hears all has made room", () =>
+/** The statuses of eight lives at eu, which reaches us only through ap. */
+async function largeLivesRoundCut(c: SimCluster): Promise<number[]> {
+  await allReady(c);
+  c.kernel.cut("eu", "us");
+  // Few of these fill the room.
+  const large = Array.from({ length: 100 }, (_, i) => `${i} ${"x".repeat(900)}`);
+  await c.kernel.sleep(11_000);
+  const statuses: number[] = [];
+  for (let i = 0; i < 8; i++) {
+    statuses.push((await ops(c, "eu", "cart", [{ op: "add", elements: large }], "?ttl=1s")).status);
+    await c.kernel.sleep(1_050);
+  }
+  return statuses;
+}
+
+it("needs no room for lives while the watermarks of a member come through others", () =>
   inCluster(9, async (c) => {
-    await allReady(c);
-    c.kernel.cut("eu", "us");
-    // Few of these fill the room.
-    const large = Array.from({ length: 100 }, (_, i) => `${i} ${"x".repeat(900)}`);
-    await c.kernel.sleep(11_000);
-    const statuses: number[] = [];
-    for (let i = 0; i < 8; i++) {
-      statuses.push((await ops(c, "eu", "cart", [{ op: "add", elements: large }], "?ttl=1s")).status);
-      await c.kernel.sleep(1_050);
-    }
-    expect(statuses).toEqual([200, 200, 200, 200, 200, 200, 503, 503]);
+    expect(new Set(await largeLivesRoundCut(c))).toEqual(new Set([200]));
+  }));
+
+it("without watermarks, refuses one more life while a member gets them through others, until a node that hears all has made room", () =>
+  inCluster(9, async (c) => {
+    replicateAtLevelThree();
+    expect(await largeLivesRoundCut(c)).toEqual([200, 200, 200, 200, 200, 200, 503, 503]);
     expect((await add(c, "ap", "room", "1s")).status).toBe(200);
     await c.kernel.sleep(2_000);
     expect((await add(c, "eu", "again", "1s")).status).toBe(200);
