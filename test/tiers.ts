@@ -29,6 +29,7 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/cluster/backup": ["backup/{archive,chain,format,replaying,schedule,verify}"],
   "src/cluster/bootstrap": ["joining/{invitations,search}"],
   "src/cluster/control-plane": ["control-plane/{autopilot-runner,going,raft-membership,rpc}"],
+  "src/cluster/followers": ["followers/joining"],
   "src/cluster/placement": ["homes/{records-access,seen}"],
   "src/cluster/raft-driver": ["consensus/{coalesce,driver-seat,sender,wire}"],
   "src/security/audit": ["audit/*"],

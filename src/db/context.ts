@@ -11,6 +11,8 @@ export interface Context {
   readonly from: string;
   /** True if the client came over TLS. The addresses that a refusal names then use it, too. */
   readonly isSecure?: boolean | undefined;
+  /** The region of the follower that has forwarded the request. A home that refuses nodes outside refuses it, too. */
+  readonly followerRegion?: string | undefined;
   /** The client's session tokens. They stay text, since each shard reads only its own part of them. */
   readonly session?: string | undefined;
   /** Consistency levels as the client has named them. Without them, the bucket's defaults apply. */

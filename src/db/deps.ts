@@ -1,4 +1,5 @@
 import type { PlaneApi } from "../cluster/control-plane/api.ts";
+import type { Upstream } from "../cluster/followers/upstream.ts";
 import type { Placement } from "../cluster/placement/placement.ts";
 import type { ReadRequest, ReceivedHealthReport, ReplicaApi } from "../replica/api.ts";
 import type { Documents } from "../replica/documents/documents.ts";
@@ -24,6 +25,8 @@ export interface DatabaseDeps {
   readonly plane: PlaneApi;
   /** The shards that this node holds, and the ways to all others. Absent over one replica alone. */
   readonly placement?: Placement;
+  /** Only a follower has one. */
+  readonly upstream?: Upstream | undefined;
   readonly audit: AuditLog;
   /** The memory for the rules of lasting calls. Feeds that this node serves as a holder share it with its own clients. */
   readonly streamRoom: StreamBudget;

@@ -9,7 +9,7 @@ import type { Members } from "./member-meta.ts";
 // Dispatches gossip's membership events to the parts of a node, so that they don't depend on gossip.
 
 /** What a starting node hears about the others before it has caught up with them. */
-export function hearsayOf(gossip: GossipHost, healthReports: HealthReports): Hearsay {
+export function hearsayOf(gossip: Pick<GossipHost, "member">, healthReports: HealthReports): Hearsay {
   const isAlive = (node: string): boolean => gossip.member(node)?.state === "alive";
   const isOtherReady = (): boolean => [...healthReports.told].some(([node, { ready }]) => ready && isAlive(node));
   return { isAlive, isOtherReady, isReady: (node) => healthReports.isReady(node) };

@@ -1,7 +1,8 @@
-import type { GossipConfig, GossipHost, MemberEvent } from "../../gossip/drivers/gossip-host.ts";
+import type { GossipConfig, MemberEvent } from "../../gossip/drivers/gossip-host.ts";
 import { contactTag, estimatedRttMs } from "../../gossip/index.ts";
 import type { MemberChange, MemberEvents, MemberView, SeedSourceState } from "../api/http/deps.ts";
 import { type PeerTags, parseSuffrage, parseTag } from "../cluster/control-plane/gossip-tags.ts";
+import type { MemberList } from "../cluster/followers/relayed-members.ts";
 import { InputError } from "../core/kernel/assert.ts";
 import { toHex, utf8 } from "../core/kernel/bytes.ts";
 import type { Sha256 } from "../core/kernel/hashing.ts";
@@ -17,7 +18,7 @@ import { formatAddress, parseAddress } from "../runtime/env/env.ts";
 export function metaOf(
   config: Config,
   actor: ActorId,
-  at: { client: Listener; peer: Listener },
+  at: { readonly client: Pick<Listener, "local">; readonly peer: Listener | null },
   sha256: Sha256,
 ): Map<string, string> {
   const election = electionTag(config.settings);
@@ -27,7 +28,7 @@ export function metaOf(
     ["region", config.node.region],
     ["zone", config.node.zone],
     ["client", advertised(config.client, at.client)],
-    ["peer", advertised(config.peer, at.peer)],
+    ...(at.peer ? [["peer", advertised(config.peer, at.peer)] as const] : []),
     ["proto", "1-1"],
     // Enough to tell two clusters in one pool apart.
     ["cluster", toHex(sha256(utf8(config.cluster.id)).subarray(0, 4))],
@@ -45,7 +46,7 @@ function advertised({ advertise }: { readonly advertise: Address }, { local }: P
 }
 
 /** The address of a node's peer port, as gossip says. Null if the node has left, or if gossip knows no address. */
-export function peerAddressOf(gossip: GossipHost | null, node: NodeId): Address | null {
+export function peerAddressOf(gossip: MemberList | null, node: NodeId): Address | null {
   const member = gossip?.member(node);
   const region = gossip?.self.meta.get("region") ?? "";
   const told = usable(member?.meta.get(`peer.${region}`)) ?? usable(member?.meta.get("peer"));
@@ -54,7 +55,7 @@ export function peerAddressOf(gossip: GossipHost | null, node: NodeId): Address 
 
 /** What the other nodes of this cluster say about their part in the control plane. Serf agents and other members of the pool have
  *  no such part. */
-export function neighboursOf(gossip: GossipHost | null): PeerTags[] {
+export function neighboursOf(gossip: MemberList | null): PeerTags[] {
   const cluster = gossip?.self.meta.get("cluster");
   const isOurs = ({ name, meta }: { readonly name: string; readonly meta: ReadonlyMap<string, string> }): boolean =>
     name !== gossip?.self.name && meta.get("cluster") === cluster && isPeer(name, meta);
@@ -115,12 +116,12 @@ export class Regions {
 
 /** The members as the HTTP API shows them. Listeners can subscribe to changes. */
 export class Members implements MemberEvents {
-  readonly #gossip: () => GossipHost | null;
+  readonly #gossip: () => MemberList | null;
   readonly #env: Env;
   readonly #regions: Regions;
   readonly #listeners = new Set<(member: MemberView, change: MemberChange) => void>();
 
-  constructor(gossip: () => GossipHost | null, env: Env, regions: Regions) {
+  constructor(gossip: () => MemberList | null, env: Env, regions: Regions) {
     this.#gossip = gossip;
     this.#env = env;
     this.#regions = regions;
@@ -146,14 +147,14 @@ export class Members implements MemberEvents {
     return others.map(({ contact }) => formatAddress(contact));
   }
 
-  #view(member: ReturnType<GossipHost["members"]>[number]): MemberView {
+  #view(member: ReturnType<MemberList["members"]>[number]): MemberView {
     const ageMs = this.#env.clock.monotonicMs() - member.stateChangedMs;
     const view: MemberView = {
       id: member.name as NodeId,
       region: (member.meta.get("region") ?? "unknown") as Region,
       state: member.state,
       incarnation: member.incarnation,
-      gossipAddress: formatAddress(member.address),
+      gossipAddress: member.address.port === 0 ? "" : formatAddress(member.address),
       meta: member.meta,
       rttMs: member.rttMs,
       estimatedRttMs: this.estimateRttMs(this.#gossip()?.self.name ?? "", member.name),

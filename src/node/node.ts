@@ -7,6 +7,9 @@ import { servePostgres } from "../api/postgres/listener.ts";
 import { openBackups } from "../cluster/backup/create/node-backups.ts";
 import type { Invitations } from "../cluster/bootstrap/invitations.ts";
 import { ControlPlane } from "../cluster/control-plane/control-plane.ts";
+import { serveMemberFeed } from "../cluster/followers/member-feed.ts";
+import { type MemberList, RelayedMembers } from "../cluster/followers/relayed-members.ts";
+import { Upstream } from "../cluster/followers/upstream.ts";
 import { openPlacement, type Placement } from "../cluster/placement/placement.ts";
 import { EVERYWHERE } from "../cluster/placement/shard-map.ts";
 import { keysOf } from "../cluster/placement/shards/bucket-keys.ts";
@@ -55,12 +58,15 @@ import { gossipConfig, Members, metaOf, neighboursOf, peerAddressOf, Regions } f
 const LEAVE_MS = 5_000;
 
 export interface RunningNode {
-  readonly addresses: { readonly client: Address; readonly gossip: Address; readonly peer: Address };
+  /** A follower listens to clients alone. */
+  readonly addresses: { readonly client: Address; readonly gossip?: Address; readonly peer?: Address };
   /** The parts that serve requests, for the simulator's checkers and for tests. */
   readonly replica: Replica;
   readonly chunks: Chunks;
   readonly placement: Placement;
-  readonly gossip: GossipHost;
+  /** A member has the first, and a follower the second. */
+  readonly gossip: GossipHost | null;
+  readonly upstream: Upstream | undefined;
   readonly plane: ControlPlane;
   /** Resolves when the node is no longer a member and has handed over its data: then stop it. */
   readonly gone: Promise<string>;
@@ -101,10 +107,11 @@ async function openReplica(
   options: ReplicaOptions,
   { tuning }: NodeExtras,
   closers: Closer[],
-): Promise<{ readonly replica: Replica; readonly peer: Listener }> {
+): Promise<{ readonly replica: Replica; readonly peer: Listener | null }> {
   const replica = await Replica.open({ ...options, ...(tuning && { tuning }) });
   closers.push(() => replica.stop());
-  const { env, config } = options;
+  const { env, config, owners } = options;
+  if (owners.isFollower) return { replica, peer: null };
   const peer = await env.network.listen(config.peer.bind, (stream) => replica.peerListener.accept(stream), "peers");
   closers.push(() => peer.close());
   return { replica, peer };
@@ -113,6 +120,8 @@ async function openReplica(
 /** The only place where all parts are connected: (configuration, Env) → node. The simulator runs the same function. */
 export async function startNode(config: Config, outerEnv: Env, extras: NodeExtras = {}): Promise<RunningNode> {
   const owners = new ReplicaSet(config.node.id, config.cluster.owners);
+  const following = config.cluster.start.kind === "follower" ? config.cluster.start : null;
+  owners.isFollower = following !== null;
   const store = new DeltaRowStore(await outerEnv.disk.openStore(config.node.dataDir), owners);
   const regions = new Regions(config);
   const shaped = config.dev ? shapeEnv(outerEnv, config.node.region, (at) => regions.of(at)) : undefined;
@@ -123,14 +132,16 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
   const bucketKeys = new BucketKeys(env, fail);
   try {
     let gossip: GossipHost | null = null;
+    const relayed = following && new RelayedMembers(env.clock, config.node.id, following);
+    const memberList = (): MemberList | null => relayed ?? gossip;
     let reached: () => Member["addresses"] | null = () => null;
     const policies = new Policies(() => null);
     const memoryBudget = new MemoryBudget(config);
-    const reach = reachBy(() => gossip, shaped);
+    const reach = reachBy(memberList, shaped);
     const ofReplica = { config: memoryBudget.everywhere, owners, policies, env, ...reach, onFailure: fail };
     const { replica, peer } = await openReplica({ ...ofReplica, store: bucketKeys.over(store) }, extras, closers);
-    const members = new Members(() => gossip, env, regions);
-    const onGone = (why: string): void => void finalHandoff(env, replica, why).then(leave);
+    const members = new Members(memberList, env, regions);
+    const onGone = (why: string): void => (following ? leave(why) : void finalHandoff(env, replica, why).then(leave));
     const askNode: PeerNodes["askNode"] = (...asked) => app.api.others.askNode(...asked);
     const chunks = new Chunks({ config, env, replica, askNode, blobs: env.disk.openBlobs(config.node.dataDir) });
     closers.push(async () => chunks.stop());
@@ -140,55 +151,96 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
       extras,
       fail,
       onGone,
-      gossip: () => gossip,
+      memberList,
       addresses: () => reached(),
       hasShards: () => !served.placement.shards.isEmpty,
     });
     startResolver(policies, plane, replica, env, closers);
-    const below = { config, env, extras, replica, plane, bucketKeys, gossip: () => gossip };
+    const below = { config, env, extras, replica, plane, bucketKeys, memberList, gossip: () => gossip };
     const served: Served = openServed({ ...below, policies, memoryBudget, reach, store, fail }, closers);
     const { placement } = served;
     const audit = await openAudit({ config, env, extras }, closers);
     const backups = openBackups({ ...below, config: memoryBudget.everywhere, store, placement, chunks }, closers);
     const reload = reloadOf({ config, reread: extras.reread, audit, log: env.log });
-    const parts = { ...below, ...served, audit, backups, members, shaped, reload, chunks };
+    const upstream = openFollowing({ ...below, placement, members }, relayed, onGone);
+    const parts = { ...below, ...served, audit, backups, members, shaped, reload, chunks, upstream };
     const rotation = keepSecurity(parts, onGone, closers);
     const { app, healthReports, gateways } = openApi({ ...parts, rotation }, closers);
     const client = await serveClients(config, env, app);
     closers.push(listen(audit, { ...parts, healthReports }), () => client.close());
     closers.push(await servePostgres(config.postgres, env, served.queries, app.api.access));
-    const memory = new GossipState(replica, env, config.gossip);
-    closers.push(async () => memory.stop());
     const meta = metaOf(config, replica.actor(), { client, peer }, env.sha256).set("version", versionOf(extras));
-    for (const tag of [...(await gateways.open(closers)), ...(await chunks.open())]) meta.set(...tag);
-    gossip = await startGossip({
-      env,
-      config: gossipConfig(config, memory),
-      meta,
-      onEvent: (event) =>
-        dispatchGossipEvents(event, { ...parts, memory, diallers: [replica, placement.shards], fail }),
-    });
-    const started = gossip;
-    closers.push(() => started.close(), publishTags(plane, rotation, env, meta, started));
-    closers.push(watchElectionTimes(config, { plane, members, gossip: started }, env.log));
-    replica.readiness.hearsay = hearsayOf(started, healthReports);
-    replica.start();
-    healthReports.start();
-    healthReports.tellWhenReady();
-    reached = () => ({ ...reachedAt(meta), gossip: formatAddress(started.local) });
-    const addresses = { client: client.local, gossip: started.local, peer: peer.local };
+    if (relayed) relayed.setOwnMeta(meta);
+    else {
+      for (const tag of [...(await gateways.open(closers)), ...(await chunks.open())]) meta.set(...tag);
+      const started = await joinPool({ ...parts, rotation, fail }, meta, closers);
+      gossip = started;
+      reached = () => ({ ...reachedAt(meta), gossip: formatAddress(started.local) });
+    }
+    startReplication(parts, healthReports, closers);
+    const addresses = { client: client.local, ...(gossip && peer && { gossip: gossip.local, peer: peer.local }) };
     env.log.info("node.started", written(addresses));
-    // Others hear of it within a gossip round or two; whoever doesn't will find out by probing.
-    closers.push(() => within(env, LEAVE_MS, started.leave()));
     const stop = (): Promise<void> => closeAll(closers.splice(0).reverse());
-    return { addresses, replica, chunks, placement, gossip: started, plane, gone, failed, reload, stop };
+    return { addresses, replica, chunks, placement, gossip, upstream, plane, gone, failed, reload, stop };
   } catch (error) {
     await closeAll(closers.splice(0).reverse(), [error]);
     throw error;
   }
 }
 
-function reachBy(gossip: () => GossipHost | null, shaped: ShapedNetwork | undefined): Reach {
+/** A follower gets its upstream, and a member becomes one for others. */
+function openFollowing(
+  {
+    env,
+    plane,
+    replica,
+    placement: { links },
+    members,
+  }: Pick<HttpParts, "env" | "plane" | "replica" | "placement" | "members">,
+  relayed: RelayedMembers | null,
+  onGone: PlaneParts["onGone"],
+): Upstream | undefined {
+  if (relayed)
+    return new Upstream({ env, plane, replica, links, following: relayed.following, members: relayed, onGone });
+  serveMemberFeed({ env, plane, links, members });
+  return undefined;
+}
+
+async function joinPool(
+  parts: Omit<HttpParts, "others"> & Pick<PlaneParts, "fail">,
+  meta: ReadonlyMap<string, string>,
+  closers: Closer[],
+): Promise<GossipHost> {
+  const { config, env, replica, placement, plane, rotation, members } = parts;
+  const memory = new GossipState(replica, env, config.gossip);
+  closers.push(async () => memory.stop());
+  const gossip = await startGossip({
+    env,
+    config: gossipConfig(config, memory),
+    meta,
+    onEvent: (event) => dispatchGossipEvents(event, { ...parts, memory, diallers: [replica, placement.shards] }),
+  });
+  closers.push(() => gossip.close(), publishTags(plane, rotation, env, meta, gossip));
+  closers.push(watchElectionTimes(config, { plane, members, gossip }, env.log));
+  // Others hear of it within a gossip round or two; whoever doesn't will find out by probing.
+  closers.push(() => within(env, LEAVE_MS, gossip.leave()));
+  return gossip;
+}
+
+function startReplication(
+  { replica, memberList, upstream }: Pick<HttpParts, "replica" | "memberList" | "upstream">,
+  healthReports: HealthReports,
+  closers: Closer[],
+): void {
+  replica.readiness.hearsay = hearsayOf({ member: (node) => memberList()?.member(node) }, healthReports);
+  replica.start();
+  healthReports.start();
+  healthReports.tellWhenReady();
+  upstream?.start();
+  closers.push(() => upstream?.stop());
+}
+
+function reachBy(gossip: () => MemberList | null, shaped: ShapedNetwork | undefined): Reach {
   return {
     gossipedAddress: (node) => peerAddressOf(gossip(), node),
     gossipedLoss: (node) => gossip()?.member(node)?.directLoss ?? null,
@@ -196,11 +248,8 @@ function reachBy(gossip: () => GossipHost | null, shaped: ShapedNetwork | undefi
   };
 }
 
-const written = ({ client, gossip, peer }: RunningNode["addresses"]): Record<string, string> => ({
-  client: formatAddress(client),
-  gossip: formatAddress(gossip),
-  peer: formatAddress(peer),
-});
+const written = (addresses: RunningNode["addresses"]): Record<string, string> =>
+  Object.fromEntries(Object.entries(addresses).map(([use, address]) => [use, formatAddress(address)]));
 
 const versionOf = ({ version = "0.0.0" }: NodeExtras): string => version;
 
@@ -215,12 +264,12 @@ async function openAudit(
 
 /** Opens what serves clients besides plain records: documents, the shards of homes, and tables. */
 function openServed(parts: ServedParts, closers: Closer[]): Served {
-  const { config, env, extras, policies, replica, plane, bucketKeys, reach, memoryBudget, gossip, fail } = parts;
+  const { config, env, extras, policies, replica, plane, bucketKeys, reach, memoryBudget, memberList, fail } = parts;
   const { engines, tuning } = extras;
   bucketKeys.serve(replica, keysOf(plane, EVERYWHERE.home, closers));
   closers.push(() => engines?.stop?.());
   const editing = openEditing({ config, env, replica, plane, engines }, closers);
-  const isAlive = (node: NodeId): boolean => gossip()?.member(node)?.state === "alive";
+  const isAlive = (node: NodeId): boolean => memberList()?.member(node)?.state === "alive";
   const shared = { env, plane, policies, memoryBudget, engines, isAlive, ...reach, ...(tuning && { tuning }) };
   const placement = openPlacement(
     { ...shared, everywhere: replica, usage: () => parts.store.usage(), onFailure: fail },
@@ -238,7 +287,7 @@ type Served = Pick<HttpParts, "documents" | "hub" | "queries" | "placement">;
 type Reach = Pick<ReplicaOptions, "gossipedAddress" | "gossipedLoss" | "attribute">;
 
 interface ServedParts
-  extends Pick<HttpParts, "config" | "env" | "extras" | "replica" | "plane" | "bucketKeys" | "gossip"> {
+  extends Pick<HttpParts, "config" | "env" | "extras" | "replica" | "plane" | "bucketKeys" | "memberList"> {
   readonly policies: Policies;
   readonly memoryBudget: MemoryBudget;
   readonly reach: Reach;
@@ -279,7 +328,8 @@ function openApi(
     (request) => gateways.answer(request) ?? chunks.answer(request) ?? app.read(request),
   );
   const { told, lastHour } = healthReports;
-  const others = { told, lastHour, ...forwarding.asOthers() };
+  const isCalledBy = (node: string): boolean => replica.peerListener.isCalledBy(node, "delta");
+  const others = { told, lastHour, isCalledBy, ...forwarding.asOthers() };
   const issuers = new Issuers(parts.plane, env, replica);
   closers.push(async () => issuers.stop());
   const deps: HttpDeps = { ...depsOf({ ...parts, others }), issuers, services: (name) => gateways.services.list(name) };
@@ -289,7 +339,7 @@ function openApi(
   return { app, healthReports, gateways };
 }
 
-interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "backups"> {
+interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "backups" | "upstream"> {
   readonly config: Config;
   readonly env: Env;
   readonly replica: Replica;
@@ -305,6 +355,7 @@ interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "ba
   readonly shaped: ShapedNetwork | undefined;
   readonly rotation: CredentialRotation | undefined;
   readonly gossip: () => GossipHost | null;
+  readonly memberList: () => MemberList | null;
 }
 
 /** What the HTTP API needs from the node's parts. */
@@ -329,7 +380,7 @@ function depsOf({ members, extras, shaped, rotation, gossip, ...parts }: HttpPar
 interface PlaneParts {
   readonly replica: Replica;
   readonly chunks: Chunks;
-  readonly gossip: () => GossipHost | null;
+  readonly memberList: () => MemberList | null;
   readonly addresses: () => Member["addresses"] | null;
   readonly hasShards: () => boolean;
   readonly extras: NodeExtras;
@@ -338,7 +389,7 @@ interface PlaneParts {
 }
 
 function openPlane(config: Config, env: Env, parts: PlaneParts): Promise<ControlPlane> {
-  const { replica, gossip, addresses, hasShards, extras, onGone, fail } = parts;
+  const { replica, memberList, addresses, hasShards, extras, onGone, fail } = parts;
   return ControlPlane.open({
     config,
     env,
@@ -350,8 +401,8 @@ function openPlane(config: Config, env: Env, parts: PlaneParts): Promise<Control
     chunks: parts.chunks,
     addresses,
     hasShards,
-    gossipedAddress: (node) => peerAddressOf(gossip(), node as NodeId),
-    neighbours: () => neighboursOf(gossip()),
+    gossipedAddress: (node) => peerAddressOf(memberList(), node as NodeId),
+    neighbours: () => neighboursOf(memberList()),
     settings: { ...electionTimes(config.settings), ...extras.raft },
     onGone,
     onFailure: fail,
@@ -360,7 +411,7 @@ function openPlane(config: Config, env: Env, parts: PlaneParts): Promise<Control
 
 /** Undefined if certificates are made elsewhere. */
 function keepSecurity(
-  { config, env, replica, plane, extras, gossip }: Omit<HttpParts, "others" | "rotation">,
+  { config, env, replica, plane, extras, gossip, memberList }: Omit<HttpParts, "others" | "rotation">,
   onGone: PlaneParts["onGone"],
   closers: Closer[],
 ): CredentialRotation | undefined {
@@ -378,8 +429,10 @@ function keepSecurity(
     gossip,
     onGone,
     hosts: hostsOf(client),
-    isLinked: (id) => replica.readiness.peers().some(({ node, isUp }) => node === id && isUp),
-    gossipedAddress: (node) => peerAddressOf(gossip(), node as NodeId),
+    isLinked: (id) =>
+      memberList()?.member(id)?.state === "alive" &&
+      replica.readiness.peers().some(({ node, isUp }) => node === id && isUp),
+    gossipedAddress: (node) => peerAddressOf(memberList(), node as NodeId),
   });
   rotation.start();
   closers.push(async () => rotation.stop());

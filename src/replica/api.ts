@@ -3,6 +3,7 @@ import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
 import type { ExpiredKeys } from "./expiry/expired-keys.ts";
 import type { Durability } from "./peers/durability.ts";
+import type { FollowerSync } from "./peers/follower-sync.ts";
 import type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
@@ -56,6 +57,8 @@ export interface ReplicaApi {
   readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "refresh" | "join" | "secondCopy">;
   /** Knows how old this copy can be, and waits until it is new enough. */
   readonly watermarks: Pick<Watermarks, "stalenessMs" | "reach">;
+  /** Only a follower has it. */
+  readonly followerSync?: Pick<FollowerSync, "run" | "reach"> | null;
   readonly documents: Pick<DocumentStore, "read" | "all" | "settled" | "isKnownToAll" | "replace" | "list">;
   /** Says whether this node's copy may be read. It may not while this node lacks what others had when it started. For several records
    *  that belong `together`, it also may not while partitions are being copied from peers. */

@@ -23,6 +23,7 @@ import { ActorRetirement } from "./gc/actor-retirement.ts";
 import { BucketBytes } from "./gc/bucket-bytes.ts";
 import { BucketTransfer } from "./migration/bucket-transfer.ts";
 import type { Durability } from "./peers/durability.ts";
+import type { FollowerSync } from "./peers/follower-sync.ts";
 import type { Peers } from "./peers/peers.ts";
 import { Readiness } from "./peers/readiness.ts";
 import { BucketCounts } from "./read/bucket-counts.ts";
@@ -41,7 +42,7 @@ import type { ReplicaSet } from "./types/replica-set.ts";
 import type { BadEntry } from "./types/status.ts";
 import type { Watermarks } from "./watermarks/watermarks.ts";
 import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
-import { connectReadiness, makeParts, openStored } from "./wiring.ts";
+import { connectReadiness, followerSyncOf, makeParts, openStored } from "./wiring.ts";
 import type { Published } from "./write/pipeline.ts";
 import { badEntriesOf } from "./write/quarantine.ts";
 
@@ -64,6 +65,7 @@ export class Replica implements ReplicaApi {
   readonly durability: Durability;
   readonly watermarks: Watermarks;
   readonly readiness: Readiness;
+  readonly followerSync: FollowerSync | null;
   readonly ends: ExpiredKeys;
   readonly actorRetirement: ActorRetirement;
   readonly #o: ReplicaOptions;
@@ -134,6 +136,7 @@ export class Replica implements ReplicaApi {
       copiedAtMs: () => parts.catchUp.copiedAtMs,
     });
     connectReadiness(options, parts, this.readiness);
+    this.followerSync = followerSyncOf(options, parts, this.readiness);
     parts.peers.peerListener.onCaller = ({ node, traffic }) => {
       if (traffic !== "delta") return;
       this.readiness.newOwnerBarrier.pushes(node);
@@ -161,6 +164,7 @@ export class Replica implements ReplicaApi {
     this.#parts.peers.start();
     this.#parts.catchUp.start();
     this.#parts.gc.start();
+    this.followerSync?.start();
     this.#repairs.watchIndexes();
   }
 
@@ -183,6 +187,7 @@ export class Replica implements ReplicaApi {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#parts.gc.stop();
+    this.followerSync?.stop();
     this.#parts.peers.stop();
     this.#parts.waiting.stop();
     this.durability.stop();

@@ -15,6 +15,7 @@ import { LogRetention } from "./gc/log-retention.ts";
 import { GcScheduler } from "./gc/scheduler.ts";
 import { DiskSpaceMonitor } from "./limits/disk-space.ts";
 import { Durability } from "./peers/durability.ts";
+import { FollowerSync } from "./peers/follower-sync.ts";
 import { Peers, type PeersOptions } from "./peers/peers.ts";
 import type { Readiness } from "./peers/readiness.ts";
 import { RowReader } from "./read/reader.ts";
@@ -141,6 +142,18 @@ export function connectReadiness(
   peers.rounds.isReady = () => readiness.check(true).ready;
   expiryHorizon.isAlive = (node) => readiness.hearsay.isAlive(node);
   if (!shard) ofNode.clockCheck.reachablePeers = () => readiness.reachablePeers();
+}
+
+/** Null unless this node is a follower. */
+export function followerSyncOf(
+  { env, owners }: ReplicaOptions,
+  parts: Parts,
+  readiness: Readiness,
+): FollowerSync | null {
+  if (!owners.isFollower) return null;
+  const followerSync = new FollowerSync({ ...parts, env, isReady: (node) => readiness.hearsay.isReady(node) });
+  readiness.isBehindMove = () => followerSync.isCatchingUp;
+  return followerSync;
 }
 
 type Served =

@@ -140,7 +140,7 @@ it("a node that starts with old or no data never says that an existing key is mi
       const { running } = c.member("ap");
       const isLinked = running?.replica.readiness.peers().some(({ isUp }) => isUp);
       // Only gossip tells the ports of other key servers.
-      return isLinked === true && (running?.gossip.members().length ?? 0) > 1;
+      return isLinked === true && (running?.gossip?.members().length ?? 0) > 1;
     };
     await c.kernel.until(knowsOthers, 20_000);
     c.cutRegion("ap");

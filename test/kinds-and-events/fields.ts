@@ -46,6 +46,7 @@ export const FIELDS: Readonly<Record<keyof ControlState, Field>> = {
   founding: field("the id of the first Raft log", OF_THE_CLUSTER),
   featureLevel: field("the feature level", OF_THE_CLUSTER),
   members: field("members and voters", OF_THE_CLUSTER),
+  followers: field("followers", OF_THE_CLUSTER),
   removed: field("former members", OF_THE_CLUSTER),
   endedRuns: field("which runs of members have ended", OF_THE_CLUSTER),
   joinTokens: field("join tokens", OF_THE_CLUSTER),

@@ -39,6 +39,13 @@ export const FULL_STATE: Full<ControlState> = {
     actorsAfterMs: 4,
     certificate: { key: HASH, authority: HASH, generation: 1, fromMs: 5, untilMs: 6 },
   }),
+  followers: one("edge", {
+    id: "edge",
+    region: "af",
+    joinedAtMs: 5,
+    version: 4,
+    certificate: { key: HASH, authority: HASH, generation: 1, fromMs: 5, untilMs: 6 },
+  }),
   removed: { ids: one("eu0", { id: "eu0", how: "left", by: "ada", atMs: 5, version: 3, region: "eu" }), floorMs: 2 },
   placement: { kind: "everywhere", minOwners: 2 },
   homes: one("eu", {

@@ -7,7 +7,7 @@ import type { Engine, TableFiles } from "../../src/db/sql/backend.ts";
 import { type NodeExtras, type RunningNode, startNode } from "../../src/node/node.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import type { Tuning } from "../../src/replica/wiring.ts";
-import type { Config } from "../../src/runtime/config/types.ts";
+import type { Config, Following } from "../../src/runtime/config/types.ts";
 import type { Disk, Env, Log, WrappingKeys } from "../../src/runtime/env/env.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 import type { RaftImage } from "../../src/storage/memory/raft-store.ts";
@@ -90,6 +90,8 @@ export interface SimMember {
 export class SimCluster {
   readonly kernel: SimKernel;
   readonly members: ReadonlyMap<string, SimMember>;
+  /** Edge nodes. `member` finds them, but they are in no list of names, and no observer watches them. */
+  readonly #followers = new Map<string, SimMember & { following: Following }>();
   readonly #options: SimClusterOptions;
   /** Called when a node stops by itself: storage failed, an impossible state. Its process is gone by then. */
   onNodeFailed: (name: string, reason: string) => void = () => {};
@@ -126,7 +128,7 @@ export class SimCluster {
   }
 
   member(name: string): SimMember {
-    return present(this.members.get(name), `${name} is a node of this cluster`);
+    return present(this.members.get(name) ?? this.#followers.get(name), `${name} is a node of this cluster`);
   }
 
   replica(name: string): Replica {
@@ -134,21 +136,34 @@ export class SimCluster {
   }
 
   config(name: string): Config {
-    const base = configOf(name, new Map([...this.members].map(([id, { host }]) => [id, host])));
+    const base = configOf(
+      name,
+      new Map([...this.members].map(([id, { host }]) => [id, host])).set(name, this.member(name).host),
+    );
     const { region } = this.member(name).spec;
     const owners = [...this.members.values()].map(({ spec, host }) => ({
       id: parseNodeId(spec.name),
       region: parseRegion(spec.region),
       peer: { host, port: 7003 },
     }));
+    const { following } = this.#followers.get(name) ?? {};
     const { secured = false } = this.#options;
     const config: Config = {
       ...base,
       ...(secured && { clients: "tokens", gossip: { ...base.gossip, keys: GOSSIP_KEYS } }),
       node: { ...base.node, region: parseRegion(region) },
-      cluster: { ...base.cluster, owners },
+      cluster: {
+        ...base.cluster,
+        ...(following ? { owners: [], start: { kind: "follower", ...following } } : { owners }),
+      },
     };
     return this.#options.config?.(config, name) ?? config;
+  }
+
+  /** Makes the machine of a follower that has joined. */
+  addFollower(spec: NodeSpec, following: Following): void {
+    const host = this.#followers.get(spec.name)?.host ?? `10.1.1.${this.#followers.size + 1}`;
+    this.#followers.set(spec.name, { spec, host, node: null, running: null, failure: null, hasLeft: false, following });
   }
 
   // ---- processes
@@ -163,7 +178,8 @@ export class SimCluster {
     const wrappingKeys = this.#options.wrappingKeys?.(name) ?? WRAPPING_KEYS;
     const env = { ...node.env, disk: this.#observed(node), log: this.#heard(node), wrappingKeys };
     const { raft, tables, extras } = this.#options;
-    const queries = tables && { queries: { files: tables(name), engine: this.#options.engine?.(name) ?? null } };
+    const queries = tables &&
+      this.members.has(name) && { queries: { files: tables(name), engine: this.#options.engine?.(name) ?? null } };
     const tuning = this.#options.tuning?.(name) ?? {};
     const parts = {
       tuning,
@@ -176,7 +192,7 @@ export class SimCluster {
       (running) => {
         if (!node.alive) return;
         member.running = running;
-        this.onNodeStarted(name, running);
+        if (this.members.has(name)) this.onNodeStarted(name, running);
         void running.failed.then((reason) => this.#ended(member, node, reason));
         void running.gone.then(() => running.stop()).then(() => this.#left(member, node));
       },
@@ -207,12 +223,14 @@ export class SimCluster {
 
   #heard(node: SimNode): Log {
     const { onLog } = this.#options;
-    return onLog ? heardLog(node.env.log, (line) => onLog({ ...line, node: node.name })) : node.env.log;
+    return onLog && this.members.has(node.name)
+      ? heardLog(node.env.log, (line) => onLog({ ...line, node: node.name }))
+      : node.env.log;
   }
 
   #observed(node: SimNode): Disk {
     const { observer, observerOf } = this.#options;
-    if (!observer && !observerOf) return node.env.disk;
+    if ((!observer && !observerOf) || !this.members.has(node.name)) return node.env.disk;
     return observedDisk(node, observerOf ?? ((folder) => (folder === DATA_DIR ? observer : undefined)));
   }
 

@@ -10,6 +10,7 @@ import type { Customer } from "./customer.ts";
 import { Devices } from "./devices.ts";
 import { Carts, Lasting } from "./ending.ts";
 import { FeedReaders } from "./feed-readers.ts";
+import { EdgeClient } from "./followers.ts";
 import { NamedWrites } from "./named-writes.ts";
 import { Persons } from "./persons.ts";
 import type { Fault } from "./plan.ts";
@@ -37,6 +38,7 @@ export const PROMISES = [
   "rules",
   "devices",
   "staleness",
+  "followers",
 ] as const;
 export type PromiseName = (typeof PROMISES)[number];
 
@@ -56,6 +58,7 @@ const MAKE: Readonly<Record<PromiseName, (asker: Asker, plan: Asked) => Customer
   rules: (asker, plan) => new Persons(asker, hasSoundClocks(plan)),
   devices: (asker, plan) => new Devices(asker, hasAny(plan, FORGETFUL)),
   staleness: (asker, plan) => new BoundedReads(asker, hasAny(plan, GOING_BACK)),
+  followers: (asker, plan) => new EdgeClient(asker, hasAny(plan, FORGETFUL)),
 };
 
 /** With these faults a write that was confirmed may be lost, or a node may forget a request's name. */

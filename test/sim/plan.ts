@@ -211,7 +211,7 @@ function strainOf({ seed, promises, faults }: PlanOptions): (typeof STRAINS)[num
  *  named: with these they take minutes, and gigabytes. */
 function drawPromises(seed: number, moves: MoveOutline | null): readonly PromiseName[] {
   const rng = seededRng(seed + 0x9a17);
-  const drawn = PROMISES.filter((name) => name !== "rules" && name !== "devices" && name !== "staleness");
+  const drawn = PROMISES.filter((name) => !["rules", "devices", "staleness", "followers"].includes(name));
   const persons = seed % PERSONS_EACH === PERSONS_AT ? (["rules"] as const) : [];
   const devices = seed % DEVICES_EACH === DEVICES_AT ? (["devices"] as const) : [];
   const bounded = seed % BOUNDED_EACH === BOUNDED_AT ? (["staleness"] as const) : [];

@@ -36,6 +36,7 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   clock: { isOwn: true, look: clock },
   members: { isOwn: false, look: members },
   links: { isOwn: false, look: links },
+  upstream: { isOwn: true, look: upstreamFinding },
   rows: { isOwn: true, look: rows },
   entries: { isOwn: true, look: entries },
   objects: { isOwn: true, look: (api, _, mayRead) => objectsFinding(api, mayRead) },
@@ -160,6 +161,13 @@ function links(api: HttpDeps, { peers }: ReplicaStatus): Finding {
   return found(unlinked.length === 0, unlinked.length === 0 ? "all up" : `not up: ${unlinked.join(", ")}`);
 }
 
+/** Null unless this node is a follower. */
+function upstreamFinding({ upstream }: HttpDeps): Finding | null {
+  if (!upstream) return null;
+  const { node, whyCutOff } = upstream;
+  return found(node !== null, node === null ? whyCutOff : `this follower sends writes to ${node}`);
+}
+
 function rows(_: HttpDeps, { partitions }: ReplicaStatus): Finding {
   const damaged = partitions.reduce((sum, { damagedLeaves }) => sum + damagedLeaves, 0);
   return found(
@@ -218,7 +226,7 @@ export function withProgress(why: string | undefined, { progress }: ReplicaStatu
 /** Why clients should be sent to other nodes, though this one still answers requests. */
 export function asideFor({ plane, replica }: HttpDeps): string | undefined {
   const { node } = replica;
-  if (plane.state === null) return undefined;
+  if (plane.state === null || replica.owners.isFollower) return undefined;
   const member = plane.state.members.get(node);
   if (!member) return `${node} is no member of ${plane.state.cluster.name}: send requests to others`;
   const why = {

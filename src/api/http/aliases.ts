@@ -2,11 +2,9 @@ import { InputError, present } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { BODIES, CALLS, METRICS } from "../../runtime/config/aliases.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../listener/request.ts";
-import type { Method, Route } from "./handler/route.ts";
+import { type Method, nameOf, type Route } from "./handler/route.ts";
 
 // Calls under the names that people know from other systems (src/runtime/config/aliases.ts).
-
-const nameOf = ({ method, path }: Pick<Route, "method" | "path">): string => `${method} ${path}`;
 
 /** A route for each call of other systems: it does what ours does, or says what to use instead. */
 export function routesElsewhere(routes: readonly Route[]): Route[] {

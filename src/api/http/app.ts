@@ -24,6 +24,7 @@ import { scrape } from "../metrics/metrics.ts";
 import { METRICS_ELSEWHERE, routesElsewhere, withHints } from "./aliases.ts";
 import type { HttpDeps } from "./deps.ts";
 import { Forwarding } from "./forward/forwarding.ts";
+import { type Handlers, withFollowers } from "./forward/upstream-proxy.ts";
 import { type Api, baseHeaders, makeApi, problemAnswer, toResponse } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
 import { pageRoutes } from "./pages.ts";
@@ -57,8 +58,8 @@ export interface App {
 
 export function makeApp(deps: HttpDeps): App {
   const api = makeApi(deps);
-  const forwarding = deps.placement && new Forwarding(api, deps.placement, makeRoutes);
-  const routes = withHints(forwarding?.routes ?? makeRoutes(api));
+  const handlers = handlersOf(api);
+  const routes = withHints(handlers.routes);
   routes.push(...routesElsewhere(routes), ...selfRoutes(api, routes), ...pageRoutes(api));
   const table = routeTable(api, routes);
   const origins = new Origins(deps.config);
@@ -86,7 +87,7 @@ export function makeApp(deps: HttpDeps): App {
       const waiting = preflight ? null : letIn(api, call);
       if (waiting) await waiting;
       if (spans) trace(spans, call, isOps ? OPS_LABEL : kvLabel(call.path));
-      answer = preflight ?? (await (forwarding?.onKeys(call, isOps) ?? (isOps ? ops(api, call) : kv(api, call))));
+      answer = preflight ?? (await handlers.onKeys(call, isOps));
     } catch (error) {
       answer = problemAnswer(api, call, error);
     }
@@ -142,6 +143,14 @@ export function makeApp(deps: HttpDeps): App {
         : null;
     },
   };
+}
+
+function handlersOf(api: Api): Handlers {
+  const forwarding = api.placement && new Forwarding(api, api.placement, makeRoutes);
+  return withFollowers(api, {
+    routes: forwarding?.routes ?? makeRoutes(api),
+    onKeys: (call, isOps) => forwarding?.onKeys(call, isOps) ?? (isOps ? ops(api, call) : kv(api, call)),
+  });
 }
 
 /** The data that a handler gets besides the request. It stores the name of its route here. */

@@ -1,6 +1,7 @@
 import type { BackupScheduler } from "../../cluster/backup/create/scheduler.ts";
 import type { Invitations } from "../../cluster/bootstrap/invitations.ts";
 import type { PlaneApi } from "../../cluster/control-plane/api.ts";
+import type { Upstream } from "../../cluster/followers/upstream.ts";
 import type { Placement } from "../../cluster/placement/placement.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import type { Security } from "../../core/metadata/schemas.ts";
@@ -48,6 +49,8 @@ export interface HttpDeps {
   readonly plane: PlaneApi;
   /** The shards that this node holds, and the ways to all others. Absent in an API over one replica alone. */
   readonly placement?: Placement;
+  /** Only a follower has one. */
+  readonly upstream?: Upstream | undefined;
   readonly others: PeerNodes;
   /** Checks the JWTs of persons. */
   readonly issuers: Pick<Issuers, "verify" | "keys" | "checks">;
@@ -112,6 +115,8 @@ export interface ClusterSecurity {
 export interface PeerNodes {
   /** What each node last said about itself. */
   readonly told: ReadonlyMap<string, ReceivedHealthReport>;
+  /** Has this node opened a link for data to this one? Gossip doesn't know followers. */
+  isCalledBy(node: string): boolean;
   /** This node's load is included. */
   readonly lastHour: { view(): LoadHistoryView };
   /** Lets a node that is ready answer a read; null if no such node can be reached. */
@@ -150,7 +155,7 @@ export interface MemberView {
   readonly region: Region;
   readonly state: "alive" | "suspect" | "dead" | "left";
   readonly incarnation: number;
-  /** `host:port`. */
+  /** `host:port`; empty for a follower. */
   readonly gossipAddress: string;
   /** What the member tells about itself: `client`, `peer`, `zone`, `version` and more. */
   readonly meta: ReadonlyMap<string, string>;

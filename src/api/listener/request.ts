@@ -22,6 +22,8 @@ export interface HttpRequest extends Pick<ClientOrigin, "from" | "isSecure" | "c
   readonly id: string;
   /** The caller: known once the call is admitted, and renewed while the call lasts. */
   caller: Principal;
+  /** Present if a follower has forwarded the request. */
+  readonly followerRegion?: string;
   /** Present if the request is traced. */
   span?: Span;
 }

@@ -60,6 +60,7 @@ export const NODE_METRICS: Metrics = {
     const member = state?.members.get(node);
     return member ? Number(member.state === "maintenance") : null;
   }),
+  starling_followers: gauge("Followers that have joined the cluster.", ({ state }) => state?.followers.size ?? null),
   starling_writes_total: counter(
     "Writes made at this node, those of batches and imports included.",
     ({ status }) => status.writes,

@@ -43,7 +43,12 @@ export function statusCommand(line: string): Command {
           ],
         );
         out.line();
-        memberTable(out, status.nodes);
+        const { nodes, followers = [] } = status;
+        memberTable(
+          out,
+          nodes.filter(({ id }) => !followers.some((follower) => follower.id === id)),
+        );
+        if (followers.length > 0) followerTable(out, followers);
         const noted = status.checks.filter(({ ok, warning }) => !ok || warning);
         if (noted.length > 0) out.line();
         for (const { name, detail } of noted) out.line(out.color.yellow(`${name}: ${detail}`));
@@ -61,6 +66,20 @@ function sameDataText(out: Output, { converged, sameData }: StatusAnswer): strin
 /** Formats a number. An unknown one stays null, because 0 would mean that all is well. */
 function knownCount(count: number | null): string | null {
   return count === null ? null : formatCount(count);
+}
+
+function followerTable(out: Output, followers: NonNullable<StatusAnswer["followers"]>): void {
+  out.line();
+  out.table(
+    ["follower", "region", "link", "last report", "failing checks"],
+    followers.map(({ id, region, linked, condition }) => [
+      id,
+      region,
+      linked === null ? null : stateText(out, linked ? "up" : "down"),
+      condition?.asOf ?? null,
+      condition?.checks.map(({ name }) => name).join(", ") ?? null,
+    ]),
+  );
 }
 
 function memberTable(out: Output, nodes: readonly NodeView[]): void {

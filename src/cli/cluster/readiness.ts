@@ -1,3 +1,4 @@
+import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { NodeView } from "../framework/node-discovery.ts";
 import { formatCount } from "../output/format.ts";
 
@@ -76,6 +77,15 @@ function findingOf(node: string, { nodes, linkedSince }: ClusterObservation): Fi
   if (shards) return { missing: `its shards are not well: ${shards.detail}` };
   if (finding.missing !== null || since !== undefined) return finding;
   return { missing: "it seems complete, and is watched for some seconds more", onTheirWay: 0, holdMs: TOLD_MS };
+}
+
+type FollowerView = NonNullable<ResponseOf<"GET /cluster/status">["followers"]>[number];
+
+/** A member knows a follower only by its link and its reports. */
+export function missingAtFollower({ linked, condition }: FollowerView, askedUrl: string): string | null {
+  if (!linked) return `it has no link to ${askedUrl}`;
+  if (!condition) return "it has not reported its condition yet";
+  return condition.ready ? null : ["it is not ready", ...condition.checks.map(({ detail }) => detail)].join("; ");
 }
 
 /** The asked node is the one that is waited for. */

@@ -5,7 +5,7 @@ import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { nodeViews } from "../framework/node-discovery.ts";
 import { formatSpan } from "../output/format.ts";
-import { type ClusterObservation, ReadinessCheck } from "./readiness.ts";
+import { type ClusterObservation, missingAtFollower, ReadinessCheck } from "./readiness.ts";
 
 const POLL_MS = 250;
 /** How often a changed number alone is worth a new line. */
@@ -17,7 +17,7 @@ export function waitCommand(): Command {
     .description(
       "wait until a node is alive, linked and complete: nothing has to come to it or to go from it; prints what is missing",
     )
-    .argument("<node>", "a member's id")
+    .argument("<node>", "the id of a member or a follower")
     .option("--timeout <duration>", "how long to wait", "5m")
     .action(async (node: string, options: { timeout: string }, self: Command) => {
       const context = contextOf(self);
@@ -63,6 +63,10 @@ async function lookAt(client: NodeClient, node: string, completeness: ReadinessC
   try {
     const look = await lookOf(client);
     const isKnown = look.nodes.some(({ id }) => id === node);
+    const follower = isKnown
+      ? undefined
+      : (await client.get("/cluster/status")).followers?.find(({ id }) => id === node);
+    if (follower) return { missing: missingAtFollower(follower, client.url), exitCode: EXIT.failed };
     return { missing: completeness.look(look, performance.now()), exitCode: isKnown ? EXIT.failed : EXIT.notFound };
   } catch (error) {
     // The asked node may be the one that restarts.

@@ -4,8 +4,8 @@ import { dirname, join } from "node:path";
 import { equalBytes, fromHex, toHex } from "../../core/kernel/bytes.ts";
 import type { OwnCluster } from "../../runtime/config/config.ts";
 import { SETTINGS } from "../../runtime/config/settings.ts";
-import type { Config } from "../../runtime/config/types.ts";
-import { seeds as seedList } from "../../runtime/config/value-parsers.ts";
+import type { Config, Following } from "../../runtime/config/types.ts";
+import { address, seeds as seedList } from "../../runtime/config/value-parsers.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 
 /** Returns the cluster of a node whose settings don't name one. It is read from the data directory; if there is none yet, a new one is made
@@ -55,6 +55,12 @@ export function keepOthers(
   keepOwnCluster(dataDir, { ...own, role, seeds });
 }
 
+/** Stores where a follower finds members at its next start. */
+export function keepUpstreams(dataDir: string, upstreams: Following["upstreams"]): void {
+  const own = readOwnCluster(dataDir);
+  if (own?.following) keepOwnCluster(dataDir, { ...own, following: { ...own.following, upstreams } });
+}
+
 /** Reads `cluster.json`; null if this directory belongs to no cluster. Throws a CliError if the file is damaged. */
 export function readOwnCluster(dataDir: string): OwnCluster | null {
   const path = pathIn(dataDir);
@@ -64,13 +70,14 @@ export function readOwnCluster(dataDir: string): OwnCluster | null {
 
 /** Writes `cluster.json`. It is on disk before the salt is used, because without the salt, records can't be found by their keys. */
 export function keepOwnCluster(dataDir: string, own: OwnCluster): OwnCluster {
-  const { id, salt, name, role, seeds, label } = own;
+  const { id, salt, name, role, seeds, label, following } = own;
   const kept = {
     id,
     salt: toHex(salt),
     ...(name !== null && { name }),
     role,
     ...(role === "member" && { seeds }),
+    ...following,
     ...(label !== "" && { label }),
   };
   writeSecretFile(pathIn(dataDir), `${JSON.stringify(kept, null, 2)}\n`);
@@ -98,7 +105,7 @@ export function mustBeFresh(dataDir: string, instead: string): void {
   if (own)
     throw new CliError(
       EXIT.failed,
-      `${pathIn(dataDir)} says that this node ${own.role === "member" ? "joined" : "founded"} a cluster already${own.name === null ? "" : ` (${own.name})`}: ${instead}`,
+      `${pathIn(dataDir)} says that this node ${own.role === "founder" ? "founded" : "joined"} a cluster already${own.name === null ? "" : ` (${own.name})`}: ${instead}`,
     );
   const found = dataIn(dataDir);
   if (found !== null)
@@ -129,8 +136,20 @@ export function ownClusterOf(fields: ReadonlyMap<string, unknown>): OwnCluster {
   const salt = fromHex(String(hex));
   const isName = name === null || (typeof name === "string" && name !== "");
   if (typeof id !== "string" || id === "" || salt.length < 16 || !isName) throw new Error("not what we wrote");
-  if (role !== "founder" && role !== "member") throw new Error("a role of a later version, or none");
-  return { id, salt, name, role, seeds: seedList.parse(seeds), label: SETTINGS["gossip.label"].kind.parse(label) };
+  if (role !== "founder" && role !== "member" && role !== "follower")
+    throw new Error("a role of a later version, or none");
+  const gossip = { seeds: seedList.parse(seeds), label: SETTINGS["gossip.label"].kind.parse(label) };
+  return { id, salt, name, role, ...gossip, ...(role === "follower" && { following: followingIn(fields) }) };
+}
+
+function followingIn(fields: ReadonlyMap<string, unknown>): Following {
+  const version = fields.get("version");
+  const upstreams = Object.entries(fields.get("upstreams") ?? {}).map(([id, at]) => [
+    id,
+    address.show(address.parse(at)),
+  ]);
+  if (typeof version !== "number" || upstreams.length === 0) throw new Error("a follower has a version and upstreams");
+  return { version, upstreams: Object.fromEntries(upstreams) };
 }
 
 function damaged(path: string): CliError {

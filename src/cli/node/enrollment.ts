@@ -1,5 +1,5 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import { DEFAULT_NAME, type OwnCluster } from "../../runtime/config/config.ts";
+import { DEFAULT_NAME, mustSuitFollower, type OwnCluster } from "../../runtime/config/config.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { address as addressKind } from "../../runtime/config/value-parsers.ts";
 import { hostsOf } from "../../security/pki/keychain.ts";
@@ -34,6 +34,7 @@ export interface Entry {
   readonly token: string;
   /** The dead member whose place the node takes. */
   readonly replace?: string | undefined;
+  readonly follower?: boolean | undefined;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -48,7 +49,9 @@ export interface Entered {
 }
 
 /** Lets the node with this data directory join a cluster. Rejects with a CliError if the cluster refuses it. */
-export async function enterCluster(values: Values, { address, token, replace, headers }: Entry): Promise<Entered> {
+export async function enterCluster(values: Values, entry: Entry): Promise<Entered> {
+  const { address, token, replace, follower, headers } = entry;
+  if (follower) mustSuitFollower(values);
   const dataDir = values["node.data_dir"];
   const [, , fingerprint] = token.split(".");
   const client = await memberAt(address, fingerprint);
@@ -58,6 +61,7 @@ export async function enterCluster(values: Values, { address, token, replace, he
     node: nodeOf(values),
     ...(values["cluster.name"] !== null && { cluster: values["cluster.name"] }),
     ...(replace !== undefined && { replace }),
+    ...(follower && { follower }),
     ...(keys && { certificate: { publicKey: keys.publicKey, hosts: hostsOf(listenerOf(values)) } }),
   };
   // Should it be refused: a node that was to join must not found a cluster of its own instead.
@@ -121,9 +125,11 @@ function nodeOf(values: Values) {
   };
 }
 
-function memberOf({ cluster, seeds }: Welcome, url: string): OwnCluster {
+function memberOf({ cluster, seeds, version, upstreams }: Welcome, url: string): OwnCluster {
   try {
-    return ownClusterOf(new Map(Object.entries({ ...cluster, role: "member", seeds })));
+    return ownClusterOf(
+      new Map(Object.entries({ ...cluster, role: upstreams ? "follower" : "member", seeds, version, upstreams })),
+    );
   } catch (error) {
     const why = error instanceof Error ? error.message : String(error);
     throw new CliError(

@@ -51,6 +51,7 @@ interface JoinOptions {
   readonly token?: string;
   readonly tokenFile?: string;
   readonly replace?: string;
+  readonly follower?: boolean;
   readonly reason?: string;
 }
 
@@ -69,6 +70,10 @@ export function joinCommand(line: string): Command {
       "file with the join token; other users of the machine can't see it in the list of processes",
     )
     .option("--replace <node>", "the dead member that the new node replaces")
+    .option(
+      "--follower",
+      "join as an edge node that only dials out: it reads locally, forwards writes, and nobody waits for it",
+    )
     .option("--reason <text>", "the reason for the change, which is stored with it")
     .action(async (address: string, options: JoinOptions, self: Command) => {
       const out = outputOf(self);
@@ -80,7 +85,8 @@ export function joinCommand(line: string): Command {
       const dataDir = values["node.data_dir"];
       mustNameNoCluster(values, "the member that accepts the node sends this setting");
       mustBeFresh(dataDir, "to join, take an empty data directory");
-      const entry = { address, token, replace: options.replace, headers: writeHeaders(options) };
+      const { replace, follower } = options;
+      const entry = { address, token, replace, follower, headers: writeHeaders(options) };
       const { own, node, version, lostShards, off } = await enterCluster(values, entry);
       if (off !== null) out.note(off);
       if (lostShards.length > 0)
@@ -89,14 +95,20 @@ export function joinCommand(line: string): Command {
         );
       const { id, name, seeds } = own;
       out.result({ cluster: { id, name }, seeds, dataDir, node, version }, () => {
-        out.line(`${node} may join ${name} (version ${version}): this is stored in ${dataDir}`);
-        if (seeds.length === 0) out.note("the member sent no gossip addresses: set cluster.seeds");
+        out.line(
+          `${node} may ${follower ? "follow" : "join"} ${name} (version ${version}): this is stored in ${dataDir}`,
+        );
+        if (seeds.length === 0 && !follower) out.note("the member sent no gossip addresses: set cluster.seeds");
         out.note(`start it with: ${lineOf("node", effective, self)}`);
       });
     });
   return withExamples(
     command,
     ["the token from a file", `${line} 10.0.0.1:7001 --token-file token --node.id us-1 --node.region us`],
+    [
+      "an edge node behind NAT",
+      `${line} 10.0.0.1:7001 --token-file token --node.id shop-7 --node.region af --follower`,
+    ],
     ["instead of one that is lost", `${line} 10.0.0.1:7001 --token-file token --node.id us-2 --replace us-1`],
   );
 }

@@ -1,6 +1,6 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
-import type { ControlState } from "../../core/metadata/state.ts";
+import { type ControlState, nodeIn } from "../../core/metadata/state.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import { RaftRefusal } from "../raft-driver/refusal.ts";
 import { saltProof } from "./init-cluster.ts";
@@ -19,7 +19,7 @@ export function configDriftOf(state: ControlState, { node, cluster }: Settings, 
       `cluster.salt isn't the salt of ${state.cluster.name}, so no record would be found by its key: ` +
       "set the salt that the cluster was founded with"
     );
-  const agreed = state.members.get(node.id)?.region ?? node.region;
+  const agreed = nodeIn(state, node.id)?.region ?? node.region;
   if (agreed === node.region) return null;
   return (
     `node.region is ${node.region}, but ${state.cluster.name} has ${node.id} in region ${agreed}, and places data by that: ` +
@@ -33,6 +33,8 @@ export function isFreeToMove({ members, homes }: ControlState): boolean {
 }
 
 function wayToMove(state: ControlState, { id, region }: Config["node"]): string {
+  if (state.followers.has(id))
+    return `give it an empty data directory and run \`starling join ADDRESS --follower --replace ${id}\``;
   if (isFreeToMove(state))
     return `keep node.region = "${region}" and run \`starling recover --voters ${id} --cluster ${state.cluster.name}\` once`;
   return (

@@ -5,11 +5,12 @@ import { encodeCommand } from "../../core/metadata/codec.ts";
 import { type Command, commandSchema, levelNeeded } from "../../core/metadata/commands.ts";
 import { type Going, type Obstacle, obstaclesTo } from "../../core/metadata/removal-checks.ts";
 import type { Removed } from "../../core/metadata/schemas.ts";
-import type { ControlState } from "../../core/metadata/state.ts";
+import { type ControlState, nodeIn } from "../../core/metadata/state.ts";
 import { ControlMachine } from "../../core/metadata/state-machine.ts";
 import type { WatchFeed } from "../../core/metadata/watch-feed.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
+import { whyFenced } from "../followers/fence.ts";
 import { RaftHost } from "../raft-driver/host.ts";
 import { type RaftLinkStatus, RaftLinks } from "../raft-driver/links.ts";
 import type { Snapshotted } from "../raft-driver/ready-loop.ts";
@@ -223,7 +224,8 @@ export class ControlPlane implements PlaneApi {
 
   #openLinks(host: RaftHost<Result>): RaftLinks {
     const { env, peerListener, config } = this.#o;
-    if (config.tls) peerListener.judge = (caller) => whyNoData(this.state, caller, env.clock.wallMs());
+    peerListener.judge = (caller) =>
+      whyFenced(this.state, caller) ?? (config.tls ? whyNoData(this.state, caller, env.clock.wallMs()) : null);
     return new RaftLinks({
       env,
       hello: peerListener.mine,
@@ -389,6 +391,8 @@ export class ControlPlane implements PlaneApi {
 
   #changed(): void {
     this.#statePublisher.follow(this.state);
+    // Before this node tells a move that it has this state.
+    if (this.state?.followers.size) this.#o.peerListener.review();
   }
 
   #membersChanged(before: ControlState | null, state: ControlState): void {
@@ -402,6 +406,7 @@ export class ControlPlane implements PlaneApi {
   /** Does what is due for this node's Raft membership. Returns after how many ms to look again. */
   async #lookNow(): Promise<number> {
     try {
+      if (this.#o.owners.isFollower) return await this.#lookAsFollower();
       await this.#rpcClient.pull();
       await (this.#configDrift.why === null ? this.#membership.look() : this.#configDrift.confirm());
       await this.#lifecycle.look();
@@ -417,6 +422,12 @@ export class ControlPlane implements PlaneApi {
     }
     const isEarly = this.waitsFor !== null && this.#o.env.clock.monotonicMs() < this.#openedMs + EARLY_MS;
     return isEarly ? EARLY_LOOK_MS : LOOK_MS;
+  }
+
+  /** A follower has no Raft log and no runs, and its upstream tells it when to fetch the state. */
+  async #lookAsFollower(): Promise<number> {
+    if (this.#configDrift.why !== null) await this.#configDrift.confirm();
+    return LOOK_MS;
   }
 }
 
@@ -448,7 +459,7 @@ export function whyNoData(
   { node, traffic }: Pick<Hello, "node" | "traffic">,
   nowMs: number,
 ): string | null {
-  if (state === null || traffic === "control" || state.members.has(node)) return null;
+  if (state === null || traffic === "control" || nodeIn(state, node)) return null;
   const former = state.removed.ids.get(node);
   if (!former || (isLeaving(former) && nowMs - former.atMs < HAND_OVER_MS)) return null;
   return `${node} is no member of ${state.cluster.name} any more (${former.how}, by ${former.by})`;

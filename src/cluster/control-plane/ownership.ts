@@ -35,7 +35,9 @@ export class Ownership {
   follow(state: ControlState | null): void {
     const { owners, config } = this.#o;
     if (state !== null) {
-      const next = ownersAmong(state, ownersOf(state), config.cluster);
+      // A state from before its join may have a follower's id as that of an owner.
+      const ids = ownersOf(state).filter((id) => !owners.isFollower || id !== owners.self);
+      const next = ownersAmong(state, ids, config.cluster);
       if (!isSame(next, owners.all)) owners.set(next);
     }
     owners.notServing =
@@ -46,7 +48,7 @@ export class Ownership {
    *  before, and they are lost. Copying may already have finished, though. */
   toldFirst({ members }: ControlState): void {
     const hadLog = (members.get(this.#o.config.node.id)?.instance ?? null) !== null;
-    if (hadLog && !this.#o.copy.isCaughtUp()) this.#note(true);
+    if (hadLog && !this.#o.owners.isFollower && !this.#o.copy.isCaughtUp()) this.#note(true);
   }
 
   /** Checks whether the copy is complete again. Called each second. */
@@ -98,6 +100,10 @@ function whyNotServing(state: ControlState | null, self: NodeId, { start, name }
     return start.kind === "alone" || (start.kind === "owners" && !start.mayBeLost)
       ? null
       : "this node waits to hear of its cluster";
+  if (start.kind === "follower")
+    return state.followers.get(self)?.version === start.version
+      ? null
+      : `this node is no follower of ${name}: use another node`;
   const me = state.members.get(self);
   if (me) return me.state === "joining" ? `this node is joining ${name} and owns nothing yet: use another node` : null;
   return state.removed.ids.has(self)

@@ -2,7 +2,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import type { Hearsay } from "../../core/metadata/raft-roles.ts";
-import type { ControlState } from "../../core/metadata/state.ts";
+import { type ControlState, nodeIn } from "../../core/metadata/state.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
@@ -187,7 +187,7 @@ export class ControlRpcClient {
     const known = state();
     const members = known?.members;
     // Everybody would refuse it, and from a refusal alone nobody can tell that nothing has happened.
-    if (known && !members?.has(self))
+    if (known && !nodeIn(known, self))
       throw new RaftRefusal("not-a-member", `${self} is no member of ${known.cluster.name}: ask another node`, null);
     // Somebody outside the Raft group would only ask the next.
     const seated = worthAsking(neighbours()).filter(({ id }) => (members?.get(id)?.role ?? "voter") !== "none");

@@ -1,7 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { decodeCommand } from "../../core/metadata/codec.ts";
-import type { ControlState } from "../../core/metadata/state.ts";
+import { type ControlState, nodeIn } from "../../core/metadata/state.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 import {
@@ -70,7 +70,7 @@ export class ControlRpcServer {
 
   #mustBeRaftMember(caller: string): void {
     const { state, isRaftMember } = this.#o;
-    if (!state()?.members.has(caller)) throw new InputError("not-a-member", `${caller} is no member of this cluster`);
+    if (!nodeIn(state(), caller)) throw new InputError("not-a-member", `${caller} is no member of this cluster`);
     if (!isRaftMember())
       throw new InputError("no-seat", "this node has no part in the Raft group now: ask another one");
   }

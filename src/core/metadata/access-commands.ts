@@ -78,6 +78,8 @@ function setSecurity(state: ControlState, command: CommandOf<"set-security">, ve
 }
 
 function certify(state: ControlState, { member, certificate }: CommandOf<"certify">): ControlState {
+  const follower = state.followers.get(member);
+  if (follower) return { ...state, followers: new Map(state.followers).set(member, { ...follower, certificate }) };
   const known = state.members.get(member);
   if (!known) refuse("unknown-node", `there is no member ${member}`);
   return { ...state, members: new Map(state.members).set(member, { ...known, certificate }) };

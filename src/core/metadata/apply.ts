@@ -2,6 +2,7 @@ import { assert } from "../kernel/assert.ts";
 import { ACCESS_COMMANDS, ROLE_VERSIONS_LEVEL, versionOfRole } from "./access-commands.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
 import { dropBucket, endDrop } from "./drop-commands.ts";
+import { addFollower, removeFollower } from "./follower-commands.ts";
 import { changeHolders, reportHolder } from "./holder-commands.ts";
 import { setHome, setRouting } from "./home-commands.ts";
 import { endRuns, found, MEMBER_COMMANDS } from "./member-commands.ts";
@@ -64,6 +65,8 @@ type Handler<K extends Kind> = (state: ControlState, command: CommandOf<K>, vers
 const HANDLERS: { readonly [K in Exclude<Kind, "init">]: Handler<K> } = {
   ...MEMBER_COMMANDS,
   ...SETTING_COMMANDS,
+  "add-follower": addFollower,
+  "remove-follower": removeFollower,
   "drop-bucket": dropBucket,
   "end-drop": endDrop,
   "end-runs": endRuns,

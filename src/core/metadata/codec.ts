@@ -6,6 +6,7 @@ import type { Control, RecentCommand, Result } from "./apply.ts";
 import { RECENT_MAX } from "./apply.ts";
 import { type Command, commandSchema } from "./commands.ts";
 import { DROPS_BYTES_MAX, DROPS_MAX, dropSchema, ENDED_DROPS_MAX, endedDropSchema } from "./drops.ts";
+import { FOLLOWERS_MAX, followerSchema } from "./followers.ts";
 import { HOMES_BYTES_MAX, HOMES_MAX, homeSchema, shardingSchema } from "./homes.ts";
 import { agreedIssuerSchema, ISSUERS_MAX } from "./issuers.ts";
 import {
@@ -58,6 +59,7 @@ export const COMMAND_BYTES_MAX = 131_072;
 export const STATE_BYTES_MAX: number =
   7 * 2 ** 20 +
   MAX.roles * (10_240 + MAX.roleHistoryBytes) +
+  FOLLOWERS_MAX * 512 +
   TEXTS_BYTES_MAX +
   HOMES_BYTES_MAX +
   MOVES_BYTES_MAX +
@@ -127,6 +129,8 @@ const stateSchema = z.strictObject({
   partitionBits,
   featureLevel,
   members: z.array(memberSchema).max(MAX.members),
+  /** Left out if there are none: nodes of level 3 don't know them. */
+  followers: z.array(followerSchema).min(1).max(FOLLOWERS_MAX).exactOptional(),
   removed: z.strictObject({ ids: z.array(removedSchema).max(MAX.removed), floorMs: timeMs }),
   placement: z.strictObject({ kind: z.literal("everywhere"), minOwners }),
   /** Left out if there are none: nodes of level 2 don't know them. */
@@ -162,7 +166,7 @@ type PlainState = z.infer<typeof stateSchema>;
 
 /** The state with its tables as lists, sorted by key. */
 function plainOf(whole: ControlState): PlainState {
-  const { tables, limits, bucketKeys, endedRuns, texts, homes, pins, moves, issuers, ...state } = whole;
+  const { tables, limits, bucketKeys, endedRuns, texts, homes, pins, moves, issuers, followers, ...state } = whole;
   return {
     ...state,
     ...(tables.size > 0 && { tables: sorted(tables) }),
@@ -174,6 +178,7 @@ function plainOf(whole: ControlState): PlainState {
     ...(pins.size > 0 && { pins: sorted(pins) }),
     ...(moves.size > 0 && { moves: sorted(moves) }),
     ...(issuers.size > 0 && { issuers: sorted(issuers) }),
+    ...(followers.size > 0 && { followers: sorted(followers) }),
     members: sorted(state.members),
     removed: { ids: sorted(state.removed.ids), floorMs: state.removed.floorMs },
     buckets: sorted(state.buckets),
@@ -189,6 +194,7 @@ function stateOf(plain: PlainState): ControlState {
   return {
     ...plain,
     members: new Map(plain.members.map((one) => [one.id, one])),
+    followers: new Map(plain.followers?.map((one) => [one.id, one])),
     removed: { ids: new Map(plain.removed.ids.map((one) => [one.id, one])), floorMs: plain.removed.floorMs },
     homes: new Map(plain.homes?.map((one) => [one.home, one])),
     pins: new Map(plain.pins?.map((one) => [one.bucket, one])),

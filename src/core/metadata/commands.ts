@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { BUCKET_TYPE_LEVELS, type BucketType } from "../../../crdt/type-names.ts";
 import { POLICIES } from "../conflicts/policy-names.ts";
+import { FOLLOWERS_LEVEL, newFollowerSchema } from "./followers.ts";
 import {
   homeName,
   homeSettingsSchema,
@@ -94,6 +95,15 @@ const life = [
     /** The member that the new one replaces, and when that member was last heard of. */
     replace: z.strictObject({ id: name, heardAtMs: timeMs }).nullable(),
   }),
+  commandOf("add-follower", {
+    cluster,
+    token: tokenId,
+    tokenHash: joinTokenSchema.shape.hash,
+    follower: newFollowerSchema,
+    /** True if it takes the place of a follower or a former member with the same id. */
+    replaces: z.boolean(),
+  }),
+  commandOf("remove-follower", { follower: name, cluster }),
   /** The member has caught up, and owns data from now on. */
   commandOf("activate", { member }),
   commandOf("update-member", {
@@ -224,7 +234,7 @@ const access = [
   /** Null removes the issuer. From feature level 3 on. */
   commandOf("set-issuer", { issuer: name, trust: issuerSchema.nullable() }),
   commandOf("set-security", { security: securitySchema }),
-  /** A member announces the certificate that it shows from now on. */
+  /** A member or a follower announces the certificate that it shows from now on. */
   commandOf("certify", { member, certificate: certificateSchema }),
   /** Null removes the limits. From feature level 2 on. */
   commandOf("set-limits", { who: limited, limits: limitsSchema.nullable() }),
@@ -252,6 +262,7 @@ export function levelNeeded(command: {
 }): number {
   const { kind, request, policy, prefix, settings } = command;
   if (command.publicHash) return PUBLIC_HASH_LEVEL;
+  if (kind === "add-follower" || kind === "remove-follower") return FOLLOWERS_LEVEL;
   if (kind === "drop-bucket" || kind === "end-drop" || kind === "set-issuer") return 3;
   if (command.grants?.some((grant) => "keyPattern" in grant)) return 3;
   const isOfThree = policy?.r !== undefined || (settings && "removeAfterMs" in settings);

@@ -6,7 +6,7 @@ import { withoutNode } from "./holder-commands.ts";
 import { withNewcomer } from "./rebalance-commands.ts";
 import { Refusal, refuse } from "./refusals.ts";
 import { type Going, obstaclesTo } from "./removal-checks.ts";
-import { type JoinToken, MAX, type Member, type NewMember, type Removed } from "./schemas.ts";
+import { MAX, type Member, type NewMember, type Removed } from "./schemas.ts";
 import {
   AUTOPILOT_DEFAULTS,
   behind,
@@ -31,6 +31,7 @@ export function found({ cluster, partitionBits, founders, atMs }: CommandOf<"ini
     // What all founders know: nobody of an earlier version is there to be kept out.
     featureLevel: Math.min(...founders.map(({ protocol }) => protocol.max)),
     members: new Map(),
+    followers: new Map(),
     removed: { ids: new Map(), floorMs: 0 },
     placement: { kind: "everywhere", minOwners: null },
     homes: new Map(),
@@ -88,7 +89,9 @@ const NEWCOMER = { state: "joining", afterDrain: null } as const;
 function join(state: ControlState, command: CommandOf<"join">, version: number): ControlState {
   const { member, replace, atMs, by } = command;
   mustBeCluster(state, command.cluster);
-  const token = redeemed(state, command);
+  const joinTokens = redeemed(state, command, member.region);
+  if (state.followers.has(member.id))
+    refuse("node-exists", `${member.id} is a follower: take another id, or remove it before it joins as a member`);
   if (state.members.has(member.id) && replace?.id !== member.id)
     refuse(
       "node-exists",
@@ -106,7 +109,6 @@ function join(state: ControlState, command: CommandOf<"join">, version: number):
   // (autopilot.ts). Of ids that are forgotten nobody knows.
   const mayBeInGroup = left.removed.ids.has(member.id) || left.removed.floorMs > 0;
   const isWanted = votersWanted(left).length < votersFor(left.members.size + 1, left.autopilot.votersMax);
-  const joinTokens = new Map(left.joinTokens).set(token.token, { ...token, usesLeft: token.usesLeft - 1 });
   return withMember(
     { ...left, joinTokens, removed: forgotten(left.removed, member.id) },
     {
@@ -120,24 +122,25 @@ function join(state: ControlState, command: CommandOf<"join">, version: number):
   );
 }
 
-function removedSentence({ id, how, by }: Removed): string {
+export function removedSentence({ id, how, by }: Removed): string {
   return `${id} was a member and is no longer (${how}, by ${by}): join under another id, or, with empty data, say --replace ${id}`;
 }
 
-/** The join token that the command names, if it is valid. The answer is the same for an unknown token and for a wrong secret. */
-function redeemed(state: ControlState, { token: id, tokenHash, member, atMs }: CommandOf<"join">): Readonly<JoinToken> {
+/** The join tokens after one use of the token that is shown. The answer is the same for an unknown token and for a wrong secret. */
+export function redeemed(
+  state: ControlState,
+  { token: id, tokenHash, atMs }: CommandOf<"join" | "add-follower">,
+  region: string,
+): ControlState["joinTokens"] {
   const token = state.joinTokens.get(id);
   if (!token || !equalMacs(fromHex(token.hash), fromHex(tokenHash)))
     refuse("bad-token", "no such join token: make one with `starling token create --join` on a member");
   if (token.expiresAtMs <= atMs) refuse("token-expired", `join token ${id} has expired: make a new one on a member`);
   if (token.usesLeft === 0)
     refuse("token-used", `join token ${id} is used up: make a new one for each node that joins`);
-  if (token.region !== null && token.region !== member.region)
-    refuse(
-      "token-region",
-      `join token ${id} is for region ${token.region}, the node says ${member.region}: make another`,
-    );
-  return token;
+  if (token.region !== null && token.region !== region)
+    refuse("token-region", `join token ${id} is for region ${token.region}, the node says ${region}: make another`);
+  return new Map(state.joinTokens).set(id, { ...token, usesLeft: token.usesLeft - 1 });
 }
 
 function mayReplace(state: ControlState, { id, heardAtMs }: { id: string; heardAtMs: number }, atMs: number): void {
@@ -305,7 +308,12 @@ export const MEMBER_COMMANDS = {
 
 // ---- what they have in common
 
-function memberOf({ members }: ControlState, id: string): Readonly<Member> {
+function memberOf({ members, followers }: ControlState, id: string): Readonly<Member> {
+  if (followers.has(id))
+    refuse(
+      "wrong-state",
+      `${id} is a follower, and owns nothing: stop it at any time, or run \`starling cluster remove ${id}\``,
+    );
   return members.get(id) ?? refuse("unknown-node", `${id} is no member: see \`starling cluster peers\``);
 }
 
@@ -328,7 +336,7 @@ function mayOwn(state: ControlState): void {
     refuse("table-full", `a cluster has at most ${MAX.owners} nodes that own data: let another one leave first`);
 }
 
-function mustBeCluster({ cluster }: ControlState, name: string): void {
+export function mustBeCluster({ cluster }: ControlState, name: string): void {
   if (cluster.name !== name)
     refuse("wrong-cluster", `this is cluster ${cluster.name}, not ${name}: check the address that was asked`);
 }
@@ -367,13 +375,21 @@ function without(
   const members = new Map(state.members);
   members.delete(id);
   const region = state.featureLevel >= 2 ? state.members.get(id)?.region : undefined;
-  const ids = new Map(state.removed.ids).set(id, { id, how, by, atMs, version, ...(region && { region }) });
-  if (ids.size <= MAX.removed) return { ...state, members, removed: { ...state.removed, ids } };
+  return {
+    ...state,
+    members,
+    removed: remembered(state.removed, { id, how, by, atMs, version, ...(region && { region }) }),
+  };
+}
+
+export function remembered(removed: FormerMembers, former: Removed): FormerMembers {
+  const ids = new Map(removed.ids).set(former.id, former);
+  if (ids.size <= MAX.removed) return { ...removed, ids };
   const oldest = present(
     [...ids.values()].sort((a, b) => a.version - b.version)[0],
     "a full table has an oldest entry",
   );
-  return { ...state, members, removed: forgotten({ ...state.removed, ids }, oldest.id, oldest.atMs) };
+  return forgotten({ ...removed, ids }, oldest.id, oldest.atMs);
 }
 
 function forgotten({ ids, floorMs }: FormerMembers, id: string, atMs = 0): FormerMembers {

@@ -2,6 +2,7 @@ import type { z } from "zod";
 import { InputError } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
 import type { Drop, EndedDrop } from "./drops.ts";
+import type { Follower } from "./followers.ts";
 import type { Home, Sharding } from "./homes.ts";
 import type { Issuer } from "./issuers.ts";
 import type { EndedMove, Move, Pin } from "./moves.ts";
@@ -39,6 +40,7 @@ export interface ControlState {
   readonly partitionBits: number;
   readonly featureLevel: number;
   readonly members: ReadonlyMap<string, Readonly<Member>>;
+  readonly followers: ReadonlyMap<string, Readonly<Follower>>;
   readonly removed: FormerMembers;
   readonly placement: Placement;
   readonly homes: ReadonlyMap<string, Readonly<Home>>;
@@ -97,7 +99,7 @@ export const AUTOPILOT_DEFAULTS: AutopilotSettings = {
  *  nodes may write documents and requests that name themselves, and a counter keeps a node's earlier runs together
  *  (crdt/counter.ts); nodes that know only level 1 can't read these. From level 3 on, entries may have forms that nodes of level
  *  2 can't read. From level 4 on, nodes may ask the holders of a shard for operations that nodes of level 3 don't have,
- *  and a home may have the public hash. */
+ *  a home may have the public hash, owners send watermarks and relay entries, and followers may join. */
 export const LEVEL_KNOWN = 4;
 
 /** Throws `level-not-final` if the cluster may still have a member of an earlier version, which couldn't read what is to be
@@ -129,6 +131,11 @@ export function placeOfPolicy({ bucket, prefix }: { bucket: string; prefix?: str
 /** The values sorted by key: the same order on every node. */
 export function sorted<V>(table: ReadonlyMap<string, V>): V[] {
   return [...table].sort(([a], [b]) => compareText(a, b)).map(([, value]) => value);
+}
+
+/** The member or follower with this id. */
+export function nodeIn(state: ControlState | null, id: string): Pick<Member, "region" | "certificate"> | undefined {
+  return state?.members.get(id) ?? state?.followers.get(id);
 }
 
 /** The nodes that own partitions, by the committed placement. Nothing else decides that (I11). */

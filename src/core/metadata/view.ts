@@ -1,5 +1,6 @@
 import type { Json } from "./codec.ts";
-import type { MemberCertificate } from "./schemas.ts";
+import type { Follower } from "./followers.ts";
+import type { Member, MemberCertificate } from "./schemas.ts";
 import type { ControlState } from "./state.ts";
 import type { AgreedText } from "./texts.ts";
 
@@ -21,10 +22,8 @@ export function viewOf(state: ControlState): Tree {
     cluster: { id, name, incarnation },
     partitionBits: state.partitionBits,
     featureLevel: state.featureLevel,
-    members: treeOf(state.members, ({ certificate, ...member }) => ({
-      ...member,
-      ...(certificate && { certificate: certificateView(certificate) }),
-    })),
+    members: treeOf(state.members, nodeView),
+    ...(state.followers.size > 0 && { followers: treeOf(state.followers, nodeView) }),
     removed: treeOf(state.removed.ids, (one) => ({ ...one })),
     placement: { ...state.placement },
     // Holders change often, and GET /cluster/homes shows them.
@@ -99,6 +98,10 @@ function textView({ name, versions }: AgreedText): Tree {
 
 function short(hash: string): string {
   return hash.slice(0, SHOWN_DIGITS);
+}
+
+function nodeView({ certificate, ...node }: Readonly<Member | Follower>): Tree {
+  return { ...node, ...(certificate && { certificate: certificateView(certificate) }) };
 }
 
 function certificateView({ key, authority, ...rest }: MemberCertificate): Tree {

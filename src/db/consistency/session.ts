@@ -4,6 +4,7 @@ import { levelName, type PartitionSeen, type ReadResult, Unavailable } from "../
 import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { toJson } from "../values/json.ts";
+import { stampOf } from "./follower-sessions.ts";
 import { readLevel, usualLevel } from "./levels.ts";
 import { joinSeen, SHORT_TOKENS_LEVEL, type Tokens } from "./tokens.ts";
 
@@ -50,6 +51,7 @@ export async function meetSession(
   const seen = sessionOf(local, context);
   if (level === "node") return seen;
   const isAsked = level !== "session" || seen.length > 0;
+  if (level === "session" && local.replica.followerSync) await mustHaveLeftOut(local, context, bucket, timeoutMs);
   if (isAsked && local.plane.state?.moves.has(bucket)) await mustBeBeforeSwitch(local, bucket, timeoutMs);
   if (level !== "session") {
     const partitions = partition
@@ -84,6 +86,22 @@ export async function meetSession(
       },
     },
   );
+}
+
+/** A follower may lack what tokens leave out, and may hear only meanwhile that the bucket has moved. */
+async function mustHaveLeftOut(
+  local: LocalShard,
+  { session }: Context,
+  bucket: string,
+  timeoutMs: number,
+): Promise<void> {
+  if (!(await local.replica.followerSync?.reach(stampOf(local, session), timeoutMs)))
+    throw new ProblemError(
+      "session-not-met",
+      `the session comes from another node, and this follower could not catch up with a member within ${timeoutMs} ms: ask again, ask a member, or read what is here with r=node`,
+      { members: { missing: [] } },
+    );
+  if (!livesHere(local, bucket)) await mustBeBeforeSwitch(local, bucket, timeoutMs);
 }
 
 /** A node for which the bucket is closed may have missed the switch, and with it writes in the new home. Throws Unavailable. */

@@ -15,6 +15,7 @@ import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
 import { type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { rowMark } from "../values/etag.ts";
+import { withoutStamp } from "./follower-sessions.ts";
 import {
   BAD_SESSION,
   canAbbreviate,
@@ -285,7 +286,7 @@ export class Tokens {
   }
 
   openSession(text: string): PartitionSeen[] {
-    const { version, input } = this.#unsealed("session", "", text, MAX_TOKEN_CHARS);
+    const { version, input } = this.#unsealed("session", "", withoutStamp(text), MAX_TOKEN_CHARS);
     if (version !== VERSION && version !== VERSION_ABBREVIATED) throw new InputError("bad-session", WHAT_TO_DO.session);
     const seen = version === VERSION ? readSeen(input) : readAbbreviated(input);
     input.end();

@@ -69,7 +69,7 @@ export class ClientLanes implements ShardSockets {
   open(key: RowKey): Opened | null {
     const { router } = this.#lanes;
     const shard = router.shardOf(key);
-    if (shard === EVERYWHERE || !isServedBy(router.everywhere, key.bucket, shard))
+    if ((shard === EVERYWHERE && !router.everywhere.upstream) || !isServedBy(router.everywhere, key.bucket, shard))
       this.#close(CLOSE.tryAgainLater, MOVED);
     if (this.#isEnded) return null;
     const known = this.#opened.get(shard.number);
@@ -98,7 +98,7 @@ export class ClientLanes implements ShardSockets {
   #follow(): void {
     const { state } = this.#lanes.router.everywhere.plane;
     for (const { shard, lane } of this.#opened.values())
-      if (state && lane && !holdersOf(state, shard)?.holds.includes(lane.node))
+      if (state && lane && shard !== EVERYWHERE && !holdersOf(state, shard)?.holds.includes(lane.node))
         this.#close(CLOSE.tryAgainLater, `${lane.node} no longer holds the document: connect again`);
   }
 

@@ -36,7 +36,7 @@ export type { Caller, Hub, HubSession, Relay } from "../../replica/documents/hub
 export type { Room, Viewer } from "../../replica/documents/room.ts";
 
 /** An editor's socket, which is closed when its bucket gets another home. Its documents are in this node's hub if every node holds the
- *  bucket, and else at the ends of lanes. */
+ *  bucket and this node is no follower, and else at the ends of lanes. */
 export type EditorConnection =
   | { readonly socket: MessageSocket; readonly hub: Hub }
   | { readonly socket: MessageSocket; readonly hub: null; readonly lanesFor: (asked: LaneRequest) => ClientLanes };
@@ -105,12 +105,14 @@ export class Documents {
   connect(context: Pick<Context, "isSecure">, bucket: string): (socket: MessageSocket) => EditorConnection {
     const { everywhere } = this.#router;
     const home = everywhere.placement && everywhere.plane.state && homeOf(everywhere.plane.state, bucket);
-    if (!home) return (socket) => ({ socket: untilMoved(everywhere, bucket, EVERYWHERE, socket), hub: everywhere.hub });
-    this.#router.mustBeAllowed(home, context);
+    if (!home && !everywhere.upstream)
+      return (socket) => ({ socket: untilMoved(everywhere, bucket, EVERYWHERE, socket), hub: everywhere.hub });
+    if (home) this.#router.mustBeAllowed(home, context);
+    const shard = home ? shardAt(home, 0) : EVERYWHERE;
     return (socket) => {
       let lanes: ClientLanes | null = null;
       return {
-        socket: whileOpen(untilMoved(everywhere, bucket, shardAt(home, 0), socket), () => () => lanes?.end()),
+        socket: whileOpen(untilMoved(everywhere, bucket, shard, socket), () => () => lanes?.end()),
         hub: null,
         lanesFor: (asked) => {
           lanes = new ClientLanes(this.#lanes, asked, socket);

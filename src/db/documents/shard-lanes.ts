@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { Shard } from "../../cluster/placement/shard-map.ts";
+import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { Unavailable } from "../../replica/api.ts";
@@ -7,6 +7,7 @@ import type { Hub } from "../../replica/documents/hub.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { rangesSchema } from "../../security/auth/covered-keys.ts";
+import { serveFollowers } from "../router/followers.ts";
 import type { Router } from "../router/router.ts";
 import { type LaneClient, type LaneEnd, laneHere, laneOn, serveLane } from "./lane-sockets.ts";
 import { CLOSE, untilMoved, whileOpen } from "./message-socket.ts";
@@ -58,11 +59,22 @@ export class ShardLanes {
       const asked = parseBody(askedSchema, first.head);
       return serveLane(channel, (socket) => this.#serve(held, asked, socket));
     });
+    const { everywhere } = router;
+    serveFollowers(everywhere, KIND, (channel, first) => {
+      const asked = parseBody(askedSchema, first.head);
+      return serveLane(channel, (lane) =>
+        this.#speak(everywhere.hub, asked, untilMoved(everywhere, asked.bucket, EVERYWHERE, lane)),
+      );
+    });
   }
 
   /** Rejects with Unavailable if no holder takes the lane. */
   async open(shard: Shard, asked: LaneRequest, client: LaneClient): Promise<Lane> {
-    const reached = await this.router.placement.shardRpc.ask(shard, { kind: KIND, head: asked, mayRepeat: true });
+    const { upstream } = this.router.everywhere;
+    const reached =
+      upstream && shard === EVERYWHERE
+        ? { here: null, ...(await upstream.ask(KIND, { head: asked })) }
+        : await this.router.placement.shardRpc.ask(shard, { kind: KIND, head: asked, mayRepeat: true });
     const { here } = reached;
     if (here) {
       const end = laneHere(client, (socket) => this.#serve(here, asked, socket));
@@ -84,6 +96,10 @@ export class ShardLanes {
     const local = this.router.localShard(held);
     const gone = (): void => lane.close(CLOSE.tryAgainLater, "the document's holder has left: connect again");
     const socket = whileOpen(untilMoved(local, asked.bucket, held.shard, lane), () => held.onEnd(gone));
-    present(this.serveLane, "editors are served before a node takes lanes")(local.hub, asked, socket);
+    this.#speak(local.hub, asked, socket);
+  }
+
+  #speak(hub: Hub, asked: LaneRequest, socket: MessageSocket): void {
+    present(this.serveLane, "editors are served before a node takes lanes")(hub, asked, socket);
   }
 }

@@ -7,6 +7,7 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { levelOf, type PartitionSeen, Unavailable } from "../../replica/api.ts";
 import { within } from "../../runtime/env/timeout.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
+import { restamped } from "../consistency/follower-sessions.ts";
 import { orLast, sessionText } from "../consistency/session.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
@@ -60,7 +61,9 @@ export class LongSessions {
   shortened(session: string | undefined): Promise<string> | null {
     if (session === undefined || session.length <= TINY_CHARS || !this.#local.plane.state?.homes.size) return null;
     try {
-      return this.#shorten(this.#local.tokens.openSessions(session)).then((text) => text ?? session);
+      return this.#shorten(this.#local.tokens.openSessions(session)).then((text) =>
+        text === null ? session : restamped(this.#local, text, session),
+      );
     } catch (error) {
       if (error instanceof InputError) return null; // the operation refuses it
       throw error;

@@ -118,11 +118,11 @@ export class Router {
   /** Brings a request to a holder of a home's shard: this node if it is ready, else the first other one that takes it. Rejects like `one`. */
   deliver<O>(
     shard: Shard,
-    context: Pick<Context, "isSecure">,
+    context: Pick<Context, "isSecure" | "followerRegion">,
     delivery: Delivery<O>,
     options: Omit<RouteOptions, "mayRepeat">,
   ): Promise<O> {
-    const held = options.node === undefined ? this.readyHere(shard) : undefined;
+    const held = options.node === undefined && context.followerRegion === undefined ? this.readyHere(shard) : undefined;
     if (held) return delivery.here(held);
     return this.#send(shard, context, delivery, options).catch((error: unknown) =>
       Promise.reject(asUnknownOutcome(error)),
@@ -136,11 +136,12 @@ export class Router {
   }
 
   /** Throws 421 `lives-elsewhere` if no value of the shard's home may pass through this node. */
-  mustBeAllowed(shard: Pick<Shard, "home">, context: Pick<Context, "isSecure">): void {
+  mustBeAllowed(shard: Pick<Shard, "home">, context: Pick<Context, "isSecure" | "followerRegion">): void {
     const { everywhere } = this;
     const { homes, members } = everywhere.plane.state ?? {};
     const home = homes?.get(shard.home);
-    if (home?.outside !== "refuse" || isInside(home, everywhere.replica.region)) return;
+    const { region: here } = everywhere.replica;
+    if (home?.outside !== "refuse" || (isInside(home, here) && isInside(home, context.followerRegion ?? here))) return;
     const inside = [...(members?.values() ?? [])].filter(
       ({ region, state }) => state === "active" && isInside(home, region),
     );
@@ -168,7 +169,7 @@ export class Router {
 
   async #send<O>(
     shard: Shard,
-    context: Pick<Context, "isSecure">,
+    context: Pick<Context, "isSecure" | "followerRegion">,
     delivery: Delivery<O>,
     { node, isAboutShard }: RouteOptions,
   ): Promise<O> {
@@ -216,7 +217,7 @@ export function retryIfMoved<T>(attempt: () => Promise<T>): Promise<T> {
 }
 
 /** After a broken link, nobody knows whether the holder has run the operation. */
-function asUnknownOutcome(error: unknown): unknown {
+export function asUnknownOutcome(error: unknown): unknown {
   if (!(error instanceof NoAnswer || error instanceof LinkError)) return error;
   const advice = "the write may have been made or not. Send it again with an Idempotency-Key, so that it counts once";
   return new ProblemError("outcome-unknown", `${error.message}: ${advice}`, { status: 504 });

@@ -202,7 +202,7 @@ export class ExpiryReaper {
   }
 
   #mayRemove(row: Row, endMs: number, nowMs: number, removableMs: number): boolean {
-    return nowMs >= endMs + TURN_MS * this.#turn(row) && endMs <= removableMs;
+    return !this.#o.owners.isFollower && nowMs >= endMs + TURN_MS * this.#turn(row) && endMs <= removableMs;
   }
 
   /** This node's place in the order of removing: 0 for a node that wrote the end. */

@@ -328,6 +328,10 @@ export class Peers implements PeerHost {
     return this.#sources.isSteady(peer) && this.#sources.isUnheard(writer);
   }
 
+  get upstream(): NodeId | null {
+    return this.#sources.upstream;
+  }
+
   viaOf(writer: NodeId): NodeId | null {
     return this.#sources.viaOf(writer);
   }

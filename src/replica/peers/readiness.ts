@@ -59,6 +59,8 @@ export class Readiness {
   hearsay: Hearsay = { isAlive: () => false, isOtherReady: () => false, isReady: () => true };
   /** True until this node has compared its clock after its start: it might hide records that have not expired. */
   isClockUnchecked: () => boolean = () => false;
+  /** True while a follower may lack what a move has written. */
+  isBehindMove: () => boolean = () => false;
   readonly #o: ReadinessOptions;
   readonly #env: Env;
   readonly #levelled = new Set<NodeId>();
@@ -81,7 +83,8 @@ export class Readiness {
     this.#env = env;
     this.peers = peers;
     this.#wasEmpty = partitions.every(({ state }) => state.vector.size === 0);
-    this.#isPartial = localState.remembered.get(PARTIAL_NOTE) === "yes";
+    // No state of the cluster says of a follower whether it is still joining.
+    this.#isPartial = (localState.remembered.get(PARTIAL_NOTE) ?? (owners.isFollower ? "yes" : "no")) === "yes";
     this.#startedMs = env.clock.monotonicMs();
     this.progress = new CatchUpProgress(env, partitions);
     this.newOwnerBarrier = new NewOwnerBarrier({ env, owners, peers, isPushedBy, onArrival: () => this.#beginAnew() });
@@ -127,6 +130,7 @@ export class Readiness {
   check(together = false): Ready {
     const own = this.#check();
     if (own.ready && this.isClockUnchecked()) return { ready: false, warning: "comparing its clock with the others" };
+    if (own.ready && this.isBehindMove()) return { ready: false, warning: "catching up with a change of homes" };
     return own.ready && together && this.#isTorn() ? { ready: false, warning: "copying what it missed" } : own;
   }
 
@@ -180,7 +184,7 @@ export class Readiness {
 
   /** A node that is the only owner left has all that there is. */
   #isWhole(): boolean {
-    return this.peers().length === 0 || this.isCaughtUp();
+    return (this.peers().length === 0 && !this.#o.owners.isFollower) || this.isCaughtUp();
   }
 
   #whyPartial(): string {

@@ -58,7 +58,8 @@ const UNASKED: Source = { entries: null, watermarks: null };
 export class Sources {
   readonly #o: SourcesOptions;
   readonly #tracked = new Map<NodeId, Tracked>();
-  #upstream: NodeId | null = null;
+  /** Null unless this node is a follower: the owner from which it takes all writers. */
+  upstream: NodeId | null = null;
   /** The writers that this node can relay. */
   offers: ReadonlySet<NodeId> = NOBODY;
 
@@ -131,9 +132,9 @@ export class Sources {
       this.#o.owners.self,
       able.map(({ node }) => node),
     );
-    const present = able.filter(({ node }) => node === this.#upstream);
+    const present = able.filter(({ node }) => node === this.upstream);
     const upstream = nearestOf([...present, ...order.flatMap((node) => neighbours.get(node) ?? [])]);
-    this.#upstream = upstream?.node ?? null;
+    this.upstream = upstream?.node ?? null;
     return upstream;
   }
 

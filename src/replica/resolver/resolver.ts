@@ -111,7 +111,8 @@ export class ConflictResolver {
   async #round(): Promise<boolean> {
     this.#follow();
     const { owners, readiness } = this.#o.replica;
-    if (this.#lists.size === 0 || owners.notServing !== null || !readiness.check().ready) return false;
+    if (this.#lists.size === 0 || owners.isFollower || owners.notServing !== null || !readiness.check().ready)
+      return false;
     const nowMs = this.#o.env.clock.monotonicMs();
     const isTick = nowMs - this.#tickMs >= EVERY_MS;
     if (isTick) this.#tickMs = nowMs;

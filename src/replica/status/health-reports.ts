@@ -20,8 +20,8 @@ const TELL_RELAYED_EVERY = 12.5;
 const TIMEOUT_MS = 5_000;
 /** A node that doesn't know the question yet (an older version) isn't asked again for this time. */
 const DEAF_MS = 600_000;
-/** Members come and go. Above this number the oldest report is forgotten. */
-const NODES_MAX = 256;
+/** Members and followers come and go. Above this number the oldest report is forgotten. */
+const NODES_MAX = 1_024;
 /** To make a report, a node looks at each peer. With more peers than this, one report serves all questions of a heartbeat: otherwise a
  *  node's work would grow with the square of their number. */
 export const FRESH_PEERS_MAX = 4;
@@ -50,8 +50,8 @@ export class HealthReports {
     this.#replica = replica;
     this.#ownNow = ownNow;
     this.lastHour = new LoadHistory(env.clock);
-    replica.peerListener.answerTo("condition", async (body, { node }) => {
-      this.#keep(node, body);
+    replica.peerListener.answerTo("condition", async (body, { node, follows }) => {
+      this.#keep(node, body, follows !== undefined);
       return this.#own();
     });
     replica.subscribe((event) => {
@@ -78,7 +78,8 @@ export class HealthReports {
 
   #isDue({ node }: OutboundPeer): boolean {
     const { owners, peerListener } = this.#replica;
-    if (!isRelayed(owners, owners.self, node) && !owners.isFollower) return true;
+    // An owner has no link on which it could tell a follower that it has become ready.
+    if (owners.isFollower ? !this.isReady(node) : !isRelayed(owners, owners.self, node)) return true;
     const sinceMs = this.#env.clock.wallMs() - (this.#told.get(node)?.atMs ?? 0);
     return sinceMs < 0 || sinceMs >= TELL_RELAYED_EVERY * peerListener.heartbeatMs;
   }
@@ -135,11 +136,11 @@ export class HealthReports {
     return { ...rest, checks: checks.slice(0, CHECKS_MAX).map(({ name, detail }) => ({ name, detail: cut(detail) })) };
   }
 
-  #keep(node: string, body: unknown): void {
+  #keep(node: string, body: unknown, isFollower = false): void {
     const condition = parseBody(conditionBody, body);
     this.#saidReady.set(node, condition.ready);
     this.onTold(node, condition);
-    this.lastHour.note(node, condition);
+    if (!isFollower) this.lastHour.note(node, condition);
     this.#told.delete(node);
     this.#told.set(node, { ...condition, atMs: this.#env.clock.wallMs() });
     const [oldest] = this.#told.keys();

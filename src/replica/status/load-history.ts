@@ -5,7 +5,7 @@ import type { HealthReport, Load, LoadFigure, LoadHistoryView } from "../types/s
 
 const STEP_MS = 20_000;
 const STEPS = 180;
-/** The same number of nodes as Conditions remembers. Above it, the one that was silent for longest is forgotten. */
+/** As many as a cluster has members. Above it, the one that was silent for longest is forgotten. */
 const NODES_MAX = 256;
 
 type Point = Readonly<Record<LoadFigure, number | null>>;

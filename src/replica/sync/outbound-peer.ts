@@ -359,6 +359,11 @@ export class OutboundPeer implements BulkSource {
     return partitions.length > 0 ? send({ ...message, partitions }) : { kind: "vectors", items: [] };
   }
 
+  /** What the peer has now. Rejects with LinkError and InputError. */
+  vectors(): Promise<VersionVector[]> {
+    return this.#delta ? this.#askVectors(this.#delta) : Promise.reject(new LinkError(`no link to ${this.node}`));
+  }
+
   async #askVectors(link: Link): Promise<VersionVector[]> {
     if (!this.#host.hasVectorDiffs)
       return decodeAll(parseBody(vectorsReply, await link.request("vectors", null, REQUEST_TIMEOUT_MS)).vectors);

@@ -116,6 +116,8 @@ export class ReplicaSet {
 
   /** Throws Unavailable if this replica may not take the write now. The one writer asks this for each write, also for the node's own. */
   mustTake(request: WriteRequest): void {
+    if (this.isFollower)
+      throw new Unavailable("moved", `${this.self} is a follower, and writes nothing itself: try again`);
     if (this.fence && !this.destroyed.has(request.bucket)) this.fence(request);
   }
 

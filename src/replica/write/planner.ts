@@ -122,7 +122,8 @@ export class Planner {
       const working = batch.rowOf(id);
       const receipts = (await this.#receiptsOf(batch, working)) ?? [];
       batch.noteAgain(working, receipts);
-      if (!this.#options.isReplaying) await this.#completeDeletes(batch, working, receipts);
+      if (!this.#options.isReplaying && !batch.context.owners.isFollower)
+        await this.#completeDeletes(batch, working, receipts);
     }
     batch.returned.clear();
     for (const working of batch.rows.values()) {

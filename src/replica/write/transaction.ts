@@ -65,7 +65,7 @@ export interface TransactionContext {
   readonly layout: Layout;
   readonly limits: Limits;
   readonly maxDriftMs: number;
-  readonly owners: Pick<ReplicaSet, "featureLevel" | "mayNoteCopies" | "regions" | "mustTake" | "rules">;
+  readonly owners: Pick<ReplicaSet, "featureLevel" | "mayNoteCopies" | "regions" | "mustTake" | "isFollower" | "rules">;
   readonly expiryFilter: ExpiryFilter;
   readonly policies: Pick<Policies, "of">;
 }

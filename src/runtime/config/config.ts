@@ -4,7 +4,7 @@ import { formatAddress } from "../env/env.ts";
 import { electionProblems } from "./election.ts";
 import { badConfig } from "./resolve.ts";
 import type { Values } from "./settings.ts";
-import type { ClusterConfig, ClusterStart, Config } from "./types.ts";
+import type { ClusterConfig, ClusterStart, Config, Following } from "./types.ts";
 
 // Builds the typed configuration from the settings, and validates their combinations before a node starts.
 
@@ -15,7 +15,9 @@ export interface OwnCluster {
   /** Null: use the name in the settings. */
   readonly name: string | null;
   /** A founder's cluster began on this node. A member was let in by others, or founded the cluster with them. */
-  readonly role: "founder" | "member";
+  readonly role: "founder" | "member" | "follower";
+  /** Present exactly for a follower. */
+  readonly following?: Following;
   /** Gossip addresses of members (`host:port`), as the member that let this node in sent them. */
   readonly seeds: readonly string[];
   /** Label of the members' gossip; empty: no label. Used if no setting names another. */
@@ -170,7 +172,10 @@ function makeCluster(values: Values, own: OwnCluster | null, isLost: boolean): C
     throw badConfig([
       `cluster.name is ${name}, but the data directory is of cluster ${own.name}: leave cluster.name out`,
     ]);
-  const start = startOf(values, isLost, own?.role === "member");
+  if (own?.following) mustSuitFollower(values);
+  const start: ClusterStart = own?.following
+    ? { kind: "follower", ...own.following }
+    : startOf(values, isLost, own?.role === "member");
   return {
     id,
     name: name ?? own?.name ?? DEFAULT_NAME,
@@ -185,8 +190,20 @@ function makeCluster(values: Values, own: OwnCluster | null, isLost: boolean): C
     },
     owners:
       values["cluster.owners"] ??
-      (start.kind === "joined" ? [] : [{ id: values["node.id"], region: values["node.region"] }]),
+      (start.kind === "joined" || start.kind === "follower"
+        ? []
+        : [{ id: values["node.id"], region: values["node.region"] }]),
   };
+}
+
+/** These write as the node itself, or need files that only members have. */
+const OF_MEMBERS = ["s3.bind", "hkp.bind", "consul.bind", "dns.bind", "backup.to"] as const;
+
+/** Throws InputError `bad-config`. */
+export function mustSuitFollower(values: Values): void {
+  const named = OF_MEMBERS.filter((name) => values[name]);
+  if (named.length > 0)
+    throw badConfig(named.map((name) => `${name} is set, but this node is a follower: set it at members only`));
 }
 
 export const DEFAULT_NAME = "starling";

@@ -108,7 +108,17 @@ export type ClusterStart =
   /** This number of nodes that gossip with each other found the cluster together. */
   | { readonly kind: "expect"; readonly count: number }
   /** `starling join`: a member let the node in. */
-  | { readonly kind: "joined" };
+  | { readonly kind: "joined" }
+  /** `starling join --follower`. This one matters for good. */
+  | ({ readonly kind: "follower" } & Following);
+
+/** What a follower must know before it has reached any member. */
+export interface Following {
+  /** The version of the cluster's state in which it joined. */
+  readonly version: number;
+  /** The peer addresses of members (`host:port`), by id. */
+  readonly upstreams: Readonly<Record<string, string>>;
+}
 
 export interface Limits {
   readonly keyBytes: number;

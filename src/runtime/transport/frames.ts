@@ -150,6 +150,8 @@ export const helloBody = z.object({
   keys: count.optional(),
   /** Only in clusters that have made a home. */
   hasHomes: z.boolean().optional(),
+  /** Only on a follower's links for data: the version of its state (cluster/followers/fence.ts). */
+  follows: count.optional(),
   /** Asks for the vectors in their short form (replica/sync/vector-diff.ts). */
   runs: bytes.optional(),
 });

@@ -56,9 +56,9 @@ const FIRST_FRAME_MS = 5_000;
 /** Most links that have not said who they are. If there are more, the oldest is closed: real nodes say hello at once, and silent
  *  callers must not keep others out. */
 const MAX_STRANGERS = 128;
-/** Most links of known callers. Each of 128 owners has one for each kind of traffic, and may open a new one before the old one is
- *  found to be dead. */
-const MAX_LINKS = 1_024;
+/** Most links of known callers. Each of 128 owners and 512 followers has one for each kind of traffic, and may open a new one before
+ *  the old one is found to be dead. */
+const MAX_LINKS = 4_096;
 
 /** The peer port. It accepts links of this cluster's members, refuses others at the first frame with a reason, and passes each
  *  link to the service for its kind of traffic. */
@@ -80,6 +80,8 @@ export class PeerListener {
   /** How many buckets have keys. */
   agreedKeys: () => number = () => 0;
   hasHomes = false;
+  /** Null unless this node is a follower: the version of its state. */
+  follows: (() => number) | null = null;
 
   constructor(options: PeerListenerOptions) {
     this.#o = options;
@@ -106,8 +108,12 @@ export class PeerListener {
   }
 
   /** What a hello or a welcome says of the agreed state: a node must know this much before it takes data. */
-  agreed(): Pick<Hello, "keys" | "hasHomes"> {
-    return { keys: this.agreedKeys(), ...(this.hasHomes && { hasHomes: true }) };
+  agreed(): Pick<Hello, "keys" | "hasHomes" | "follows"> {
+    return {
+      keys: this.agreedKeys(),
+      ...(this.hasHomes && { hasHomes: true }),
+      ...(this.follows && { follows: this.follows() }),
+    };
   }
 
   /** Passes the links for a shard to its door, until the returned function is called. */

@@ -171,7 +171,7 @@ function eventOf(event: VersionEvent): AuditEvent {
 }
 
 /** Most nodes that are remembered. If there are more, the one that was heard least recently is forgotten. */
-const NODES_MAX = 256;
+const NODES_MAX = 1_024;
 /** Most heads that are remembered of each node. The longest alone isn't enough: a log that lost its end grows again, and its
  *  longest head would soon be one of the new lines. */
 const HEADS_MAX = 16;

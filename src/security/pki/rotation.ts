@@ -5,7 +5,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, fromBase64, toHex } from "../../core/kernel/bytes.ts";
 import { afterKeyrings, firstSecurity, type Keyrings } from "../../core/metadata/key-rotation.ts";
 import type { AgreedSecurity, Security } from "../../core/metadata/schemas.ts";
-import { sorted } from "../../core/metadata/state.ts";
+import { nodeIn, sorted } from "../../core/metadata/state.ts";
 import { type Address, type Env, parseAddress, type Timer } from "../../runtime/env/env.ts";
 import { Refused } from "../../runtime/transport/dial.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
@@ -38,9 +38,9 @@ export interface CredentialRotationParts {
   readonly hosts: readonly string[];
   /** Lifetime of the certificates that this node issues, and of its own. */
   readonly lifeMs: number;
-  readonly gossip: () => Pick<GossipHost, "ownKeys" | "setOwnKeys" | "insist" | "keys" | "member"> | null;
+  readonly gossip: () => Pick<GossipHost, "ownKeys" | "setOwnKeys" | "insist" | "keys"> | null;
   readonly gossipedAddress: (node: string) => Address | null;
-  /** Whether the member receives this node's data. */
+  /** Whether this node has a link for data to the member, and gossip reports the member as alive. */
   readonly isLinked: (node: string) => boolean;
   /** Called once if this node was removed or replaced while it was off: nobody tells it what the cluster has agreed on since. */
   readonly onGone: (why: string) => void;
@@ -80,7 +80,7 @@ export class CredentialRotation {
     this.#waits = new WaitLog(env, "security.waiting");
     const { certificate } = this.#credentials.kept;
     this.#isRenamed = certificate !== "" && !isFor(parts.hosts, certificate);
-    if (env.certificates) env.certificates.known = (node) => plane.state?.members.get(node)?.certificate;
+    if (env.certificates) env.certificates.known = (node) => nodeIn(plane.state, node)?.certificate;
     peerListener.stateVersion = () => plane.state?.version ?? 0;
     answerMembers(peerListener, (ask, node) => this.#answer(ask, node));
   }
@@ -186,14 +186,14 @@ export class CredentialRotation {
 
   async #answer(ask: CredentialRequest, node: string): Promise<CredentialResponse> {
     const { state } = this.#o.plane;
-    const member = state?.members.get(node);
-    if (!member) throw new InputError("refused", `${node} is no member of ${state?.cluster.name ?? "this cluster"}`);
+    if (!nodeIn(state, node))
+      throw new InputError("refused", `${node} is no member of ${state?.cluster.name ?? "this cluster"}`);
     const { agreed } = this;
     if (!agreed) throw new InputError("refused", "this cluster has agreed on no authority yet");
     return {
       security: agreed,
       certificate: ask.certificate ? await this.#issue(node, ask) : null,
-      sealed: seal(ask.publicKey, this.#credentials.secretsFor(member.role === "voter", agreed)),
+      sealed: seal(ask.publicKey, this.#credentials.secretsFor(state?.members.get(node)?.role === "voter", agreed)),
     };
   }
 
@@ -252,7 +252,7 @@ export class CredentialRotation {
     const held = this.#credentials.held(agreed);
     const { fromMs = 0 } = held.certificate ?? {};
     return reconcileActionsOf(agreed, held, {
-      registered: me?.certificate,
+      registered: nodeIn(plane.state, this.#self)?.certificate,
       isVoter: me?.role === "voter",
       nowMs: env.clock.wallMs(),
       lifeMs,
@@ -340,12 +340,12 @@ export class CredentialRotation {
 
   /** The other members, voters first, because they have the authority's key. */
   #others(): { readonly id: string; readonly isNear: boolean }[] {
-    const { plane, gossip, isLinked } = this.#o;
+    const { plane, isLinked } = this.#o;
     const members = sorted(plane.state?.members ?? new Map()).filter(({ id }) => id !== this.#self);
     const voters = members.filter(({ role }) => role === "voter");
     return [...voters, ...members.filter(({ role }) => role !== "voter")].map(({ id }) => ({
       id,
-      isNear: isLinked(id) && gossip()?.member(id)?.state === "alive",
+      isNear: isLinked(id),
     }));
   }
 

@@ -1,6 +1,7 @@
 import { type RaftStatus, suffrageIn } from "../../../cluster/control-plane/api.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
+import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import type {
   BackoffState,
@@ -47,6 +48,7 @@ export async function clusterStatus(api: Api, call: HttpRequest): Promise<Respon
     quorum: quorumView(raft),
     config: { version: api.plane.state?.version ?? null, hash: api.plane.hash },
     nodes: nodeViews(api, status),
+    followers: followerViews(api),
     stats: { commitIndex: committed, lastLogIndex: last, snapshotIndex: first - 1 },
     partitions: status.partitions.length,
     records: status.records + (homes?.records ?? 0),
@@ -104,7 +106,24 @@ export function nodeViews(api: Api, status: ReplicaStatus): { readonly [name: st
   });
 }
 
-function certificateEndOf(member: Readonly<Member> | undefined): string | undefined {
+/** Undefined in a cluster without followers. */
+function followerViews({ plane, others, upstream, replica }: Api): View | undefined {
+  if (!plane.state?.followers.size) return undefined;
+  const isLinked = (id: string): boolean | null => {
+    if (!upstream) return others.isCalledBy(id);
+    return id === replica.node ? upstream.node !== null : null;
+  };
+  return sorted(plane.state.followers).map((follower) => ({
+    id: follower.id,
+    region: follower.region,
+    joinedAt: rfc3339(follower.joinedAtMs),
+    certificateExpiresAt: certificateEndOf(follower),
+    linked: isLinked(follower.id),
+    condition: toldView(others.told.get(follower.id)),
+  }));
+}
+
+function certificateEndOf(member: Pick<Member, "certificate"> | undefined): string | undefined {
   return member?.certificate && rfc3339(member.certificate.untilMs);
 }
 
@@ -115,7 +134,7 @@ function joinedAtOf(member: Readonly<Member> | undefined): string | null {
 
 function addressViews(member: MemberView | undefined, peer: PeerSync | undefined): View {
   return {
-    gossip: member?.gossipAddress ?? null,
+    gossip: member?.gossipAddress || null,
     client: member?.meta.get("client") ?? null,
     peer: peer?.address ?? member?.meta.get("peer") ?? null,
   };

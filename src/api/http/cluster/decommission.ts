@@ -83,7 +83,11 @@ export async function leaveCluster(api: Api, call: HttpRequest): Promise<Respons
   if (other) return other;
   const { node, cluster } = check(leaveSchema, await readSmallJson(call), "bad-leave");
   mustBeCluster(api, cluster);
-  const { members, version: seen } = stateOf(api);
+  const { members, followers, version: seen } = stateOf(api);
+  if (followers.has(node)) {
+    const version = await agree(api, call, { kind: "remove-follower", follower: node, cluster });
+    return jsonResponse(api, call, { node, state: "left", version });
+  }
   if (members.get(node)?.state !== "joining") return beginLeaving(api, call, "drain", node, false);
   // The condition makes sure that the member still owns nothing when that is agreed.
   const ask: ProposedChange = { kind: "leave", member: node, cluster };
@@ -118,6 +122,7 @@ async function remove(
   const member = check(nodeName, id, "bad-node-id");
   const cluster = await clusterOf();
   mustBeCluster(api, cluster);
+  if (stateOf(api).followers.has(member)) return removeFollower(api, call, member, flagOf(query, "dryRun"));
   const ask: ProposedChange = { kind: "remove", member, cluster };
   const living = flagOf(query, "evenAlive") ? [] : livingOf(api, member);
   const mayBeLost = lossOf(api, member);
@@ -128,6 +133,14 @@ async function remove(
   if (living.length > 0 && stateOf(api).members.has(member)) throw refusedBy(living);
   const version = await agreeToGo(api, call, ask, "remove");
   return jsonResponse(api, call, { removed: member, mayBeLost, version });
+}
+
+async function removeFollower(api: Api, call: HttpRequest, follower: string, isDryRun: boolean): Promise<Response> {
+  const sentence = `${follower} is a follower, so no write is lost with it. It stops when it hears of its removal; its copy of the data stays on its disk`;
+  const mayBeLost = { lastHeardAt: null, entriesKnownMissing: 0, sentence };
+  if (isDryRun) return jsonResponse(api, call, dryView(follower, [], { mayBeLost }));
+  const version = await agree(api, call, { kind: "remove-follower", follower, cluster: stateOf(api).cluster.name });
+  return jsonResponse(api, call, { removed: follower, mayBeLost, version });
 }
 
 function livingOf(api: Api, id: string): Obstacle[] {
@@ -174,7 +187,7 @@ function obstaclesNow(api: Api, call: HttpRequest, ask: ProposedChange, going: G
   const result = api.plane.preview(wishOf(api, call, ask));
   if (!result.ok && result.status !== 409)
     throw new ProblemError(result.slug, result.message, { status: result.status });
-  const found = isUnderWay(api, member) ? [] : api.plane.obstacles(going, member);
+  const found = isUnderWay(api, member) || stateOf(api).followers.has(member) ? [] : api.plane.obstacles(going, member);
   if (result.ok || found.some(({ slug }) => slug === result.slug)) return found;
   return [{ slug: result.slug, message: result.message }, ...found];
 }

@@ -34,7 +34,7 @@ export function ready(api: Api, call: HttpRequest): Response {
   // A node whose storage failed answers nothing, not even reads, because its data is in doubt (I13). A node whose disk is full
   // still answers reads.
   const takesIt = purpose === "read" || disk.level === "ample" || disk.level === "low";
-  const aside = asideFor(api);
+  const aside = purpose === "write" && api.upstream?.node === null ? api.upstream.whyCutOff : asideFor(api);
   const forming = api.plane.readiness();
   const ok = isReady && forming.ready && failed === undefined && takesIt && aside === undefined;
   const view: View = {

@@ -1,4 +1,5 @@
 import { OutcomeUnknown } from "../../../cluster/control-plane/api.ts";
+import { upstreamsAmong } from "../../../cluster/followers/member-feed.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
@@ -31,6 +32,13 @@ export async function joinCluster(api: Api, call: HttpRequest): Promise<Response
   const cluster = stateOf(api).cluster.name;
   // This comes before anything is agreed, so that an invalid key changes nothing.
   const security = asked.certificate && (await securityFor(api, member.id, asked.certificate));
+  if (asked.follower) {
+    const upstreams = upstreamsFor(api, member, asked.replace);
+    const follower = { id: member.id, region: member.region };
+    const replaces = replace !== null;
+    const version = await agree(api, call, { kind: "add-follower", cluster, token, tokenHash, follower, replaces });
+    return welcome(api, call, { id: member.id, version, security, upstreams }, 201);
+  }
   const { shards: lostShards = [] } = replace ? lastCopiesAt(stateOf(api), replace.id) : {};
   try {
     const version = await agree(api, call, { kind: "join", cluster, token, tokenHash, member, replace });
@@ -41,6 +49,22 @@ export async function joinCluster(api: Api, call: HttpRequest): Promise<Response
     api.env.log.info("join.answered-again", { member: member.id });
     return welcome(api, call, { id: member.id, version, security }, 200);
   }
+}
+
+/** Where a new follower can reach the members. Throws if it may not take the place that it asks for. */
+function upstreamsFor(api: Api, { id, region }: NewMember, replace: string | undefined): Map<string, string> {
+  if (replace !== undefined && replace !== id)
+    throw new InputError(
+      "bad-join",
+      `a follower replaces only a node with its own id: remove ${replace}, and leave --replace out`,
+    );
+  if (replace !== undefined && api.others.isCalledBy(id))
+    throw new ProblemError("node-lives", `${id} is linked to ${api.replica.node}: stop it first`, { status: 409 });
+  const { members } = stateOf(api);
+  return upstreamsAmong(
+    api.members().filter((one) => members.has(one.id)),
+    region,
+  );
 }
 
 function memberOf({
@@ -127,6 +151,8 @@ interface Admitted {
   readonly security: Security | undefined;
   /** The shards of which only the replaced member had a copy. */
   readonly lostShards?: readonly string[];
+  /** Only for a follower. */
+  readonly upstreams?: Map<string, string>;
 }
 
 async function introduce({ security, env }: Api, id: string, certificate: string): Promise<void> {
@@ -141,7 +167,7 @@ async function introduce({ security, env }: Api, id: string, certificate: string
 
 /** The answer for an admitted node. It is sent only after the token was checked, because whoever has the salt can get in. */
 async function welcome(api: Api, call: HttpRequest, admitted: Admitted, status: number): Promise<Response> {
-  const { id, version, security, lostShards } = admitted;
+  const { id, version, security, lostShards, upstreams } = admitted;
   if (security) await introduce(api, id, security.certificate);
   const { cluster, partitionBits }: ControlState = stateOf(api);
   const { cluster: own, gossip } = api.config;
@@ -151,7 +177,8 @@ async function welcome(api: Api, call: HttpRequest, admitted: Admitted, status: 
     partitionBits,
     leafBits: api.replica.layout.leafBits,
     version,
-    seeds: seedsFor(api, id),
+    seeds: upstreams ? [] : seedsFor(api, id),
+    upstreams,
     lostShards: lostShards?.length ? lostShards : undefined,
     security,
   };

@@ -98,6 +98,20 @@ export const node = z
   .openapi("Node");
 export const nodes = z.object({ nodes: z.array(node) }).openapi("Nodes");
 
+const follower = z
+  .object({
+    id: z.string(),
+    region: z.string(),
+    joinedAt: time,
+    certificateExpiresAt: time.optional(),
+    linked: z.boolean().nullable().openapi({
+      description:
+        "Whether it has a link to this node. A follower says whether it has an upstream, and null of other followers.",
+    }),
+    condition: condition.nullable(),
+  })
+  .openapi("Follower");
+
 const sameData = z
   .object({
     answer: z.boolean().nullable().openapi({ description: "Null if this isn't known." }),
@@ -139,6 +153,7 @@ export const status = z
     quorum: z.object({ voters: count, needed: count, reached: z.boolean() }),
     config: z.object({ version: count.nullable(), hash: z.string().nullable() }),
     nodes: z.array(node),
+    followers: z.array(follower).optional(),
     stats: z.object({ commitIndex: count, lastLogIndex: count, snapshotIndex: z.int() }),
     partitions: count,
     records: count,
@@ -364,6 +379,7 @@ export const joined = z
     leafBits: count,
     version: count,
     seeds: z.array(z.string()),
+    upstreams: z.record(z.string(), z.string()).optional().describe("for a follower: the peer addresses of members"),
     lostShards: z.array(z.string()).optional().describe("the shards of which only the replaced member had a copy"),
     security: z.object({ certificate: z.string(), authority: z.string(), gossipKeys: z.array(z.string()) }).optional(),
   })

@@ -5,7 +5,7 @@ import { checkKey } from "../../../db/keys.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";
-import type { Route } from "../handler/route.ts";
+import { nameOf, type Route } from "../handler/route.ts";
 import { forwardedBatch } from "../records/batch.ts";
 import { KV, kv, mustReach, OPS, ops } from "../records/kv.ts";
 import { targetOf } from "../request/target.ts";
@@ -20,8 +20,6 @@ import { bufferResponse, callWith, responseOf } from "./tunnel.ts";
 const RULES: ReadonlyMap<string, Rule> = new Map(
   Object.entries({ ...KEYS, ...CONFLICTS, ...DIAGNOSTICS, ...QUERIES, ...BACKUPS }),
 );
-
-const nameOf = ({ method, path }: Route): string => `${method} ${path}`;
 
 /** Decides once for each request which replica answers it. While a cluster has no homes, each route's own handler does. */
 export class Forwarding {

@@ -96,7 +96,7 @@ export class ShardProxy {
 }
 
 /** Never rejects. */
-async function answerAt({ api, handlers }: Site, { call, route, named }: RoutedRequest): Promise<AnyResponse> {
+export async function answerAt({ api, handlers }: Site, { call, route, named }: RoutedRequest): Promise<AnyResponse> {
   try {
     const handler = handlers.get(route);
     if (!handler) throw new InputError("not-found", `the holder ${api.replica.node} has no call ${route}: upgrade it`);

@@ -146,6 +146,10 @@ export function responseOf(answer: AnyResponse): Response {
   return isWhole(answer) ? new Response(answer.body, { status: answer.status, headers: answer.headers }) : answer;
 }
 
+export function headerOf(answer: AnyResponse, name: string): string | null {
+  return isWhole(answer) ? (answer.headers[name] ?? null) : answer.headers.get(name);
+}
+
 export function withHeader(answer: AnyResponse, name: string, value: string): AnyResponse {
   if (isWhole(answer))
     return { status: answer.status, headers: { ...answer.headers, [name]: value }, body: answer.body };

@@ -42,6 +42,8 @@ export interface Route {
   readonly handle: (call: HttpRequest, id: string) => Response | Promise<Response>;
 }
 
+export const nameOf = ({ method, path }: Pick<Route, "method" | "path">): string => `${method} ${path}`;
+
 /** What `get` and `change` fill in. No route gets an id or a right by default. */
 export type RouteBase = Omit<Route, "id" | "right">;
 

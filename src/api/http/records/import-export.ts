@@ -17,7 +17,8 @@ export async function importRecords(api: Api, call: HttpRequest): Promise<Respon
   checkType(call, NDJSON_TYPES);
   checkEncoding(call);
   const context = writeContextOf(call);
-  const body = call.source?.body;
+  // A follower forwards a short body whole.
+  const body = call.source ? call.source.body : call.body && ReadableStream.from([call.body]);
   const lines = body ? linesOf(body, api.config.limits.lineBytes) : [];
   const summary = await api.db.ranges.import(context, { lines, linesBefore: firstLine - 1, isDryRun });
   return jsonResponse(api, call, { ...summary, ...(isDryRun && { dryRun: true }) });

@@ -11,12 +11,16 @@ export const BOUND_PARAMETERS: readonly string[] = ["maxStaleness", "without"];
 
 /** The terms of a request, as the database takes them. Throws InputError `bad-parameter`.
  *  @param query absent for a route without consistency levels */
-export function contextOf({ caller, id, from, isSecure, headers, span }: HttpRequest, query?: Query): Context {
+export function contextOf(
+  { caller, id, from, isSecure, followerRegion, headers, span }: HttpRequest,
+  query?: Query,
+): Context {
   return {
     caller,
     requestId: id,
     from,
     isSecure,
+    followerRegion,
     session: headers.get("starling-session") ?? undefined,
     readLevel: query?.get("r"),
     writeLevel: query?.get("w"),

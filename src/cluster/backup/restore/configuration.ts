@@ -15,6 +15,7 @@ const SOURCES = {
   partitionBits: "backup",
   featureLevel: "founding",
   members: "founding",
+  followers: "founding",
   removed: "founding",
   placement: "backup",
   homes: "derived",
@@ -62,7 +63,7 @@ export interface RestoredState {
 }
 
 const ALWAYS_LEFT_OUT =
-  "the new cluster has its own id, certificates and members, and the newest feature level: join tokens and former members stay behind";
+  "the new cluster has its own id, certificates and members, and the newest feature level: join tokens, followers and former members stay behind";
 
 /** The first state of a new cluster with the configuration of an earlier one, but without its homes. */
 export function restoredState(founded: ControlState, restored: Restored): RestoredState {

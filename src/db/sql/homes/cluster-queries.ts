@@ -2,7 +2,7 @@ import type { Placement } from "../../../cluster/placement/placement.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { RuleRanges } from "../../../core/kernel/key-ranges.ts";
 import { homeOf, isInside } from "../../../core/metadata/homes.ts";
-import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { type ControlState, nodeIn, sorted } from "../../../core/metadata/state.ts";
 import type { AgreedTable } from "../../../core/metadata/tables.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
@@ -48,7 +48,7 @@ export class ClusterQueries implements QueriesApi {
     this.#search = { env, plane, self: replica.node, region: replica.region, order: placement.order };
     this.#here = new Queries({ ...parts, homes: tableHomes(parts) });
     serveStatements(placement.links, this.#here, (bucket, node) =>
-      this.#mayPass(bucket, this.#state?.members.get(node)?.region),
+      this.#mayPass(bucket, nodeIn(this.#state, node)?.region),
     );
   }
 

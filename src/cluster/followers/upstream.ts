@@ -1,0 +1,209 @@
+import type { NodeId } from "../../core/kernel/ids.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import { isTransient, Unavailable } from "../../replica/api.ts";
+import type { Replica } from "../../replica/replica.ts";
+import type { Following } from "../../runtime/config/types.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { type Channel, ChannelRefused, type Message } from "../../runtime/transport/channels.ts";
+import { parseBody } from "../../runtime/transport/frames.ts";
+import type { ControlPlane } from "../control-plane/control-plane.ts";
+import { PeriodicTask } from "../control-plane/periodic-task.ts";
+import { WaitLog } from "../control-plane/wait-log.ts";
+import type { ClientLinks } from "../placement/rpc/client-links.ts";
+import { placementVersionOf } from "./fence.ts";
+import { MEMBER_FEED, memberNews, upstreamsAmong } from "./member-feed.ts";
+import type { RelayedMembers } from "./relayed-members.ts";
+
+// A follower's ways to its cluster, all on connections that it opens: one member tells it the news, and the nearest owner takes its writes.
+
+const LOOK_MS = 1_000;
+/** So many owners are tried for one request. */
+const TRIES_MAX = 4;
+
+export interface UpstreamOptions {
+  readonly env: Env;
+  readonly following: Following;
+  readonly plane: ControlPlane;
+  readonly replica: Replica;
+  readonly links: ClientLinks;
+  readonly members: RelayedMembers;
+  readonly onGone: (why: string) => void;
+}
+
+/** An owner that has taken a request, and its first message. */
+export interface ReachedOwner {
+  readonly node: string;
+  readonly channel: Channel;
+  readonly first: Message;
+}
+
+export class Upstream {
+  readonly #o: UpstreamOptions;
+  readonly #looks: PeriodicTask;
+  readonly #waits: WaitLog;
+  #feed: { readonly node: string; readonly stateHash: string | null } | null = null;
+  /** The hash that the feed had named when a state was last fetched from there. */
+  #learntHash: string | null = null;
+  #turn = 0;
+  #state: ControlState | null;
+  #addresses: string;
+  /** Why no member feeds this node. */
+  #why = "no member was reached yet";
+  /** Called when the members' addresses have changed. The next start needs them. */
+  onAddresses: (upstreams: Following["upstreams"]) => void = () => {};
+
+  constructor(options: UpstreamOptions) {
+    this.#o = options;
+    this.#looks = new PeriodicTask(options.env, () => this.#look());
+    this.#waits = new WaitLog(options.env, "follower.no-upstream");
+    this.#addresses = JSON.stringify(options.following.upstreams);
+    this.#state = options.plane.state;
+    options.replica.peerListener.follows = () => options.plane.state?.version ?? 0;
+    options.plane.onChange(() => this.#follow());
+  }
+
+  start(): void {
+    this.#follow();
+    this.#looks.within(0);
+  }
+
+  stop(): void {
+    this.#looks.stop();
+  }
+
+  /** The owner that gets the next write; null while this node is cut off. */
+  get node(): string | null {
+    return this.#nearestFirst()[0] ?? null;
+  }
+
+  get whyCutOff(): string {
+    return `${this.#o.replica.node} is a follower, and reaches no member that takes writes (${this.#why})`;
+  }
+
+  /** Sends a request to the nearest owner that takes it. Rejects with Unavailable `no-upstream` if nothing has happened, and with LinkError
+   *  if nobody can tell. */
+  async ask(kind: string, request: Message): Promise<ReachedOwner> {
+    const refusals: string[] = [];
+    for (const node of this.#nearestFirst().slice(0, TRIES_MAX))
+      try {
+        const channel = await this.#o.links.open(node, kind, request);
+        return { node, channel, first: await channel.next() };
+      } catch (error) {
+        if (!(error instanceof ChannelRefused)) throw error;
+        refusals.push(`${node}: ${error.message}`);
+      }
+    if (refusals.length > 0) this.#why = refusals.join("; ");
+    throw new Unavailable("no-upstream", `${this.whyCutOff}. Nothing was changed: try again, or ask a member`);
+  }
+
+  /** Fetches the state of a member that has just changed it. */
+  async learnFrom(node: string): Promise<void> {
+    // The first call may join a fetch that began before the change.
+    if (await this.#o.plane.learnFrom(node)) await this.#o.plane.learnFrom(node);
+  }
+
+  /** The source of this node's entries is first, so that writes keep their order, and replace what clients have read here. The feed's member
+   *  counts also while the links for data are fenced off. */
+  #nearestFirst(): string[] {
+    const { readiness, followerSync } = this.#o.replica;
+    const up = readiness.peers().flatMap(({ node, isUp }) => (isUp ? node : []));
+    const source = up.filter((node) => node === followerSync?.source);
+    return [...new Set<string>([...source, ...up, ...(this.#feed ? [this.#feed.node] : [])])];
+  }
+
+  async #look(): Promise<number> {
+    const { plane } = this.#o;
+    if (!this.#feed) await this.#subscribe(this.#nextMember());
+    const { node, stateHash = null } = this.#feed ?? {};
+    const isNews = node !== undefined && stateHash !== plane.hash && stateHash !== this.#learntHash;
+    if (isNews && (await plane.learnFrom(node))) this.#learntHash = stateHash;
+    this.#waits.say(this.#feed ? null : this.#why);
+    // The feed's member may be cut off from the others. And a removed follower gets no feed, but it gets the state.
+    if (plane.status().leader === null) void plane.learnFrom(this.#anyMember());
+    return LOOK_MS;
+  }
+
+  #nextMember(): string {
+    const linked = this.#nearestFirst();
+    const among = linked.length > 0 ? linked : this.#o.members.others.map(({ name }) => name);
+    return among[this.#turn++ % among.length] ?? "";
+  }
+
+  #anyMember(): string {
+    const { others } = this.#o.members;
+    return others[this.#o.env.rng.below(others.length)]?.name ?? "";
+  }
+
+  /** Resolves when the first message has come, or the attempt has failed. */
+  async #subscribe(node: string): Promise<void> {
+    try {
+      const channel = await this.#o.links.open(node, MEMBER_FEED, {});
+      this.#take(node, await channel.next());
+      this.#turn = 0;
+      void this.#read(node, channel);
+    } catch (error) {
+      this.#lost(node, error);
+    }
+  }
+
+  async #read(node: string, channel: Channel): Promise<void> {
+    try {
+      for (;;) {
+        this.#take(node, await channel.next());
+        if (this.#feed?.stateHash !== this.#o.plane.hash) this.#looks.within(0);
+      }
+    } catch (error) {
+      channel.close("the follower reads no more");
+      this.#lost(node, error);
+      this.#looks.within(0);
+    }
+  }
+
+  #take(node: string, { head }: Message): void {
+    const { members, replica } = this.#o;
+    const news = parseBody(memberNews, head);
+    this.#feed = { node, stateHash: news.stateHash };
+    for (const member of news.members) {
+      members.take(member);
+      if (member.state === "alive") replica.seen(member.id as NodeId);
+    }
+    this.#keepAddresses();
+  }
+
+  #lost(node: string, error: unknown): void {
+    if (!isTransient(error)) throw error;
+    this.#feed = null;
+    this.#why = `${node}: ${error.message}`;
+    this.#o.members.suspectAll();
+  }
+
+  #keepAddresses(): void {
+    const { members, replica } = this.#o;
+    const known = members.others.map(({ name, meta }) => ({ id: name, meta }));
+    const upstreams = Object.fromEntries(upstreamsAmong(known, replica.region));
+    if (known.length === 0 || JSON.stringify(upstreams) === this.#addresses) return;
+    this.#addresses = JSON.stringify(upstreams);
+    this.onAddresses(upstreams);
+  }
+
+  #follow(): void {
+    const { plane, replica, members, following, onGone } = this.#o;
+    const [before, { state }] = [this.#state, plane];
+    this.#state = state;
+    if (!state || state.version < following.version) return;
+    const me = state.followers.get(replica.node);
+    if (me?.version !== following.version)
+      onGone(`${replica.node} is no follower of ${state.cluster.name} any more: it was ${me ? "replaced" : "removed"}`);
+    for (const { name } of members.others)
+      if (state.removed.ids.has(name) && members.others.length > 1) members.forget(name);
+    if (!before) return;
+    if (hasMoved(before, state)) replica.followerSync?.catchUpFirst();
+    if (placementVersionOf(state) > before.version) for (const { id } of replica.owners.all) replica.seen(id);
+  }
+}
+
+/** Members have what a move has carried when it switches, and its deletions when it ends. A follower may have neither. */
+function hasMoved(before: ControlState, state: ControlState): boolean {
+  const lastEnded = ({ endedMoves }: ControlState): number | undefined => endedMoves?.at(-1)?.since;
+  return before.sharding?.mapVersion !== state.sharding?.mapVersion || lastEnded(before) !== lastEnded(state);
+}

@@ -1,0 +1,40 @@
+import type { CommandOf } from "./commands.ts";
+import { FOLLOWERS_MAX } from "./followers.ts";
+import { mustBeCluster, redeemed, remembered, removedSentence } from "./member-commands.ts";
+import { refuse } from "./refusals.ts";
+import type { ControlState } from "./state.ts";
+
+// Commands by which followers come and go. A follower owns nothing, so neither needs a handoff.
+
+export function addFollower(state: ControlState, command: CommandOf<"add-follower">, version: number): ControlState {
+  const { follower, replaces, atMs } = command;
+  const { id } = follower;
+  mustBeCluster(state, command.cluster);
+  const joinTokens = redeemed(state, command, follower.region);
+  if (state.members.has(id))
+    refuse("node-exists", `${id} is a member: take another id, or drain ${id} before it joins as a follower`);
+  const [known, former] = [state.followers.get(id), state.removed.ids.get(id)];
+  if (known && !replaces)
+    refuse("node-exists", `${id} is a follower already: take another id, or say --replace ${id} if its data is lost`);
+  if (!known && former && !replaces) refuse("node-removed", removedSentence(former));
+  if (replaces && !known && !former) refuse("unknown-node", `there is no ${id} to replace: join without --replace`);
+  if (!known && state.followers.size >= FOLLOWERS_MAX)
+    refuse("table-full", `a cluster has at most ${FOLLOWERS_MAX} followers: remove one first`);
+  // A former member stays remembered as one, because its runs are still to be ended.
+  const followers = new Map(state.followers).set(id, { ...follower, joinedAtMs: atMs, version });
+  return { ...state, joinTokens, followers };
+}
+
+export function removeFollower(
+  state: ControlState,
+  { follower: id, cluster, by, atMs }: CommandOf<"remove-follower">,
+  version: number,
+): ControlState {
+  mustBeCluster(state, cluster);
+  const known = state.followers.get(id) ?? refuse("unknown-node", `${id} is no follower: see \`starling status\``);
+  const followers = new Map(state.followers);
+  followers.delete(id);
+  // Policies go by the region in which a former member wrote.
+  const region = state.removed.ids.get(id)?.region ?? known.region;
+  return { ...state, followers, removed: remembered(state.removed, { id, how: "removed", by, atMs, version, region }) };
+}

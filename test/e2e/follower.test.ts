@@ -1,0 +1,86 @@
+import { afterAll, beforeAll, expect, test } from "vitest";
+import WebSocket from "ws";
+import { WebsocketProvider } from "y-websocket";
+import * as Y from "yjs";
+import { ANSWER_MS, json, until } from "./cluster.ts";
+import { get, LifeCluster, type LifeNode, put } from "./life.ts";
+
+// A real follower of a secured cluster, joined as the manual says.
+
+const cluster = new LifeCluster(true);
+let eu: LifeNode;
+let edge: LifeNode;
+
+beforeAll(async () => {
+  eu = await cluster.found("eu");
+  await put(eu, "before", { n: 1 });
+  edge = await cluster.add("edge");
+  const join = ["join", eu.url, "--follower", "--token", await cluster.token(eu), ...edge.flags];
+  const refused = await cluster.starling(null, ...join, "--s3.bind", "127.0.0.1:9000");
+  expect(refused.stderr).toContain("s3.bind is set, but this node is a follower");
+  await cluster.printed(null, ...join);
+  await cluster.start("edge");
+  await cluster.printed(eu, "wait", "edge");
+});
+afterAll(() => cluster.stopAll());
+
+const textOf = async (url: string, init?: RequestInit): Promise<string> => (await fetch(url, init)).text();
+
+test("it forwards a streamed import and an editor's changes", async () => {
+  const lines = Array.from({ length: 20 }, (_, i) =>
+    JSON.stringify({ bucket: "large", key: `k${i}`, value: "x".repeat(100_000) }),
+  );
+  const headers = { "content-type": "application/x-ndjson" };
+  expect(await textOf(`${edge.url}/v1/import`, { method: "POST", headers, body: lines.join("\n") })).toContain(
+    '"written":20',
+  );
+
+  const doc = new Y.Doc();
+  const options = { WebSocketPolyfill: WebSocket as never, disableBc: true };
+  const provider = new WebsocketProvider(`${edge.url.replace("http", "ws")}/v1/yjs/notes`, "list", doc, options);
+  doc.getText("text").insert(0, "milk");
+  for (const { id, url } of [eu, edge])
+    await until(
+      `${id} has the edit`,
+      async () => (await textOf(`${url}/v1/documents/notes/list`)).includes("milk"),
+      ANSWER_MS,
+    );
+  provider.destroy();
+});
+
+test("it answers reads, SQL and feeds while no member runs", async () => {
+  await cluster.printed(edge, "table", "set", "b", "--column", "n:integer");
+  expect(await put(edge, "after", { n: 2 })).toBe(204);
+  await until("it has its write", async () => (await get(edge, "after")) !== null, ANSWER_MS);
+  await cluster.kill("eu");
+  const sum = () => textOf(`${edge.url}/v1/query`, json("POST", { sql: "SELECT sum(n) * 111 AS n FROM b" }));
+  await until("its table is built", async () => (await sum()).includes("333"), ANSWER_MS);
+  let told = "";
+  for await (const bytes of (await fetch(`${edge.url}/v1/changes?bucket=b`)).body ?? []) {
+    told += Buffer.from(bytes);
+    if (told.includes('"before"')) break;
+  }
+  expect(told).toContain('"after"');
+  expect(await put(edge, "refused", 1)).toBe(503);
+  await cluster.start("eu");
+});
+
+test("the authority changes without it, it gets a new certificate, and it stops when it is removed", async () => {
+  await cluster.kill("edge", "SIGTERM");
+  await cluster.leader();
+  expect((await fetch(`${eu.url}/cluster/security/rotate`, json("POST", { what: "authority" }))).status).toBeLessThan(
+    300,
+  );
+  await until(
+    "the old authority has ended",
+    async () => (await fetch(`${eu.url}/cluster/security/finalize`, { method: "POST" })).ok,
+    ANSWER_MS,
+  );
+  await cluster.start("edge");
+  await until("it writes again", async () => (await put(edge, "renewed", 1)) === 204, 2 * ANSWER_MS);
+  expect(edge.said).toContain("security.certified");
+
+  await cluster.printed(eu, "cluster", "remove", "edge", "--cluster", "birds");
+  await until("it has stopped", async () => edge.process === null, ANSWER_MS);
+  expect([edge.exitCode, edge.said]).toEqual([0, expect.stringContaining("is no follower of birds any more")]);
+});
