@@ -30,6 +30,7 @@ export type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 export type { ReplicaEvent } from "./read/event-bus.ts";
 export { dotsIn } from "./read/log-positions.ts";
 export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.ts";
+export { detoursOf } from "./status/detours.ts";
 export { isPlaceholder, placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
 export type { BackoffState } from "./types/backoff.ts";
 export * from "./types/records.ts";

@@ -1,5 +1,5 @@
 import { rfc3339 } from "../../db/values/rfc3339.ts";
-import type { HealthReport, Load, ReplicaStatus } from "../../replica/api.ts";
+import { detoursOf, type HealthReport, type Load, type ReplicaStatus } from "../../replica/api.ts";
 import type { Owner } from "../../replica/types/replica-set.ts";
 import { differingVoters } from "../../runtime/config/election.ts";
 import type { OwnCertificates } from "../../runtime/env/env.ts";
@@ -82,7 +82,9 @@ export function conditionOf(api: HttpDeps, loadOf: (status: ReplicaStatus) => Lo
   const ready = status.ready && status.failed === undefined;
   const audit = (api.plane.state?.featureLevel ?? 1) >= 2 ? { audit: api.audit.head } : {};
   const { disk, behindEntries, digest } = status;
-  return { ready, checks, disk: disk.level, behindEntries, load: loadOf(status), digest, ...audit };
+  const report = { ready, checks, disk: disk.level, behindEntries, load: loadOf(status), digest, ...audit };
+  const detours = detoursOf(api.replica.owners, status.peers);
+  return detours.length === 0 ? report : { ...report, detours };
 }
 
 export function stateOf(checks: readonly Check[]): "healthy" | "degraded" | "unavailable" {

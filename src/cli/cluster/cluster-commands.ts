@@ -133,7 +133,7 @@ function syncCommand(): Command {
       });
       out.result(answer, () => {
         out.table(
-          ["peer", "link", "last sync", "partitions that differ", "to send", "to come", "sent", "received"],
+          ["peer", "link", "last sync", "partitions that differ", "to send", "to come", "sent", "received", "via"],
           answer.peers.map((peer) => [
             peer.node,
             peer.reason === undefined ? stateText(out, peer.link) : `${stateText(out, peer.link)}: ${peer.reason}`,
@@ -143,6 +143,7 @@ function syncCommand(): Command {
             peer.lag?.from,
             formatBytes(peer.sentBytes),
             formatBytes(peer.receivedBytes),
+            peer.lag?.via,
           ]),
         );
         out.line(`${formatCount(answer.records)} records, digest ${answer.digest}`);

@@ -67,7 +67,7 @@ export class HealthReports {
     this.#timer = this.#env.timers.after(TELL_EVERY * peerListener.heartbeatMs, () => {
       const own = this.#ownNow();
       this.lastHour.note(this.#replica.node, own);
-      const state = JSON.stringify([own.ready, own.disk, own.checks.map(({ name }) => name)]);
+      const state = JSON.stringify([own.ready, own.disk, own.checks.map(({ name }) => name), own.detours]);
       const hasChanged = state !== this.#state;
       this.#state = state;
       for (const peer of readiness.peers())

@@ -108,6 +108,7 @@ export const anyBody = z.unknown();
 /** The most characters in a text of a condition, and the most checks. */
 export const CHECK_CHARS = 300;
 export const CHECKS_MAX = 16;
+export const DETOURS_MAX = 64;
 const short = z.string().max(CHECK_CHARS);
 const amountOrNull = z.number().min(0).nullable();
 export const conditionBody = z.object({
@@ -128,6 +129,11 @@ export const conditionBody = z.object({
     .catch(undefined),
   digest: z.string().max(64).optional(),
   audit: z.object({ line: count, hash: z.string().max(64) }).optional(),
+  detours: z
+    .array(z.object({ from: short, via: short }))
+    .max(DETOURS_MAX)
+    .optional()
+    .catch(undefined),
 });
 
 export const bucketKeyBody = z.object({ bucket: z.string().max(64) });

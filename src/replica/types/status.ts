@@ -130,6 +130,14 @@ export interface HealthReport {
   readonly digest?: string | undefined;
   /** The last line of its audit log. Sent from feature level 2 on. */
   readonly audit?: { readonly line: number; readonly hash: string } | undefined;
+  /** Sent only while the node takes a detour. */
+  readonly detours?: readonly Detour[] | undefined;
+}
+
+/** A node has no working link to the writer `from`, and takes its entries from the node `via`. */
+export interface Detour {
+  readonly from: string;
+  readonly via: string;
 }
 
 export type LoadFigure = keyof Load | "behindEntries";

@@ -2,12 +2,13 @@ import { type RaftStatus, suffrageIn } from "../../../cluster/control-plane/api.
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import type { View } from "../../../db/values/json.ts";
-import type {
-  BackoffState,
-  CatchUpStatus,
-  PeerSync,
-  ReceivedHealthReport,
-  ReplicaStatus,
+import {
+  type BackoffState,
+  type CatchUpStatus,
+  detoursOf,
+  type PeerSync,
+  type ReceivedHealthReport,
+  type ReplicaStatus,
 } from "../../../replica/api.ts";
 import { checksOf, stateOf } from "../../health/checks.ts";
 import { agreementOf, agreementView } from "../../health/convergence.ts";
@@ -98,6 +99,7 @@ export function nodeViews(api: Api, status: ReplicaStatus): { readonly [name: st
       accusers: [...(member?.accusers ?? [])],
       version: isSelf ? api.version : (member?.meta.get("version") ?? null),
       lag: peers.has(id) ? lagView(peers.get(id)) : undefined,
+      detours: isSelf ? detoursOf(owners, status.peers).map((one) => ({ ...one })) : toldDetours(api, peers.get(id)),
       shardsNotReady: isSelf && api.plane.state?.homes.size ? api.placement?.shards.notReady().length : undefined,
       condition: isSelf ? undefined : toldView(api.others.told.get(id)),
     };
@@ -124,15 +126,27 @@ function addressViews(member: MemberView | undefined, peer: PeerSync | undefined
 /** What a node last said about itself; null if it never did. */
 function toldView(told: ReceivedHealthReport | undefined): View {
   if (!told) return null;
-  const { atMs, checks, load, ...rest } = told;
+  const { atMs, checks, load, detours: _, ...rest } = told;
   return { asOf: rfc3339(atMs), ...rest, load: load && { ...load }, checks: checks.map((check) => ({ ...check })) };
+}
+
+/** Null for a peer that is silent, because its last report may name detours that have ended. */
+function toldDetours(api: Api, peer: PeerSync | undefined): View {
+  const told = peer && !peer.isSilent && api.others.told.get(peer.node);
+  return told ? (told.detours ?? []).map((one) => ({ ...one })) : null;
 }
 
 /** Log entries that still have to go to the peer, and to come from it; null if unknown. */
 function lagView(peer: PeerSync | undefined): View {
   if (!peer) return null;
-  const { link, lagEntries, behindEntries, stalenessMs } = peer;
-  return { link, to: lagEntries, from: behindEntries, stalenessMs: stalenessMs && Math.ceil(stalenessMs) };
+  const { link, lagEntries, behindEntries, stalenessMs, via } = peer;
+  return {
+    link,
+    to: lagEntries,
+    from: behindEntries,
+    stalenessMs: stalenessMs && Math.ceil(stalenessMs),
+    via: via ?? undefined,
+  };
 }
 
 /** `GET /cluster/nodes`, and `/cluster/peers`, which leaves out this node. */

@@ -42,10 +42,12 @@ const check = z
     detail: z.string(),
   })
   .openapi("Check");
-const lag = z.object({ link: z.string(), to: known, from: known, stalenessMs: known.optional() }).openapi("Lag", {
-  description:
-    "`to`: entries that the other node lacks. `from`: entries that the other node has and the asked node lacks. `stalenessMs`: the asked node provably has all that the other one wrote longer ago.",
-});
+const lag = z
+  .object({ link: z.string(), to: known, from: known, stalenessMs: known.optional(), via: z.string().optional() })
+  .openapi("Lag", {
+    description:
+      "`to`: entries that the other node lacks. `from`: entries that the other node has and the asked node lacks. `stalenessMs`: the asked node provably has all that the other one wrote longer ago. `via`: the relay or detour from which the asked node takes these writes; absent if there is none.",
+  });
 const condition = z
   .object({
     asOf: time,
@@ -93,6 +95,14 @@ export const node = z
     accusers: z.array(z.string()),
     version: z.string().nullable(),
     lag: lag.nullable().optional(),
+    detours: z
+      .array(z.object({ from: z.string(), via: z.string() }))
+      .nullable()
+      .optional()
+      .openapi({
+        description:
+          "Up to 64 writers to which this member has no working link, each with the node from which it takes their writes. Null if the asked node doesn't hear this member.",
+      }),
     condition: condition.nullable().optional(),
   })
   .openapi("Node");
