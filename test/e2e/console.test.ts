@@ -199,7 +199,7 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
 
   test("a region that is cut off is never green, and a stopped node is noticed", async () => {
     await open("eu");
-    const region = page.getByRole("row", { name: /^ap/ });
+    const region = page.getByRole("region", { name: "Regions" }).getByRole("row", { name: /^ap/ });
     await expect.poll(() => region.innerText(), SLOW).toContain("same");
     await cluster.network(CUT);
     await expect.poll(() => region.innerText(), SLOW).toContain("not known");

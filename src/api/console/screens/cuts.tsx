@@ -1,16 +1,20 @@
 import { useState } from "preact/hooks";
 import { useAsked } from "../node.ts";
+import { Choice } from "../parts.tsx";
 import type { NodeView, ResponseOf } from "../response-types.ts";
 
 type Pair = readonly [string, string];
 type Rules = ResponseOf<"GET /v1/dev/network">;
 
 const PATH = "/v1/dev/network";
+/** With more pairs of regions, only those that are cut and one that is chosen have a button. */
+const BUTTONS_MAX = 10;
 
 /** In dev mode: cuts regions off from each other, and heals the cuts. */
 export function Cuts({ nodes }: { nodes: readonly NodeView[] }) {
   const rules = useAsked(PATH, 2_000);
   const [problem, setProblem] = useState("");
+  const [chosen, setChosen] = useState<Pair | null>(null);
   const regions = [...new Set(nodes.map(({ region }) => region ?? ""))].sort();
   const pairs = regions.flatMap((a, i) => regions.slice(i + 1).map((b): Pair => [a, b]));
   const cut = rules.data?.cut ?? [];
@@ -21,12 +25,23 @@ export function Cuts({ nodes }: { nodes: readonly NodeView[] }) {
     rules.again();
   };
   if (pairs.length === 0) return null;
+  const isChoosing = pairs.length > BUTTONS_MAX;
+  const [one, other] = chosen ?? (pairs[0] as Pair);
+  const options = regions.map((region): Pair => [region, region]);
+  const isChosen = (pair: Pair): boolean => one !== other && pair.includes(one) && pair.includes(other);
+  const offered = isChoosing ? pairs.filter((pair) => isCut(pair) || isChosen(pair)) : pairs;
   return (
     <>
       <h2>Try a cut</h2>
       <p>This cluster runs in dev mode: cut regions off from each other, write on both sides, and join them again.</p>
       <p class="row">
-        {pairs.map((pair) => (
+        {isChoosing && (
+          <>
+            <Choice label="Between" value={one} options={options} onInput={(region) => setChosen([region, other])} />
+            <Choice label="and" value={other} options={options} onInput={(region) => setChosen([one, region])} />
+          </>
+        )}
+        {offered.map((pair) => (
           <button type="button" key={pair.join()} aria-pressed={isCut(pair)} onClick={() => toggle(pair)}>
             {isCut(pair) ? "Join" : "Cut"} {pair.join(" – ")}
           </button>

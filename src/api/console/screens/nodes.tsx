@@ -1,6 +1,7 @@
 import { useState } from "preact/hooks";
 import { send, useAsked, type Watched } from "../node.ts";
 import { Ago, grouped, Table, Terminal, Waiting } from "../parts.tsx";
+import { type Cut, cutsOf, pairName } from "../region-cuts.ts";
 import type { NodeView, Status } from "../response-types.ts";
 import { Cuts } from "./cuts.tsx";
 import { LastHourOf } from "./last-hour.tsx";
@@ -44,7 +45,7 @@ export function Nodes({ status }: { status: Watched<Status> }) {
         on answering.
       </p>
       <LastHourOf nodes={nodes.map(({ id }) => id)} />
-      <Matrix />
+      <Matrix cuts={cutsOf(data.nodes)} />
       {data.dev && <Cuts nodes={data.nodes} />}
       <h2>Checks of {data.node}</h2>
       <Table heads={["check", "says"]} label={`Checks of ${data.node}`}>
@@ -132,11 +133,12 @@ function Maintenance({ node, again }: { node: NodeView; again: () => void }) {
   );
 }
 
-/** Shows which regions can reach which, as far as this node knows from gossip. */
-function Matrix() {
+/** Shows which regions can reach which. Gossip probes through third nodes, so only the detours tell of a single broken link. */
+function Matrix({ cuts }: { cuts: readonly Cut[] }) {
   const reach = useAsked("/cluster/reach", 2_000).data?.reach ?? [];
   const regions = [...new Set(reach.map(({ from }) => from))];
   if (regions.length < 2) return null;
+  const bypassed = new Set(cuts.filter(({ ways }) => ways.length > 0).map(({ name }) => name));
   const tones: Readonly<Record<string, string>> = { reachable: "good", unreachable: "bad" };
   return (
     <>
@@ -146,7 +148,8 @@ function Matrix() {
           <tr key={from}>
             <th scope="row">{from}</th>
             {regions.map((to) => {
-              const state = reach.find((one) => one.from === from && one.to === to)?.state ?? "unknown";
+              const byGossip = reach.find((one) => one.from === from && one.to === to)?.state ?? "unknown";
+              const state = bypassed.has(pairName(from, to)) ? "detour" : byGossip;
               return (
                 <td key={to} class={tones[state] ?? "unsure"}>
                   {state === "unknown" ? "not known" : state}

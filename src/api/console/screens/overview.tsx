@@ -1,15 +1,17 @@
 import { groupBy } from "../compare.ts";
 import { hrefOf } from "../hash-route.ts";
-import { useAsked, type Watched } from "../node.ts";
+import type { Watched } from "../node.ts";
 import { Ago, grouped, lengthText, Table, Terminal, Waiting } from "../parts.tsx";
-import type { NodeView, Reach, Status, Summary } from "../response-types.ts";
+import { type Cut, cutsOf, regionOf, wayText } from "../region-cuts.ts";
+import type { NodeView, Status, Summary } from "../response-types.ts";
+import { type MappedRegion, RegionMap } from "./region-map.tsx";
 import { Warnings } from "./warnings.tsx";
 
 export function Overview({ status, summary }: { status: Watched<Status>; summary: Summary | undefined }) {
-  const reach = useAsked("/cluster/reach", 2_000).data?.reach ?? [];
   const { data } = status;
   if (!data) return <Waiting problem={status.problem} />;
-  const regions = [...groupBy(data.nodes, ({ region }) => region ?? "?")];
+  const regions = [...groupBy(data.nodes, regionOf)].sort(([a], [b]) => a.localeCompare(b));
+  const cuts = cutsOf(data.nodes);
   return (
     <>
       <h1>
@@ -29,9 +31,12 @@ export function Overview({ status, summary }: { status: Watched<Status>; summary
           leader <b>{data.leader ?? "none"}</b>
         </span>
       </p>
-      <div class="columns">
-        <NeedsYou status={data} summary={summary} again={status.again} />
-        <Ring regions={regions} reach={reach} />
+      <div class="overview">
+        <div>
+          <NeedsYou status={data} summary={summary} again={status.again} />
+          <Detours cuts={cuts} />
+        </div>
+        <RegionMap regions={regions.map(([name, nodes]) => mapped(name, nodes))} cuts={cuts} />
       </div>
       <h2>Regions</h2>
       <Table heads={["region", "nodes", "data", "as of", "proven lag"]} numbers={["proven lag"]} label="Regions">
@@ -55,6 +60,11 @@ export function Overview({ status, summary }: { status: Watched<Status>; summary
       <Terminal path="/cluster/status" command="cluster status" />
     </>
   );
+}
+
+function mapped(name: string, nodes: readonly NodeView[]): MappedRegion {
+  const lag = provenLagOf(nodes);
+  return { name, tone: toneOf(nodes), note: { none: "here", "not known": "?" }[lag] ?? lag };
 }
 
 /** A node that is no owner has no `lag`, and confirms no write. */
@@ -145,48 +155,25 @@ function NeedsYou({ status, summary, again }: { status: Status; summary: Summary
   );
 }
 
-/** A picture of the regions, and of which can reach each other. The table beside it says the same in words. */
-function Ring({
-  regions,
-  reach,
-}: {
-  regions: readonly (readonly [string, readonly NodeView[]])[];
-  reach: Reach["reach"];
-}) {
-  const at = (i: number): { x: number; y: number } => {
-    const angle = (2 * Math.PI * i) / regions.length - Math.PI / 2;
-    return { x: 180 + 105 * Math.cos(angle), y: 120 + 80 * Math.sin(angle) };
-  };
-  const lines = regions.flatMap(([a], i) =>
-    regions.slice(i + 1).map(([b], j) => {
-      const between = reach.filter(({ from, to }) => (from === a && to === b) || (from === b && to === a));
-      const isCut = between.some(({ state }) => state === "unreachable");
-      const isKnown = between.some(({ state }) => state === "reachable");
-      return { a, b, from: at(i), to: at(i + 1 + j), tone: isCut ? "cut" : isKnown ? "up" : "unsure" };
-    }),
-  );
-  const words = { cut: "can't reach", up: "reaches", unsure: "may reach" };
-  const told = lines.map(({ a, b, tone }) => `${a} ${words[tone as keyof typeof words]} ${b}`).join(", ");
+/** Says in words what the arrows of the map show. */
+function Detours({ cuts }: { cuts: readonly Cut[] }) {
+  const bypassed = cuts.filter(({ ways }) => ways.length > 0);
+  if (bypassed.length === 0) return null;
   return (
-    <svg class="ring" viewBox="0 0 360 240" role="img" aria-label={`${regions.length} regions: ${told}`}>
-      {lines.map(({ a, b, from, to, tone }) => (
-        <line key={`${a} ${b}`} class={tone} x1={from.x} y1={from.y} x2={to.x} y2={to.y} />
-      ))}
-      {regions.map(([region, nodes], i) => {
-        const { x, y } = at(i);
-        const alive = nodes.filter(({ state }) => state === "alive").length;
-        return (
-          <g key={region} class={toneOf(nodes)}>
-            <circle cx={x} cy={y} r="21" />
-            <text x={x} y={y + 4}>
-              {region.slice(0, 6)}
-            </text>
-            <text class="quiet" x={x} y={y + 37}>
-              {alive} of {nodes.length}
-            </text>
-          </g>
-        );
-      })}
-    </svg>
+    <div class="detours">
+      <h2>Detours</h2>
+      <Table heads={["cut", "way of the writes"]} label="Detours">
+        {bypassed.map(({ name, ways }) => (
+          <tr key={name}>
+            <th scope="row">{name}</th>
+            <td>
+              {ways.map(wayText).map((text) => (
+                <div key={text}>{text}</div>
+              ))}
+            </td>
+          </tr>
+        ))}
+      </Table>
+    </div>
   );
 }
