@@ -50,7 +50,7 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/api/postgres": ["postgres/{listener,statements}"],
   "src/api/s3": ["objects/{bodies,errors}"],
   "src/node": ["config/{gossip-memory,peer-address}", "e2e/cut"],
-  "src/cli": ["cli/{client,format,help,import-order,local-files,restore,role}"],
+  "src/cli": ["cli/{client,dev-regions,format,help,import-order,local-files,restore,role}"],
 };
 
 const files = (...names: readonly string[]): string[] => names.map((name) => `test/${name}.test.ts`);

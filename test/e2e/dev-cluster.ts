@@ -6,9 +6,9 @@ import { ANSWER_MS, until } from "./cluster.ts";
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 
 /** The first port of a row in which all ports of a dev cluster are free. */
-export async function freeBase(): Promise<number> {
+export async function freeBase(regions = 3): Promise<number> {
   for (let at = 20_000 + (process.pid % 300) * 30; at < 60_000; at += 30) {
-    const wanted = [0, 10, 20].flatMap((tens) =>
+    const wanted = Array.from({ length: regions }, (_, region) => 10 * region).flatMap((tens) =>
       [0, 1, 2].map((one) => ({ host: "127.0.0.1", port: at + tens + one, udp: one === 1, what: "" })),
     );
     const free = await checkPortsFree(wanted, "").then(

@@ -7,7 +7,7 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import { parseLogLine, prettyLine } from "../../runtime/logging/log-line.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { writeSecretFile } from "../node/cluster-file.ts";
-import { DEV_HOST, type DevNode, type DevPlan, nodeToml, planPath } from "./dev-plan.ts";
+import { DEV_HOST, type DevNode, type DevPlan, nodeToml, otherBasePort, planPath } from "./dev-plan.ts";
 
 // Starts and stops the processes of a dev cluster.
 
@@ -29,6 +29,8 @@ export interface DevCluster {
 
 // On busy machines, a start takes minutes. Ctrl-C ends the wait, and a node that ends is reported at once.
 const READY_TIMEOUT_MS = 300_000;
+/** The mean time between two questions to any nodes that are starting. Many nodes need the processors for their start. */
+const POLL_GAP_MS = 16;
 const STOP_TIMEOUT_MS = 10_000;
 const LOG_BYTES_MAX = 16 * 1024 ** 2;
 
@@ -55,7 +57,7 @@ export async function checkNotRunning(plan: DevPlan): Promise<void> {
   if (node)
     throw new CliError(
       EXIT.failed,
-      `this dev cluster runs already (${node.id} answers at ${node.url}): stop it where it was started (Ctrl-C), or use another directory and other ports: starling dev --data DIR --ports 7101`,
+      `this dev cluster runs already (${node.id} answers at ${node.url}): stop it where it was started (Ctrl-C), or use another directory and other ports: starling dev --data DIR --ports ${otherBasePort(plan)}`,
     );
 }
 
@@ -69,7 +71,7 @@ async function clusterIdAt(url: string): Promise<string | null> {
   }
 }
 
-/** Starts the three nodes; resolves when all are ready. Rejects, with none left running, when one doesn't get there or
+/** Starts the nodes; resolves when all are ready. Rejects, with none left running, when one doesn't get there or
  *  `cancelled` aborts. @param main the script that `starling` runs */
 export async function startDevCluster(
   plan: DevPlan,
@@ -83,7 +85,7 @@ export async function startDevCluster(
       { host: DEV_HOST, port: node.gossipPort, udp: true, what: `${node.id}'s gossip port` },
       { host: DEV_HOST, port: node.peerPort, udp: false, what: `${node.id}'s peer port` },
     ]),
-    "Stop the program that uses it, or choose other ports: starling dev --ports 7101",
+    `Stop the program that uses it, or choose other ports: starling dev --ports ${otherBasePort(plan)}`,
   );
   const children: Child[] = [];
   let ready = false;
@@ -98,7 +100,7 @@ export async function startDevCluster(
     return stopAll(children);
   };
   try {
-    await Promise.all(children.map((child) => waitUntilReady(child, cancelled)));
+    await Promise.all(children.map((child) => waitUntilReady(child, POLL_GAP_MS * children.length, cancelled)));
   } catch (error) {
     await stop();
     throw error;
@@ -137,7 +139,7 @@ function startChild(plan: DevPlan, node: DevNode, main: string): Child {
   return child;
 }
 
-/** Settings in the environment are for one node; here they would give three nodes the same port. The log's level may be
+/** Settings in the environment are for one node; here they would give all nodes the same port. The log's level may be
  *  the same for all. */
 function childEnvironment(): NodeJS.ProcessEnv {
   return Object.fromEntries(
@@ -158,7 +160,7 @@ function openLog(node: DevNode): { log: number; logStart: number } {
   return { log: openSync(path, "a", 0o600), logStart: isLong ? 0 : bytes };
 }
 
-async function waitUntilReady(child: Child, cancelled: AbortSignal): Promise<void> {
+async function waitUntilReady(child: Child, everyMs: number, cancelled: AbortSignal): Promise<void> {
   const deadline = Date.now() + READY_TIMEOUT_MS;
   while (Date.now() < deadline) {
     if (cancelled.aborted) throw new CliError(EXIT.failed, "stopped before it was ready");
@@ -168,7 +170,7 @@ async function waitUntilReady(child: Child, cancelled: AbortSignal): Promise<voi
         ...logEnd(child),
       ]);
     if (await isReady(child.node)) return;
-    await new Promise((resolve) => setTimeout(resolve, 50));
+    await new Promise((resolve) => setTimeout(resolve, everyMs));
   }
   throw new CliError(EXIT.failed, `${child.node.id} was not ready within 5 minutes: see ${logPath(child.node)}`);
 }

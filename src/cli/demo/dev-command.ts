@@ -10,13 +10,15 @@ import type { DevCluster, DevListener } from "./dev-cluster.ts";
 import { checkNotRunning, removeDevData, startDevCluster } from "./dev-cluster.ts";
 import { nameDevIssuer, startDevIssuer } from "./dev-issuer.ts";
 import { changeRules, type NetworkRules, withCuts } from "./dev-network.ts";
-import { ensurePlan, readPlan } from "./dev-plan.ts";
+import { checkBasePort, ensurePlan, readPlan } from "./dev-plan.ts";
+import { devDelaysMs, parseRegionCount, REGIONS_MAX, REGIONS_MIN } from "./dev-regions.ts";
 
 // `starling dev`: a cluster of several regions on one machine, for trying things out.
 
 interface DevOptions {
   readonly data: string;
   readonly ports?: string;
+  readonly regions?: string;
   readonly fresh?: boolean;
   readonly latency?: string;
 }
@@ -24,11 +26,15 @@ interface DevOptions {
 /** @param main the script that runs `starling`, with which each node is started as a separate process */
 export function devCommand(main: string): Command {
   const command = new Command("dev")
-    .description("run a whole cluster on this machine: three regions (eu, us, ap), one process for each")
+    .description("run a whole cluster on this machine: three regions (eu, us, ap) or more, one process for each")
     .addOption(new Option("--data <dir>", "where the data lives").default(".starling"))
     .option(
       "--ports <base>",
       "first port; each further region uses ports ten higher (default: 7001, or the ports of last time)",
+    )
+    .option(
+      "--regions <n>",
+      `start ${REGIONS_MIN} to ${REGIONS_MAX} regions, with the delays between their cities (default: 3 without delays, or the regions of last time)`,
     )
     .option("--fresh", "delete the data of this directory's dev cluster first")
     .option("--latency <pairs>", "delay between regions in ms, such as eu-us=80,eu-ap=160")
@@ -55,6 +61,7 @@ export function devCommand(main: string): Command {
     command,
     ["start, or continue with the data of last time", "dev"],
     ["start over with delays between regions", "dev --fresh --latency eu-us=80,eu-ap=160,us-ap=200"],
+    ["twelve regions round the world", "dev --regions 12 --data .starling/world"],
     ["cut ap off, then undo it", "dev cut ap && starling dev heal"],
   );
   withExamples(cut, ["eu is alone", "dev cut eu"], ["eu and us reach each other only through ap", "dev cut eu us"]);
@@ -81,15 +88,20 @@ async function changeNetwork(
 
 async function runDev(options: DevOptions, main: string, out: Output): Promise<void> {
   const dataDir = resolve(options.data);
-  const delays = options.latency === undefined ? null : parseLatency(options.latency);
+  // All options are checked before --fresh deletes anything.
+  const chosenMs = options.latency === undefined ? {} : parseLatency(options.latency);
+  const regionCount = options.regions === undefined ? null : parseRegionCount(options.regions);
+  const basePort = options.ports === undefined ? null : checkBasePort(Number(options.ports), regionCount);
   const before = readPlan(dataDir);
   if (before) await checkNotRunning(before);
   if (before && options.fresh) removeDevData(before);
-  const plan = ensurePlan(dataDir, options.ports === undefined ? null : Number(options.ports));
+  const plan = ensurePlan(dataDir, basePort, regionCount);
+  const delayMs = devDelaysMs(plan.regionCount, chosenMs);
 
   const stopping = stopRequest();
   const startedMs = Date.now();
-  if (!out.json) out.line(`starting eu, us and ap with their data in ${options.data} …`);
+  const regions = plan.regionCount === null ? "eu, us and ap" : `${plan.regionCount} regions`;
+  if (!out.json) out.line(`starting ${regions} with their data in ${options.data} …`);
   const noSignIn = (error: Error): null => {
     out.note(`nobody can sign in with the trial issuer: ${error.message}`);
     return null;
@@ -103,7 +115,7 @@ async function runDev(options: DevOptions, main: string, out: Output): Promise<v
   try {
     const issuer = trial && (await nameDevIssuer(plan, trial.issuer.url).then(() => trial.issuer.url, noSignIn));
     const urls = plan.nodes.map(({ url }) => url);
-    if (delays) await changeRules(urls, (rules) => ({ ...rules, delayMs: delays }));
+    if (Object.keys(delayMs).length > 0) await changeRules(urls, (rules) => ({ ...rules, delayMs }));
     tellReady(out, cluster, issuer, Date.now() - startedMs);
     await Promise.race([stopping.requested, allGone(cluster)]);
   } finally {
@@ -136,7 +148,7 @@ function here(folder: string, file: string): string {
 
 async function allGone(cluster: DevCluster): Promise<void> {
   await cluster.gone;
-  throw new CliError(EXIT.failed, "all three nodes have ended");
+  throw new CliError(EXIT.failed, "all nodes have ended");
 }
 
 function tellReady(out: Output, { plan }: DevCluster, issuer: string | null, tookMs: number): void {
@@ -161,10 +173,12 @@ function tellReady(out: Output, { plan }: DevCluster, issuer: string | null, too
       `To operate: ${out.color.green(`${base}/console/`)}   nodes, conflicts, policies, records`,
       ...(issuer ? [`To sign in: ${issuer}/token?name=ada   for trials only: it takes any name`] : []),
       "In another terminal:",
-      `  npx starling tour${flag}`,
+      nodes.length > REGIONS_MIN
+        ? `  npx starling dev cut eu us${flag}   # the console shows the detour`
+        : `  npx starling tour${flag}`,
       `  curl -X PUT -d 'hello from eu' ${base}/v1/kv/demo/greeting`,
       `  curl ${us}/v1/kv/demo/greeting`,
-      "Ctrl-C stops all three; the data stays.",
+      "Ctrl-C stops all nodes; the data stays.",
     ]);
   });
 }

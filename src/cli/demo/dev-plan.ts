@@ -2,16 +2,19 @@ import { join } from "node:path";
 import { fromHex, toHex } from "../../core/kernel/bytes.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { makeOwnCluster, readIfThere, writeSecretFile } from "../node/cluster-file.ts";
+import { devSites, parseRegionCount } from "./dev-regions.ts";
 
 // The plan of a dev cluster: its nodes, regions and ports. It is stored, so that the next start finds the same cluster.
 
-/** The plan of a dev cluster: three regions on one machine. It is made once, and kept in `dev.json` beside the data. */
+/** The plan of a dev cluster: several regions on one machine. It is made once, and kept in `dev.json` beside the data. */
 export interface DevPlan {
   readonly dataDir: string;
   readonly clusterId: string;
   /** The salt in hex. */
   readonly salt: string;
   readonly basePort: number;
+  /** What `--regions` asked for. Null without it: three regions, with no delays between them. */
+  readonly regionCount: number | null;
   readonly nodes: readonly DevNode[];
 }
 
@@ -25,9 +28,9 @@ export interface DevNode {
   readonly url: string;
 }
 
-export const DEV_REGIONS: readonly string[] = ["eu", "us", "ap"];
 export const DEV_HOST = "127.0.0.1";
 const BASE_PORT = 7001;
+const PORTS_PER_REGION = 10;
 
 export function planPath(dataDir: string): string {
   return join(dataDir, "dev.json");
@@ -41,8 +44,14 @@ export function readPlan(dataDir: string): DevPlan | null {
     const data: unknown = JSON.parse(text);
     if (typeof data === "object" && data !== null && "clusterId" in data && "salt" in data && "basePort" in data) {
       const { clusterId, salt, basePort } = data;
+      const regionCount = "regionCount" in data ? parseRegionCount(String(data.regionCount)) : null;
       if (typeof clusterId === "string" && typeof salt === "string" && fromHex(salt).length >= 16)
-        return makePlan(dataDir, { clusterId, salt, basePort: checkBasePort(Number(basePort)) });
+        return makePlan(dataDir, {
+          clusterId,
+          salt,
+          regionCount,
+          basePort: checkBasePort(Number(basePort), regionCount),
+        });
     }
   } catch {
     // told below: the file is not what we wrote
@@ -53,31 +62,44 @@ export function readPlan(dataDir: string): DevPlan | null {
   );
 }
 
-/** Reads the plan, or makes and stores it. @param basePort the first port; null means the ports of last time */
-export function ensurePlan(dataDir: string, basePort: number | null): DevPlan {
+/** Reads the plan, or makes and stores it. Null for the first port or for the number of regions means that of last time. */
+export function ensurePlan(dataDir: string, basePort: number | null, regions: number | null = null): DevPlan {
   const found = readPlan(dataDir);
-  const base = checkBasePort(basePort ?? found?.basePort ?? BASE_PORT);
-  if (found && found.basePort === base) return found;
+  if (found && regions !== null && regions !== found.nodes.length)
+    throw new CliError(
+      EXIT.usage,
+      `the dev cluster in ${dataDir} has ${found.nodes.length} regions, not ${regions}: add --fresh to delete its data, or --data DIR to keep it`,
+    );
+  const regionCount = regions ?? found?.regionCount ?? null;
+  const base = checkBasePort(basePort ?? found?.basePort ?? BASE_PORT, regionCount);
+  if (found && found.basePort === base && found.regionCount === regionCount) return found;
   const own = makeOwnCluster();
   const identity = found ?? { clusterId: own.id, salt: toHex(own.salt) };
-  const plan = makePlan(dataDir, { clusterId: identity.clusterId, salt: identity.salt, basePort: base });
+  const plan = makePlan(dataDir, { clusterId: identity.clusterId, salt: identity.salt, basePort: base, regionCount });
   const owners = plan.nodes.map(({ id, peerPort }) => ({ id, region: id, peer: `${DEV_HOST}:${peerPort}` }));
   const { clusterId, salt } = plan;
-  writeSecretFile(planPath(dataDir), `${JSON.stringify({ clusterId, salt, basePort: base, owners }, null, 2)}\n`);
+  const stored = { clusterId, salt, basePort: base, regionCount: regionCount ?? undefined, owners };
+  writeSecretFile(planPath(dataDir), `${JSON.stringify(stored, null, 2)}\n`);
   return plan;
 }
 
-function checkBasePort(port: number): number {
-  if (Number.isInteger(port) && port >= 1024 && port <= 65_535 - 22) return port;
+/** Returns a first port for a second cluster, which lies above those that this one has by default. */
+export function otherBasePort({ nodes }: DevPlan): number {
+  return BASE_PORT + 100 * Math.ceil((PORTS_PER_REGION * nodes.length) / 100);
+}
+
+export function checkBasePort(port: number, regionCount: number | null): number {
+  const portMax = 65_535 - 2 - PORTS_PER_REGION * (devSites(regionCount).length - 1);
+  if (Number.isInteger(port) && port >= 1024 && port <= portMax) return port;
   throw new CliError(
     EXIT.usage,
-    "--ports needs the first port, from 1024 to 65513; each further region uses ports ten higher",
+    `--ports needs the first port, from 1024 to ${portMax}; each further region uses ports ten higher`,
   );
 }
 
-function makePlan(dataDir: string, parts: { clusterId: string; salt: string; basePort: number }): DevPlan {
-  const nodes = DEV_REGIONS.map((id, at) => {
-    const clientPort = parts.basePort + 10 * at;
+function makePlan(dataDir: string, parts: Omit<DevPlan, "dataDir" | "nodes">): DevPlan {
+  const nodes = devSites(parts.regionCount).map(({ region: id }, at) => {
+    const clientPort = parts.basePort + PORTS_PER_REGION * at;
     return {
       id,
       dataDir: join(dataDir, id),
@@ -90,8 +112,12 @@ function makePlan(dataDir: string, parts: { clusterId: string; salt: string; bas
   return { dataDir, ...parts, nodes };
 }
 
+const NEAR = { profile: "local", syncInterval: "500ms", why: "One machine: failures show within seconds." };
+const FAR = { profile: "geo", syncInterval: "2s", why: "Round trips take as long as between the regions' cities." };
+
 /** Returns the configuration file of one node, which `starling node --config` accepts, too. */
 export function nodeToml(plan: DevPlan, node: DevNode): string {
+  const { profile, syncInterval, why } = plan.regionCount === null ? NEAR : FAR;
   const quoted = JSON.stringify;
   const owners = plan.nodes.map(
     ({ id, peerPort }) => `  { id = "${id}", region = "${id}", peer = "${DEV_HOST}:${peerPort}" },`,
@@ -107,8 +133,8 @@ bind = "${DEV_HOST}:${node.clientPort}"
 
 [gossip]
 bind = "${DEV_HOST}:${node.gossipPort}"
-# One machine: failures show within seconds.
-profile = "local"
+# ${why}
+profile = "${profile}"
 label = "dev-${plan.clusterId.slice(0, 8)}"
 
 [peer]
@@ -124,7 +150,7 @@ ${owners.join("\n")}
 ]
 
 [replication]
-sync_interval = "500ms"
+sync_interval = "${syncInterval}"
 
 [dev]
 enabled = true

@@ -56,6 +56,7 @@ const FURTHER: Readonly<Record<string, readonly [lat: number, lng: number]>> = {
   per: [-31.9, 116],
   lim: [-12, -77.1],
   hnl: [21.3, -157.9],
+  lis: [38.8, -9.1],
 };
 
 /** Fifty sites. The first three are `eu`, `us` and `ap`. */

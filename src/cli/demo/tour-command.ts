@@ -7,7 +7,9 @@ import type { ReachableNode } from "../framework/node-discovery.ts";
 import { listOwners } from "../framework/node-discovery.ts";
 import { tidily } from "../framework/signals.ts";
 import { formatCount, formatSpan } from "../output/format.ts";
+import { REGIONS_MIN } from "./dev-regions.ts";
 import { Narrator } from "./narrator.ts";
+import { SITES } from "./sites.ts";
 import type { TourStage } from "./tour-cities.ts";
 import { importRealCities } from "./tour-cities.ts";
 import { cutAndWrite, healAndCompare, prepareRecords, settleConflict } from "./tour-conflict.ts";
@@ -68,6 +70,12 @@ async function openStage(client: NodeClient, narrator: Narrator): Promise<TourSt
     throw new CliError(
       EXIT.failed,
       `${client.url} belongs to no dev cluster with eu, us and ap: start one with \`starling dev\``,
+    );
+  const planned = nodes.filter(({ id }) => SITES.some(({ region }) => region === id));
+  if (planned.length > REGIONS_MIN)
+    throw new CliError(
+      EXIT.failed,
+      `this dev cluster has ${planned.length} regions, so writes would go round the tour's cut: run the tour on one that was started without --regions`,
     );
   const stage = [home, near, far] satisfies ReachableNode[];
   const urls = stage.map(({ url }) => url);
