@@ -4,6 +4,7 @@ import { Ago, grouped, Table, Terminal, Waiting } from "../parts.tsx";
 import { type Cut, cutsOf, pairName } from "../region-cuts.ts";
 import type { NodeView, Status } from "../response-types.ts";
 import { Cuts } from "./cuts.tsx";
+import { Followers } from "./followers.tsx";
 import { LastHourOf } from "./last-hour.tsx";
 import { dataOf } from "./overview.tsx";
 
@@ -44,6 +45,7 @@ export function Nodes({ status }: { status: Watched<Status> }) {
         Writes wait to be sent to a node, or to come from it. Balancers send nothing to a node in maintenance; it goes
         on answering.
       </p>
+      <Followers status={data} />
       <LastHourOf nodes={nodes.map(({ id }) => id)} />
       <Matrix cuts={cutsOf(data.nodes)} />
       {data.dev && <Cuts nodes={data.nodes} />}

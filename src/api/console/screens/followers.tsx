@@ -1,0 +1,24 @@
+import { Ago, Table } from "../parts.tsx";
+import type { Status } from "../response-types.ts";
+
+/** Edge nodes, those without a link first. Nobody waits for one, so none is shown as a fault. */
+export function Followers({ status: { followers, node } }: { status: Status }) {
+  if (!followers) return null;
+  const sorted = followers.toSorted((a, b) => Number(a.linked) - Number(b.linked));
+  return (
+    <>
+      <h2>{followers.length === 1 ? "1 follower" : `${followers.length} followers`}</h2>
+      <Table heads={["follower", "region", `link, as ${node} sees it`, "last report", "says"]} label="Followers">
+        {sorted.map(({ id, region, linked, condition }) => (
+          <tr key={id}>
+            <th scope="row">{id}</th>
+            <td>{region}</td>
+            <td class={linked ? "good" : "unsure"}>{linked === null ? "not known" : linked ? "up" : "down"}</td>
+            <td>{condition ? <Ago at={condition.asOf} /> : "–"}</td>
+            <td>{condition?.checks.map(({ name, detail }) => `${name}: ${detail}`).join("; ") || "–"}</td>
+          </tr>
+        ))}
+      </Table>
+    </>
+  );
+}
