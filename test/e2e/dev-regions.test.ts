@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 import { chromium } from "playwright-core";
-import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from "vitest";
 import { MAIN } from "./cluster.ts";
 import { type DevCluster, freeBase, startDev } from "./dev-cluster.ts";
 
@@ -40,9 +40,8 @@ test("the tour says why it needs three regions", async () => {
   await expect(starling(cluster.urls[0], "tour")).rejects.toThrow("writes would go round the tour's cut");
 });
 
-test.skipIf(CHROMIUM === "")(
-  "a third region's map shows both ways round a cut (skipped without chromium)",
-  async () => {
+describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () => {
+  test("a third region's map shows both ways round a cut", async () => {
     const [eu, , , gru, syd] = cluster.urls;
     expect(await starling(eu, "dev", "cut", "gru", "syd")).toContain("cut: gru–syd");
     await fetch(`${syd}/v1/kv/demo/way`, { method: "PUT", body: "round the cut" });
@@ -62,5 +61,5 @@ test.skipIf(CHROMIUM === "")(
     await expect.poll(() => buttons.allInnerTexts(), SLOW).toEqual(["Cut ap – eu", "Join gru – syd"]);
     await starling(eu, "dev", "heal");
     await expect.poll(() => page.getByRole("cell", { name: "detour" }).count(), SLOW).toBe(0);
-  },
-);
+  });
+});

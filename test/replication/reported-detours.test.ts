@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { detoursOf } from "../../src/replica/status/detours.ts";
 
-test("neither a relay nor a writer that nobody reaches is reported as a detour", () => {
+test("neither a relay nor a writer that nobody reaches is reported as a detour, and nothing below level 4", () => {
   const all = ["eu1", "eu2", "us1", "us2", "ap1", "ap2"].map((id) => ({ id, region: id.slice(0, 2) }));
   const owners = { self: "eu1", featureLevel: 4, all, regions: new Map(all.map(({ id, region }) => [id, region])) };
   const peers = [
@@ -12,4 +12,6 @@ test("neither a relay nor a writer that nobody reaches is reported as a detour",
   ];
   const situation = [owners, peers] as unknown as Parameters<typeof detoursOf>;
   expect(detoursOf(...situation)).toEqual([{ from: "us1", via: "ap1" }]);
+  owners.featureLevel = 3;
+  expect(detoursOf(...situation)).toEqual([]);
 });
