@@ -131,8 +131,14 @@ function toldView(told: ReceivedHealthReport | undefined): View {
 /** Log entries that still have to go to the peer, and to come from it; null if unknown. */
 function lagView(peer: PeerSync | undefined): View {
   if (!peer) return null;
-  const { link, lagEntries, behindEntries, stalenessMs } = peer;
-  return { link, to: lagEntries, from: behindEntries, stalenessMs: stalenessMs && Math.ceil(stalenessMs) };
+  const { link, lagEntries, behindEntries, stalenessMs, via } = peer;
+  return {
+    link,
+    to: lagEntries,
+    from: behindEntries,
+    stalenessMs: stalenessMs && Math.ceil(stalenessMs),
+    via: via ?? undefined,
+  };
 }
 
 /** `GET /cluster/nodes`, and `/cluster/peers`, which leaves out this node. */

@@ -42,10 +42,12 @@ const check = z
     detail: z.string(),
   })
   .openapi("Check");
-const lag = z.object({ link: z.string(), to: known, from: known, stalenessMs: known.optional() }).openapi("Lag", {
-  description:
-    "`to`: entries that the other node lacks. `from`: entries that the other node has and the asked node lacks. `stalenessMs`: the asked node provably has all that the other one wrote longer ago.",
-});
+const lag = z
+  .object({ link: z.string(), to: known, from: known, stalenessMs: known.optional(), via: z.string().optional() })
+  .openapi("Lag", {
+    description:
+      "`to`: entries that the other node lacks. `from`: entries that the other node has and the asked node lacks. `stalenessMs`: the asked node provably has all that the other one wrote longer ago. `via`: the relay or detour from which the asked node takes these writes; absent if there is none.",
+  });
 const condition = z
   .object({
     asOf: time,
