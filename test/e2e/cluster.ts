@@ -244,13 +244,15 @@ ${this.#options.extra ?? ""}`;
 
   /** What this node's drivers let through, on all nodes. */
   async network(rules: { cut?: [string, string][]; delayMs?: Record<string, number> }): Promise<void> {
-    for (const { url } of this.nodes.filter((node) => node.process !== null)) {
+    const living = this.nodes.filter((node) => node.process !== null);
+    const told = living.map(async ({ url }) => {
       const response = await fetch(
         `${url}/v1/dev/network`,
         json("PUT", { cut: [], delayMs: {}, lossPercent: 0, ...rules }),
       );
       if (!response.ok) throw new Error(`network rules refused: ${await response.text()}`);
-    }
+    });
+    await Promise.all(told);
   }
 
   async digests(): Promise<NodeDigest[]> {

@@ -9,20 +9,25 @@ import type { Ended } from "./command.ts";
 import { earlierRelease, whyNotBuildable } from "./earlier-release.ts";
 import { expectEqual } from "./ledger-judge.ts";
 import { LifeCluster, type LifeNode, setPolicy } from "./life.ts";
+import { expectBoundedReads, untilRelayed } from "./relays.ts";
 import { UpgradeLoad } from "./upgrade-load.ts";
 
-// Six secured nodes of an earlier release, three of which vote, are upgraded by one command while clients write.
+// Secured nodes of an earlier release in three regions, three of which vote, are upgraded by one command while clients write.
 
 const RELEASES = [
   { commit: "3cde86f", level: 2 },
   { commit: "09f2954", level: 3 },
 ];
-const TEST_MS = 600_000;
+/** At least six, which is the least that use relays. E2E_UPGRADE_NODES=9 is the full size. */
+const NODES = Number(process.env.E2E_UPGRADE_NODES ?? 6);
+const REGIONS = ["eu", "us", "ap"];
+const TEST_MS = NODES * 100_000;
 
 /** With the usual pace of gossip: the quick one of other tests would keep a small machine busy with six nodes. */
 class SecuredCluster extends LifeCluster {
   constructor() {
     super(true);
+    this.hasOwnSessions = NODES > 6;
   }
 
   override add(id: string): Promise<LifeNode> {
@@ -31,13 +36,15 @@ class SecuredCluster extends LifeCluster {
 }
 
 /** @returns the former voter, which has been restarted after a change that its log lacks */
-async function sixWithFormerVoter(cluster: LifeCluster): Promise<LifeNode> {
+async function growWithFormerVoter(cluster: LifeCluster): Promise<LifeNode> {
   const first = await cluster.found("eu1");
   await cluster.autopilot(first, { votersMax: 3, deadAfterMs: 60_000 });
   for (const id of ["eu2", "us1"]) await cluster.join(id, first);
   const before = await cluster.voters(3);
   // A third region takes the vote of a node in eu.
   for (const id of ["ap1", "us2", "ap2"]) await cluster.join(id, first);
+  for (let i = cluster.nodes.size; i < NODES; i++)
+    await cluster.join(`${REGIONS[i % REGIONS.length]}${Math.floor(i / REGIONS.length) + 1}`, first);
   let now = before;
   const isSpread = async (): Promise<boolean> => {
     now = await cluster.voters(3);
@@ -127,7 +134,7 @@ describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
     if (why !== null) skip(`no upgrade from ${commit} is tried: ${why}`);
     cluster.main = await earlierRelease(commit);
     await once(machines.listen(0, "127.0.0.1"), "listening");
-    const former = await sixWithFormerVoter(cluster);
+    const former = await growWithFormerVoter(cluster);
     const asked = cluster.node("us2");
     const token = await tokenOf(cluster, asked);
     const env = { STARLING_NODE: asked.url, STARLING_TOKEN: token, STARLING_CA: cluster.authority };
@@ -142,7 +149,7 @@ describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
     );
     await load.rounds(3);
     const run = await starling("upgrade", "run", "--with", commandFor(machines), "--pause", "200ms");
-    expect(run, run.stderr).toMatchObject({ code: 0, stdout: expect.stringContaining("6 nodes are upgraded") });
+    expect(run, run.stderr).toMatchObject({ code: 0, stdout: expect.stringContaining(`${NODES} nodes are upgraded`) });
     if (level >= 3) expect(run.stderr).toMatch(/eu\d is the only holder of solo\.\d/);
     const mayRise = level < LEVEL_KNOWN;
     expect(run.stdout).toContain(mayRise ? "`starling upgrade finalize` raises the cluster" : "nothing to finalize");
@@ -151,17 +158,18 @@ describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
         ? { code: 0, stdout: expect.stringContaining(`feature level ${LEVEL_KNOWN}`) }
         : { code: 4, stderr: expect.stringContaining(`the feature level is ${level} already`) },
     );
-    await load.rounds(3);
+    const nodes = cluster.living.map(({ id, url }) => ({ name: id, url }));
+    await untilRelayed(nodes);
+    await Promise.all([expectBoundedReads(nodes), load.rounds(3)]);
     await load.stop();
+    console.log(
+      `upgrade of ${NODES} nodes from ${commit}: ${load.confirmed} writes confirmed, ${load.failed.length} failed`,
+    );
     expect(load.failed).toEqual([]);
 
-    expect(cluster.living.map(({ process }) => process?.spawnargs[1])).toEqual(new Array(6).fill(MAIN));
+    expect(cluster.living.map(({ process }) => process?.spawnargs[1])).toEqual(new Array(NODES).fill(MAIN));
     expect(await cluster.memberOf(asked, former.id)).toMatchObject({ role: "none", state: "active" });
     for (const node of cluster.living) await until(`${node.id} is healthy`, () => isHealthy(node), 30_000);
-    await expectEqual(
-      cluster.living.map(({ id, url }) => ({ name: id, url })),
-      load.ledger,
-      [run.stderr],
-    );
+    await expectEqual(nodes, load.ledger, [run.stderr]);
   });
 });

@@ -16,6 +16,8 @@ export class UpgradeLoad {
   readonly ledger = new Ledger();
   /** Requests that the client library gave up. */
   readonly failed: string[] = [];
+  /** Writes that were acknowledged. */
+  confirmed = 0;
   readonly #rounds: number[];
   readonly #running: Promise<void>[];
   #isStopping = false;
@@ -32,11 +34,14 @@ export class UpgradeLoad {
       try {
         await bucket.at(key).set(key);
         this.ledger.set(key, key);
+        this.confirmed += 1;
         await bucket.at("count/all").edit((count) => count.increment());
         this.ledger.count("count/all", 1);
+        this.confirmed += 1;
         if (round % 3 === 0) {
           await deleteOnceSeen(bucket.at(key));
           this.ledger.set(key, null);
+          this.confirmed += 1;
         }
       } catch (error) {
         this.failed.push(`${key}: ${error}`);
