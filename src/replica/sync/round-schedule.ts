@@ -6,6 +6,11 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 // Which peers get a round of anti-entropy. In a large cluster watermarks prove that nothing is missing, so a node compares with one peer
 // in each interval: in turn with a node of its region, and with any node.
 
+/** When the writes have ended, each node compares with all peers. The more peers there are, the longer a pause must be to count as that
+ *  end. Otherwise each lull costs a round for each pair of nodes, and on busy machines these rounds cause the next lull. */
+const PEERS_PER_QUIET_INTERVAL = 5;
+const QUIET_INTERVALS_MAX = 5;
+
 export interface RoundPeer {
   readonly node: NodeId;
   readonly region: Region;
@@ -68,7 +73,8 @@ export class RoundSchedule {
   #isQuiet(nowMs: number): boolean {
     const logPos = this.#o.logPos();
     if (logPos !== this.#quiet.logPos) this.#quiet = { logPos, sinceMs: nowMs };
-    return nowMs - this.#quiet.sinceMs >= this.#o.syncIntervalMs;
+    const intervals = Math.min(Math.ceil(this.#o.peers().length / PEERS_PER_QUIET_INTERVAL), QUIET_INTERVALS_MAX);
+    return nowMs - this.#quiet.sinceMs >= intervals * this.#o.syncIntervalMs;
   }
 
   /** The peer whose last round is longest ago. Among equals it is the next by name, so that not all nodes begin with the same one. */
