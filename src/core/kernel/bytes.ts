@@ -26,10 +26,24 @@ function asciiBytes(text: string): Uint8Array | null {
   return out;
 }
 
+/** V8 makes a chain of the parts of a longer text, which costs more than the decoder's call. */
+const FLAT_TEXT = 12;
+
+/** Null for long text, and for what isn't ASCII. */
+function shortAsciiOf(bytes: Uint8Array): string | null {
+  if (bytes.length > FLAT_TEXT) return null;
+  let text = "";
+  for (const byte of bytes) {
+    if (byte >= 128) return null;
+    text += String.fromCharCode(byte);
+  }
+  return text;
+}
+
 /** Throws InputError on bytes that are not UTF-8. */
 export function fromUtf8(bytes: Uint8Array): string {
   try {
-    return strictDecoder.decode(bytes);
+    return shortAsciiOf(bytes) ?? strictDecoder.decode(bytes);
   } catch {
     throw new InputError("not-utf8", "text must be valid UTF-8");
   }

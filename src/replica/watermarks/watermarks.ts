@@ -53,6 +53,8 @@ export class Watermarks {
   #others: readonly Owner[];
   /** The earliest of `#reached`; null if an owner has none. Undefined if it must be found again. */
   #oldest: Instant | null | undefined;
+  /** The last result of `#pastDigest`, which each pong needs. Null if it must be found again. */
+  #past: { readonly actor: ActorId; readonly digest: number | null } | null = null;
 
   constructor(options: WatermarksOptions) {
     this.#o = options;
@@ -89,8 +91,11 @@ export class Watermarks {
   }
 
   #pastDigest(): number | null {
-    const { owners, actor } = this.#o;
-    return this.#digests.past((node) => (node === owners.self ? actor() : this.#reached.get(node)?.watermark?.actor));
+    const actor = this.#o.actor();
+    const presentOf = (node: NodeId): ActorId | undefined =>
+      node === this.#o.owners.self ? actor : this.#reached.get(node)?.watermark?.actor;
+    if (this.#past?.actor !== actor) this.#past = { actor, digest: this.#digests.past(presentOf) };
+    return this.#past.digest;
   }
 
   // ---- receiving
@@ -134,6 +139,7 @@ export class Watermarks {
   /** To be called after each commit, with the nodes that wrote it. */
   committed(writers: ReadonlySet<NodeId>): void {
     this.#digests.committed(writers);
+    this.#past = null;
     let hasAdvanced = false;
     for (const [node, pending] of this.#pending) hasAdvanced = this.#advance(node, pending) || hasAdvanced;
     if (hasAdvanced) this.#waiters.check(ALL);
@@ -143,8 +149,10 @@ export class Watermarks {
     const reached = pending.takeReached();
     if (pending.isEmpty) this.#pending.delete(node);
     if (!reached) return false;
+    const before = this.#reached.get(node);
     this.#reached.set(node, reached);
-    this.#oldest = undefined;
+    if (before?.watermark?.actor !== reached.watermark?.actor) this.#past = null;
+    if (!this.#oldest || this.#oldest === before?.made) this.#oldest = undefined;
     return true;
   }
 
@@ -154,6 +162,7 @@ export class Watermarks {
     const former = this.#others.filter(({ id }) => !owners.regions.has(id));
     this.#others = owners.others;
     this.#oldest = undefined;
+    this.#past = null;
     for (const { id } of former) {
       const last = this.#reached.get(id)?.made;
       this.#reached.delete(id);

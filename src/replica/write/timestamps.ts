@@ -15,6 +15,8 @@ const QUIET_MS = 10_000;
 /** If a clock is set ahead while there is no other clock to compare it with, it is believed after this time. Longer: after a correction,
  *  ended records stay on the disk for longer; shorter: whoever set the clock wrongly has less time to notice. */
 const BELIEVED_AFTER_MS = 3_600_000;
+/** A reading sorts all clocks. Beyond this number of them it doesn't follow each sample, or its cost would grow with their square. */
+const READINGS_PER_HEARTBEAT = 8;
 
 /** Makes the stamps of this node's writes, and judges whether its clock can be trusted for them. */
 export class Timestamper {
@@ -28,6 +30,7 @@ export class Timestamper {
   /** When the clock was last found to be off, while the log has a warning that has not ended. */
   #lastOffMs: number | null = null;
   #hasAgreed = false;
+  #unreadSamples = 0;
 
   constructor(env: Pick<Env, "clock" | "log">, maxDriftMs: number) {
     this.#env = env;
@@ -72,7 +75,9 @@ export class Timestamper {
     if (!sample) return;
     this.#watch.note(sample);
     this.#hasAgreed ||= Math.abs(sample.offsetMs) <= this.#maxDriftMs;
-    this.#read();
+    this.#readAtWallMs = null;
+    this.#unreadSamples += 1;
+    if (this.#unreadSamples * READINGS_PER_HEARTBEAT >= this.#reading.clocks) this.#read();
   }
 
   /** True once a peer had the same time, or enough clocks are known to correct this one. */
@@ -108,6 +113,7 @@ export class Timestamper {
     if (!isAhead || now.monotonicMs - this.#steady.monotonicMs > BELIEVED_AFTER_MS) this.#steady = now;
     this.#reading = this.#watch.read(now);
     this.#readAtWallMs = now.wallMs;
+    this.#unreadSamples = 0;
     this.#warn(now.monotonicMs);
   }
 
