@@ -329,6 +329,11 @@ export class Replica implements ReplicaApi {
     return statusOf({ ...this.#parts, partitions: this.#partitions, readiness: this.readiness });
   }
 
+  /** What watermarks prove of each partition. For the simulator's checker. */
+  stable(): Partition["stable"][] {
+    return this.#partitions.map(({ stable }) => stable);
+  }
+
   badEntries(): BadEntry[] {
     return badEntriesOf(this.#partitions);
   }

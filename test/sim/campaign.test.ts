@@ -28,8 +28,8 @@ describe("the program", () => {
     const { code, lines } = await run("--seeds", "1..2", "--json", ...BRIEFLY);
     const parsed = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
     expect(parsed.map((line) => Object.keys(line))).toEqual([
-      ["seed", "ok", "traceHash", "events", "virtualMs", "operations", "homes", "moves"],
-      ["seed", "ok", "traceHash", "events", "virtualMs", "operations", "homes", "moves"],
+      ["seed", "ok", "traceHash", "events", "virtualMs", "operations", "homes", "moves", "proofs"],
+      ["seed", "ok", "traceHash", "events", "virtualMs", "operations", "homes", "moves", "proofs"],
       ["seeds", "failed", "seedsPerCoreHour", "wallMs"],
     ]);
     expect(parsed.map(({ seed }) => seed)).toEqual([1, 2, undefined]);

@@ -15,6 +15,8 @@ const HELP = `Simulates whole clusters under faults, and checks them.
       --nodes N --regions N --hours H           instead of what the seed draws
       --clients N --until-ms N                  likewise; as a shrunk failure is replayed
       --faults a,b                              these, or none, instead of those that the seed draws
+      --more-faults a,b                         these, beside those that the seed draws
+      --heartbeat-ms N                          instead of the 1 to 15 s that the seed draws
       --shrink                                  reduces each failure, and prints the command that replays it
       --secured yes|no                          with tokens and encrypted gossip, as every fifth seed is
       --promises a,b                            customers who rely on these, on all, or on none
@@ -93,6 +95,8 @@ function parse(args: readonly string[]): Asked | string {
     clients: text,
     "until-ms": text,
     faults: text,
+    "more-faults": text,
+    "heartbeat-ms": text,
     secured: text,
     promises: text,
     homes: text,
@@ -108,7 +112,7 @@ function parse(args: readonly string[]): Asked | string {
     const range = values.seeds ?? values.seed;
     if (values.help || range === undefined) return HELP;
     const [first, last] = seedsOf(range);
-    const until = values["until-ms"];
+    const { "until-ms": until, "more-faults": more, "heartbeat-ms": heartbeat } = values;
     const plan = {
       ...(values.nodes !== undefined && { nodes: within("nodes", values.nodes, 1, 12) }),
       ...(values.regions !== undefined && { regions: within("regions", values.regions, 1, 3) }),
@@ -118,6 +122,8 @@ function parse(args: readonly string[]): Asked | string {
       ...(values.clients !== undefined && { clients: within("clients", values.clients, 1, 32) }),
       ...(until !== undefined && { untilMs: within("until-ms", until, 1, 3_600_000_000) }),
       ...(values.faults !== undefined && { faults: faultsOf(values.faults) }),
+      ...(more !== undefined && { moreFaults: faultsOf(more) }),
+      ...(heartbeat !== undefined && { heartbeatMs: within("heartbeat-ms", heartbeat, 100, 60_000) }),
       ...(values.secured !== undefined && { secured: isYes("secured", values.secured) }),
       ...(values.homes !== undefined && { homes: isYes("homes", values.homes) }),
       ...(values.moves !== undefined && { moves: isYes("moves", values.moves) }),
@@ -175,10 +181,12 @@ function within(name: string, text: string, min: number, max: number): number {
   return value;
 }
 
-function jsonLine({ seed, ok, traceHash, events, virtualMs, operations, violations, plan, moves }: SimResult): string {
+function jsonLine(result: SimResult): string {
+  const { seed, ok, traceHash, events, virtualMs, operations, violations, plan, moves, proofs } = result;
   const [first] = violations;
   const violation = first && `${first.invariant}: ${first.text}`;
-  return JSON.stringify({ seed, ok, traceHash, events, virtualMs, operations, homes: homesOf(plan), moves, violation });
+  const homes = homesOf(plan);
+  return JSON.stringify({ seed, ok, traceHash, events, virtualMs, operations, homes, moves, proofs, violation });
 }
 
 function textLine({ seed, ok, traceHash, events, virtualMs, operations, plan, moves }: SimResult): string {

@@ -99,6 +99,10 @@ export interface PlanOptions {
   readonly busyMs?: number;
   /** Only these, all of them; a random subset otherwise. */
   readonly faults?: readonly Fault[];
+  /** These, beside those that the seed draws. */
+  readonly moreFaults?: readonly Fault[];
+  /** Seeds draw slow heartbeats, which cost less. But stability takes three of them, and a detour five. */
+  readonly heartbeatMs?: number;
   readonly clients?: number;
   /** Every fifth seed is. */
   readonly secured?: boolean;
@@ -162,13 +166,14 @@ export function drawPlan(options: PlanOptions): Plan {
   const promises = options.promises ?? drawnPromises;
   const drawnFaults = shuffle([...FAULTS], rng).slice(0, rng.below(6));
   const usual = ofMoves ? [...ofMoves.strains, ...drawnFaults.slice(0, 1)] : strained ? strain : drawnFaults;
-  const chosen = options.faults ?? [...new Set([...usual, ...(outline?.faults ?? [])])];
+  const chosen = options.faults ?? [...new Set([...usual, ...(outline?.faults ?? []), ...(options.moreFaults ?? [])])];
   const drawnClients = 2 + rng.below(3);
   const clients = Array.from({ length: options.clients ?? drawnClients }, (_, i) => ({
     home: (nodes[i % nodes.length] as NodeSpec).name,
     habits: drawHabits(rng),
   }));
-  const pace = isBrief ? BRIEF_PACE : drawPace(rng, small, nodes.length);
+  const drawnPace = isBrief ? BRIEF_PACE : drawPace(rng, small, nodes.length);
+  const pace = { ...drawnPace, heartbeatMs: options.heartbeatMs ?? drawnPace.heartbeatMs };
   const { near, keys } = chosen.includes("limits") ? drawNear(rng) : { near: null, keys: [] };
   const home = outline && drawHome(options.seed, outline, nodes, promises);
   return {

@@ -181,6 +181,8 @@ export function commandOf({ seed, small, ...options }: PlanOptions): string {
     clients,
     hours: busyMs === undefined ? undefined : busyMs / 3_600_000,
     faults: faults && (faults.join(",") || "none"),
+    "more-faults": faults ? undefined : options.moreFaults?.join(",") || undefined,
+    "heartbeat-ms": options.heartbeatMs,
     secured: secured === undefined ? undefined : secured ? "yes" : "no",
     promises: promises && (promises.join(",") || "none"),
     homes: homes === undefined ? undefined : homes ? "yes" : "no",

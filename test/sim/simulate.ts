@@ -24,6 +24,7 @@ import { drawPlan } from "./plan.ts";
 import { Replicas, type SimReplica } from "./replicas.ts";
 import { RunTables } from "./run-tables.ts";
 import { commandOf } from "./shrink.ts";
+import { type ProofCounts, StabilityWatch } from "./stability-watch.ts";
 import { Tally } from "./tally.ts";
 import type { TraceEvent } from "./trace.ts";
 import { Verdict } from "./verdict.ts";
@@ -39,6 +40,7 @@ export interface SimResult {
   readonly operations: number;
   /** Moves of the clients' bucket that have finished. */
   readonly moves: number;
+  readonly proofs: ProofCounts;
   readonly violations: readonly Violation[];
   /** For people: what was broken, how to replay it, the last events per node. */
   readonly report: () => string;
@@ -84,6 +86,7 @@ class Run {
   readonly #moves: MoveWatch;
   readonly #operator: Operator | null;
   readonly #verdict: Verdict;
+  readonly #stability: StabilityWatch;
   #hasHome = false;
 
   constructor(plan: Plan, onEvent: ((event: TraceEvent) => void) | undefined) {
@@ -142,6 +145,7 @@ class Run {
     const [cluster, replicas, history, violations] = [this.#cluster, this.#replicas, this.#history, this.#violations];
     const judged = { keys: plan.keys, stays: this.#moves.stays, tally: this.#tally, tables: this.#tables };
     this.#verdict = new Verdict({ cluster, replicas, history, violations, ...judged });
+    this.#stability = new StabilityWatch(cluster, replicas, violations);
     // Beside queued writes: per peer 32 frames under way and a few requests, and the node's own work.
     const queueDepth = plan.queuedWrites + 40 * plan.nodes.length;
     const bounds = { queueDepth, earlyEntries: 64 * 1_024 };
@@ -173,6 +177,7 @@ class Run {
     this.#hasHome = home !== null;
     const token = this.#plan.isSecured ? await this.#makeToken() : null;
     await this.#customers.prepare(kernel.nowMs);
+    void this.#stability.run(this.#plan.pace.heartbeatMs);
     trouble.start(this.#plan);
     const untilMs = kernel.nowMs + this.#plan.busyMs;
     this.#customers.start(untilMs);
@@ -348,6 +353,7 @@ class Run {
       virtualMs: Math.round(kernel.nowMs),
       operations: this.#history.writes.length + this.#history.reads.length,
       moves: this.#moves.finished,
+      proofs: this.#stability.counts,
       violations: list,
       report: () => this.#report(options, list, count),
       plan: this.#plan,

@@ -68,8 +68,9 @@ export interface DiskState {
   /** peer and partition → the vector that it was last said to have. */
   readonly acks: Map<string, Uint8Array>;
   isCommitting: boolean;
-  /** How often it was put back or emptied. */
+  /** How often it was put back or emptied, and when last. */
   setbacks: number;
+  setbackMs: number;
   readonly states: Map<KeyId, RowState[]>;
 }
 
@@ -91,6 +92,7 @@ export function newDisk(): DiskState {
     acks: new Map(),
     isCommitting: false,
     setbacks: 0,
+    setbackMs: Number.NEGATIVE_INFINITY,
     states: new Map(),
   };
 }

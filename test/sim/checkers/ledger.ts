@@ -119,6 +119,7 @@ export class Ledger implements DiskObserver {
     this.disks.arrive(node);
     const disk = this.disk(node);
     disk.setbacks += 1;
+    disk.setbackMs = this.#nowMs();
     this.disks.losing(() => {
       disk.vectors = vectorsOf(after.vectors);
     });
