@@ -30,7 +30,7 @@ export const ofTheDocuments: readonly Mutant[] = [
     "every((vector) => vector || dot)",
   ]),
   stored("document-dropped-before-all-know", BY_PARTS, [
-    "every((levelled) => levelled?.reaches(vector))",
-    "every((levelled) => levelled || vector)",
+    "every((known) => known?.reaches(vector))",
+    "every((known) => known || vector)",
   ]),
 ];

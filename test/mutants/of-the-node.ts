@@ -74,7 +74,7 @@ const ofReplication: readonly Mutant[] = [
     "      (isEven ? even : differing).push(partition);",
     "      (isEven || partition % 2 === 1 ? even : differing).push(partition);",
   ]),
-  peers("never-below-the-floor", BY_DISKS, [
+  inFile("src/replica/sync/comparison.ts")("never-below-the-floor", BY_DISKS, [
     'return mine.reaches(VersionVector.decode(floor)) ? "behind" : "below-floor";',
     'return floor.length >= 0 ? "behind" : "below-floor";',
   ]),

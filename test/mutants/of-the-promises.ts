@@ -17,7 +17,7 @@ const ofEnds: readonly Mutant[] = [
     "return aheadMs === null ? now.wallMs : now.wallMs;",
   ]),
   sure("promise-prolonged-is-removed", drawn(292), [
-    "return nowMs - (env.clock.monotonicMs() - shown.askedMs) - 2 * maxDriftMs;",
+    "return nowMs - (env.clock.monotonicMs() - Math.max(shownMs, p?.stable?.completeMs ?? NEVER)) - 2 * maxDriftMs;",
     "return nowMs;",
   ]),
   keeper("promise-table-lacks-rows-after-a-wrong-clock", drawn(52), [
@@ -101,7 +101,7 @@ const ofReaders: readonly Mutant[] = [
     "promise-quorum-counts-emptied-disks",
     drawn(136),
     ["if (isCaughtUp) return vectors;", "if (isCaughtUp || vectors) return vectors;"],
-    ["...(peers.isCaughtUp ? [this.#self] : []),", "this.#self,"],
+    ["...(peers.countsIn(partitions) ? [this.#self] : []),", "this.#self,"],
   ),
 ];
 

@@ -1,38 +1,62 @@
-// Plausible wrong forms of watermarks, and of the reads that rely on them.
+// Plausible wrong forms of watermarks, of the reads and decisions that rely on them, and of relays.
 
 import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
 const watermarks = inFile("src/replica/watermarks/watermarks.ts");
-const pending = inFile("src/replica/watermarks/pending.ts");
-const sender = inFile("src/replica/watermarks/sender.ts");
+const digests = inFile("src/replica/watermarks/digests.ts");
+const stability = inFile("src/replica/watermarks/stability.ts");
+const topology = inFile("src/replica/relay/topology.ts");
 
 const by = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/staleness.test.ts", named });
+const inRegions = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/many-regions.test.ts", named });
 
 export const ofTheWatermarks: readonly Mutant[] = [
-  pending("watermark-overtakes-entries", by(/entries don't come/), ["if (lacking.length > 0) break;", ""]),
-  pending("watermark-goes-on-after-a-gap", by(/only the last/), [
-    "[...before.lacking, ...risen].map(",
-    "[...risen].map(",
+  watermarks("watermark-overtakes-entries", by(/entries don't come/), [" && this.#o.runs.has(watermark);", ";"]),
+  inFile("src/replica/watermarks/pending.ts")("watermark-goes-on-after-a-gap", by(/only the last/), [
+    "this.#queue.pop();",
+    "timed = { ...(this.#queue.pop() ?? timed), made: timed.made };",
   ]),
   inFile("src/runtime/transport/link.ts")("watermark-too-young", by(/from its question/), [
     "onWatermark?.(pong.watermark, ping.sent);",
-    "onWatermark?.(pong.watermark, this.#now());",
+    "onWatermark?.(pong.watermark, instantOf(this.#env.clock));",
   ]),
-  sender("watermark-omits-removed-writers", by(/removed member/), [
-    "node === this.#owners.self || !this.#owners.regions.has(node);",
-    "node === this.#owners.self;",
+  digests("watermark-omits-removed-writers", by(/removed member/), [
+    "return addDigests(this.#former(),",
+    "return addDigests(this.ofOwners,",
   ]),
   watermarks("watermark-outlasts-a-removal", by(/removed member/), [
-    "else if (last.monotonicMs < reached.monotonicMs) this.#reached.set(node, last);",
-    "",
+    "{ made: last, watermark }",
+    "{ made, watermark }",
   ]),
-  watermarks("watermark-of-other-owners", by(/other owners/), [
-    "ownersHash === this.#ownersHash ? asked : null",
-    "ownersHash ? asked : null",
-  ]),
+  digests("watermark-of-other-owners", by(/other owners/), ["null)), this.ofOwners);", "null)), 0);"]),
   inFile("src/db/sql/materializer.ts")("bounded-sql-ignores-its-table", by(/what was just confirmed/), [
     "this.isReady && this.#applied >= noted &&",
     "this.isReady && noted >= 0 &&",
   ]),
+
+  stability("stable-ignores-lag", { sim: ["cut", "full-disk"] }, ["ageMs(made, now) + lagMs", "ageMs(made, now)"]),
+  stability("stable-is-complete-now", { sim: ["cut"] }, ["now.monotonicMs - completeAgeMs", "now.monotonicMs"]),
+  stability("stable-outlasts-a-disk", inRegions(/disk that went back/), [
+    "monotonicMs());\n    this.#clear();",
+    "monotonicMs());",
+  ]),
+  stability("stable-outlasts-its-owners", inRegions(/an owner lacks/), [
+    "options.owners.onChange(() => this.#clear());",
+    "",
+  ]),
+  digests("past-omits-earlier-runs", inRegions(/disk that went back/), [
+    "addDigests(this.#earlier(id, present), this.#name(id, present))",
+    "this.#name(id, present)",
+  ]),
+
+  inFile("src/replica/relay/source-link.ts")("relay-makes-watermarks-young", by(/round a cut/), [
+    "note.sincePingMs - ageMs",
+    "note.sincePingMs",
+  ]),
+  topology("relay-is-every-node", inRegions(/each region once/), [
+    "present.find(isOffering) ?? present[0] ?? self",
+    "self",
+  ]),
+  topology("relay-takes-no-detour", by(/round a cut/), ["return nearestOf(able)?.node ?? null;", "return null;"]),
 ];

@@ -108,6 +108,15 @@ describe("a read with maxStaleness", () => {
       expect(lateIn(await at("eu1")("GET /v1/kv/b/k?maxStaleness=2s&timeoutMs=0"))).toEqual(["us1"]);
     }));
 
+  it("counts each hop of a watermark that goes round a cut", () =>
+    withRegions(async (c, at) => {
+      c.kernel.links.setQuality("us", "ap", { delayMs: 700, jitterMs: 0 });
+      c.kernel.cut("eu", "ap");
+      await c.kernel.sleep(8_000);
+      expect((await at("eu1")("GET /v1/kv/b/k?maxStaleness=4s&timeoutMs=0")).status).toBe(404);
+      expect(lateIn(await at("eu1")("GET /v1/kv/b/k?maxStaleness=1400ms&timeoutMs=0"))).toEqual(["ap1"]);
+    }));
+
   it("has the writes of a node's earlier run", () =>
     withRegions(async (c, at) => {
       c.replica("eu1").owners.isSealed = true;
