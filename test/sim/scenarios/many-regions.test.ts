@@ -1,5 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { VersionVector } from "../../../crdt/index.ts";
+import { parseNodeId } from "../../../src/core/kernel/ids.ts";
+import type { Owner } from "../../../src/replica/types/replica-set.ts";
 import { clientAt } from "../../homes/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { newestState } from "../homes.ts";
@@ -9,6 +11,8 @@ import { inWorld, quantile, World } from "../world.ts";
 
 const NINE = { regions: 3, each: 3 };
 const THREE = { regions: 3, each: 1 };
+/** For tests in which the size of vectors plays no part. Most of a simulated node's work grows with the number of partitions. */
+const FEW_PARTITIONS = { tuning: () => ({ layout: { partitionBits: 3, leafBits: 4 } }) };
 
 const viaAt = (c: SimCluster, node: string, writer: string): string | null | undefined =>
   c
@@ -67,7 +71,7 @@ describe("nine nodes in three regions", () => {
     }));
 
   it("get round a relay that dies or takes nothing, and a cut's backlog crosses once", () =>
-    inWorld(new World(NINE), async (world) => {
+    inWorld(new World(NINE, 1, FEW_PARTITIONS), async (world) => {
       const { cluster: c, names } = world;
       const relay = viaAt(c, "eu-1", "us-1") ?? "eu-1";
       const others = names.filter((name) => name !== relay);
@@ -110,7 +114,7 @@ describe.each([
   ["nine", NINE],
 ])("%s nodes, while eu and ap can't reach each other", (_, shape) => {
   it("send writes round the cut, and decide as if it weren't there", () =>
-    inWorld(new World(shape), async (world) => {
+    inWorld(new World(shape, 1, FEW_PARTITIONS), async (world) => {
       const { cluster: c, names } = world;
       const eu = clientAt(c, "eu-1");
       const op = (key: string, one: object, headers = {}) => eu(`POST /v1/ops/b/${key}`, { ops: [one] }, headers);
@@ -143,10 +147,15 @@ describe.each([
 });
 
 describe("what watermarks prove together", () => {
-  const stableAt = (c: SimCluster, node: string) => c.replica(node).watermarks.ofAllOwners() !== null;
+  const stableAt = (c: SimCluster, node: string) =>
+    c
+      .replica(node)
+      .stable()
+      .some((stable) => stable !== null);
 
   it("is nothing while one node alone has the last entries of a disk that went back", () =>
     inWorld(new World(THREE), async ({ cluster: c }) => {
+      expect(stableAt(c, "eu-1")).toBe(true);
       const older = c.wholeImage("ap-1");
       c.replica("eu-1").owners.isSealed = true;
       await clientAt(c, "ap-1")("PUT /v1/kv/b/lost?w=2", 1);
@@ -157,7 +166,7 @@ describe("what watermarks prove together", () => {
       c.replica("ap-1").owners.isSealed = true;
       await c.kernel.sleep(10_000);
       expect((await clientAt(c, "eu-1")("GET /v1/kv/b/lost?maxStaleness=2s&timeoutMs=0")).status).toBe(404);
-      expect(stableAt(c, "eu-1")).toBe(false);
+      expect([stableAt(c, "eu-1"), c.replica("eu-1").watermarks.ofAllOwners()]).toEqual([false, null]);
       for (const name of c.names) c.replica(name).owners.isSealed = false;
       await c.until(() => stableAt(c, "eu-1"), 30_000, "all have the same past");
       expect((await clientAt(c, "eu-1")("GET /v1/kv/b/lost")).json).toBe(1);
@@ -176,5 +185,8 @@ describe("what watermarks prove together", () => {
       expect(await msUntil(c, isStable, 15_000)).toBeGreaterThanOrEqual(15_000);
       c.replica("ap-1").owners.isSealed = false;
       expect(await msUntil(c, isStable)).toBeLessThan(15_000);
+      await c.until(() => eu.stable()[partition]?.vector.reaches(vector) === true, 5_000, "watermarks prove it");
+      eu.owners.set([...eu.owners.all, { ...(eu.owners.all[0] as Owner), id: parseNodeId("new") }]);
+      expect(isStable()).toBe(false);
     }));
 });

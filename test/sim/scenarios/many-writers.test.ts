@@ -73,15 +73,15 @@ function withWriters(run: (c: SimCluster, others: Others) => Promise<void>): Pro
   });
 }
 
-async function fill(c: SimCluster, others: Others): Promise<void> {
+async function fill(others: Others, nodes = ["eu", "us"]): Promise<void> {
   const streams = others.everywhere();
-  for (const [i, node] of c.names.entries()) await others.push(node, i % 2 === 0 ? streams : streams.toReversed());
+  for (const [i, node] of nodes.entries()) await others.push(node, i % 2 === 0 ? streams : streams.toReversed());
 }
 
 describe("a reader of changes, with 45 writers", () => {
   it("gets a short token, and goes on without a snapshot at a node that got the entries in another order", () =>
     withWriters(async (c, others) => {
-      await fill(c, others);
+      await fill(others);
       for (const key of ["kept", "gone"]) await put(c, "eu", key, 1, "?w=all");
       const reader = new Follower();
       await reader.follow(c, "eu", 500);
@@ -95,9 +95,9 @@ describe("a reader of changes, with 45 writers", () => {
       expect(reader.records).toEqual(await shownAt(c, "us"));
     }));
 
-  it("waits a moment for entries that its token covers, and gets a snapshot if they don't come", () =>
+  it("waits a moment for entries that its token covers, and gets a snapshot if they don't come, or if as many others come", () =>
     withWriters(async (c, others) => {
-      await fill(c, others);
+      await fill(others, c.names);
       const early = [[others.entry(0, "b", "early")]];
       await others.push("eu", early);
       const [waiting, other] = [new Follower(), new Follower()];
@@ -106,22 +106,18 @@ describe("a reader of changes, with 45 writers", () => {
       await waiting.follow(c, "us", 500);
       await other.follow(c, "ap", 500);
       expect([waiting.told, other.told]).toEqual([[], ["snapshot  undefined"]]);
-    }));
 
-  it("gets a snapshot from a node that has as many entries of a writer, but other ones", () =>
-    withWriters(async (c, others) => {
-      await fill(c, others);
       await others.push("eu", [[others.entry(0, "b", "one")]]);
       await others.push("us", [[others.entry(0, "b", "two")]]);
       const reader = new Follower();
       await reader.follow(c, "eu", 500);
       await reader.follow(c, "us", 500);
-      expect(reader.told).toEqual(["snapshot  undefined", "record two 0"]);
+      expect(reader.told).toEqual(["snapshot  undefined", "record early 0", "record two 0"]);
     }));
 
   it("replaces at another node what its token covers, and nothing later", () =>
     withWriters(async (c, others) => {
-      await fill(c, others);
+      await fill(others);
       for (const key of ["seen", "changed"]) await put(c, "eu", key, "old", "?w=all");
       const reader = new Follower();
       await reader.follow(c, "eu", 500);
