@@ -51,7 +51,7 @@ export const CATALOG = {
       idleMinutes: [9, 2],
     },
   },
-  regions: { sizes: { nodesMin: [3, 3], nodesMax: [100, 9], troubleNodesMin: [100, 9], seconds: [15, 5] } },
+  regions: { sizes: { nodesMin: [3, 3], nodesMax: [100, 9], troubleNodesMin: [100, 9], seconds: [10, 5] } },
   control: {
     // With fewer than 2,000 `writesMin`, the p99 of one writer says nothing.
     sizes: { rounds: [3, 1], failovers: [12, 2], seconds: [10, 2], warmUp: [10_000, 500], writesMin: [2_000, 50] },

@@ -8,6 +8,7 @@ import { planOf, progress } from "./plan.ts";
 
 const SIZE = planOf("regions").sizes;
 const PER_SECOND = 5;
+const MORE_RUNS = 4;
 
 const SHAPES: readonly (Shape & { readonly acrossMax?: number })[] = [
   { regions: 3, each: 1 },
@@ -27,8 +28,10 @@ export async function run(): Promise<Report> {
       name: `${nodes} nodes, ${shape.regions} regions: ${figure.name}`,
     });
     await step(world, "founding", () => world.found());
-    figures.push(...(await step(world, "idle, then under load", () => calmFigures(world, shape.acrossMax))).map(named));
+    const calm = await step(world, "idle, then under load", () => calmFigures(world, shape.acrossMax));
+    figures.push(...calm.map(named));
     if (shape.each > 1 && nodes >= SIZE.troubleNodesMin) figures.push(...(await troubleFigures(world)).map(named));
+    else if (shape.each > 1) figures.push(...(await step(world, "more runs", () => runFigures(world))).map(named));
   }
   return {
     bench: "regions",
@@ -73,6 +76,28 @@ async function calmFigures(world: World, acrossMax: number | undefined): Promise
   ];
 }
 
+/** While a member is down, the cluster can't agree that any run has ended. A new run does to vectors what a restart does. */
+async function runFigures(world: World): Promise<Figure[]> {
+  const { cluster } = world;
+  const up = world.names.slice(0, -1);
+  const bytesOfWrite = async (): Promise<number> => {
+    await cluster.kernel.sleep(SIZE.seconds * 1_000);
+    const { writes, traffic } = await world.load(up, PER_SECOND, SIZE.seconds * 1_000);
+    return traffic.all.bytes / writes.length;
+  };
+  cluster.crash(world.names.at(-1) ?? "", "machine");
+  const beforeBytes = await bytesOfWrite();
+  for (let run = 0; run < MORE_RUNS; run++) {
+    for (const name of up) cluster.replica(name).actorRetirement.beginAnother();
+    await world.touchAll(up);
+  }
+  const aim = { atMost: Math.round(1.1 * beforeBytes) };
+  return [
+    { name: "bytes of a write, one member down", value: beforeBytes, unit: "B" },
+    { name: `the same after ${MORE_RUNS} more runs of each node`, value: await bytesOfWrite(), unit: "B", aim },
+  ];
+}
+
 async function troubleFigures(world: World): Promise<Figure[]> {
   const { names, cluster } = world;
   const faulty = await step(world, "a relay dies, and a region is cut off", () => loadWithFaults(world));
@@ -113,7 +138,7 @@ async function loadWithFaults(world: World): Promise<Load> {
     cluster.heal();
     cluster.start(relay);
   };
-  const [load] = await Promise.all([world.load(names, PER_SECOND, 20_000), faults()]);
+  const [load] = await Promise.all([world.load(names, PER_SECOND, 15_000), faults()]);
   return load;
 }
 
