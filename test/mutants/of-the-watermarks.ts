@@ -35,8 +35,14 @@ export const ofTheWatermarks: readonly Mutant[] = [
     "this.isReady && noted >= 0 &&",
   ]),
 
-  stability("stable-ignores-lag", { sim: ["cut", "full-disk"] }, ["ageMs(made, now) + lagMs", "ageMs(made, now)"]),
-  stability("stable-is-complete-now", { sim: ["cut"] }, ["now.monotonicMs - completeAgeMs", "now.monotonicMs"]),
+  stability("stable-ignores-lag", { sim: ["cut", "full-disk"], seeds: [1] }, [
+    "ageMs(made, now) + lagMs",
+    "ageMs(made, now)",
+  ]),
+  stability("stable-is-complete-now", { sim: ["cut"], seeds: [2] }, [
+    "now.monotonicMs - completeAgeMs",
+    "now.monotonicMs",
+  ]),
   stability("stable-outlasts-a-disk", inRegions(/disk that went back/), [
     "monotonicMs());\n    this.#clear();",
     "monotonicMs());",
@@ -45,7 +51,7 @@ export const ofTheWatermarks: readonly Mutant[] = [
     "options.owners.onChange(() => this.#clear());",
     "",
   ]),
-  digests("past-omits-earlier-runs", inRegions(/disk that went back/), [
+  digests("past-omits-earlier-runs", inRegions(/comes late/), [
     "addDigests(this.#earlier(id, present), this.#name(id, present))",
     "this.#name(id, present)",
   ]),

@@ -47,6 +47,8 @@ export class MutantRunner {
         recursive: true,
         filter: (path) => !path.endsWith(".json"),
       });
+    // src/package.ts finds its folder by the package's own name.
+    cpSync(join(root, "package.json"), join(this.#folder, "package.json"));
     mkdirSync(join(this.#folder, "out"));
     symlinkSync(join(root, "node_modules"), join(this.#folder, "node_modules"));
   }

@@ -172,6 +172,24 @@ describe("what watermarks prove together", () => {
       expect((await clientAt(c, "eu-1")("GET /v1/kv/b/lost")).json).toBe(1);
     }));
 
+  it("is nothing more once an entry of an earlier run comes late to one node", () =>
+    inWorld(new World(THREE, 1, FEW_PARTITIONS), async ({ cluster: c }) => {
+      const [older, eu, us] = [c.wholeImage("ap-1"), c.replica("eu-1"), c.replica("us-1")];
+      for (const { owners } of [eu, us]) owners.isSealed = true;
+      await clientAt(c, "ap-1")("PUT /v1/kv/b/late?w=node", 1);
+      const entries = c.image("ap-1")?.log.map(({ body }) => body) ?? [];
+      c.crash("ap-1");
+      c.restoreWhole("ap-1", older);
+      await c.startAll();
+      await c.kernel.sleep(8_000);
+      expect(eu.watermarks.ofAllOwners()).not.toBeNull();
+      c.replica("ap-1").owners.isSealed = true;
+      us.owners.isSealed = false;
+      await us.receive(entries);
+      await c.kernel.sleep(3_000);
+      expect(eu.watermarks.ofAllOwners()).toBeNull();
+    }));
+
   it("covers no entry that an owner lacks", () =>
     inWorld(new World(THREE), async ({ cluster: c }) => {
       const [eu, key] = [c.replica("eu-1"), { bucket: "b", key: "k" }];
