@@ -30,6 +30,8 @@ export async function run(): Promise<Report> {
     await step(world, "founding", () => world.found());
     const calm = await step(world, "idle, then under load", () => calmFigures(world, shape.acrossMax));
     figures.push(...calm.map(named));
+    // What follows can take an hour.
+    progress(calm.map(({ name, value, unit }) => `${name}: ${value?.toFixed(1)} ${unit}`).join("; "));
     if (shape.each > 1 && nodes >= SIZE.troubleNodesMin) figures.push(...(await troubleFigures(world)).map(named));
     else if (shape.each > 1) figures.push(...(await step(world, "more runs", () => runFigures(world))).map(named));
   }
@@ -41,7 +43,7 @@ export async function run(): Promise<Report> {
     method: [
       "whole simulated nodes with the default intervals and the profile geo, at the sites of real cities",
       `each node writes ${PER_SECOND} values of 100 bytes a second for ${SIZE.seconds} s; bytes are all that nodes send meanwhile, without TCP and TLS`,
-      "trouble: under the same load a relay dies and a region is cut off; then all nodes restart in turn, while each writes once a second",
+      "trouble: under the same load a relay dies and a region is cut off; then all nodes restart in turn, while each writes once in five seconds",
     ],
     figures,
   };
@@ -148,7 +150,7 @@ async function restartUnderLoad(world: World, name: string): Promise<number> {
   const restarted = world.restart(name).finally(() => {
     isBack = true;
   });
-  while (!isBack) bytes += (await world.load(world.names, 1, 250)).traffic.all.acrossBytes;
+  while (!isBack) bytes += (await world.load(world.names, 0.2, 250)).traffic.all.acrossBytes;
   await restarted;
   return bytes;
 }
