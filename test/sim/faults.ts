@@ -119,9 +119,10 @@ export class Trouble {
     };
   }
 
-  /** A move needs the Raft group, so only one node of a run with moves loses its log, or is removed. */
+  /** Moves and departures need the Raft group, so only one node of such a run loses its log, or is removed. */
   #mayLoseLog(): boolean {
-    return this.#replicas.moves === null || this.#lostLogs++ === 0;
+    const needsGroup = this.#replicas.moves !== null || this.#faults.has("leave") || this.#faults.has("remove");
+    return !needsGroup || this.#lostLogs++ === 0;
   }
 
   /** True if this move will lose a mover. */
