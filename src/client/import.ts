@@ -76,9 +76,11 @@ export async function importRows(
 }
 
 async function sendPart(transport: Transport, part: Omit<Ask, "method">): Promise<Imported> {
+  // A refusal of a later attempt says nothing about an earlier one.
+  const maybeAt = new Set<string>();
   for (let attempt = 0; ; attempt++)
     try {
-      const answer = await transport.write({ method: "POST", timeoutMs: TIMEOUT_MS, ...part });
+      const answer = await transport.write({ method: "POST", timeoutMs: TIMEOUT_MS, ...part }, maybeAt);
       // An import adds nothing to the session, so only the holders that took it are sure to have it.
       transport.routes.pause();
       return (await answer.json()) as Imported;

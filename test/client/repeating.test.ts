@@ -52,3 +52,17 @@ test("a write that is stored is not sent again after a day to wait for its level
   expect(await errorOf((error as NotYetDurableError).again?.())).toMatchObject(TOO_OLD);
   expect(asked).toHaveLength(1);
 });
+
+test("an import whose answer was lost isn't called refused when its repetitions are", async () => {
+  vi.useRealTimers();
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+  const { starling } = recording((_, n) =>
+    n === 1 ? lost() : Response.json({ type: "no-upstream" }, { status: 503 }),
+  );
+  let isOver = false;
+  const ended = errorOf(starling.import([{ bucket: "b", key: "k", value: 1 }])).finally(() => {
+    isOver = true;
+  });
+  while (!isOver) await vi.advanceTimersByTimeAsync(500);
+  expect((await ended).slug).toBe("outcome-unknown");
+});
