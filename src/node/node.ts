@@ -141,7 +141,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     const ofReplica = { config: memoryBudget.everywhere, owners, policies, env, ...reach, onFailure: fail };
     const { replica, peer } = await openReplica({ ...ofReplica, store: bucketKeys.over(store) }, extras, closers);
     const members = new Members(memberList, env, regions);
-    const onGone = (why: string): void => (following ? leave(why) : void finalHandoff(env, replica, why).then(leave));
+    const onGone = (why: string): void => void finalHandoff(env, replica, why).then(leave);
     const askNode: PeerNodes["askNode"] = (...asked) => app.api.others.askNode(...asked);
     const chunks = new Chunks({ config, env, replica, askNode, blobs: env.disk.openBlobs(config.node.dataDir) });
     closers.push(async () => chunks.stop());

@@ -19,6 +19,9 @@ beforeAll(async () => {
   const refused = await cluster.starling(null, ...join, "--s3.bind", "127.0.0.1:9000");
   expect(refused.stderr).toContain("s3.bind is set, but this node is a follower");
   await cluster.printed(null, ...join);
+  expect((await cluster.starling(null, "config", "check", ...edge.flags, "--backup.to", cluster.dir)).stderr).toContain(
+    "is a follower",
+  );
   await cluster.start("edge");
   await cluster.printed(eu, "wait", "edge");
 });
@@ -80,7 +83,7 @@ test("the authority changes without it, it gets a new certificate, and it stops 
   await until("it writes again", async () => (await put(edge, "renewed", 1)) === 204, 2 * ANSWER_MS);
   expect(edge.said).toContain("security.certified");
 
-  await cluster.printed(eu, "cluster", "remove", "edge", "--cluster", "birds");
+  await cluster.printed(edge, "cluster", "remove", "edge", "--cluster", "birds");
   await until("it has stopped", async () => edge.process === null, ANSWER_MS);
   expect([edge.exitCode, edge.said]).toEqual([0, expect.stringContaining("is no follower of birds any more")]);
 });

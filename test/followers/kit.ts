@@ -17,7 +17,8 @@ export function withFollower(
     await founded(c);
     await clientAt(c, "eu")("PUT /v1/kv/b/before", 1);
     await joinFollower(c, EDGE);
-    await c.kernel.sleep(6_000);
+    // It begins with the owner that answers first.
+    await c.kernel.sleep(16_000);
     await run(c, clientAt(c, "edge"), clientAt(c, "eu"));
   };
   return inCluster(1, joined, options);

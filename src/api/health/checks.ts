@@ -122,7 +122,7 @@ function readiness(api: HttpDeps, status: ReplicaStatus): Finding {
 
 /** Without a leader nothing can be agreed. A node that can't read what was agreed doesn't follow a leader. Data goes on in both
  *  cases (I10). */
-function consensus({ plane, config, members }: HttpDeps): Finding {
+function consensus({ plane, config, members, upstream }: HttpDeps): Finding {
   const { leader, term, state, reason, voters } = plane.status();
   if (leader !== null && state !== "failed") {
     const known = new Map<string, MemberView>(members().map((member) => [member.id, member]));
@@ -130,7 +130,9 @@ function consensus({ plane, config, members }: HttpDeps): Finding {
     return found(true, `${leader} leads in term ${term}${warning === null ? "" : `. Warning: ${warning}`}`);
   }
   const why =
-    state === "running" ? "no leader is known: the configuration can't be changed" : `${state}: ${reason ?? ""}`;
+    state === "running" || upstream
+      ? "no leader is known: the configuration can't be changed"
+      : `${state}: ${reason ?? ""}`;
   return found(false, plane.waitsFor === null ? `${why}; data goes on without` : why);
 }
 

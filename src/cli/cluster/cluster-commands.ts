@@ -71,13 +71,14 @@ function knownCount(count: number | null): string | null {
 function followerTable(out: Output, followers: NonNullable<StatusAnswer["followers"]>): void {
   out.line();
   out.table(
-    ["follower", "region", "link", "last report", "failing checks"],
-    followers.map(({ id, region, linked, condition }) => [
+    ["follower", "region", "link", "last report", "failing checks", "certificate ends"],
+    followers.map(({ id, region, linked, condition, certificateExpiresAt }) => [
       id,
       region,
       linked === null ? null : stateText(out, linked ? "up" : "down"),
       condition?.asOf ?? null,
       condition?.checks.map(({ name }) => name).join(", ") ?? null,
+      certificateExpiresAt ? formatEnd(certificateExpiresAt, Date.now()) : null,
     ]),
   );
 }

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { Option } from "commander";
 import { addressesToTell, type MachineAddress } from "../../runtime/config/advertised-address.ts";
 import type { OwnCluster } from "../../runtime/config/config.ts";
-import { joinsByItself, problemsOf } from "../../runtime/config/config.ts";
+import { joinsByItself, mustSuitFollower, problemsOf } from "../../runtime/config/config.ts";
 import { badConfig, type Effective, resolveSettings, type Sources } from "../../runtime/config/resolve.ts";
 import type { Setting, SettingName, Values } from "../../runtime/config/settings.ts";
 import { SETTING_NAMES, SETTINGS } from "../../runtime/config/settings.ts";
@@ -50,7 +50,18 @@ export function effectiveSettings(command: Command, willBeSecure = false): Effec
   const effective = withKept(sources, given, isSecure);
   const problems = isSecure ? problemsOf(effective.values, true) : problemsOf(effective.values);
   if (problems.length > 0) throw badConfig([...lostWith(effective.values["node.data_dir"]), ...problems]);
+  if (isFollower(effective.values["node.data_dir"])) mustSuitFollower(effective.values);
   return effective;
+}
+
+/** A damaged cluster.json is reported by the command that needs it. */
+function isFollower(dataDir: string): boolean {
+  try {
+    return readOwnCluster(dataDir)?.role === "follower";
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    return false;
+  }
 }
 
 export function environmentNow(): ReadonlyMap<string, string> {

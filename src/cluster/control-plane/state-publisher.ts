@@ -32,6 +32,7 @@ export class StatePublisher {
     this.#followed = state;
     owners.agree(state?.featureLevel ?? null);
     if (state) owners.ttls = ttlsOf(state);
+    if (state) owners.followers = state.followers;
     // Most versions are about settings, and many come at once: what follows from members is not looked at for each.
     const isAboutMembers = before?.members !== state?.members || before?.cluster !== state?.cluster;
     if (isAboutMembers || state === null) ownership.follow(state);

@@ -44,6 +44,8 @@ export class Upstream {
   #feed: { readonly node: string; readonly stateHash: string | null } | null = null;
   /** The hash that the feed had named when a state was last fetched from there. */
   #learntHash: string | null = null;
+  /** The owner that was last asked, and the wait that began with the change to it. */
+  #asked: { readonly node: string; readonly handedOver: Promise<void> | undefined } | null = null;
   #turn = 0;
   #state: ControlState | null;
   #addresses: string;
@@ -86,6 +88,9 @@ export class Upstream {
     const refusals: string[] = [];
     for (const node of this.#nearestFirst().slice(0, TRIES_MAX))
       try {
+        if (this.#asked?.node !== node)
+          this.#asked = { node, handedOver: this.#o.replica.followerSync?.handOver(node) };
+        await this.#asked.handedOver;
         const channel = await this.#o.links.open(node, kind, request);
         return { node, channel, first: await channel.next() };
       } catch (error) {
@@ -107,8 +112,9 @@ export class Upstream {
   #nearestFirst(): string[] {
     const { readiness, followerSync } = this.#o.replica;
     const up = readiness.peers().flatMap(({ node, isUp }) => (isUp ? node : []));
-    const source = up.filter((node) => node === followerSync?.source);
-    return [...new Set<string>([...source, ...up, ...(this.#feed ? [this.#feed.node] : [])])];
+    const all = new Set<string>([...up, ...(this.#feed ? [this.#feed.node] : [])]);
+    const first = [followerSync?.source ?? "", this.#asked?.node ?? ""].filter((node) => all.has(node));
+    return [...new Set([...first, ...all])];
   }
 
   async #look(): Promise<number> {

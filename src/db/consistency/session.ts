@@ -98,7 +98,7 @@ async function mustHaveLeftOut(
   if (!(await local.replica.followerSync?.reach(stampOf(local, session), timeoutMs)))
     throw new ProblemError(
       "session-not-met",
-      `the session comes from another node, and this follower could not catch up with a member within ${timeoutMs} ms: ask again, ask a member, or read what is here with r=node`,
+      `this follower may lack what the session has seen, and could not catch up with a member within ${timeoutMs} ms: ask again, ask a member, or read what is here with r=node`,
       { members: { missing: [] } },
     );
   if (!livesHere(local, bucket)) await mustBeBeforeSwitch(local, bucket, timeoutMs);

@@ -49,12 +49,16 @@ export class KeyRpc {
     this.#host = host;
     this.#wrapping = wrapping;
     this.#stateOf = stateOf;
-    host.peerListener.answerTo(STATE, (body) => this.#tell(parseBody(bucketKeyBody, body).bucket));
+    const answerAlsoAsFollower = (op: string, answer: (body: unknown) => Promise<unknown>): void => {
+      host.peerListener.answerTo(op, answer);
+      host.peerListener.answersToCalled.set(op, answer);
+    };
+    answerAlsoAsFollower(STATE, (body) => this.#tell(parseBody(bucketKeyBody, body).bucket));
     host.peerListener.answerTo(WRAP, (body) => {
       const { bucket, agreed } = parseBody(wrapBody, body);
       return wrapping.wrap(bucket, agreed ?? undefined).catch(asNull);
     });
-    host.peerListener.answerTo(OPEN, (body) => this.#opens(parseBody(agreedKey, body)));
+    answerAlsoAsFollower(OPEN, (body) => this.#opens(parseBody(agreedKey, body)));
   }
 
   get #self(): string {
@@ -71,7 +75,9 @@ export class KeyRpc {
         : await this.#ask(first, WRAP, { bucket, agreed: agreed ?? null }, wrapReply);
     if (made === null) throw lacking([first], bucket, among);
     const told = await this.#askOthers(bucket, among);
-    const without = [...told].filter(([, one]) => !one?.wrapping.includes(made.wrapping)).map(([node]) => node);
+    const without = [...told]
+      .filter(([node, one]) => (one ? !one.wrapping.includes(made.wrapping) : this.#isWaitedFor(node)))
+      .map(([node]) => node);
     if (without.length > 0) throw lacking(without, bucket, among);
     return made.key;
   }
@@ -82,7 +88,7 @@ export class KeyRpc {
     const ask = (node: string): Promise<boolean | null> =>
       node === this.#self ? this.#opens(key) : this.#ask(node, OPEN, { bucket, fingerprint, wrapped }, z.boolean());
     const answers = await Promise.all(nodes.map(ask));
-    const without = nodes.filter((_, i) => answers[i] !== true);
+    const without = nodes.filter((node, i) => answers[i] === false || (answers[i] === null && this.#isWaitedFor(node)));
     if (without.length > 0) throw lacking(without, bucket, nodes);
   }
 
@@ -97,6 +103,11 @@ export class KeyRpc {
     return [...own, ...others];
   }
 
+  /** A follower that is away holds nothing up. */
+  #isWaitedFor(node: string): boolean {
+    return !this.#host.owners.followers.has(node);
+  }
+
   async #opens(key: AgreedKey): Promise<boolean> {
     return (await this.#wrapping.unwrap(key).catch(asNull)) !== null;
   }
@@ -107,7 +118,8 @@ export class KeyRpc {
   }
 
   async #askOthers(bucket: string, among: Among): Promise<Map<string, KeyResponse | null>> {
-    const nodes = among?.filter((node) => node !== this.#self) ?? this.#host.owners.others.map(({ id }) => id);
+    const { others, followers } = this.#host.owners;
+    const nodes = (among ?? [...others.map(({ id }) => id), ...followers.keys()]).filter((node) => node !== this.#self);
     const ask = async (node: string) => [node, await this.#ask(node, STATE, { bucket }, bucketKeyReply)] as const;
     return new Map(await Promise.all(nodes.map(ask)));
   }
@@ -116,7 +128,8 @@ export class KeyRpc {
   async #ask<T>(node: string, question: string, body: unknown, reply: z.ZodType<T>): Promise<T | null> {
     const peer = this.#host.readiness.peers().find((one) => one.node === node);
     try {
-      return parseBody(reply, await peer?.ask(question, body, ASK_MS));
+      const link = this.#isWaitedFor(node) ? undefined : this.#host.peerListener.linkFrom(node, "delta");
+      return parseBody(reply, await (link?.request(question, body, ASK_MS) ?? peer?.ask(question, body, ASK_MS)));
     } catch (error) {
       return asNull(error);
     }

@@ -2,6 +2,7 @@ import type { VersionVector } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { within } from "../../runtime/env/timeout.ts";
+import { AWAIT_MS } from "../relay/ack-requests.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
@@ -57,6 +58,13 @@ export class FollowerSync {
   /** The owner from which this node takes the entries of all. */
   get source(): NodeId | null {
     return this.#o.peers.upstream;
+  }
+
+  /** Waits a moment until this owner has all that is here, so that the next writes come after those that another owner took. */
+  async handOver(node: string): Promise<void> {
+    const { env, peers } = this.#o;
+    const peer = peers.nearestFirst().find((one) => one.node === node);
+    if (peer) await within(env, AWAIT_MS, peer.ackRequests.ask(seenOf(peers.written())).catch(ignoreTransient));
   }
 
   /** Lets this node answer no read by itself until it has what the owners have now. */

@@ -329,7 +329,7 @@ export class Peers implements PeerHost {
   }
 
   get upstream(): NodeId | null {
-    return this.#sources.upstream;
+    return this.#sources.upstream?.node ?? null;
   }
 
   viaOf(writer: NodeId): NodeId | null {

@@ -74,6 +74,8 @@ export class SourceLink {
       this.streamedFrames += 1;
       return takePushed(this.#host, body);
     }
+    const answer = this.#host.peerListener.answersToCalled.get(op);
+    if (answer) return answer(body);
     if (op !== "stream-start") throw new InputError("unknown-op", `unknown request: ${op}`);
     const { writers, question } = parseBody(streamStartBody, body);
     return answerVectors(this.#host.runs, question, writers);

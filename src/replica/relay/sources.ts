@@ -8,7 +8,6 @@ import { chosenBy, type Subscription } from "./messages.ts";
 import {
   isRelayed,
   type Neighbour,
-  nearestOf,
   relayOrder,
   type Situation,
   type Source,
@@ -16,6 +15,7 @@ import {
   sourceInMesh,
   sourceOfFollower,
 } from "./topology.ts";
+import { nextUpstream, type UpstreamChoice } from "./upstream-choice.ts";
 
 // Observes the links, chooses a source for each writer (topology.ts), and subscribes there.
 
@@ -59,7 +59,7 @@ export class Sources {
   readonly #o: SourcesOptions;
   readonly #tracked = new Map<NodeId, Tracked>();
   /** Null unless this node is a follower: the owner from which it takes all writers. */
-  upstream: NodeId | null = null;
+  upstream: UpstreamChoice | null = null;
   /** The writers that this node can relay. */
   offers: ReadonlySet<NodeId> = NOBODY;
 
@@ -98,7 +98,8 @@ export class Sources {
     const steady = [...neighbours.values()].filter(({ isSteady }) => isSteady).map(({ node }) => node);
     this.offers = isOwner && canRelay() ? new Set(steady) : NOBODY;
     const situation = { self: owners.self, offers: this.offers, neighbours };
-    const upstream = owners.isFollower ? this.#chooseUpstream(neighbours) : undefined;
+    if (owners.isFollower) this.upstream = nextUpstream(owners.self, this.upstream, neighbours, nowMs);
+    const upstream = this.upstream ? neighbours.get(this.upstream.node) : undefined;
     const wanted = new Map<NodeId | null, Subscription>(
       peers.map(({ node }) => [node, { entries: [], watermarks: [] }]),
     );
@@ -123,19 +124,6 @@ export class Sources {
       owners.all.filter((owner) => owner.region === region).map(({ id }) => id),
     );
     return sourceByRelay(writer, tracked.order, situation);
-  }
-
-  /** Among owners that are equally near, each follower prefers another one. */
-  #chooseUpstream(neighbours: ReadonlyMap<NodeId, Neighbour>): Neighbour | undefined {
-    const able = [...neighbours.values()].filter(({ isReachable, offers }) => isReachable && offers.size > 0);
-    const order = relayOrder(
-      this.#o.owners.self,
-      able.map(({ node }) => node),
-    );
-    const present = able.filter(({ node }) => node === this.upstream);
-    const upstream = nearestOf([...present, ...order.flatMap((node) => neighbours.get(node) ?? [])]);
-    this.upstream = upstream?.node ?? null;
-    return upstream;
   }
 
   #isBypassed({ node, isReachable }: Neighbour, source: OutboundPeer | undefined, nowMs: number): boolean {

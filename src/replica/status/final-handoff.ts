@@ -5,12 +5,15 @@ import type { Replica } from "../replica.ts";
 
 /** How long a node that is no longer a member waits until others have its last writes. */
 const HAND_OVER_MS = 10_000;
+/** A follower has nothing to hand over, but the answer to its own removal may be on its way through it. */
+const LAST_ANSWERS_MS = 1_000;
 const POLL_MS = 100;
 
 /** Hands over what was being written when the node left, before the node stops. */
 export async function finalHandoff(env: Env, replica: Replica, why: string): Promise<string> {
   env.log.warn("node.gone", { why });
   replica.owners.notServing ??= `${why}: use another node`;
+  if (replica.owners.isFollower) return new Promise((resolve) => env.timers.after(LAST_ANSWERS_MS, () => resolve(why)));
   const untilMs = env.clock.monotonicMs() + HAND_OVER_MS;
   const comesTrue = async (isSo: () => boolean): Promise<boolean> => {
     while (!isSo() && env.clock.monotonicMs() < untilMs)

@@ -4,6 +4,7 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
 import type { Hello } from "../../runtime/transport/frames.ts";
 import type { ClockExchange, Link } from "../../runtime/transport/link.ts";
+import type { PeerListener } from "../../runtime/transport/listener.ts";
 import type { Store } from "../../storage/store.ts";
 import type { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
@@ -75,6 +76,7 @@ export interface PeerHost {
   /** Takes all entries that come from peers. Rejects with InputError on something that is not an entry of this cluster. */
   takeEntries(bodies: readonly Uint8Array[]): Promise<Received>;
   readonly comparison: SyncHost;
+  readonly peerListener: Pick<PeerListener, "answersToCalled">;
   /** Does this node's copy of these partitions count for reads at a level? */
   countsIn(partitions: readonly number[]): boolean;
   /** Called when this peer's log begins above what is here. */

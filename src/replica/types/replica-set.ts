@@ -46,6 +46,8 @@ export class ReplicaSet {
   notServing: string | null = null;
   /** True if this node copies all data and answers reads, but owns nothing: nobody waits for it. */
   isFollower = false;
+  /** The followers of this replica, by id. */
+  followers: ReadonlyMap<string, unknown> = new Map();
   /** True if this node has held the replica and no longer does. It hands over what it has, and fetches nothing more. */
   isLeft = false;
   /** True once this node is about to erase the replica. A peer would count its acknowledgement as one more disk. */

@@ -172,7 +172,6 @@ function makeCluster(values: Values, own: OwnCluster | null, isLost: boolean): C
     throw badConfig([
       `cluster.name is ${name}, but the data directory is of cluster ${own.name}: leave cluster.name out`,
     ]);
-  if (own?.following) mustSuitFollower(values);
   const start: ClusterStart = own?.following
     ? { kind: "follower", ...own.following }
     : startOf(values, isLost, own?.role === "member");
@@ -196,8 +195,8 @@ function makeCluster(values: Values, own: OwnCluster | null, isLost: boolean): C
   };
 }
 
-/** These write as the node itself, or need files that only members have. */
-const OF_MEMBERS = ["s3.bind", "hkp.bind", "consul.bind", "dns.bind", "backup.to"] as const;
+/** These write as the node itself, need files that only members have, or would let it found its cluster a second time. */
+const OF_MEMBERS = ["s3.bind", "hkp.bind", "consul.bind", "dns.bind", "backup.to", "cluster.id"] as const;
 
 /** Throws InputError `bad-config`. */
 export function mustSuitFollower(values: Values): void {

@@ -70,6 +70,8 @@ export class PeerListener {
   readonly #answers = new Map<string, PeerService["answer"]>();
   /** The doors of this node's shards, by number. Their links come through this port, too. */
   readonly #shards = new Map<number, PeerListener>();
+  /** The answers to requests that may also come on links that this node has opened, by operation. */
+  readonly answersToCalled: Map<string, (body: unknown) => Promise<unknown>> = new Map();
   refused = 0;
   /** Why a caller is refused although its hello matches this cluster; null if it is accepted. */
   judge: (caller: Hello) => string | null = () => null;
@@ -176,8 +178,14 @@ export class PeerListener {
 
   /** Whether this node has an incoming link of that kind from `node`. */
   isCalledBy(node: string, traffic: Traffic): boolean {
-    for (const hello of this.#links.values()) if (hello.node === node && hello.traffic === traffic) return true;
-    return false;
+    return this.linkFrom(node, traffic) !== undefined;
+  }
+
+  /** The newest such link. It is the only way to ask a follower. */
+  linkFrom(node: string, traffic: Traffic): Link | undefined {
+    let newest: Link | undefined;
+    for (const [link, hello] of this.#links) if (hello.node === node && hello.traffic === traffic) newest = link;
+    return newest;
   }
 
   /** Ends the links of callers that would be refused now. */

@@ -98,6 +98,52 @@ it("keeps a session whose token leaves out what all owners have", () =>
     expect((await edge("GET /v1/kv/b/first?r=session&timeoutMs=20000", undefined, session)).json).toBe(1);
   }));
 
+it("shows a session its import, and keeps the order of writes when it changes its owner", () =>
+  withFollower(async (c, edge, eu) => {
+    const { owners } = c.replica("edge");
+    owners.isSealed = true;
+    const session = sessionOf(await edge("POST /v1/import", { bucket: "b", key: "imported", value: 1 }));
+    expect((await edge("GET /v1/kv/b/imported?r=session", undefined, session)).status).toBe(504);
+    owners.isSealed = false;
+    expect((await edge("GET /v1/kv/b/imported?r=session&timeoutMs=20000", undefined, session)).json).toBe(1);
+
+    await c.kernel.sleep(5_000);
+    c.kernel.links.setQuality("eu", "us", { delayMs: 900 });
+    expect(by(await edge("PUT /v1/kv/b/k", 1))).toBe("204 eu");
+    c.replica("eu").owners.notServing = "it refuses the next write";
+    expect(by(await edge("DELETE /v1/kv/b/k"))).toBe("204 us");
+    c.replica("eu").owners.notServing = null;
+    await hasSameData(c);
+    expect((await eu("GET /v1/kv/b/k")).status).toBe(404);
+  }));
+
+it("is asked for the key of a bucket, and is named while it is away", () =>
+  withFollower(
+    async (c, edge, eu) => {
+      const stateAtEdge = ({ json }: Reply) => json.nodes.find(({ node }: { node: string }) => node === "edge")?.state;
+      expect((await eu("PUT /v1/buckets/lacking/key")).json).toMatchObject({
+        type: "no-bucket-key",
+        detail: expect.stringMatching(/^edge /),
+      });
+      expect(stateAtEdge(await eu("PUT /v1/buckets/b/key"))).toBe("encrypted");
+      c.cutRegion("af");
+      await c.kernel.sleep(7_000);
+      expect((await edge("GET /cluster/reach")).json.type).toBe("no-upstream");
+      expect(stateAtEdge(await eu("PUT /v1/buckets/other/key"))).toBe("unknown");
+      expect(stateAtEdge(await eu("DELETE /v1/buckets/b/key"))).toBe("unknown");
+      c.heal();
+      await c.kernel.sleep(7_000);
+      expect(stateAtEdge(await eu("GET /v1/buckets/b/key"))).toBe("destroyed");
+    },
+    {
+      wrappingKeys: (node) => ({
+        find: async (bucket) =>
+          node === "edge" && bucket === "lacking" ? [] : [new Uint8Array(32).fill(bucket.length)],
+        destroy: async () => null,
+      }),
+    },
+  ));
+
 it("respects homes", () =>
   withFollower(async (c, edge, eu) => {
     await setHome(c, "open", { buckets: ["open"], regions: { us: 1 }, shards: 2 });
@@ -176,7 +222,11 @@ it("holds up no hold, delivery, move or drop while it is off, and catches up beh
       expect((await eu("POST /v1/buckets/b/drop", { confirm: "b" })).json).toMatchObject({ state: "running" });
       expect(await tookMs(c, () => !newestState(c).drops)).toBeLessThan(3_000);
 
-      const isCut = (name: string) => c.replica(name).status().partitions.every(({ floor, vector }) => floor.reaches(vector));
+      const isCut = (name: string) =>
+        c
+          .replica(name)
+          .status()
+          .partitions.every(({ floor, vector }) => floor.reaches(vector));
       await c.until(() => c.names.every(isCut), 60_000, "no log has what the follower lacks");
       await startFollower(c, "edge");
       expect((await edge("GET /v1/kv/b/before")).status).toBe(404);
@@ -205,7 +255,7 @@ it("shows the writes of nine owners at most 60 ms after the longest way", () =>
     const { cluster: c, names } = world;
     await joinFollower(c, { ...EDGE, region: "lhr" });
     c.onNodeStarted("edge", c.member("edge").running as never);
-    await c.kernel.sleep(3_000);
+    await c.kernel.sleep(12_000);
     const { writes } = await world.load(names, 5, 5_000);
     await c.kernel.sleep(1_000);
     expect(quantile(world.excessMs(writes, [...names, "edge"]), 0.99)).toBeLessThan(60);

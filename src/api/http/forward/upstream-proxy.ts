@@ -57,6 +57,9 @@ const LOCAL_CHANGES: ReadonlySet<string> = new Set([
 const FORWARDED_READS: ReadonlySet<string> = new Set([
   "get /v1/receipts/{id}",
   "get /v1/operations/{id}",
+  "get /v1/locks/{id}",
+  "get /v1/buckets/{bucket}/key",
+  "get /cluster/reach",
   "get /v1/services",
   "get /v1/backup",
   "get /cluster/gossip/keys",
@@ -148,10 +151,17 @@ class UpstreamProxy implements Handlers {
       const session = headerOf(answer, "starling-session");
       if (session) await replica.waitFor(tokens.openSessions(session), ARRIVAL_MS).catch(ignoreTransient);
       if (changesState) await within(env, ARRIVAL_MS, this.#upstream.learnFrom(node));
-      return answer;
+      return asked.route === "post /v1/import" ? await this.#afterImport(call, answer) : answer;
     } catch (error) {
       throw asUnknownOutcome(error);
     }
+  }
+
+  /** An import names no writes in a session. But the stamp on a token makes the session's reads here wait for all that the owner has. */
+  async #afterImport(call: HttpRequest, answer: AnyResponse): Promise<AnyResponse> {
+    const { env, replica, tokens } = this.#api;
+    await replica.followerSync?.reach(env.clock.monotonicMs(), ARRIVAL_MS);
+    return withHeader(answer, "starling-session", call.headers.get("starling-session") ?? tokens.session([]) ?? "");
   }
 
   /** Another node that has answered may have left more out of the session. */

@@ -59,7 +59,7 @@ export async function destroyBucketKey(api: Api, call: HttpRequest, name: string
  *  stop. @param next the state after the change */
 export async function mustHaveKeysFor(api: Api, next: ControlState): Promise<void> {
   const state = stateOf(api);
-  const all = [...state.members.keys()];
+  const all = [...state.members.keys(), ...state.followers.keys()];
   for (const key of next.bucketKeys.values()) {
     const before = nodesNeedingKey(state, key.bucket) ?? all;
     const added = (nodesNeedingKey(next, key.bucket) ?? all).filter((node) => !before.includes(node));
