@@ -140,6 +140,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/runtime/transport/frames.ts",
       "src/replica/sync/messages.ts",
       "src/replica/relay/messages.ts",
+      "src/cluster/followers/member-feed.ts",
       "src/replica/encryption/key-rpc.ts",
       "src/cluster/backup/create/holder-rpc.ts",
       "src/core/metadata",
