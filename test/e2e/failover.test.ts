@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { ANSWER_MS, RealCluster, type RealNode, until } from "./cluster.ts";
 import { FailoverLoad } from "./failover-load.ts";
-import { missing, pause } from "./faults.ts";
+import { pause } from "./faults.ts";
 import { expectAlive, expectEqual } from "./ledger-judge.ts";
 import { expectBoundedReads, regionOf, sourcesAt, untilLate, untilRelayed } from "./relays.ts";
 
@@ -21,8 +21,6 @@ const RATE = { requestsPerSecond: 25, writesPerSecond: 60 / NODES };
 const SETTLE_MS = 5_500 * (NODES - 6);
 const LOST_SHARE_MAX = 1 / 10_000;
 const SETTINGS = { STARLING_GOSSIP_PROFILE: "geo" };
-/** Linux shares the processors among sessions. In one session, all nodes together would get as much as one other busy program. */
-const OWN_SESSION = missing("setsid") === "" ? ["setsid"] : [];
 /** One way, from 30 ms between neighbours in the list to 90 ms between its ends. */
 const DELAYS_MS = Object.fromEntries(
   REGIONS.flatMap((a, i) => REGIONS.slice(i + 1).map((b, between) => [`${a}-${b}`, 30 + 10 * between])),
@@ -37,7 +35,7 @@ beforeAll(async () => {
   const nameOf = (i: number): string => `${REGIONS[i % REGIONS.length]}${Math.floor(i / REGIONS.length) + 1}`;
   cluster = await RealCluster.make(
     Array.from({ length: NODES }, (_, i) => nameOf(i)),
-    { regionOf, prefix: () => OWN_SESSION },
+    { regionOf },
   );
   await cluster.startAll(SETTINGS);
   await cluster.founded();

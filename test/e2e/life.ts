@@ -48,8 +48,6 @@ export class LifeCluster {
   readonly nodes = new Map<string, LifeNode>();
   /** What nodes are started with from now on. */
   main = MAIN;
-  /** Linux shares the processors among sessions, so a large cluster on a busy machine needs one for each node. */
-  hasOwnSessions = false;
   #folders = 0;
   readonly #isSecured: boolean;
   /** Where the authority's certificate is, once there is one. */
@@ -100,7 +98,6 @@ export class LifeCluster {
     const child = spawn(process.execPath, [this.main, "node", ...node.flags, ...more], {
       env: { ...process.env, STARLING_LOG_LEVEL: "info" },
       stdio: ["ignore", "pipe", "pipe", "ipc"],
-      detached: this.hasOwnSessions,
     });
     node.process = child;
     for (const stream of [child.stdout, child.stderr])

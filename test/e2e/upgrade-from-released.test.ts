@@ -27,7 +27,6 @@ const TEST_MS = NODES * 100_000;
 class SecuredCluster extends LifeCluster {
   constructor() {
     super(true);
-    this.hasOwnSessions = NODES > 6;
   }
 
   override add(id: string): Promise<LifeNode> {
