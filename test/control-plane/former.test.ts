@@ -7,6 +7,7 @@ const gone = { by: "anna", atMs: 0, version: 3 } as const;
 const state = {
   cluster: { name: "birds" },
   members: new Map([["eu", {}]]),
+  followers: new Map(),
   removed: {
     ids: new Map([
       ["left", { ...gone, id: "left", how: "left" }],

@@ -52,6 +52,16 @@ const join: fc.Arbitrary<Choice> = fc
     kind: "join",
     fields: { ...rest, token: use.token, tokenHash: use.isRight ? secretOf(use.token) : hashOfText("wrong") },
   }));
+/** One of these ids is also a member's. */
+const followerId = fc.constantFrom("edge", "edge", "edge", "n6");
+const addFollower: fc.Arbitrary<Choice> = fc
+  .record({
+    cluster,
+    token,
+    follower: fc.record({ id: followerId, region: fc.constantFrom(...REGIONS) }),
+    replaces: fc.constantFrom(false, false, true),
+  })
+  .map((fields) => ({ kind: "add-follower", fields: { ...fields, tokenHash: secretOf(fields.token) } }));
 const tokenCreate: fc.Arbitrary<Choice> = fc
   .record({ token, uses: fc.integer({ min: 1, max: 3 }), region: orNull(fc.constantFrom(...REGIONS)), expiresAtMs })
   .map((fields) => ({ kind: "token-create", fields: { ...fields, hash: secretOf(fields.token) } }));
@@ -108,7 +118,9 @@ const access: fc.Arbitrary<Choice>[] = [
 
 const choice: fc.Arbitrary<Choice> = fc.oneof(
   { arbitrary: join, weight: 6 },
-  { arbitrary: tokenCreate, weight: 4 },
+  { arbitrary: tokenCreate, weight: 6 },
+  { arbitrary: addFollower, weight: 4 },
+  { arbitrary: of("remove-follower", { follower: followerId, cluster }), weight: 3 },
   { arbitrary: of("activate", { member: id }), weight: 3 },
   { arbitrary: claim, weight: 6 },
   of("leave", { member: id, cluster }),

@@ -63,6 +63,7 @@ function restoredInto(before: ControlState): [ControlState, string] {
 /** Without the fields that 09f2954 doesn't have. */
 const RELEASED_STATE: ControlState = {
   ...FULL_STATE,
+  followers: new Map(),
   homes: new Map([...FULL_STATE.homes].map(([name, { publicHash: _, ...home }]) => [name, home])),
 };
 
@@ -94,8 +95,9 @@ describe.each(EVENT_NAMES)("%s", (event) => {
     const [state, said = ""] = AFTER[event]();
     const cell = FIELDS[field].cells[event];
     const parts = partsOf(event === "upgrade" ? RELEASED_STATE : FULL_STATE, field);
-    expect(parts).not.toEqual([]);
-    if (cell.is === "left out") expect(partsOf(state, field)).not.toEqual(expect.arrayContaining(parts));
+    expect(partsOf(FULL_STATE, field)).not.toEqual([]);
+    if (parts.length === 0) expect(partsOf(state, field)).toEqual([]);
+    else if (cell.is === "left out") expect(partsOf(state, field)).not.toEqual(expect.arrayContaining(parts));
     else expect(partsOf(state, field)).toEqual(expect.arrayContaining(parts));
     if (cell.is !== "kept") expect(said).toMatch(cell.says);
   });

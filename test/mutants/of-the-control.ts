@@ -61,7 +61,7 @@ const ofCommands: readonly Mutant[] = [
     "if (token.expiresAtMs <= atMs)",
     "if (token.expiresAtMs <= 0 * atMs)",
   ]),
-  members("control-token-of-any-region", BY_REFUSALS, ["token.region !== member.region", "member.region === null"]),
+  members("control-token-of-any-region", BY_REFUSALS, ["token.region !== region", "region === null"]),
   members("control-old-runs-come-back", by("commands", /joining/), [
     "actorsAfterMs: left.removed.ids.get(member.id)?.atMs ?? left.removed.floorMs",
     "actorsAfterMs: left.removed.floorMs",

@@ -80,7 +80,7 @@ export const ofThePlane: readonly Mutant[] = [
     "!state.members.has(node)",
   ]),
   answers("plane-proposes-for-strangers", by("hostile", /is answered to members alone/), [
-    "if (!state()?.members.has(caller))",
+    "if (!nodeIn(state(), caller))",
     "if (!state())",
   ]),
   answers("plane-answers-without-a-seat", by("hostile", /never reaches who is aside/), [
@@ -105,7 +105,7 @@ export const ofThePlane: readonly Mutant[] = [
     "return { ready: isLate || why !== null, warning",
   ]),
   ownership("plane-answers-from-an-emptied-copy", by("init-cluster", /says of nothing/), [
-    "    if (hadLog && !this.#o.copy.isCaughtUp()) this.#note(true);",
+    "    if (hadLog && !this.#o.owners.isFollower && !this.#o.copy.isCaughtUp()) this.#note(true);",
     "    if (!hadLog) this.#note(false);",
   ]),
   plane("plane-keeps-the-state-without-what-led-to-it", by("watchers", /also of the time that it was away/), [

@@ -74,6 +74,7 @@ const LINES: Readonly<Record<When, readonly string[]>> = {
     "home ls",
     "home set",
     "home rm",
+    "dev",
     "dev cut",
     "restore",
   ],
