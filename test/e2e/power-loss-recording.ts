@@ -32,6 +32,8 @@ export interface Period {
 export interface Recording {
   readonly periods: readonly Period[];
   readonly load: CrashLoad;
+  /** The moment of the kill -9 after which the node started again without a loss of power. */
+  readonly killedAt: number;
   /** The node's configuration file. */
   readonly settings: string;
 }
@@ -73,11 +75,13 @@ class Recorder {
     const { library, disk } = this.#paths;
     execFileSync("cc", ["-shared", "-fPIC", "-O2", "-Wall", "-Werror", "-o", library, SOURCE, "-ldl", "-lpthread"]);
     mkdirSync(disk);
+    let killedAt = 0;
     const first = await this.#period(async () => {
       await this.#start();
       await makeHome(this.#cluster, "home", HOME);
       await this.#work();
       await this.#killInSync();
+      killedAt = this.#now();
       await this.#start();
       await this.#work();
       await this.#killInSync();
@@ -90,7 +94,7 @@ class Recorder {
       expect(child?.exitCode, "the exit code of a clean stop").toBe(0);
     });
     const settings = readFileSync(join(this.#cluster.dir, "eu.toml"), "utf8");
-    return { periods: [first, second], load: this.#load, settings };
+    return { periods: [first, second], load: this.#load, killedAt, settings };
   }
 
   #now(): number {

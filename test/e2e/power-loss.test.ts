@@ -81,6 +81,17 @@ describe.skipIf(lacking).each(batches)("a node that loses power, $count seeds fr
     expect(unsynced).toBeGreaterThan(0);
   });
 
+  // That frame counts commits which the killed run may have left in the kernel's cache alone. Few seeds meet the time until their flush.
+  it("syncs the last segment of a killed run before it writes a frame", () => {
+    const { periods: [period] = [], killedAt = 0 } = recording ?? {};
+    const operations = period?.operations ?? [];
+    const frames = operations.filter(({ kind }) => kind === "sync-write");
+    const last = frames.findLast(({ end }) => end <= killedAt);
+    const nextAt = frames.find(({ end }) => end > killedAt)?.at ?? 0;
+    const syncs = operations.filter(({ kind, end }) => kind === "sync" && end > killedAt && end <= nextAt);
+    expect(syncs.map(({ path }) => path)).toContain(last?.path);
+  });
+
   it("is found to have lost writes if its disk ignores the syncs under load", async () => {
     const [period] = recording?.periods ?? [];
     if (!recording || !period) throw new Error("there is no recording");
