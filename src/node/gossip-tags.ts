@@ -1,7 +1,7 @@
 import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
-import type { MemberEvents } from "../api/http/deps.ts";
+import type { MemberEvents, MemberView } from "../api/http/deps.ts";
 import type { ControlPlane } from "../cluster/control-plane/control-plane.ts";
-import { differingVoters } from "../runtime/config/election.ts";
+import { differingVoters, ELECTION_TAG, electionTag } from "../runtime/config/election.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env, Log, Timer } from "../runtime/env/env.ts";
 import type { CredentialRotation } from "../security/pki/rotation.ts";
@@ -58,7 +58,11 @@ export function watchElectionTimes(
     if (detail !== null && detail !== said) log.warn("raft.times-differ", { detail });
     said = detail;
   };
-  const ends = [plane.onChange(look), members.subscribe(look)];
+  // Each member gossips after each change of the configuration, and a look reads the tags of all.
+  const onMember = ({ meta }: MemberView): void => {
+    if (said !== null || (meta.get(ELECTION_TAG) ?? "") !== electionTag(settings)) look();
+  };
+  const ends = [plane.onChange(look), members.subscribe(onMember)];
   return () => {
     for (const end of ends) end();
   };

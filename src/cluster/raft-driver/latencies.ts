@@ -15,17 +15,21 @@ export interface LatencyFigures {
 /** Collects how long recent operations took. */
 export class Latencies {
   readonly #samples: number[] = [];
+  /** Null after a new sample. The status is read far more often than samples come. */
+  #sorted: number[] | null = null;
   #count = 0;
   #totalMs = 0;
 
   add(ms: number): void {
     this.#samples[this.#count % SAMPLES_MAX] = ms;
+    this.#sorted = null;
     this.#count += 1;
     this.#totalMs += ms;
   }
 
   figures(): LatencyFigures {
-    const sorted = [...this.#samples].sort((a, b) => a - b);
+    this.#sorted ??= [...this.#samples].sort((a, b) => a - b);
+    const sorted = this.#sorted;
     const at = (share: number): number | null => sorted[Math.ceil(share * sorted.length) - 1] ?? null;
     return { count: this.#count, totalMs: this.#totalMs, p50Ms: at(0.5), p99Ms: at(0.99), maxMs: at(1) };
   }
