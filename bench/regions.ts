@@ -32,7 +32,8 @@ export async function run(): Promise<Report> {
     figures.push(...calm.map(named));
     // What follows can take an hour.
     progress(calm.map(({ name, value, unit }) => `${name}: ${value?.toFixed(1)} ${unit}`).join("; "));
-    if (shape.each > 1 && nodes >= SIZE.troubleNodesMin) figures.push(...(await troubleFigures(world)).map(named));
+    if (shape.each > 1 && nodes >= SIZE.troubleNodesMin)
+      figures.push(...(await troubleFigures(world, shape)).map(named));
     else if (shape.each > 1) figures.push(...(await step(world, "more runs", () => runFigures(world))).map(named));
   }
   return {
@@ -43,7 +44,7 @@ export async function run(): Promise<Report> {
     method: [
       "whole simulated nodes with the default intervals and the profile geo, at the sites of real cities",
       `each node writes ${PER_SECOND} values of 100 bytes a second for ${SIZE.seconds} s; bytes are all that nodes send meanwhile, without TCP and TLS`,
-      "trouble: under the same load a relay dies and a region is cut off; then all nodes restart in turn, while each writes once in five seconds",
+      "trouble: under the same load a relay dies and a region is cut off; then the nodes of each region restart in turn, all regions at once, while each writes once in five seconds",
     ],
     figures,
   };
@@ -100,12 +101,14 @@ async function runFigures(world: World): Promise<Figure[]> {
   ];
 }
 
-async function troubleFigures(world: World): Promise<Figure[]> {
+async function troubleFigures(world: World, { each }: Shape): Promise<Figure[]> {
   const { names, cluster } = world;
   const faulty = await step(world, "a relay dies, and a region is cut off", () => loadWithFaults(world));
   let restartBytes = 0;
-  for (const name of names)
-    restartBytes += await step(world, `restarting ${name}`, () => restartUnderLoad(world, name));
+  for (let turn = 1; turn <= each; turn++) {
+    const nodes = names.filter((name) => name.endsWith(`-${turn}`));
+    restartBytes += await step(world, `restarting node ${turn} of each region`, () => restartUnderLoad(world, nodes));
+  }
   const after = await step(world, "under load again", async () => {
     await cluster.kernel.sleep(SIZE.seconds * 1_000);
     const load = await world.load(names, PER_SECOND, SIZE.seconds * 1_000);
@@ -144,10 +147,10 @@ async function loadWithFaults(world: World): Promise<Load> {
   return load;
 }
 
-/** Returns the bytes across regions until the node is ready again. */
-async function restartUnderLoad(world: World, name: string): Promise<number> {
+/** Returns the bytes across regions until these nodes are ready again. */
+async function restartUnderLoad(world: World, nodes: readonly string[]): Promise<number> {
   let [isBack, bytes] = [false, 0];
-  const restarted = world.restart(name).finally(() => {
+  const restarted = Promise.all(nodes.map((name) => world.restart(name))).finally(() => {
     isBack = true;
   });
   while (!isBack) bytes += (await world.load(world.names, 0.2, 250)).traffic.all.acrossBytes;
