@@ -71,6 +71,8 @@ export interface DiskState {
   /** How often it was put back or emptied, and when last. */
   setbacks: number;
   setbackMs: number;
+  /** When a copy of the disk brought back a write that an older copy had taken away. */
+  readonly regainedMs: Map<Written, number>;
   readonly states: Map<KeyId, RowState[]>;
 }
 
@@ -93,6 +95,7 @@ export function newDisk(): DiskState {
     isCommitting: false,
     setbacks: 0,
     setbackMs: Number.NEGATIVE_INFINITY,
+    regainedMs: new Map(),
     states: new Map(),
   };
 }

@@ -120,9 +120,11 @@ export class Ledger implements DiskObserver {
     const disk = this.disk(node);
     disk.setbacks += 1;
     disk.setbackMs = this.#nowMs();
+    const lacked = [...this.written.values()].filter((write) => !isCovered(disk.vectors, write));
     this.disks.losing(() => {
       disk.vectors = vectorsOf(after.vectors);
     });
+    for (const write of lacked) if (isCovered(disk.vectors, write)) disk.regainedMs.set(write, disk.setbackMs);
     for (const write of disk.applied) if (!isCovered(disk.vectors, write)) this.#noteUndone(disk, write);
     this.#restored.add(node);
   }

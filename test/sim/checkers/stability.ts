@@ -28,8 +28,9 @@ export function checkProof({ node, others, vectors, completeMs }: Proof, ledger:
     const absent = stable.find((write) => !has(owner, write) && !hasLostSince(write));
     if (absent) violations.add("stable entries are everywhere", `${node} thinks that ${owner} has ${absent.name}`);
     const heardMs = stable.reduce((latestMs, write) => Math.max(latestMs, gotMs(write)), completeMs);
+    const hasSinceMs = (write: Written): number => ledger.disk(owner).regainedMs.get(write) ?? gotMs(write);
     const missed = lacking.find(
-      (write) => has(owner, write) && gotMs(write) < (write.node === owner ? heardMs : completeMs),
+      (write) => has(owner, write) && hasSinceMs(write) < (write.node === owner ? heardMs : completeMs),
     );
     if (missed)
       violations.add(
