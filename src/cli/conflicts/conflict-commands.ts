@@ -8,6 +8,7 @@ import type { Output } from "../output/output.ts";
 import type { DotView } from "../records/kv-command.ts";
 import { noteCuts, valueText } from "../records/kv-command.ts";
 import { type ConflictFilter, type ConflictView, type PlaceView, queryOf, withFilters } from "./conflict-views.ts";
+import { type Gaps, joinGaps, noteGaps } from "./gaps.ts";
 import { resolveCommand, undoCommand } from "./resolve-commands.ts";
 
 // `starling conflicts` and `starling explain`: show concurrent values, and why one of them shows.
@@ -33,8 +34,12 @@ function listCommand(): Command {
     .option("--limit <n>", "the largest number of lines to print", "100")
     .action(async (options: ConflictFilter & { limit: string }, self: Command) => {
       const { out, client } = contextOf(self);
-      const { conflicts, more } = await listConflicts(client, options, positive(options.limit, "--limit", 1_000_000));
-      out.result({ conflicts, more }, () => {
+      const { conflicts, more, ...gaps } = await listConflicts(
+        client,
+        options,
+        positive(options.limit, "--limit", 1_000_000),
+      );
+      out.result({ conflicts, more, ...gaps }, () => {
         out.table(
           ["id", "bucket", "key", "shown", "beside it", "field", "open since"],
           conflicts.map(({ id, bucket, key, shown, places, openedAt }) => [
@@ -48,6 +53,7 @@ function listCommand(): Command {
           ]),
         );
         if (more) out.note("there are more conflicts: use a larger --limit");
+        noteGaps(out, gaps);
       });
     });
   return withExamples(
@@ -61,17 +67,19 @@ export async function listConflicts(
   client: NodeClient,
   filter: ConflictFilter,
   limit: number,
-): Promise<{ conflicts: ConflictView[]; more: boolean }> {
+): Promise<{ conflicts: ConflictView[]; more: boolean } & Gaps> {
+  let gaps: Gaps = {};
   const conflicts: ConflictView[] = [];
   const query = queryOf(filter);
   do {
     query.set("limit", String(Math.min(1000, limit - conflicts.length)));
     const page: ResponseOf<"GET /v1/conflicts"> = await client.get(`/v1/conflicts?${query}`);
     conflicts.push(...page.conflicts);
-    if (page.cursor === undefined) return { conflicts, more: false };
+    gaps = joinGaps(gaps, page);
+    if (page.cursor === undefined) return { conflicts, more: false, ...gaps };
     query.set("cursor", page.cursor);
   } while (conflicts.length < limit);
-  return { conflicts, more: true };
+  return { conflicts, more: true, ...gaps };
 }
 
 /** Returns the path of a field in a map; a dash for the record itself. */

@@ -9,6 +9,7 @@ import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { valueText } from "../records/kv-command.ts";
 import { type ConflictFilter, queryOf, withFilters } from "./conflict-views.ts";
+import { type Gaps, joinGaps, noteGaps } from "./gaps.ts";
 
 // The commands that settle conflicts, one or many at a time, and that undo this.
 
@@ -110,6 +111,7 @@ async function resolveAll(out: Output, client: NodeClient, options: ResolveOptio
     throw new CliError(EXIT.usage, "--all needs a rule: --take shown, --take proposal or --take REGION");
   const settled: BulkAnswer["settled"][number][] = [];
   const left: BulkAnswer["left"][number][] = [];
+  let gaps: Gaps = {};
   const query = queryOf(options);
   query.set("limit", "500");
   if (dryRun) query.set("dryRun", "true");
@@ -119,9 +121,10 @@ async function resolveAll(out: Output, client: NodeClient, options: ResolveOptio
     const page: BulkAnswer = await client.json("POST", `/v1/conflicts/resolve?${query}`, body);
     settled.push(...page.settled);
     left.push(...page.left);
+    gaps = joinGaps(gaps, page);
     cursor = page.cursor;
   }
-  out.result({ settled, left }, () => {
+  out.result({ settled, left, ...gaps }, () => {
     if (dryRun)
       out.table(
         ["bucket", "key", "would show"],
@@ -133,7 +136,10 @@ async function resolveAll(out: Output, client: NodeClient, options: ResolveOptio
         left.map(({ id, bucket, key, detail }) => [id, bucket, key, detail]),
       );
     out.line(`${formatCount(settled.length)} ${dryRun ? "would be " : ""}settled, ${formatCount(left.length)} left`);
+    noteGaps(out, gaps);
   });
+  if (gaps.missing && !dryRun)
+    throw new CliError(EXIT.unavailable, "not all shards have answered: repeat the command when they do");
 }
 
 export function undoCommand(): Command {

@@ -35,6 +35,7 @@ export function Conflicts({ summary }: { summary: Summary | undefined }) {
   const open = summary?.open;
   const regions = [...new Set(summary?.groups.flatMap((group) => group.regions))].sort();
   const conflicts = page.data?.conflicts ?? [];
+  const gaps = gapsText(page.data ?? {});
   const toggle = (id: string): void => setChosen((old) => (old.has(id) ? without(old, id) : new Set([...old, id])));
   const change = (next: Filter): void => {
     setAfter([]);
@@ -47,6 +48,7 @@ export function Conflicts({ summary }: { summary: Summary | undefined }) {
         <Filters filter={filter} change={change} buckets={summary?.byBucket ?? {}} regions={regions} />
       )}
       {page.problem && <Waiting problem={page.problem} />}
+      {gaps && <p class="unsure">{gaps}</p>}
       <Bulk
         chosen={conflicts.filter(({ id }) => chosen.has(id))}
         filter={wanted}
@@ -57,7 +59,7 @@ export function Conflicts({ summary }: { summary: Summary | undefined }) {
           page.again();
         }}
       />
-      {page.data && conflicts.length === 0 && (
+      {page.data && conflicts.length === 0 && !gaps && (
         <p class="good">Nothing to settle{wanted.length > 0 && " among these"}.</p>
       )}
       {conflicts.length > 0 && (
@@ -71,6 +73,15 @@ export function Conflicts({ summary }: { summary: Summary | undefined }) {
       <Terminal path={path} command="conflicts ls" />
     </>
   );
+}
+
+/** Empty if the answer covers all shards and homes. */
+export function gapsText({ missing, elsewhere }: Pick<Summary, "missing" | "elsewhere">): string {
+  const sentences = [
+    missing && `The conflicts of shard ${missing.join(", ")} are left out: no holder answers.`,
+    elsewhere && `The conflicts of home ${elsewhere.join(", ")} show only at nodes in its regions.`,
+  ];
+  return sentences.filter(Boolean).join(" ");
 }
 
 function without(all: ReadonlySet<string>, gone: string): Set<string> {

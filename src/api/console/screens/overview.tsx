@@ -4,6 +4,7 @@ import type { Watched } from "../node.ts";
 import { Ago, grouped, lengthText, Table, Terminal, Waiting } from "../parts.tsx";
 import { type Cut, cutsOf, regionOf, wayText } from "../region-cuts.ts";
 import type { NodeView, Status, Summary } from "../response-types.ts";
+import { gapsText } from "./conflicts.tsx";
 import { type MappedRegion, RegionMap } from "./region-map.tsx";
 import { Warnings } from "./warnings.tsx";
 
@@ -112,6 +113,7 @@ function NeedsYou({ status, summary, again }: { status: Status; summary: Summary
     (condition?.checks ?? []).map((check) => ({ id, ...check })),
   );
   const open = summary?.open ?? 0;
+  const gaps = summary?.missing && gapsText(summary);
   const warns = status.checks.some(({ warning }) => warning);
   return (
     <section aria-labelledby="needs-you">
@@ -144,7 +146,8 @@ function NeedsYou({ status, summary, again }: { status: Status; summary: Summary
             </a>
           </li>
         )}
-        {checks.length + elsewhere.length + open === 0 && !warns && <li class="good">Nothing.</li>}
+        {gaps && <li class="unsure">{gaps}</li>}
+        {checks.length + elsewhere.length + open === 0 && !warns && !gaps && <li class="good">Nothing.</li>}
       </ul>
       {status.nodes.some(({ state }) => state !== "alive") && (
         <p class="quiet">
