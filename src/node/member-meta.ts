@@ -45,12 +45,13 @@ function advertised({ advertise }: { readonly advertise: Address }, { local }: P
   return formatAddress(advertise.port === 0 ? { host: advertise.host, port: local.port } : advertise);
 }
 
-/** The address of a node's peer port, as gossip says. Null if the node has left, or if gossip knows no address. */
+/** The address of a node's peer port, as gossip says. Null if gossip knows none. Of a node that has left, only its address for this
+ *  region counts: the committed address, which is dialled otherwise, is for other regions. */
 export function peerAddressOf(gossip: MemberList | null, node: NodeId): Address | null {
   const member = gossip?.member(node);
   const region = gossip?.self.meta.get("region") ?? "";
-  const told = usable(member?.meta.get(`peer.${region}`)) ?? usable(member?.meta.get("peer"));
-  return member?.state === "left" ? null : told;
+  const general = member?.state === "left" ? null : usable(member?.meta.get("peer"));
+  return usable(member?.meta.get(`peer.${region}`)) ?? general;
 }
 
 /** What the other nodes of this cluster say about their part in the control plane. Serf agents and other members of the pool have

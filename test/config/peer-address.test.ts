@@ -16,6 +16,9 @@ describe("where a node's peer port is", () => {
     expect(peerAddressOf(gossipThatSays({ peer: "10.0.0.1:1", "peer.eu": "203.0.113.7:7003" }), us)).toEqual(at);
     expect(peerAddressOf(gossipThatSays({ peer: "203.0.113.7:7003", "peer.ap": "10.0.0.1:1" }), us)).toEqual(at);
     expect(peerAddressOf(gossipThatSays({ peer: "203.0.113.7:7003" }, "left"), us)).toBeNull();
+    expect(peerAddressOf(gossipThatSays({ peer: "10.0.0.1:1", "peer.eu": "203.0.113.7:7003" }, "left"), us)).toEqual(
+      at,
+    );
   });
 
   it("is hearsay: what is no address stops nobody", () => {
