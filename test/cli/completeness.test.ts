@@ -104,3 +104,16 @@ describe("a node that is waited for", () => {
     expect(watched.look(old, 11_500)).toBeNull();
   });
 });
+
+test("a follower is complete only by a report that came while somebody waited", () => {
+  const check = new ReadinessCheck("edge");
+  const look = (asOf: string, behindEntries: number, digest = "a") =>
+    check.lookAtFollower({
+      linked: true,
+      condition: { asOf, ready: true, checks: [], behindEntries, digest },
+    } as never);
+  expect([look("1", 0), look("1", 0)]).toEqual(Array(2).fill("its next report is still to come"));
+  expect(look("2", 3)).toContain("3 entries are still to come");
+  expect(look("3", 5_000, "b")).toContain("5,000 entries");
+  expect([look("4", 3, "c"), look("5", 0, "c")]).toEqual([null, null]);
+});

@@ -30,6 +30,7 @@ interface Finding {
 export class ReadinessCheck {
   readonly #node: string;
   #held: { readonly sinceMs: number; readonly counts: Set<number> } | null = null;
+  #report: FollowerView["condition"] | undefined;
 
   constructor(node: string) {
     this.#node = node;
@@ -46,6 +47,12 @@ export class ReadinessCheck {
       if (!isStuck && nowMs - this.#held.sinceMs >= holdMs) return null;
     }
     return missing;
+  }
+
+  lookAtFollower(follower: FollowerView): string | null {
+    const before = this.#report;
+    this.#report = follower.condition;
+    return missingAtFollower(follower, before);
   }
 }
 
@@ -81,11 +88,20 @@ function findingOf(node: string, { nodes, linkedSince }: ClusterObservation): Fi
 
 type FollowerView = NonNullable<ResponseOf<"GET /cluster/status">["followers"]>[number];
 
-/** A member knows a follower only by its link and its reports. */
-export function missingAtFollower({ linked, condition }: FollowerView, askedUrl: string): string | null {
-  if (!linked) return `it has no link to ${askedUrl}`;
+/** A member knows a follower only by its link and its reports, and the link of a frozen follower stays open for a while.
+ *  @param before its report at the previous look */
+function missingAtFollower(
+  { linked, condition }: FollowerView,
+  before: FollowerView["condition"] | undefined,
+): string | null {
+  if (linked === null) return "the asked node is a follower, too, and knows nothing of it: ask a member";
+  if (!linked) return "it has no link to the asked node";
   if (!condition) return "it has not reported its condition yet";
-  return condition.ready ? null : ["it is not ready", ...condition.checks.map(({ detail }) => detail)].join("; ");
+  if (!condition.ready) return ["it is not ready", ...condition.checks.map(({ detail }) => detail)].join("; ");
+  const { missing, onTheirWay } = ofCounts(condition.behindEntries ?? 0, 0);
+  if (before === undefined || before?.asOf === condition.asOf) return missing ?? "its next report is still to come";
+  const isMoving = onTheirWay !== undefined && before !== null && before.digest !== condition.digest;
+  return isMoving ? null : missing;
 }
 
 /** The asked node is the one that is waited for. */

@@ -5,7 +5,7 @@ import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { nodeViews } from "../framework/node-discovery.ts";
 import { formatSpan } from "../output/format.ts";
-import { type ClusterObservation, missingAtFollower, ReadinessCheck } from "./readiness.ts";
+import { type ClusterObservation, ReadinessCheck } from "./readiness.ts";
 
 const POLL_MS = 250;
 /** How often a changed number alone is worth a new line. */
@@ -66,7 +66,7 @@ async function lookAt(client: NodeClient, node: string, completeness: ReadinessC
     const follower = isKnown
       ? undefined
       : (await client.get("/cluster/status")).followers?.find(({ id }) => id === node);
-    if (follower) return { missing: missingAtFollower(follower, client.url), exitCode: EXIT.failed };
+    if (follower) return { missing: completeness.lookAtFollower(follower), exitCode: EXIT.failed };
     return { missing: completeness.look(look, performance.now()), exitCode: isKnown ? EXIT.failed : EXIT.notFound };
   } catch (error) {
     // The asked node may be the one that restarts.
