@@ -164,7 +164,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     const reload = reloadOf({ config, reread: extras.reread, audit, log: env.log });
     const upstream = openFollowing({ ...below, placement, members }, relayed, onGone);
     const parts = { ...below, ...served, audit, backups, members, shaped, reload, chunks, upstream };
-    const rotation = keepSecurity(parts, onGone, closers);
+    const rotation = keepSecurity(parts, upstream ? (why) => upstream.expel(why) : onGone, closers);
     const { app, healthReports, gateways } = openApi({ ...parts, rotation }, closers);
     const client = await serveClients(config, env, app);
     closers.push(listen(audit, { ...parts, healthReports }), () => client.close());
@@ -328,8 +328,7 @@ function openApi(
     (request) => gateways.answer(request) ?? chunks.answer(request) ?? app.read(request),
   );
   const { told, lastHour } = healthReports;
-  const isCalledBy = (node: string): boolean => replica.peerListener.isCalledBy(node, "delta");
-  const others = { told, lastHour, isCalledBy, ...forwarding.asOthers() };
+  const others = { told, lastHour, followers: replica.followerRpc, ...forwarding.asOthers() };
   const issuers = new Issuers(parts.plane, env, replica);
   closers.push(async () => issuers.stop());
   const deps: HttpDeps = { ...depsOf({ ...parts, others }), issuers, services: (name) => gateways.services.list(name) };

@@ -23,6 +23,7 @@ import { ActorRetirement } from "./gc/actor-retirement.ts";
 import { BucketBytes } from "./gc/bucket-bytes.ts";
 import { BucketTransfer } from "./migration/bucket-transfer.ts";
 import type { Durability } from "./peers/durability.ts";
+import { FollowerRpc } from "./peers/follower-rpc.ts";
 import type { FollowerSync } from "./peers/follower-sync.ts";
 import type { Peers } from "./peers/peers.ts";
 import { Readiness } from "./peers/readiness.ts";
@@ -66,6 +67,7 @@ export class Replica implements ReplicaApi {
   readonly watermarks: Watermarks;
   readonly readiness: Readiness;
   readonly followerSync: FollowerSync | null;
+  readonly followerRpc: FollowerRpc;
   readonly ends: ExpiredKeys;
   readonly actorRetirement: ActorRetirement;
   readonly #o: ReplicaOptions;
@@ -137,6 +139,7 @@ export class Replica implements ReplicaApi {
     });
     connectReadiness(options, parts, this.readiness);
     this.followerSync = followerSyncOf(options, parts, this.readiness);
+    this.followerRpc = new FollowerRpc(this);
     parts.peers.peerListener.onCaller = ({ node, traffic }) => {
       if (traffic !== "delta") return;
       this.readiness.newOwnerBarrier.pushes(node);

@@ -40,6 +40,8 @@ export function peerViews(peers: Peers): PeerSync[] {
 
 /** A peer that takes this node's entries from a relay acknowledges none, and says with each heartbeat how many it has. */
 function lagOf({ node, isUp, receivedDots }: OutboundPeer, peers: Peers): number | null {
+  // A follower sends no entries.
+  if (peers.peerListener.follows) return 0;
   if (receivedDots !== null && peers.isRelayed(node)) return Math.max(0, peers.runs.dotsOf(peers.node) - receivedDots);
   return lackedThere(node, peers.partitions, isUp ? peers.node : null);
 }

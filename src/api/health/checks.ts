@@ -124,15 +124,14 @@ function readiness(api: HttpDeps, status: ReplicaStatus): Finding {
  *  cases (I10). */
 function consensus({ plane, config, members, upstream }: HttpDeps): Finding {
   const { leader, term, state, reason, voters } = plane.status();
+  if (upstream) return found(leader !== null, leader === null ? "no leader is known" : `${leader} leads`);
   if (leader !== null && state !== "failed") {
     const known = new Map<string, MemberView>(members().map((member) => [member.id, member]));
     const warning = differingVoters(config.settings, voters, (node) => known.get(node));
     return found(true, `${leader} leads in term ${term}${warning === null ? "" : `. Warning: ${warning}`}`);
   }
   const why =
-    state === "running" || upstream
-      ? "no leader is known: the configuration can't be changed"
-      : `${state}: ${reason ?? ""}`;
+    state === "running" ? "no leader is known: the configuration can't be changed" : `${state}: ${reason ?? ""}`;
   return found(false, plane.waitsFor === null ? `${why}; data goes on without` : why);
 }
 

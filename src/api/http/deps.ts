@@ -6,7 +6,7 @@ import type { Placement } from "../../cluster/placement/placement.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import type { Security } from "../../core/metadata/schemas.ts";
 import type { QueriesApi } from "../../db/sql/api.ts";
-import type { LoadHistoryView, ReadRequest, ReceivedHealthReport, ReplicaApi } from "../../replica/api.ts";
+import type { FollowerRpc, LoadHistoryView, ReadRequest, ReceivedHealthReport, ReplicaApi } from "../../replica/api.ts";
 import type { Chunks } from "../../replica/chunks/chunks.ts";
 import type { Documents } from "../../replica/documents/documents.ts";
 import type { Hub } from "../../replica/documents/hub.ts";
@@ -115,8 +115,8 @@ export interface ClusterSecurity {
 export interface PeerNodes {
   /** What each node last said about itself. */
   readonly told: ReadonlyMap<string, ReceivedHealthReport>;
-  /** Has this node opened a link for data to this one? Gossip doesn't know followers. */
-  isCalledBy(node: string): boolean;
+  /** Gossip doesn't know followers, so only their links show that they live. */
+  readonly followers: Pick<FollowerRpc, "isLinkedHere" | "linkedNode">;
   /** This node's load is included. */
   readonly lastHour: { view(): LoadHistoryView };
   /** Lets a node that is ready answer a read; null if no such node can be reached. */

@@ -1,6 +1,6 @@
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
-import { isTransient, Unavailable } from "../../replica/api.ts";
+import { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts";
 import type { Replica } from "../../replica/replica.ts";
 import type { Following } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
@@ -19,6 +19,8 @@ import type { RelayedMembers } from "./relayed-members.ts";
 const LOOK_MS = 1_000;
 /** So many owners are tried for one request. */
 const TRIES_MAX = 4;
+/** Name of the local state entry that says why this follower was expelled. */
+const EXPELLED_NOTE = "follower.expelled";
 
 export interface UpstreamOptions {
   readonly env: Env;
@@ -62,6 +64,17 @@ export class Upstream {
     this.#state = options.plane.state;
     options.replica.peerListener.follows = () => options.plane.state?.version ?? 0;
     options.plane.onChange(() => this.#follow());
+    const expelled = options.replica.remembered.get(EXPELLED_NOTE);
+    if (expelled !== undefined) options.onGone(expelled);
+  }
+
+  /** Ends this follower, also after a restart: a member has refused its certificate, so the state that removes it will never come. */
+  expel(why: string): void {
+    const { plane, replica, following, onGone } = this.#o;
+    // Without the state of its join, it may have asked a member that doesn't know of that join yet.
+    if ((plane.state?.version ?? 0) >= following.version)
+      void replica.remember(EXPELLED_NOTE, why).catch(ignoreTransient);
+    onGone(why);
   }
 
   start(): void {

@@ -33,7 +33,7 @@ export interface Agreement {
   onChange(listener: () => void): unknown;
 }
 
-type Host = Pick<Replica, "peerListener" | "owners" | "readiness" | "remember" | "alone">;
+type Host = Pick<Replica, "peerListener" | "owners" | "readiness" | "followerRpc" | "remember" | "alone">;
 
 /** One replica's part in the keys of buckets. It unwraps agreed keys, keeps them wrapped for the next start, and forgets those that are
  *  destroyed. */

@@ -37,7 +37,7 @@ const wrapBody = bucketKeyBody.extend({ agreed: agreedKey.nullable() });
 /** Null if the node has no wrapping key for the bucket. */
 const wrapReply = z.object({ key: agreedKey, wrapping: z.string().max(64) }).nullable();
 
-type Host = Pick<Replica, "peerListener" | "owners" | "readiness">;
+type Host = Pick<Replica, "peerListener" | "owners" | "readiness" | "followerRpc">;
 
 /** What nodes ask each other about the key of a bucket. Only wrapped keys and fingerprints travel. */
 export class KeyRpc {
@@ -128,8 +128,8 @@ export class KeyRpc {
   async #ask<T>(node: string, question: string, body: unknown, reply: z.ZodType<T>): Promise<T | null> {
     const peer = this.#host.readiness.peers().find((one) => one.node === node);
     try {
-      const link = this.#isWaitedFor(node) ? undefined : this.#host.peerListener.linkFrom(node, "delta");
-      return parseBody(reply, await (link?.request(question, body, ASK_MS) ?? peer?.ask(question, body, ASK_MS)));
+      if (this.#isWaitedFor(node)) return parseBody(reply, await peer?.ask(question, body, ASK_MS));
+      return parseBody(reply, await this.#host.followerRpc.ask(node, question, body));
     } catch (error) {
       return asNull(error);
     }

@@ -72,10 +72,11 @@ export class Sources {
     });
   }
 
-  /** The node from which this writer's entries are taken. Null if that is the writer itself, or nobody. */
+  /** The node from which this writer's entries are taken. Null if that is the writer itself, or nobody within reach. */
   viaOf(writer: NodeId): NodeId | null {
     const entries = this.#tracked.get(writer)?.source.entries ?? null;
-    return entries === writer ? null : entries;
+    if (entries === null || entries === writer) return null;
+    return this.#tracked.get(entries)?.reachableSinceMs === null ? null : entries;
   }
 
   /** True if no stream can bring this writer's entries: neither this node nor a peer reaches it. */

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { MAX_DEPTH } from "../../../crdt/index.ts";
+import { FOLLOWERS_MAX } from "../../core/metadata/followers.ts";
 import { bytes, count, MAX_PARTITIONS, text } from "../../runtime/transport/frames.ts";
 
 // The schemas of the replication protocol: bodies of requests and responses (src/runtime/transport/frames.ts).
@@ -173,3 +174,6 @@ export const readBody = z.object({
 });
 /** Null if this node isn't ready, either. */
 export const readReply = z.object({ status: count, headers, body: bytes }).nullable();
+
+export const linkedFollowersReply = z.array(short).max(FOLLOWERS_MAX);
+export const askFollowerBody = z.object({ follower: short, op: short, body: z.unknown() });

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { EDGE, hasSameData, withFollower } from "../../followers/kit.ts";
 import { type Ask, clientAt, numbered, puts, type Reply } from "../../homes/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
-import { joinFollower, startFollower } from "../followers.ts";
+import { askToFollow, joinFollower, startFollower } from "../followers.ts";
 import { foldersAt, newestState, setHome } from "../homes.ts";
 import { simulate } from "../simulate.ts";
 import { inWorld, quantile, World } from "../world.ts";
@@ -117,7 +117,7 @@ it("shows a session its import, and keeps the order of writes when it changes it
     expect((await eu("GET /v1/kv/b/k")).status).toBe(404);
   }));
 
-it("is asked for the key of a bucket, and is named while it is away", () =>
+it("is asked through any member that it reaches, and is named while it is away", () =>
   withFollower(
     async (c, edge, eu) => {
       const stateAtEdge = ({ json }: Reply) => json.nodes.find(({ node }: { node: string }) => node === "edge")?.state;
@@ -126,8 +126,16 @@ it("is asked for the key of a bucket, and is named while it is away", () =>
         detail: expect.stringMatching(/^edge /),
       });
       expect(stateAtEdge(await eu("PUT /v1/buckets/b/key"))).toBe("encrypted");
+
+      for (const region of ["eu", "us"]) c.kernel.cut("af", region);
+      await c.kernel.sleep(7_000);
+      expect((await eu("PUT /v1/buckets/lacking/key")).json.type).toBe("no-bucket-key");
+      expect(await (await askToFollow(c, EDGE, { replace: "edge" })).text()).toContain("edge is linked to ap");
+      await edge("PUT /v1/kv/b/sold", 1);
+
       c.cutRegion("af");
       await c.kernel.sleep(7_000);
+      expect(c.replica("edge").status().peers).toMatchObject(Array(3).fill({ via: null, lagEntries: 0 }));
       expect((await edge("GET /cluster/reach")).json.type).toBe("no-upstream");
       expect(stateAtEdge(await eu("PUT /v1/buckets/other/key"))).toBe("unknown");
       expect(stateAtEdge(await eu("DELETE /v1/buckets/b/key"))).toBe("unknown");

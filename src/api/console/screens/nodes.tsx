@@ -99,9 +99,7 @@ function Row({ node, again }: { node: NodeView; again: () => void }) {
       <td class="number">{lag?.from == null ? "–" : grouped(lag.from)}</td>
       <td class="number">{node.self || rttMs === null ? "–" : `${rttMs.toFixed(1)} ms`}</td>
       <td>{node.version ?? "–"}</td>
-      <td>
-        <Maintenance node={node} again={again} />
-      </td>
+      <td>{node.memberState !== null && <Maintenance node={node} again={again} />}</td>
     </tr>
   );
 }

@@ -112,7 +112,7 @@ export function nodeViews(api: Api, status: ReplicaStatus): { readonly [name: st
 function followerViews({ plane, others, upstream, replica }: Api): View | undefined {
   if (!plane.state?.followers.size) return undefined;
   const isLinked = (id: string): boolean | null => {
-    if (!upstream) return others.isCalledBy(id);
+    if (!upstream) return others.followers.isLinkedHere(id);
     return id === replica.node ? upstream.node !== null : null;
   };
   return sorted(plane.state.followers).map((follower) => ({

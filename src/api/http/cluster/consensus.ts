@@ -10,6 +10,8 @@ import { agree, checkWrite, elsewhere } from "../handler/control.ts";
 
 // The handlers about Raft: its leader, its state and its snapshots, and the maintenance of members.
 
+const NO_RAFT_LOG = "this node is a follower, which has no Raft log: ask a member";
+
 /** `GET /cluster/leader`: the leader that this node knows. */
 export function getLeader(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
@@ -36,7 +38,7 @@ export function getConsensus(api: Api, call: HttpRequest): Response {
   return jsonResponse(api, call, {
     node,
     state,
-    reason,
+    reason: api.upstream ? NO_RAFT_LOG : reason,
     role,
     term,
     leader,
@@ -55,6 +57,7 @@ export function getConsensus(api: Api, call: HttpRequest): Response {
 /** `POST /cluster/snapshot`: takes a snapshot of this node's own Raft log. */
 export async function takeSnapshot(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
+  if (api.upstream) throw new ProblemError("wrong-state", NO_RAFT_LOG, { status: 409 });
   const { index, bytes, isNew } = await api.plane.snapshot();
   return jsonResponse(api, call, { node: api.replica.node, index, bytes, isNew });
 }

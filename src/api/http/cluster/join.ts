@@ -33,7 +33,7 @@ export async function joinCluster(api: Api, call: HttpRequest): Promise<Response
   // This comes before anything is agreed, so that an invalid key changes nothing.
   const security = asked.certificate && (await securityFor(api, member.id, asked.certificate));
   if (asked.follower) {
-    const upstreams = upstreamsFor(api, member, asked.replace);
+    const upstreams = await upstreamsFor(api, member, asked.replace);
     const follower = { id: member.id, region: member.region };
     const replaces = replace !== null;
     const version = await agree(api, call, { kind: "add-follower", cluster, token, tokenHash, follower, replaces });
@@ -52,14 +52,19 @@ export async function joinCluster(api: Api, call: HttpRequest): Promise<Response
 }
 
 /** Where a new follower can reach the members. Throws if it may not take the place that it asks for. */
-function upstreamsFor(api: Api, { id, region }: NewMember, replace: string | undefined): Map<string, string> {
+async function upstreamsFor(
+  api: Api,
+  { id, region }: NewMember,
+  replace: string | undefined,
+): Promise<Map<string, string>> {
   if (replace !== undefined && replace !== id)
     throw new InputError(
       "bad-join",
       `a follower replaces only a node with its own id: remove ${replace}, and leave --replace out`,
     );
-  if (replace !== undefined && api.others.isCalledBy(id))
-    throw new ProblemError("node-lives", `${id} is linked to ${api.replica.node}: stop it first`, { status: 409 });
+  const linked = replace === undefined ? null : await api.others.followers.linkedNode(id);
+  if (linked !== null)
+    throw new ProblemError("node-lives", `${id} is linked to ${linked}: stop it first`, { status: 409 });
   const { members } = stateOf(api);
   return upstreamsAmong(
     api.members().filter((one) => members.has(one.id)),
