@@ -1,3 +1,5 @@
+import { once } from "node:events";
+import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import WebSocket from "ws";
 import { WebsocketProvider } from "y-websocket";
@@ -15,10 +17,10 @@ beforeAll(async () => {
   eu = await cluster.found("eu");
   await put(eu, "before", { n: 1 });
   edge = await cluster.add("edge");
-  const join = ["join", eu.url, "--follower", "--token", await cluster.token(eu), ...edge.flags];
-  const refused = await cluster.starling(null, ...join, "--s3.bind", "127.0.0.1:9000");
+  const joining = ["join", eu.url, "--follower", "--token", await cluster.token(eu), ...edge.flags];
+  const refused = await cluster.starling(null, ...joining, "--s3.bind", "127.0.0.1:9000");
   expect(refused.stderr).toContain("s3.bind is set, but this node is a follower");
-  await cluster.printed(null, ...join);
+  await cluster.printed(null, ...joining);
   expect((await cluster.starling(null, "config", "check", ...edge.flags, "--backup.to", cluster.dir)).stderr).toContain(
     "is a follower",
   );
@@ -28,6 +30,17 @@ beforeAll(async () => {
 afterAll(() => cluster.stopAll());
 
 const textOf = async (url: string, init?: RequestInit): Promise<string> => (await fetch(url, init)).text();
+
+async function replaceAuthority(): Promise<void> {
+  expect((await fetch(`${eu.url}/cluster/security/rotate`, json("POST", { what: "authority" }))).status).toBeLessThan(
+    300,
+  );
+  await until(
+    "the old authority has ended",
+    async () => (await fetch(`${eu.url}/cluster/security/finalize`, { method: "POST" })).ok,
+    ANSWER_MS,
+  );
+}
 
 test("it forwards a streamed import and an editor's changes", async () => {
   const lines = Array.from({ length: 20 }, (_, i) =>
@@ -71,14 +84,7 @@ test("it answers reads, SQL and feeds while no member runs", async () => {
 test("the authority changes without it, it gets a new certificate, and it stops when it is removed", async () => {
   await cluster.kill("edge", "SIGTERM");
   await cluster.leader();
-  expect((await fetch(`${eu.url}/cluster/security/rotate`, json("POST", { what: "authority" }))).status).toBeLessThan(
-    300,
-  );
-  await until(
-    "the old authority has ended",
-    async () => (await fetch(`${eu.url}/cluster/security/finalize`, { method: "POST" })).ok,
-    ANSWER_MS,
-  );
+  await replaceAuthority();
   await cluster.start("edge");
   await until("it writes again", async () => (await put(edge, "renewed", 1)) === 204, 2 * ANSWER_MS);
   expect(edge.said).toContain("security.certified");
@@ -86,4 +92,43 @@ test("the authority changes without it, it gets a new certificate, and it stops 
   await cluster.printed(edge, "cluster", "remove", "edge", "--cluster", "birds");
   await until("it has stopped", async () => edge.process === null, ANSWER_MS);
   expect([edge.exitCode, edge.said]).toEqual([0, expect.stringContaining("is no follower of birds any more")]);
+});
+
+test("commands name a follower that is away, and one that was removed meanwhile serves no more", async () => {
+  const shop = await cluster.add("shop");
+  await cluster.printed(null, "join", eu.url, "--follower", "--token", await cluster.token(eu), ...shop.flags);
+  await cluster.start("shop");
+  await until("it writes", async () => (await put(shop, "sold", 1)) === 204, ANSWER_MS);
+  await cluster.printed(eu, "home", "set", "eu", "--buckets", "eu-", "--regions", "eu=1", "--shards", "1");
+  await until("it knows the home", async () => (await textOf(`${shop.url}/cluster/homes`)).includes("eu-"), ANSWER_MS);
+  const archive = join(cluster.dir, "archive");
+  await cluster.kill("eu", "SIGTERM");
+  expect((await cluster.starling(shop, "conflicts", "ls")).stderr).toContain("shard eu.0 are left out");
+  await cluster.start("eu", ["--backup.to", archive]);
+  await cluster.leader();
+  await cluster.printed(eu, "backup", "now");
+  await cluster.kill("eu", "SIGTERM");
+  const restored = await cluster.starling(shop, "restore", "--from", archive, "--bucket", "b");
+  expect(restored).toMatchObject({ code: 6, stderr: expect.stringContaining("shop is a follower") });
+
+  await cluster.kill("shop", "SIGTERM");
+  await cluster.start("eu");
+  await cluster.leader();
+  await fetch(`${eu.url}/v1/roles/reader`, json("PUT", { grants: [{ verb: "read", bucketPrefix: "b" }] }));
+  const { secret } = JSON.parse(
+    await textOf(`${eu.url}/v1/tokens`, json("POST", { label: "till", roles: ["reader"] })),
+  );
+  expect(await cluster.printed(eu, "token", "revoke", secret.split(".")[0])).toContain("except perhaps at shop");
+  expect((await cluster.starling(eu, "bucket", "drop", "large", "--confirm", "large")).stderr).toContain(
+    "shop may be cut off",
+  );
+
+  await cluster.printed(eu, "cluster", "remove", "shop", "--cluster", "birds");
+  await replaceAuthority();
+  const exitOfRun = (): Promise<unknown[]> =>
+    once(cluster.spawn(shop), "exit", { signal: AbortSignal.timeout(2 * ANSWER_MS) });
+  expect(await exitOfRun()).toEqual([0, null]);
+  await cluster.kill("eu");
+  expect(await exitOfRun()).toEqual([0, null]);
+  expect(shop.said).toContain("it was removed, or replaced");
 });

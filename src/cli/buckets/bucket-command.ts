@@ -2,6 +2,7 @@ import { Command, Option } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { unreachedNodes } from "../framework/node-discovery.ts";
 import { formatCount } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { bucketPath, createCommand, listAllCommand, setCommand } from "./bucket-settings.ts";
@@ -182,6 +183,9 @@ async function drop(context: Context, bucket: string, options: DropOptions): Pro
     said = text;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
+  const unreached = now.state === "done" ? await unreachedNodes(client) : [];
+  if (unreached.length > 0)
+    out.note(`${unreached.join(", ")} may be cut off, and would serve the bucket until that ends`);
   out.result(now, () => {
     if (now.state === "running") out.line(`bucket ${bucket} is being dropped: see starling bucket list ${bucket}`);
     else out.line(now.state === "done" ? `bucket ${bucket} is dropped` : `the drop of bucket ${bucket} is cancelled`);

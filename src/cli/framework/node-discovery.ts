@@ -37,3 +37,10 @@ export async function listOwners(client: NodeClient): Promise<ReachableNode[]> {
   });
   return found.sort((a, b) => a.url.localeCompare(b.url, "en", { numeric: true }));
 }
+
+/** The members and followers that may not hear of a change now, as far as the asked node can tell. */
+export async function unreachedNodes(client: NodeClient): Promise<string[]> {
+  const { nodes, followers = [] } = await client.get("/cluster/status");
+  const members = nodes.filter(({ memberState, state }) => memberState && state !== "alive");
+  return [...members, ...followers.filter(({ linked }) => !linked)].map(({ id }) => id);
+}

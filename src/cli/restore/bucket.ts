@@ -234,7 +234,10 @@ async function hasRecords(lines: AsyncIterable<string>, { record }: RestoreOptio
 /** The node may lack what another one restored a moment ago. */
 async function catchUp({ client, out, options: { bucket } }: Job): Promise<void> {
   const missing = await catchUpWith(client, bucket, JOIN_MS);
-  if (missing) out.note(`${missing.join(", ") || "some nodes"} can't be reached: their last writes aren't considered`);
+  if (!missing) return;
+  const upstream = (await client.get("/cluster/status")).checks.find(({ name }) => name === "upstream");
+  if (upstream?.ok === false) throw new CliError(EXIT.unavailable, `${upstream.detail}. Nothing is written`);
+  out.note(`${missing.join(", ") || "some nodes"} can't be reached: their last writes aren't considered`);
 }
 
 async function compare(

@@ -5,6 +5,7 @@ import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
+import { unreachedNodes } from "../framework/node-discovery.ts";
 import type { Output } from "../output/output.ts";
 
 const USES_MAX = 1_000;
@@ -168,8 +169,16 @@ function revokeCommand(): Command {
       const id = encodeURIComponent(token);
       const answer = await client.request("DELETE", `/cluster/tokens/${id}`, { allow: [404] });
       await answer.arrayBuffer();
+      // Before the revocation, because the token may be the caller's own.
+      const unreached = answer.status === 404 ? await unreachedNodes(client) : [];
       if (answer.status === 404) await client.send("DELETE", `/v1/tokens/${id}`);
-      out.result({ token, revoked: true }, () => out.line(`${token} lets nobody in any more`));
+      const but =
+        unreached.length === 0
+          ? ""
+          : `, except perhaps at ${unreached.join(", ")}: a node that is cut off accepts it until it is back`;
+      out.result({ token, revoked: true, ...(but && { unreached }) }, () =>
+        out.line(`${token} lets nobody in any more${but}`),
+      );
     });
   return withExamples(command, ["by its id", "token revoke 1f0c6a5be2d94b07"]);
 }
