@@ -113,7 +113,10 @@ class Run {
       config: (config) => ({
         ...config,
         // As nodes start outside dev mode. Without homes they take writes before the founding, which the checkers then cover, too.
-        ...(this.#hasHome && { cluster: { ...config.cluster, start: { kind: "owners", mayBeLost: true } } }),
+        ...(this.#hasHome &&
+          config.cluster.start.kind === "owners" && {
+            cluster: { ...config.cluster, start: { kind: "owners", mayBeLost: true } },
+          }),
         ...(hasBackups && { settings: { ...config.settings, "backup.to": BACKUPS, "backup.every": BACKUP_MS } }),
         gossip: { ...config.gossip, profile: PROFILES[plan.pace.gossip] },
         replication: { ...config.replication, syncIntervalMs: plan.pace.syncIntervalMs, historyMs: plan.historyMs },

@@ -270,7 +270,7 @@ it("shows the writes of nine owners at most 60 ms after the longest way", () =>
   }));
 
 // More seeds: npm run -s sim -- --small --promises followers --seeds A..B
-it.each([1, 2])("follows through random faults (seed %i)", async (seed) => {
+it.each([1, 8])("follows through random faults (seed %i)", async (seed) => {
   const result = await simulate({ seed, small: true, promises: ["followers"] });
   if (!result.ok) throw new Error(result.report());
 });
