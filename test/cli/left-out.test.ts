@@ -13,7 +13,9 @@ const notHere = (): never => {
 test("commands over all buckets say which homes and shards their result lacks", async () => {
   const server = createServer((_, response) => {
     response.setHeader("starling-node", "us1").setHeader("starling-left-out", "eu");
-    response.end(`${JSON.stringify({ buckets: [], missing: ["us.3"], leftOut: ["eu"] })}\n`);
+    response.end(
+      `${JSON.stringify({ buckets: [], settled: [], left: [], elsewhere: ["eu"], missing: ["us.3"], leftOut: ["eu"] })}\n`,
+    );
   });
   await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
   const folder = mkdtempSync(join(tmpdir(), "starling-cli-"));
@@ -31,7 +33,10 @@ test("commands over all buckets say which homes and shards their result lacks", 
     ["export", "--out", join(folder, "all.ndjson")],
   ])
     expect(await runProgram([process.execPath, "starling", ...args, ...node], parts)).toBe(0);
+  const resolveAll = ["conflicts", "resolve", "--all", "--take", "shown"];
+  expect(await runProgram([process.execPath, "starling", ...resolveAll, ...node], parts)).toBe(6);
   const said = notes.mock.calls.map(([text]) => text).join("");
+  expect(said).toMatch(/conflicts of shard us\.3 are left out.*conflicts of home eu are left out/s);
   expect(said).toMatch(
     /counts lack shard us\.3.*list lacks the buckets of home eu.*export lacks the buckets of home eu/s,
   );
