@@ -1,6 +1,7 @@
 import type { GossipHost, MemberEvent } from "../../gossip/drivers/gossip-host.ts";
+import { CHUNKS_TAG } from "../cluster/placement/shards/node-chunks.ts";
 import type { NodeId } from "../core/kernel/ids.ts";
-import { CHUNKS_TAG, type Chunks } from "../replica/chunks/chunks.ts";
+import type { Chunks } from "../replica/chunks/chunks.ts";
 import type { Hearsay } from "../replica/peers/readiness.ts";
 import type { HealthReports } from "../replica/status/health-reports.ts";
 import type { GossipState } from "./gossip-state.ts";

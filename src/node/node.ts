@@ -19,7 +19,7 @@ import type { RaftSettings } from "../cluster/raft-driver/settings.ts";
 import { Policies } from "../core/conflicts/policy.ts";
 import type { NodeId } from "../core/kernel/ids.ts";
 import type { Member } from "../core/metadata/schemas.ts";
-import { ObjectBodies } from "../db/object-bodies.ts";
+import { ObjectBodies } from "../db/objects/object-bodies.ts";
 import type { QueryBackend } from "../db/sql/backend.ts";
 import { ClusterQueries } from "../db/sql/homes/cluster-queries.ts";
 import { Chunks } from "../replica/chunks/chunks.ts";
@@ -144,7 +144,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     const onGone = (why: string): void => void finalHandoff(env, replica, why).then(leave);
     const askNode: PeerNodes["askNode"] = (...asked) => app.api.others.askNode(...asked);
     const chunks = new Chunks({ config, env, replica, askNode, blobs: env.disk.openBlobs(config.node.dataDir) });
-    closers.push(async () => chunks.stop());
+    closers.push(() => chunks.stop());
     const plane = await openPlane(config, env, {
       replica,
       chunks,
@@ -157,7 +157,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     });
     startResolver(policies, plane, replica, env, closers);
     const below = { config, env, extras, replica, plane, bucketKeys, memberList, gossip: () => gossip };
-    const served: Served = openServed({ ...below, policies, memoryBudget, reach, store, fail }, closers);
+    const served: Served = openServed({ ...below, chunks, policies, memoryBudget, reach, store, fail }, closers);
     const { placement } = served;
     const audit = await openAudit({ config, env, extras }, closers);
     const backups = openBackups({ ...below, config: memoryBudget.everywhere, store, placement, chunks }, closers);
@@ -172,7 +172,8 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     const meta = metaOf(config, replica.actor(), { client, peer }, env.sha256).set("version", versionOf(extras));
     if (relayed) relayed.setOwnMeta(meta);
     else {
-      for (const tag of [...(await gateways.open(closers)), ...(await chunks.open())]) meta.set(...tag);
+      for (const tag of [...(await gateways.open(closers)), ...(await placement.chunks.open(config, env))])
+        meta.set(...tag);
       const started = await joinPool({ ...parts, rotation, fail }, meta, closers);
       gossip = started;
       reached = () => ({ ...reachedAt(meta), gossip: formatAddress(started.local) });
@@ -272,7 +273,7 @@ function openServed(parts: ServedParts, closers: Closer[]): Served {
   const isAlive = (node: NodeId): boolean => memberList()?.member(node)?.state === "alive";
   const shared = { env, plane, policies, memoryBudget, engines, isAlive, ...reach, ...(tuning && { tuning }) };
   const placement = openPlacement(
-    { ...shared, everywhere: replica, usage: () => parts.store.usage(), onFailure: fail },
+    { ...shared, everywhere: replica, chunks: parts.chunks, usage: () => parts.store.usage(), onFailure: fail },
     closers,
   );
   bucketKeys.ofShards = () => placement.shards.all.map((held) => held.bucketKeys);
@@ -287,7 +288,7 @@ type Served = Pick<HttpParts, "documents" | "hub" | "queries" | "placement">;
 type Reach = Pick<ReplicaOptions, "gossipedAddress" | "gossipedLoss" | "attribute">;
 
 interface ServedParts
-  extends Pick<HttpParts, "config" | "env" | "extras" | "replica" | "plane" | "bucketKeys" | "memberList"> {
+  extends Pick<HttpParts, "config" | "env" | "extras" | "replica" | "plane" | "bucketKeys" | "memberList" | "chunks"> {
   readonly policies: Policies;
   readonly memoryBudget: MemoryBudget;
   readonly reach: Reach;
@@ -333,7 +334,7 @@ function openApi(
   closers.push(async () => issuers.stop());
   const deps: HttpDeps = { ...depsOf({ ...parts, others }), issuers, services: (name) => gateways.services.list(name) };
   const app: App = makeApp(deps);
-  const gateways: Gateways = new Gateways({ ...app.api, env }, new ObjectBodies(chunks));
+  const gateways: Gateways = new Gateways({ ...app.api, env }, new ObjectBodies(app.api.db.router, env));
   closers.push(async () => healthReports.stop());
   return { app, healthReports, gateways };
 }
@@ -361,6 +362,7 @@ interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "ba
 function depsOf({ members, extras, shaped, rotation, gossip, ...parts }: HttpParts): Omit<HttpDeps, "issuers"> {
   return {
     ...parts,
+    chunks: parts.placement.chunks,
     members: () => members.views(),
     estimateRttMs: (from, to) => members.estimateRttMs(from, to),
     gossipKeys: async (operation, key) => (await gossip()?.keys(operation, key)) ?? { members: 0, answers: new Map() },

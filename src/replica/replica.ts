@@ -34,6 +34,7 @@ import { EventBus } from "./read/event-bus.ts";
 import { ForwardedReads } from "./read/forwarded-reads.ts";
 import { hasSums, type LogEnd, seenAtDots, seenAtSums } from "./read/log-positions.ts";
 import { readWrites } from "./read/reader.ts";
+import { StoredRecords } from "./read/stored-records.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
 import { Repairs } from "./repair/repair-run.ts";
 import type { Partition } from "./rows/partitions.ts";
@@ -62,6 +63,7 @@ export class Replica implements ReplicaApi {
   readonly remembered: ReadonlyMap<string, string>;
   readonly documents: DocumentStore;
   readonly bucketTransfer: BucketTransfer;
+  readonly storedRecords: StoredRecords;
   readonly bucketBytes: BucketBytes;
   readonly durability: Durability;
   readonly watermarks: Watermarks;
@@ -113,6 +115,12 @@ export class Replica implements ReplicaApi {
     this.#forwardedReads = new ForwardedReads(parts.waiting, options.env.clock);
     this.#writes = new ClientWrites(options, parts, this.#forwardedReads);
     this.#buckets = new BucketCounts({ store: options.store, alone: (run) => parts.pipeline.alone(run) });
+    this.storedRecords = new StoredRecords({
+      ...options,
+      ...parts,
+      partitions,
+      buckets: () => this.#buckets.all(false),
+    });
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
     this.durability = parts.durability;
     this.watermarks = parts.peers.watermarks;

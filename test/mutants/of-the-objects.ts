@@ -40,7 +40,7 @@ export const ofTheObjects: readonly Mutant[] = [
   },
   shelf("sweeper-ignores-pins", STORIES, ["if (spared.has(name)) return false;", ""]),
   inFile("src/replica/chunks/fetch.ts")("object-taken-without-its-chunks", STORIES, [
-    "await this.keep(pins, await this.namesOf(pins, body));",
-    "await this.namesOf(pins, body);",
+    "await this.keep(pins, await this.namesOf(pins, body, source), source);",
+    "await this.namesOf(pins, body, source);",
   ]),
 ];

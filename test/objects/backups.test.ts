@@ -82,15 +82,16 @@ async function backUpAndRestore(c: SimCluster): Promise<void> {
 
   // The new cluster has the chunks of that moment. The living one gets a swept chunk back, and keeps it for its record.
   const plan = await restoring.plan(archive, briefMs);
-  const made = await restoring.directory(plan, configFor(restorer.freshFolder(), plan), {});
+  const folder = restorer.freshFolder();
+  const made = await restoring.directory(plan, configFor(folder, plan), {});
   const restored: string[] = [];
-  for await (const names of env.disk.openBlobs("").list()) restored.push(...names);
+  for await (const names of env.disk.openBlobs(folder).list()) restored.push(...names);
   expect([made.lacking, restored.sort()]).toEqual([[], hashes]);
   for (const client of [eu, us, ap]) await client.chunks.sweep();
   expect(us.files.size).toBe(4);
   const past = await restoring.past(plan, { bucket: "box", prefix: "brief" }, restorer.freshFolder());
   await past.stop();
-  expect(await restoring.chunks(archive, past.objects, ask)).toEqual([]);
+  expect(await restoring.chunks(past.objects, ask)).toEqual([]);
   await us.chunks.sweep();
   expect(us.files.size).toBe(5);
 

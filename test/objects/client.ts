@@ -1,6 +1,9 @@
 import { createHash } from "node:crypto";
 import { present } from "../../src/core/kernel/assert.ts";
+import { Chunker } from "../../src/db/objects/chunker.ts";
 import type { RunningNode } from "../../src/node/node.ts";
+import type { Pins } from "../../src/replica/chunks/chunk-store.ts";
+import type { Body, Piece } from "../../src/storage/blobs/manifest.ts";
 import { askAt, type Reply, type Sent } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 
@@ -42,6 +45,17 @@ export class Client {
 
   get files(): Map<string, Uint8Array> {
     return present(this.#cluster.member(this.node).node, "the node has a disk").disk.blobs.blobs;
+  }
+
+  /** Makes a body of chunks that this node has, without an upload of their size. */
+  bodyOf(pins: Pins, pieces: readonly Piece[]): Promise<Body> {
+    const { chunkStore, fetcher } = this.chunks;
+    const { env } = present(this.#cluster.member(this.node).node, "the node runs");
+    return new Chunker(env, {
+      put: (bytes) => chunkStore.put(pins, chunkStore.nameOf(bytes), bytes).then(() => chunkStore.nameOf(bytes)),
+      get: (name) => fetcher.read(pins, name),
+      pin: async () => {},
+    }).of(pieces, undefined);
   }
 
   ask(request: string, body?: Sent["body"], headers: Sent["headers"] = {}): Promise<Reply> {

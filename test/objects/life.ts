@@ -1,7 +1,6 @@
 import { assert } from "../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
 import { ignoreTransient } from "../../src/replica/api.ts";
-import { BlobImage } from "../../src/storage/blobs/memory.ts";
 import { type Reply, withPorts } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { pick } from "../sim/workload.ts";
@@ -83,7 +82,7 @@ class Life {
       // No rule can save a chunk whose only copy is lost.
       await this.#rest();
       c.crash(at.node);
-      node.disk.blobs = new BlobImage();
+      node.disk.blobFolders.clear();
       c.start(at.node);
     }
   }

@@ -289,7 +289,6 @@ it("bad requests get the code that names their cause, and change nothing", () =>
       ["400 MaxMessageLengthExceeded", "POST /box?delete", " ".repeat(4 * MIB + 1)],
       ["400 InvalidBucketName", "PUT /No_Name"],
       ["409 BucketAlreadyExists", "PUT /plain"],
-      ["409 InvalidRequest", "PUT /near"],
       ["404 NoSuchBucket", "PUT /plain/k", "a"],
       ["501 NotImplemented", "PUT /box/k?tagging", "<Tagging/>"],
       ["501 NotImplemented", "PUT /box/k", "a", { "x-amz-server-side-encryption": "AES256" }],
@@ -341,12 +340,12 @@ it("the list of a body with many chunks is a chunk itself, and sweeps keep all t
   withBox(
     14,
     async ([eu, us], c) => {
-      const { chunkStore, bodies } = eu.chunks;
+      const { chunkStore } = eu.chunks;
       const parts = Array.from({ length: 500 }, (_, i) => Buffer.from(`part ${i}`));
       const pieces = parts.map((bytes) => ({ name: chunkStore.nameOf(bytes), size: bytes.length }));
       await chunkStore.pinning(async (pins) => {
         await Promise.all(parts.map((bytes) => chunkStore.put(pins, chunkStore.nameOf(bytes), bytes)));
-        const body = await bodies.of(pins, pieces, undefined);
+        const body = await eu.bodyOf(pins, pieces);
         const manifest = JSON.stringify({ layout: 1, id: "a", atMs: 0, order: 0, etag: "a", headers: {}, body });
         const headers = { "content-type": "application/vnd.starling.manifest" };
         await c.request("eu", { method: "PUT", path: "/v1/kv/box/k", headers, body: manifest });

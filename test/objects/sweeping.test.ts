@@ -76,11 +76,11 @@ it("while a list of chunks is lost on all nodes, health names the object, until 
     const check = async (node: string, name: string): Promise<Json> =>
       ((await c.getJson(node, "/cluster/status")) as Json).checks.find((one: Json) => one.name === name);
     const path = "/v1/kv/box/films/long.mkv?w=all";
-    const { chunkStore, bodies } = eu.chunks;
+    const { chunkStore } = eu.chunks;
     const list = await chunkStore.pinning(async (pins) => {
       const piece = { name: chunkStore.nameOf(BYTES), size: BYTES.length };
       await chunkStore.put(pins, piece.name, BYTES);
-      const body = await bodies.of(pins, Array(456).fill(piece), undefined);
+      const body = await eu.bodyOf(pins, Array(456).fill(piece));
       const headers = { "content-type": MANIFEST_TYPE };
       await c.request("eu", { method: "PUT", path, headers, body: JSON.stringify({ body }) });
       return present(piecesIn(body)[0], "the body has a list").name;

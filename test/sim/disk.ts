@@ -36,10 +36,22 @@ export class SimDisk implements DiskPace {
   slowness = 1;
   /** No room: commits are refused, and nothing of them is written. */
   isFull = false;
-  blobs = new BlobImage();
+  /** By data directory. */
+  readonly blobFolders = new Map<string, BlobImage>();
 
   constructor(rng: Rng) {
     this.#rng = rng;
+  }
+
+  /** Those of the data without a home. */
+  get blobs(): BlobImage {
+    return this.blobsIn(DATA_DIR);
+  }
+
+  blobsIn(dataDir: string): BlobImage {
+    const image = this.blobFolders.get(dataDir) ?? new BlobImage();
+    this.blobFolders.set(dataDir, image);
+    return image;
   }
 
   /** What is on disk now; undefined when nothing ever was. */
@@ -63,7 +75,7 @@ export class SimDisk implements DiskPace {
     this.#stores.delete(dataDir);
     this.#images.delete(dataDir);
     this.#rafts.delete(dataDir);
-    if (dataDir === DATA_DIR) this.blobs = new BlobImage();
+    this.blobFolders.delete(dataDir);
     for (const name of this.storesIn(dataDir)) this.empty(`${dataDir}/${name}`);
   }
 
@@ -110,7 +122,7 @@ export class SimDisk implements DiskPace {
         if (life.alive) this.empty(dataDir);
       },
       openRaftStore: (dataDir) => this.#openRaft(life, dataDir),
-      openBlobs: () => memoryBlobs(this.blobs, (operation) => this.#inTime(life, operation)),
+      openBlobs: (dataDir) => memoryBlobs(this.blobsIn(dataDir), (operation) => this.#inTime(life, operation)),
       readText: (path) => Promise.reject(new Error(`cannot read ${path}: there are no files in the simulation`)),
     };
   }

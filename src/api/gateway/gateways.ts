@@ -1,4 +1,4 @@
-import type { ObjectBodies } from "../../db/object-bodies.ts";
+import type { ObjectBodies } from "../../db/objects/object-bodies.ts";
 import type { ReadRequest } from "../../replica/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";

@@ -281,7 +281,10 @@ export function certificateFinding(
 // The health check of the objects whose chunks this node stores.
 
 /** The health check `objects`. Null in a cluster without objects. */
-export function objectsFinding({ chunks }: Pick<HttpDeps, "chunks">, mayRead: MayRead): Finding | null {
+export function objectsFinding(
+  { chunks }: { readonly chunks?: Pick<NonNullable<HttpDeps["chunks"]>, "figures"> },
+  mayRead: MayRead,
+): Finding | null {
   const figures = chunks?.figures();
   if (!figures) return null;
   const { incomplete, firstIncomplete, trouble, stopsSweeps } = figures;

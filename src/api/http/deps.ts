@@ -3,11 +3,11 @@ import type { Invitations } from "../../cluster/bootstrap/invitations.ts";
 import type { PlaneApi } from "../../cluster/control-plane/api.ts";
 import type { Upstream } from "../../cluster/followers/upstream.ts";
 import type { Placement } from "../../cluster/placement/placement.ts";
+import type { NodeChunks } from "../../cluster/placement/shards/node-chunks.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import type { Security } from "../../core/metadata/schemas.ts";
 import type { QueriesApi } from "../../db/sql/api.ts";
 import type { FollowerRpc, LoadHistoryView, ReadRequest, ReceivedHealthReport, ReplicaApi } from "../../replica/api.ts";
-import type { Chunks } from "../../replica/chunks/chunks.ts";
 import type { Documents } from "../../replica/documents/documents.ts";
 import type { Hub } from "../../replica/documents/hub.ts";
 import type { BucketKeys } from "../../replica/encryption/bucket-keys.ts";
@@ -55,7 +55,7 @@ export interface HttpDeps {
   /** Checks the JWTs of persons. */
   readonly issuers: Pick<Issuers, "verify" | "keys" | "checks">;
   /** The files of objects. Absent in an API over one replica alone. */
-  readonly chunks?: Pick<Chunks, "figures" | "begin" | "restore">;
+  readonly chunks?: Pick<NodeChunks, "figures" | "of">;
   readonly bucketKeys: Pick<BucketKeys, "wrap" | "mustOpen" | "states" | "openEntry">;
   readonly audit: AuditLog;
   /** Reads this node's settings again, and takes over what can change while it runs. Throws InputError `bad-config`. */

@@ -12,11 +12,10 @@ import { mustBeOffered } from "./operations/metadata.ts";
 import { Payload } from "./operations/payload.ts";
 import { emptyAnswer, OWNER, type RequestContext, type S3Services } from "./operations/request-context.ts";
 import { Buckets } from "./records/buckets.ts";
-import { ConditionalWrites } from "./records/conditional-writes.ts";
 import { isoTime } from "./records/layout.ts";
 import { ObjectStorage, type S3Parts } from "./records/object-storage.ts";
-import { checkKey, Objects } from "./records/objects.ts";
-import { Quorum } from "./records/quorum.ts";
+import { checkKey } from "./records/objects.ts";
+import { RoutedObjects } from "./records/routed-objects.ts";
 import { Uploads } from "./records/uploads.ts";
 import { refusalOf, s3Error } from "./wire/errors.ts";
 import { countOf, requestOf, type S3Request, withHoisted } from "./wire/request.ts";
@@ -35,17 +34,9 @@ export class ObjectStore implements Gateway {
   constructor(parts: S3Parts) {
     this.#parts = parts;
     const storage = new ObjectStorage(parts);
-    const majority = new Quorum(storage);
-    const objects = new Objects(storage, majority);
-    const conditionalWrites = new ConditionalWrites(storage, objects, majority);
-    this.#kit = {
-      storage,
-      objects,
-      conditionalWrites,
-      buckets: new Buckets(storage),
-      uploads: new Uploads(storage),
-    };
-    this.answerOthers = conditionalWrites.answerOthers;
+    const objects = new RoutedObjects(storage);
+    this.#kit = { storage, objects, buckets: new Buckets(storage), uploads: new Uploads(storage) };
+    this.answerOthers = objects.answerOthers;
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {

@@ -122,7 +122,7 @@ async function bringBack(
   asOf: string,
   dir: string,
 ): Promise<void> {
-  const { options, restoring, archive, client } = job;
+  const { options, restoring, client } = job;
   const { bucket, dryRun = false } = options;
   if (!past.isKnown)
     throw new CliError(
@@ -135,7 +135,7 @@ async function bringBack(
   let { changes, objects, versioning } = await compare(job, past, join(dir, "lines"));
   await mustMeanCluster(job, changes);
   await mustMeanNewest(job, changes, asOf);
-  const lacking = await restoring.chunks(archive, dryRun ? [] : objects, askOf(client));
+  const lacking = await restoring.chunks(dryRun ? [] : objects, askOf(client));
   if (lacking.length > 0) {
     // No record is written whose chunks the cluster doesn't hold.
     const leftOut = new Set(past.objects);

@@ -73,8 +73,8 @@ export function noteUnheard(out: Output, plans: readonly Pick<ShardPlan, "unhear
 }
 
 export function askOf(client: NodeClient): SendRequest {
-  return (method, path, body) =>
-    client.request(method, path, body && { body, headers: { "content-type": "application/octet-stream" } });
+  return (method, path, body, headers) =>
+    client.request(method, path, body && { body, headers: { ...headers, "content-type": "application/octet-stream" } });
 }
 
 export const namesOf = (objects: readonly ObjectRecord[]): string[] =>

@@ -33,6 +33,8 @@ export async function pastOf(
   return {
     ...present(pasts[0], "each bucket lives in some replica"),
     suspects: [...new Set(pasts.flatMap(({ suspects }) => suspects))].sort(),
+    bucketLine: pasts.find(({ bucketLine }) => bucketLine !== null)?.bucketLine ?? null,
+    objects: pasts.flatMap(({ objects }) => objects),
     isKnown: pasts.some(({ isKnown }) => isKnown),
     lines: () => merged(pasts.map((past) => past.lines())),
   };

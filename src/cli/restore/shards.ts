@@ -14,6 +14,8 @@ import { formatCount } from "../output/format.ts";
 import { tellCounters } from "./into.ts";
 import {
   asOfText,
+  lackingText,
+  namesOf,
   noteMoment,
   noteNewest,
   noteUnheard,
@@ -70,7 +72,9 @@ export async function restoreShards(
   const sum = (of: "records" | "waiting"): number => made.reduce((all, shard) => all + shard[of], 0);
   const shards = made.map(({ shard, records, digest }) => ({ shard, records, digest }));
   const newestMs = Math.min(...plans.map((plan) => plan.newestMs));
-  out.result({ dataDir, asOf: asOfText(atMs, newestMs), shards, kept, waiting: sum("waiting") }, () => {
+  const lacking = made.flatMap((shard) => shard.lacking);
+  const objects = lacking.length > 0 && { lackingObjects: namesOf(lacking) };
+  out.result({ dataDir, asOf: asOfText(atMs, newestMs), shards, kept, waiting: sum("waiting"), ...objects }, () => {
     out.line(`${dataDir} has got ${formatCount(sum("records"))} records in ${formatCount(made.length)} shards`);
     if (made.length > 0) noteMoment(out, atMs, newestMs);
     if (made.length > 0) noteNewest(out, atMs, newestMs);
@@ -79,6 +83,7 @@ export async function restoreShards(
       out.note(
         `these shards have a folder there already, and stay as they are, as of the restore that made them: ${kept.join(", ")}. Before the node restarts, you can delete these folders in ${join(dataDir, "shards")} and repeat this; later, use --bucket`,
       );
+    if (objects) out.note(lackingText(lacking, "can't be downloaded: delete them, or upload them again"));
     if (sum("waiting") > 0)
       out.note(`${formatCount(sum("waiting"))} changes are left out: they depend on others that no backup has`);
     tellCounters(

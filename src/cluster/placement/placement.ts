@@ -15,6 +15,7 @@ import { ShardRpc } from "./rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard, shardOfKey } from "./shard-map.ts";
 import type { ShardParts } from "./shards/held-shard.ts";
 import type { MemoryBudget } from "./shards/memory-budget.ts";
+import { NodeChunks } from "./shards/node-chunks.ts";
 import { Shards } from "./shards/shards.ts";
 
 // The composition root of sharding: local shards, routing, balancing and bucket migration.
@@ -27,6 +28,7 @@ export interface PlacementParts extends Omit<ShardParts, "config">, Pick<Reports
 /** A node's part in homes: the shards that it holds, and its ways to the holders of all others. */
 export interface Placement {
   readonly shards: Shards;
+  readonly chunks: NodeChunks;
   /** For questions about a shard. */
   readonly shardRpc: ShardRpc;
   /** For questions to a certain node that are about no shard. */
@@ -63,5 +65,6 @@ export function openPlacement({ memoryBudget, ...given }: PlacementParts, closer
   closers.push(() => buckets.stop());
   const hashing = { sha256: env.sha256, salt: config.cluster.salt };
   const shardOf = (key: RowKey): Shard => (plane.state ? shardOfKey(plane.state, hashing, key) : EVERYWHERE);
-  return { shards, moves, buckets, shardRpc, links, order, reports, census, balancer, shardOf };
+  const chunks = new NodeChunks(given.chunks, shards);
+  return { shards, chunks, moves, buckets, shardRpc, links, order, reports, census, balancer, shardOf };
 }

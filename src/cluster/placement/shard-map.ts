@@ -1,7 +1,15 @@
 import { hashKey } from "../../../crdt/index.ts";
 import { isMarkKey, shardIndexOfMark } from "../../core/kernel/device-mark-keys.ts";
+import { hashTag, taggedSlotOf } from "../../core/kernel/hash-tags.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
-import { EVERYWHERE_NAME, type Holders, type Home, type HomeMap, homeOf } from "../../core/metadata/homes.ts";
+import {
+  EVERYWHERE_NAME,
+  type Holders,
+  type Home,
+  type HomeMap,
+  homeOf,
+  SHARDS_OF_HOME_MAX,
+} from "../../core/metadata/homes.ts";
 import { sorted } from "../../core/metadata/state.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { publicHashOf, publicSeedOf } from "./public-hash.ts";
@@ -53,12 +61,21 @@ export function shardOfKey(map: HomeMap, hashing: Hashing, key: RowKey): Shard {
 export function shardIn(home: Readonly<Home>, { sha256, salt }: Hashing, { bucket, key }: RowKey): Shard {
   if (home.shards === 1) return shardAt(home, 0);
   if (isMarkKey(key)) return shardAt(home, shardIndexOfMark(key) % home.shards);
+  const slot = taggedSlotOf(key);
+  if (slot !== null) return shardAt(home, slot % home.shards);
   const { together } = home;
   const scope = together === null ? bucket : "";
   const name = together === null ? key : (key.split(together, 1)[0] ?? "");
   if (home.publicHash) return shardAt(home, publicHashOf(publicSeedOf(sha256, salt), scope, name) % home.shards);
   // The first four bytes of the secret hash choose a key's partition, so the fifth chooses its shard.
   return shardAt(home, ((hashKey(sha256, salt, scope, name)[4] ?? 0) * home.shards) >> 8);
+}
+
+/** The hash tag that puts another record into this key's shard; "" without a home. With the public hash it fits any number of shards. */
+export function hashTagOf(map: HomeMap, hashing: Hashing, key: RowKey): string {
+  const home = homeOf(map, key.bucket);
+  if (!home) return "";
+  return hashTag(shardIn(home.publicHash ? { ...home, shards: SHARDS_OF_HOME_MAX } : home, hashing, key).index);
 }
 
 /** Undefined if no home has such a shard. */

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { decodeRow, dotKey, encodeRow, parseDotKey, type Row } from "../../../crdt/index.ts";
+import { decodeRow, encodeRow, type Row } from "../../../crdt/index.ts";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
@@ -14,30 +14,17 @@ import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
 import { shardsOfPrefix, whileUnmoved } from "../router/fan-out.ts";
-import { MergedScan, type Scan } from "../router/merged-scan.ts";
+import { MergedScan, pagesOver, type Scan } from "../router/merged-scan.ts";
 import { type Router, retryIfMoved } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, type JsonForm, jsonCodec } from "../router/wire.ts";
-import { Rows, type SeenDots, type Writer } from "./rows.ts";
+import { jsonOfChange, type PlainChange, plainChangeSchema } from "./plain-changes.ts";
+import { Rows, type Writer } from "./rows.ts";
 
 // Row-level access through the router, for a protocol whose buckets may have a home. It offers only what can travel to a holder: no guard,
 // and no feed of commits. Holders know these operations from feature level 4 on.
 
-export type PlainOp =
-  | { readonly path: readonly string[]; readonly removeAll: true }
-  | {
-      readonly path: readonly string[];
-      readonly slot:
-        | { readonly op: "enable" }
-        | { readonly op: "assign"; readonly contentType: string; readonly bytes: Uint8Array };
-    };
-
-/** One write. Without `seen` it replaces what the holder shows. */
-export interface PlainChange extends RowKey {
-  readonly ops: readonly PlainOp[];
-  readonly seen?: SeenDots;
-  readonly reason?: string;
-}
+export type { PlainChange, PlainOp } from "./plain-changes.ts";
 
 export interface KeyPage {
   readonly keys: readonly string[];
@@ -45,11 +32,21 @@ export interface KeyPage {
   readonly next: string | null;
 }
 
+export interface RowPage {
+  readonly rows: readonly { readonly key: string; readonly row: Row }[];
+  /** The next page begins after it; null at the end. */
+  readonly next: { readonly key: string } | null;
+}
+
 const PAGE_KEYS = 500;
 const PAGE_BYTES = 2 ** 20;
 
 /** For reads, and for writes that no client has asked for. */
 const OWN: Context = { caller: new Principal("starling", null), requestId: "gateway", from: "" };
+
+export function contextOf(writer: Writer): Context {
+  return writer ? { caller: writer.caller, requestId: writer.id, from: "" } : OWN;
+}
 
 /** The rows of buckets with or without a home. Callers check rights. Each call throws 409 `has-a-home` below feature level 4. */
 export class RoutedRows {
@@ -61,6 +58,7 @@ export class RoutedRows {
     this.#everywhere = new Rows(router.everywhere);
     router.serve(READ);
     router.serve(KEYS);
+    router.serve(PAGE);
     router.serve(WRITE);
     router.serve(MEET_LEVEL);
   }
@@ -69,17 +67,26 @@ export class RoutedRows {
     return this.#everywhere.opsMax;
   }
 
-  /** Waits until a holder of each shard has what the default level of the bucket's reads asks for. Throws 503 `level-not-met`. */
-  async meetReadLevel(bucket: string): Promise<void> {
-    const router = this.#router;
-    if (["node", "session"].includes(levelName(usualLevel(router.everywhere, "r", bucket)))) return;
-    await this.#reading(bucket, () =>
-      Promise.all(shardsOfPrefix(router, bucket, "").map((shard) => router.one(shard, MEET_LEVEL, OWN, { bucket }))),
-    );
+  get clocks(): Rows["clocks"] {
+    return this.#everywhere.clocks;
   }
 
-  read(key: RowKey): Promise<Row> {
-    return this.#reading(key.bucket, () => this.#router.one(this.#router.shardOf(key), READ, OWN, key));
+  /** Waits until a holder of each shard has what the default level of the bucket's reads asks for. Throws 503 `level-not-met`.
+   *  @param keys null if any record may be read */
+  async meetReadLevel(bucket: string, keys: readonly string[] | null = null): Promise<void> {
+    const router = this.#router;
+    if (["node", "session"].includes(levelName(usualLevel(router.everywhere, "r", bucket)))) return;
+    const meetAt = (shard: Shard): Promise<null> | null => {
+      const own = keys?.filter((key) => router.shardOf({ bucket, key }).number === shard.number);
+      return own?.length === 0 ? null : router.one(shard, MEET_LEVEL, OWN, { bucket, keys: own });
+    };
+    await this.#reading(bucket, () => Promise.all(shardsOfPrefix(router, bucket, "").map(meetAt)));
+  }
+
+  read({ bucket, key }: RowKey): Promise<Row> {
+    return this.#reading(bucket, () =>
+      this.#router.one(this.#router.shardOf({ bucket, key }), READ, OWN, { bucket, key }),
+    );
   }
 
   /** The keys after a key, in their order. */
@@ -102,11 +109,41 @@ export class RoutedRows {
     });
   }
 
+  /** The records after a key, in the order of their keys. A page may be short, or empty, before the end. */
+  page(bucket: string, prefix: string, after: string | undefined, limit: number = PAGE_KEYS): Promise<RowPage> {
+    const router = this.#router;
+    const size = { limit, maxBytes: PAGE_BYTES };
+    return this.#reading(bucket, async () => {
+      const found = new Map<string, Row>();
+      const scanOf =
+        (shard: Shard): Scan =>
+        async (from, share) => {
+          const { rows, next } = await router.one(shard, PAGE, OWN, { bucket, prefix, after: from, ...share });
+          for (const { key, row } of rows) found.set(key, row);
+          return { entries: rows.map(({ key }) => [key, key]), next: next?.key ?? null };
+        };
+      const { entries, next } = await pagesOver(shardsOfPrefix(router, bucket, prefix).map(scanOf), after).page(size);
+      return {
+        rows: entries.map(([key]) => ({ key, row: found.get(key) as Row })),
+        next: next === null ? null : { key: next },
+      };
+    });
+  }
+
+  async *scan(bucket: string, prefix: string): AsyncGenerator<RowPage["rows"][number]> {
+    for (let after: string | undefined; ; ) {
+      const { rows, next } = await this.page(bucket, prefix, after);
+      yield* rows;
+      if (!next) return;
+      after = next.key;
+    }
+  }
+
   /** The changes of one shard count together, at the default level of their first bucket. The shard of the first change is written last,
    *  so that change counts only if all others do. A change may be made twice if a link breaks, or a bucket moves. */
   async write(writer: Writer, changes: readonly PlainChange[]): Promise<void> {
     const router = this.#router;
-    const context: Context = writer ? { ...OWN, caller: writer.caller, requestId: writer.id } : OWN;
+    const context = contextOf(writer);
     const writeAt = ([shard, own]: readonly [Shard, readonly PlainChange[]]): Promise<null> =>
       router.one(shard, WRITE, context, { changes: own, isOfClient: writer !== null }, { mayRepeat: true });
     const once = async (): Promise<void> => {
@@ -147,13 +184,16 @@ function rowsOf(local: LocalShard, places: readonly Pick<RowKey, "bucket">[]): R
 const keySchema = z.object({ bucket: z.string(), key: z.string() });
 const NOTHING = asIs(z.null());
 
+const rowSchema = z.string().transform((text) => decodeRow(fromBase64Url(text)));
+const ROW_FORM: JsonForm<Row> = {
+  encode: (row) => toBase64Url(encodeRow(row)),
+  decode: (json) => parseBody(rowSchema, json),
+};
+
 const READ: ShardOp<RowKey, Row> = {
   name: "rows-read",
   isRead: true,
-  codec: jsonCodec<RowKey, Row>(asIs(keySchema), {
-    encode: (row) => toBase64Url(encodeRow(row)),
-    decode: (json) => decodeRow(fromBase64Url(parseBody(z.string(), json))),
-  }),
+  codec: jsonCodec<RowKey, Row>(asIs(keySchema), ROW_FORM),
   run: async (local, _, key) => (await readable(local, key.bucket)).read(key),
 };
 
@@ -177,12 +217,34 @@ const KEYS: ShardOp<z.infer<typeof rangeSchema>, KeyPage> = {
   },
 };
 
-const MEET_LEVEL: ShardOp<Pick<RowKey, "bucket">, null> = {
+const boundedRangeSchema = rangeSchema.extend({ maxBytes: z.int().min(1) });
+const pageSchema = z.object({
+  rows: z.array(z.object({ key: z.string(), row: rowSchema })),
+  next: z.object({ key: z.string() }).nullable(),
+});
+
+const PAGE: ShardOp<z.infer<typeof boundedRangeSchema>, RowPage> = {
+  name: "rows-page",
+  isRead: true,
+  codec: jsonCodec(asIs(boundedRangeSchema), {
+    encode: ({ rows, next }: RowPage) => ({
+      rows: rows.map(({ key, row }) => ({ key, row: ROW_FORM.encode(row) })),
+      next,
+    }),
+    decode: (json): RowPage => parseBody(pageSchema, json),
+  }),
+  run: async (local, _, { bucket, prefix, after, limit, maxBytes }) =>
+    (await readable(local, bucket)).page(bucket, prefix, after, limit, maxBytes),
+};
+
+const levelSchema = z.object({ bucket: z.string(), keys: z.array(z.string()).optional() });
+
+const MEET_LEVEL: ShardOp<z.infer<typeof levelSchema>, null> = {
   name: "rows-meet-level",
   isRead: true,
-  codec: jsonCodec(asIs(keySchema.pick({ bucket: true })), NOTHING),
-  async run(local, _, { bucket }) {
-    await rowsOf(local, [{ bucket }]).meetReadLevel(bucket);
+  codec: jsonCodec(asIs(levelSchema), NOTHING),
+  async run(local, _, { bucket, keys }) {
+    await rowsOf(local, [{ bucket }]).meetReadLevel(bucket, keys);
     return null;
   },
 };
@@ -193,41 +255,10 @@ interface Write {
   readonly isOfClient: boolean;
 }
 
-const path = z.array(z.string());
-const slotSchema = z.union([
-  z.object({ op: z.literal("enable") }),
-  z.object({
-    op: z.literal("assign"),
-    contentType: z.string(),
-    bytes: z.string().transform((text) => fromBase64Url(text)),
-  }),
-]);
-const writeSchema = z.object({
-  isOfClient: z.boolean(),
-  changes: z.array(
-    keySchema.extend({
-      ops: z.array(z.union([z.object({ path, removeAll: z.literal(true) }), z.object({ path, slot: slotSchema })])),
-      seen: z.object({ dots: z.array(z.string().transform((text) => parseDotKey(text))) }).exactOptional(),
-      reason: z.string().exactOptional(),
-    }),
-  ),
-});
+const writeSchema = z.object({ isOfClient: z.boolean(), changes: z.array(plainChangeSchema) });
 
 const WRITE_FORM: JsonForm<Write> = {
-  encode: ({ changes, isOfClient }) => ({
-    isOfClient,
-    changes: changes.map(({ bucket, key, ops, seen, reason }) => ({
-      bucket,
-      key,
-      ops: ops.map((op) =>
-        "slot" in op && op.slot.op === "assign"
-          ? { ...op, slot: { ...op.slot, bytes: toBase64Url(op.slot.bytes) } }
-          : op,
-      ),
-      seen: seen && { dots: seen.dots.map(dotKey) },
-      reason,
-    })),
-  }),
+  encode: ({ changes, isOfClient }) => ({ isOfClient, changes: changes.map(jsonOfChange) }),
   decode: (json) => parseBody(writeSchema, json),
 };
 

@@ -1,5 +1,7 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
+import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import {
@@ -78,9 +80,11 @@ export class Rows {
     return untilReadable(this.#local, ask);
   }
 
-  /** The buckets that have records here. */
+  /** The buckets that live here, and have records that can be read. */
   async buckets(): Promise<string[]> {
-    return (await this.#local.replica.buckets()).map(({ bucket }) => bucket);
+    const { replica } = this.#local;
+    const names = (await replica.buckets()).map(({ bucket }) => bucket);
+    return names.filter((bucket) => this.livesHere(bucket) && !replica.owners.destroyed.has(bucket));
   }
 
   livesHere(bucket: string): boolean {
@@ -91,8 +95,9 @@ export class Rows {
   mustLiveHere(bucket: string): void {
     const { state } = this.#local.plane;
     const home = state && homeOf(state, bucket);
-    if (!home || this.livesHere(bucket)) return;
-    const why = `bucket ${bucket} lives in home ${home.home}, and gateways serve only buckets that live everywhere`;
+    if (!state || this.livesHere(bucket)) return;
+    if (!home || state.featureLevel >= GATEWAY_HOMES_LEVEL) throw new Moved();
+    const why = `bucket ${bucket} lives in home ${home.home}, and this gateway serves such buckets only after starling upgrade finalize`;
     throw new ProblemError("has-a-home", why, { status: 409 });
   }
 
@@ -159,9 +164,15 @@ export class Rows {
   }
 
   /** The records after a key, in the order of their keys. */
-  page(bucket: string, prefix: string, after: string | undefined, limit = PAGE.limit): Promise<Page> {
+  page(
+    bucket: string,
+    prefix: string,
+    after: string | undefined,
+    limit = PAGE.limit,
+    maxBytes = PAGE.maxBytes,
+  ): Promise<Page> {
     this.mustLiveHere(bucket);
-    return this.#local.replica.scan({ bucket, prefix, ...PAGE, limit, ...(after !== undefined && { after }) });
+    return this.#local.replica.scan({ bucket, prefix, limit, maxBytes, ...(after !== undefined && { after }) });
   }
 
   async *scan(bucket: string, prefix: string): AsyncGenerator<RowKey & { readonly row: Row }> {

@@ -2,6 +2,7 @@ import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { fromBase64Url, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
+import { mayHaveHashTags, taggedSlotOf } from "../../core/kernel/hash-tags.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
@@ -102,12 +103,14 @@ export async function whileUnmoved<T>(router: Router, read: (state: ControlState
   return retryIfMoved(once);
 }
 
-/** The shards that can have keys with this prefix: only one, if the prefix contains the home's `together`. */
+/** The shards that can have keys with this prefix: only one, if the prefix contains the home's `together` or a hash tag. */
 export function shardsOfPrefix(router: Router, bucket: string, prefix: string): Shard[] {
   const { state } = router.everywhere.plane;
   if (!state) return [EVERYWHERE];
   const together = homeOf(state, bucket)?.together ?? null;
-  const isOne = together !== null && prefix.includes(together);
+  const isOne = mayHaveHashTags(prefix)
+    ? prefix.endsWith("/") && taggedSlotOf(prefix) !== null
+    : together !== null && prefix.includes(together);
   return isOne ? [router.shardOf({ bucket, key: prefix })] : shardsOfBucket(state, bucket);
 }
 

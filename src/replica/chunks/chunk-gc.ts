@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Body } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { ReplicaApi } from "../api.ts";
+import { type ReplicaApi, Unavailable } from "../api.ts";
 import { type ChunkStore, failed } from "./chunk-store.ts";
 import { type ChunkFetcher, ChunkMissing } from "./fetch.ts";
 import { type SurveyParts, scanReferences } from "./reference-scan.ts";
@@ -25,7 +25,7 @@ const noteSchema = z.object({
 type Note = z.infer<typeof noteSchema>;
 
 export interface ChunkGcParts extends SurveyParts {
-  readonly replica: SurveyParts["replica"] & Pick<ReplicaApi, "ends">;
+  readonly replica: SurveyParts["replica"] & Pick<ReplicaApi, "ends" | "readiness">;
   readonly env: Pick<Env, "timers" | "log">;
   readonly chunkStore: ChunkStore;
   readonly fetcher: ChunkFetcher;
@@ -74,7 +74,7 @@ export class ChunkGc {
       try {
         for await (const names of chunkStore.blobs.list())
           for (const name of names) if (!isStopped()) await judge(name);
-        if (!isStopped()) await chunkStore.blobs.writeNote(JSON.stringify(note));
+        await chunkStore.writeNote(JSON.stringify(note));
       } catch (error) {
         failed(error);
       }
@@ -85,17 +85,24 @@ export class ChunkGc {
   async #mark(): Promise<(name: string) => boolean> {
     const marks = Array.from({ length: MARK_SETS }, () => new Set<number>());
     const setOf = (mark: number): Set<number> => marks[mark % MARK_SETS] as Set<number>;
+    this.#mustBeWhole();
     for await (const { key, bodies } of scanReferences(this.#parts))
       for (const body of bodies)
         for (const name of await this.#namesOf(key, body)) setOf(markOf(name)).add(markOf(name));
+    this.#mustBeWhole();
     this.stoppedBy = null;
     return (name) => setOf(markOf(name)).has(markOf(name));
+  }
+
+  #mustBeWhole(): void {
+    if (!this.#parts.replica.readiness.check(true).ready)
+      throw new Unavailable("catching-up", "this node lacks records");
   }
 
   async #namesOf(key: RowKey, body: Body): Promise<string[]> {
     const { chunkStore, fetcher } = this.#parts;
     try {
-      return await chunkStore.pinning((pins) => fetcher.namesOf(pins, body));
+      return await chunkStore.pinning((pins) => fetcher.namesOf(pins, body, fetcher.sourceFor(key)));
     } catch (error) {
       if (error instanceof ChunkMissing) this.stoppedBy = key;
       throw error;

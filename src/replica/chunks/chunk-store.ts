@@ -41,9 +41,12 @@ export class ChunkStore {
   readonly #damaged = new Set<string>();
   /** All that was pinned since a sweep began: the sweep may have passed the record that names it now. */
   #spared: Set<string> | null = null;
+  #isClosed = false;
+  readonly #node: string;
   onDamage: () => void = () => {};
 
-  constructor(blobs: BlobStore, env: Pick<Env, "sha256" | "log">) {
+  constructor(blobs: BlobStore, env: Pick<Env, "sha256" | "log">, node: string) {
+    this.#node = node;
     this.blobs = blobs;
     this.#env = env;
   }
@@ -74,7 +77,7 @@ export class ChunkStore {
   /** Records need the last room of a disk more than chunks do. */
   async mustHaveRoom(): Promise<void> {
     if (roomLevelOf(await this.blobs.room().catch(failed)) !== "ample")
-      throw new Unavailable("disk-full", "this node's disk has too little room for objects: write to another node");
+      throw new Unavailable("disk-full", `the disk of ${this.#node} has too little room for objects`);
   }
 
   /** Writes the file also if one of that name is there, which may be damaged. */
@@ -124,8 +127,19 @@ export class ChunkStore {
     }
   }
 
+  writeNote(text: string): Promise<void> {
+    return this.#change("note", () => this.blobs.writeNote(text));
+  }
+
+  /** Resolves when no file will change any more. A later write would bring back the folder of a shard that was erased. */
+  async close(): Promise<void> {
+    this.#isClosed = true;
+    await Promise.all(this.#changing.values());
+  }
+
   /** Changes of one file take turns. */
   async #change(name: string, change: () => Promise<void>): Promise<void> {
+    if (this.#isClosed) throw new Unavailable("stopping", "this replica is closing");
     const done = (this.#changing.get(name) ?? Promise.resolve()).then(change);
     const ended = done.catch(() => {});
     this.#changing.set(name, ended);

@@ -2,32 +2,36 @@ import type { Config } from "../../runtime/config/types.ts";
 import type { BufferedResponse, Env, Timer } from "../../runtime/env/env.ts";
 import { BLOB_NAME, type BlobStore } from "../../storage/blobs/blob-store.ts";
 import { bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
-import { Mutex } from "../../storage/mutex.ts";
+import { Mutex, Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { isTransient, type ReadRequest, type ReplicaApi, type ReplicaEvent } from "../api.ts";
+import { isTransient, type ReadRequest, type ReplicaEvent } from "../api.ts";
+import type { Replica } from "../replica.ts";
 import { ChunkGc, type ChunkGcResult } from "./chunk-gc.ts";
 import { ChunkStore, failed } from "./chunk-store.ts";
-import { Chunker } from "./chunker.ts";
 import { ChunkDurability } from "./durability.ts";
 import { ChunkFetcher } from "./fetch.ts";
 import { ChunkHandoff } from "./handoff.ts";
+import { ChunkLeases } from "./leases.ts";
 import { type AskNode, ChunkPeers, PREFIX } from "./peers.ts";
 import { ChunkRestore } from "./restore.ts";
 import { ChunkResync } from "./resync.ts";
 
 // The composition root of the chunk layer: its store, fetching, resync and garbage collection.
 
-/** The gossip tag of a node that takes objects or has chunks. */
-export const CHUNKS_TAG = "chunks";
 /** How often a node looks whether a sweep is due. */
 const LOOK_EVERY_MS = 60_000;
 
+/** Chunks that all replicas of a node fetch at a time. Each takes a MiB of memory. */
+const FETCHES_AT_ONCE = 32;
+
 export interface ChunksParts {
   readonly config: Pick<Config, "settings">;
-  readonly env: Pick<Env, "timers" | "clock" | "log" | "sha256" | "aead">;
-  readonly replica: ReplicaApi;
+  readonly env: Pick<Env, "timers" | "clock" | "log" | "sha256">;
+  readonly replica: Replica;
   readonly blobs: BlobStore;
   readonly askNode: AskNode;
+  /** For a shard: the chunks of the data without a home, with which it takes turns at fetching and sweeping. */
+  readonly everywhere?: Chunks;
 }
 
 export interface ChunkFigures {
@@ -42,49 +46,57 @@ export interface ChunkFigures {
   readonly swept: ChunkGcResult | null;
 }
 
-/** The bytes of objects, which lie in files beside the store. In a cluster without objects, this does nothing. */
+/** The bytes of one replica's objects, which lie in files beside its store. In a cluster without objects, this does nothing. */
 export class Chunks {
   readonly chunkStore: ChunkStore;
   readonly neighbours: ChunkPeers;
   readonly fetcher: ChunkFetcher;
-  readonly bodies: Chunker;
+  readonly leases: ChunkLeases;
   readonly durability: ChunkDurability;
   readonly restore: ChunkRestore;
   readonly #parts: ChunksParts;
   readonly #resync: ChunkResync;
   readonly #gc: ChunkGc;
   readonly #handoff: ChunkHandoff;
-  readonly #sweeps = new Mutex();
+  readonly #sweeps: Mutex;
+  readonly #fetches: Semaphore;
+  /** The records that `isCaughtUp` still waits for. */
+  #goal: readonly string[] | null = null;
   /** Null until the cluster is known to have objects. */
   #unfollow: (() => void) | null = null;
   #timer: Timer | null = null;
   #sweptMs: number | null = null;
   #swept: ChunkGcResult | null = null;
   #isStopped = false;
+  onBegin: () => void = () => {};
 
   constructor(parts: ChunksParts) {
-    const { env, replica, config } = parts;
+    const { env, replica, config, everywhere } = parts;
+    this.#sweeps = everywhere ? everywhere.#sweeps : new Mutex();
+    this.#fetches = everywhere ? everywhere.#fetches : new Semaphore(FETCHES_AT_ONCE);
     this.#parts = parts;
-    this.chunkStore = new ChunkStore(parts.blobs, env);
+    this.chunkStore = new ChunkStore(parts.blobs, env, replica.node);
     this.neighbours = new ChunkPeers(replica, parts.askNode);
-    this.fetcher = new ChunkFetcher(this.chunkStore, this.neighbours);
+    this.fetcher = new ChunkFetcher(this.chunkStore, this.neighbours, this.#fetches);
     const { chunkStore, neighbours, fetcher } = this;
     const shared = { env, replica, chunkStore, neighbours, fetcher, isStopped: () => this.#isStopped };
-    this.bodies = new Chunker(env, chunkStore, fetcher, neighbours);
-    this.#resync = new ChunkResync(shared);
+    this.leases = new ChunkLeases(shared);
+    this.#resync = new ChunkResync({ ...shared, isStopped: () => this.#isStopped || replica.owners.isLeft });
     this.durability = new ChunkDurability({ ...shared, resync: this.#resync });
     this.restore = new ChunkRestore({ ...shared, resync: this.#resync });
     this.#gc = new ChunkGc({ ...shared, keepMs: () => config.settings["s3.keep"] });
-    this.#handoff = new ChunkHandoff(shared);
+    this.#handoff = new ChunkHandoff({ ...shared, handOverTo: everywhere ? "all" : "most" });
     chunkStore.onDamage = () => this.#resync.wantAll();
   }
 
-  /** Begins if this node takes objects or has chunks. Returns the tags that tell other members so. */
-  async open(): Promise<[string, string][]> {
-    const { config, blobs } = this.#parts;
-    if (!config.settings["s3.bind"] && (await blobs.isUnused())) return [];
-    this.begin();
-    return [[CHUNKS_TAG, "1"]];
+  /** Begins if there are chunks on the disk. */
+  async open(): Promise<void> {
+    if (!(await this.#parts.blobs.isUnused())) this.begin();
+  }
+
+  /** False only if this replica has no chunks. */
+  get isBegun(): boolean {
+    return this.#unfollow !== null;
   }
 
   /** From now on this node fetches and sweeps chunks. */
@@ -94,14 +106,16 @@ export class Chunks {
     // A start must not cost a look at all ordinary records.
     this.#resync.wantAll("of-objects");
     this.#lookLater();
+    this.onBegin();
   }
 
-  stop(): void {
+  stop(): Promise<void> {
     this.#isStopped = true;
     this.#unfollow?.();
     this.#timer?.cancel();
     this.#resync.stop();
     this.restore.stop();
+    return this.chunkStore.close();
   }
 
   /** Null in a cluster without objects. */
@@ -112,6 +126,26 @@ export class Chunks {
     return this.#unfollow && { incomplete, firstIncomplete, trouble, stopsSweeps, swept: this.#swept };
   }
 
+  /** For a new holder that has copied its records: true once it has what most holders have of their chunks. Keep calling. */
+  isCaughtUp(): boolean {
+    if (!this.isBegun || this.#parts.replica.owners.others.length === 0) return true;
+    const waiting = this.#resync.allWaiting();
+    if (!waiting) return false;
+    // Under steady uploads some record always waits, so the goal is fixed.
+    this.#goal = (this.#goal ?? [...waiting.keys()]).filter((id) => {
+      const key = waiting.get(id);
+      return key !== undefined && !this.#resync.isLackedByMost(key);
+    });
+    return this.#goal.length === 0;
+  }
+
+  /** How many records of a bucket lack chunks here; null while that isn't known. Keep calling. */
+  incompleteIn(bucket: string): number | null {
+    this.begin();
+    const waiting = this.#resync.allWaiting();
+    return waiting && [...waiting.values()].filter((key) => key.bucket === bucket).length;
+  }
+
   /** True once other nodes have this node's chunks. Keep calling with the same mark. */
   isHandedOver(mark: unknown): boolean {
     return this.#unfollow === null || this.#handoff.isDone(mark);
@@ -120,10 +154,10 @@ export class Chunks {
   /** Rejects with Unavailable if this node can't know now which chunks are needed. */
   sweep(): Promise<ChunkGcResult> {
     return this.#sweeps.run(async () => {
+      this.leases.expire();
       this.#swept = await this.#gc.sweep();
       this.#parts.env.log.info("chunks.swept", { ...this.#swept });
-      // Somebody may have deleted files.
-      this.#resync.wantAll();
+      this.#resync.checkAll();
       return this.#swept;
     });
   }
@@ -157,19 +191,25 @@ export class Chunks {
     this.#lookLater();
   }
 
+  static asksForBytes({ target }: ReadRequest): boolean {
+    return target.startsWith(`${PREFIX}get/`);
+  }
+
   /** Null if the request of another node is not about chunks. */
   answer({ target, body: sent }: ReadRequest): Promise<BufferedResponse> | null {
     if (!target.startsWith(PREFIX)) return null;
     this.begin();
     const slash = target.indexOf("/", PREFIX.length);
-    const reply = (body: Uint8Array | null): BufferedResponse => ({ status: body ? 200 : 404, headers: {}, body });
-    return this.#answer(target.slice(PREFIX.length, slash), target.slice(slash + 1), sent).then(
-      reply,
-      (error: unknown) => {
-        if (!isTransient(error)) throw error;
-        return reply(null);
-      },
-    );
+    const verb = target.slice(PREFIX.length, slash);
+    const reply = (body: Uint8Array | null): BufferedResponse => {
+      // A former holder hands over its chunks once, so nobody may count on it afterwards.
+      const isDone = body !== null && (verb === "get" || !this.#parts.replica.owners.isSealed);
+      return { status: isDone ? 200 : 404, headers: {}, body: isDone ? body : null };
+    };
+    return this.#answer(verb, target.slice(slash + 1), sent).then(reply, (error: unknown) => {
+      if (!isTransient(error)) throw error;
+      return reply(null);
+    });
   }
 
   async #answer(verb: string, about: string, sent: Uint8Array | undefined): Promise<Uint8Array | null> {

@@ -1,6 +1,7 @@
-import { concatBytes } from "../../core/kernel/bytes.ts";
-import { type Body, type Piece, piecesIn, unpackPieces } from "../../storage/blobs/manifest.ts";
-import { Unavailable } from "../api.ts";
+import { type Body, chunksOf } from "../../storage/blobs/manifest.ts";
+import type { Semaphore } from "../../storage/mutex.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { isTransient, Unavailable } from "../api.ts";
 import type { ChunkStore, Pins } from "./chunk-store.ts";
 import type { ChunkPeers } from "./peers.ts";
 
@@ -9,13 +10,20 @@ import type { ChunkPeers } from "./peers.ts";
 /** Chunks that one body fetches at a time. More: faster over long distances; less: less memory. */
 export const AT_ONCE = 4;
 
+/** Gets a chunk from another replica; null if that fails. */
+export type ChunkSource = (name: string) => Promise<Uint8Array | null>;
+
 /** No node that can be reached has a chunk. */
 export class ChunkMissing extends Unavailable {
-  constructor(name: string) {
+  /** How many other owners have answered that they lack it. */
+  readonly denials: number;
+
+  constructor(name: string, denials: number) {
     super(
       "chunk-missing",
       `no node that can be reached has chunk ${name} of this object: try again when all nodes are back`,
     );
+    this.denials = denials;
   }
 }
 
@@ -26,20 +34,25 @@ export class ChunkFetcher {
   readonly #fetching = new Map<string, Promise<Fetched>>();
   /** The node that had the last chunk is likely to have the next one. */
   #lastSource: string | null = null;
+  readonly #slots: Semaphore;
+  /** Where a record's chunks are while its bucket moves here. */
+  sourceFor: (key: RowKey) => ChunkSource | undefined = () => undefined;
 
-  constructor(chunkStore: ChunkStore, neighbours: ChunkPeers) {
+  /** @param slots each chunk that `keep` fetches takes one */
+  constructor(chunkStore: ChunkStore, neighbours: ChunkPeers, slots: Semaphore) {
+    this.#slots = slots;
     this.#chunkStore = chunkStore;
     this.#neighbours = neighbours;
   }
 
   /** A node whose disk is full still serves chunks that others have. Rejects with ChunkMissing. */
-  async read(pins: Pins, name: string): Promise<Uint8Array> {
+  async read(pins: Pins, name: string, source?: ChunkSource): Promise<Uint8Array> {
     pins.add(name);
-    return (await this.#chunkStore.get(name)) ?? (await this.#fetch(name)).bytes;
+    return (await this.#chunkStore.get(name)) ?? (await this.#fetch(name, source)).bytes;
   }
 
   /** Resolves when these chunks are on this node's disk. Rejects with Unavailable, once it has all that can be had. */
-  async keep(pins: Pins, names: readonly string[]): Promise<void> {
+  async keep(pins: Pins, names: readonly string[], source?: ChunkSource): Promise<void> {
     const left = names.values();
     const failures: Unavailable[] = [];
     const work = async (): Promise<void> => {
@@ -48,7 +61,7 @@ export class ChunkFetcher {
           if (await this.#chunkStore.has(pins, name)) continue;
           // Otherwise a node with a full disk would fetch the same chunks again and again.
           await this.#chunkStore.mustHaveRoom();
-          const { refusal } = await this.#fetch(name);
+          const { refusal } = await this.#slots.run(() => this.#fetch(name, source));
           if (refusal) throw refusal;
         } catch (error) {
           if (!(error instanceof Unavailable)) throw error;
@@ -57,52 +70,58 @@ export class ChunkFetcher {
       }
     };
     await Promise.all(Array.from({ length: Math.min(AT_ONCE, names.length) }, work));
-    if (failures[0]) throw failures[0];
+    throwWorst(failures);
   }
 
   /** A node may write a record that names a body only after this, and while it has the pins. Otherwise the last node that has a chunk
    *  could delete it before it hears of the record. */
-  async hold(pins: Pins, body: Body): Promise<void> {
-    await this.keep(pins, await this.namesOf(pins, body));
+  async hold(pins: Pins, body: Body, source?: ChunkSource): Promise<void> {
+    await this.keep(pins, await this.namesOf(pins, body, source), source);
   }
 
-  /** The chunks of a body, those of its list included. */
-  async namesOf(pins: Pins, body: Body): Promise<string[]> {
-    const pieces = [...(body.isListed ? piecesIn(body) : []), ...(await this.piecesOf(pins, body))];
-    return pieces.map(({ name }) => name);
+  namesOf(pins: Pins, body: Body, source?: ChunkSource): Promise<string[]> {
+    return chunksOf(body, (name) => this.read(pins, name, source));
   }
 
-  async piecesOf(pins: Pins, body: Body): Promise<Piece[]> {
-    if (!body.isListed) return piecesIn(body);
-    const lists: Uint8Array[] = [];
-    for (const { name } of piecesIn(body)) lists.push(await this.read(pins, name));
-    return unpackPieces(concatBytes(lists));
-  }
-
-  #fetch(name: string): Promise<Fetched> {
-    const running = this.#fetching.get(name) ?? this.#fetchNow(name).finally(() => this.#fetching.delete(name));
+  #fetch(name: string, source: ChunkSource | undefined): Promise<Fetched> {
+    const running = this.#fetching.get(name) ?? this.#fetchNow(name, source).finally(() => this.#fetching.delete(name));
     this.#fetching.set(name, running);
     return running;
   }
 
-  async #fetchNow(name: string): Promise<Fetched> {
+  async #fetchNow(name: string, source: ChunkSource | undefined): Promise<Fetched> {
+    const bytes = await this.#find(name, source);
+    try {
+      await this.#chunkStore.pinning((pins) => this.#chunkStore.put(pins, name, bytes));
+      return { bytes, refusal: null };
+    } catch (refusal) {
+      if (refusal instanceof Unavailable) return { bytes, refusal };
+      throw refusal;
+    }
+  }
+
+  async #find(name: string, source: ChunkSource | undefined): Promise<Uint8Array> {
     const { live, near } = this.#neighbours;
     const rank = (node: (typeof live)[number]): number =>
       (near.includes(node) ? 0 : 2) + (node === this.#lastSource ? 0 : 1);
+    let denials = 0;
     for (const node of live.sort((a, b) => rank(a) - rank(b))) {
       const bytes = await this.#neighbours.ask(node, `get/${name}`);
+      if (bytes === null) denials += 1;
       if (!bytes || this.#chunkStore.nameOf(bytes) !== name) continue;
       this.#lastSource = node;
-      try {
-        await this.#chunkStore.pinning((pins) => this.#chunkStore.put(pins, name, bytes));
-        return { bytes, refusal: null };
-      } catch (refusal) {
-        if (refusal instanceof Unavailable) return { bytes, refusal };
-        throw refusal;
-      }
+      return bytes;
     }
-    throw new ChunkMissing(name);
+    const bytes = await source?.(name);
+    if (bytes && this.#chunkStore.nameOf(bytes) === name) return bytes;
+    throw new ChunkMissing(name, denials);
   }
+}
+
+/** Throws the failure that a caller must least overlook, if there is one. A chunk that many owners lack comes last. */
+export function throwWorst(failures: readonly Error[]): void {
+  const rank = (error: Error): number => (error instanceof ChunkMissing ? error.denials : isTransient(error) ? -1 : -2);
+  if (failures.length > 0) throw failures.reduce((worst, one) => (rank(one) < rank(worst) ? one : worst));
 }
 
 interface Fetched {

@@ -1,12 +1,12 @@
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { isTransient, Unavailable } from "../api.ts";
-import type { ChunkStore } from "./chunk-store.ts";
+import { type ChunkStore, failed } from "./chunk-store.ts";
 import type { ChunkFetcher } from "./fetch.ts";
 import type { ChunkPeers } from "./peers.ts";
-import { type SurveyParts, scanReferences } from "./reference-scan.ts";
+import { mustGoOn, type SurveyParts, scanReferences } from "./reference-scan.ts";
 
-// Handoff of chunks before a node is decommissioned, because it may have their only copies.
+// Handoff of chunks before a node is decommissioned or gives up a shard, because it may have their only copies.
 
 const NAMES_AT_ONCE = 32;
 
@@ -15,13 +15,15 @@ export interface ChunkHandoffParts extends SurveyParts {
   readonly chunkStore: ChunkStore;
   readonly fetcher: ChunkFetcher;
   readonly neighbours: ChunkPeers;
+  /** Which of the other owners must have the chunks. It is the same as for records. */
+  readonly handOverTo: "most" | "all";
 }
 
 /** Lets a node that leaves wait until the other nodes have its chunks. */
 export class ChunkHandoff {
   readonly #parts: ChunkHandoffParts;
   #isRunning = false;
-  #doneFor: unknown = null;
+  #doneFor: { readonly mark: unknown; readonly owners: unknown } | null = null;
 
   constructor(parts: ChunkHandoffParts) {
     this.#parts = parts;
@@ -30,27 +32,44 @@ export class ChunkHandoff {
   /** Begins the work, or goes on with it. Keep calling until this is true.
    *  @param mark stands for one attempt to leave */
   isDone(mark: unknown): boolean {
-    if (this.#doneFor === mark) return true;
+    const done = this.#doneFor;
+    if (done && done.mark === mark && done.owners === this.#parts.replica.owners.all) return true;
     if (!this.#isRunning) void this.#run(mark);
     return false;
   }
 
   async #run(mark: unknown): Promise<void> {
     this.#isRunning = true;
+    const owners = this.#parts.replica.owners.all;
     try {
       let names: string[] = [];
-      for await (const name of this.#held()) {
+      for await (const name of this.#needed()) {
         if (names.push(name) < NAMES_AT_ONCE) continue;
         await this.#give(names);
         names = [];
       }
       await this.#give(names);
-      this.#doneFor = mark;
+      this.#doneFor = { mark, owners };
     } catch (error) {
       if (!isTransient(error)) throw error;
       this.#parts.env.log.info("chunks.not-handed-over", { reason: error.message });
     } finally {
       this.#isRunning = false;
+    }
+  }
+
+  /** If a record or a list of chunks can't be read, any chunk may be needed. */
+  async *#needed(): AsyncGenerator<string> {
+    try {
+      return yield* this.#held();
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+    }
+    mustGoOn(this.#parts);
+    try {
+      for await (const names of this.#parts.chunkStore.blobs.list()) yield* names;
+    } catch (error) {
+      failed(error);
     }
   }
 
@@ -66,12 +85,12 @@ export class ChunkHandoff {
         });
   }
 
-  /** Like records, chunks must be at more than half of the other owners. */
   async #give(names: readonly string[]): Promise<void> {
     if (names.length === 0) return;
-    const { neighbours, replica } = this.#parts;
+    const { neighbours, replica, handOverTo } = this.#parts;
     const answers = await Promise.all(neighbours.live.map((node) => this.#giveTo(node, names)));
-    if (2 * answers.filter(Boolean).length <= replica.owners.others.length)
+    const [takers, others] = [answers.filter(Boolean).length, replica.owners.others.length];
+    if (2 * takers <= others || (handOverTo === "all" && takers < others))
       throw new Unavailable("not-handed-over", "too few other nodes took this node's chunks");
   }
 

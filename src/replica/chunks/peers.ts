@@ -38,13 +38,13 @@ export class ChunkPeers {
     return this.#replica.heard().filter(({ isSilent }) => !isSilent);
   }
 
-  /** Null unless the node has done what it was asked. A node of an earlier version answers 404. */
+  /** Null if the node has not done what it was asked, and undefined if no answer came. A node of an earlier version answers 404. */
   async ask(
     node: NodeId,
     question: string,
     sent?: Uint8Array,
     timeoutMs: number = TIMEOUT_MS,
-  ): Promise<Uint8Array | null> {
+  ): Promise<Uint8Array | null | undefined> {
     try {
       const { status, body } = await this.#askNode(
         node,
@@ -53,7 +53,7 @@ export class ChunkPeers {
       );
       return status === 200 && body instanceof Uint8Array ? body : null;
     } catch (error) {
-      if (error instanceof LinkError || error instanceof InputError) return null;
+      if (error instanceof LinkError || error instanceof InputError) return undefined;
       throw error;
     }
   }

@@ -1,15 +1,16 @@
 import type { Env } from "../../runtime/env/env.ts";
 import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type ReplicaApi, Unavailable } from "../api.ts";
+import { Unavailable } from "../api.ts";
+import type { Replica } from "../replica.ts";
 
 // A scan for references to chunks. There are no reference counts, so only the records tell which chunks are needed.
 
 /** Small pages, because clients' requests wait while one is read. */
-const PAGE = { prefix: "", limit: 250, maxBytes: 2 ** 20 };
+const PAGE_RECORDS = 250;
 
 export interface SurveyParts {
-  readonly replica: Pick<ReplicaApi, "buckets" | "read" | "scan" | "readiness" | "owners">;
+  readonly replica: Pick<Replica, "storedRecords" | "owners">;
   readonly env: Pick<Env, "timers">;
   readonly isStopped: () => boolean;
 }
@@ -17,41 +18,45 @@ export interface SurveyParts {
 /** `all`: every bucket, so that no list of buckets can be wrong. Whoever deletes chunks needs this. `of-objects`: those that S3 shows. */
 export type Buckets = "all" | "of-objects";
 
-/** The records of this node that name chunks. Rejects with Unavailable unless it has seen all records of these buckets. */
+/** The stored records that name chunks. Rejects with Unavailable unless it has seen all records of these buckets. */
 export async function* scanReferences(
   parts: SurveyParts,
   buckets: Buckets = "all",
 ): AsyncGenerator<{ key: RowKey; bodies: Body[] }> {
-  const { replica, env } = parts;
-  mustBeWhole(parts);
-  for (const { bucket } of await replica.buckets()) {
-    if (bucket.startsWith("$") || replica.owners.destroyed.has(bucket)) continue;
+  const { storedRecords, owners } = parts.replica;
+  mustGoOn(parts);
+  for (const bucket of await storedRecords.buckets()) {
+    if (bucket.startsWith("$") || owners.destroyed.has(bucket)) continue;
     if (buckets === "of-objects" && !(await isOfObjects(parts, bucket))) continue;
-    for (let after: string | undefined; ; ) {
-      const { rows, next } = await replica.scan({ bucket, ...PAGE, ...(after !== undefined && { after }) });
-      for (const { key, row } of rows) {
+    let after: string | undefined;
+    do {
+      await pause(parts);
+      const page = await storedRecords.page(bucket, after, PAGE_RECORDS);
+      for (const { key, row } of page) {
         const bodies = bodiesIn(row);
         if (bodies.length > 0) yield { key: { bucket, key }, bodies };
       }
-      await new Promise<void>((resume) => env.timers.soon(resume));
-      mustBeWhole(parts);
-      if (!next) break;
-      after = next.key;
-    }
+      after = page.at(-1)?.key;
+    } while (after !== undefined);
   }
 }
 
-/** A bucket lacks its own record if an object was written while another region deleted the bucket. */
+/** A bucket's own record lies in only one of its shards. It is missing if an object was written while another region deleted the bucket. */
 async function isOfObjects(parts: SurveyParts, bucket: string): Promise<boolean> {
-  const { replica, env } = parts;
-  const [first] = (await replica.scan({ bucket, ...PAGE, limit: 1 })).rows;
-  const { row } = await replica.read({ bucket, key: BUCKET_KEY });
-  await new Promise<void>((resume) => env.timers.soon(resume));
-  mustBeWhole(parts);
-  return row.cells.size > 0 || (first !== undefined && mayHaveBodies(first.row));
+  const { storedRecords } = parts.replica;
+  await pause(parts);
+  const [[first], own] = await Promise.all([
+    storedRecords.page(bucket, undefined, 1),
+    storedRecords.read({ bucket, key: BUCKET_KEY }),
+  ]);
+  return own.cells.size > 0 || (first !== undefined && mayHaveBodies(first.row));
 }
 
-function mustBeWhole({ replica, isStopped }: SurveyParts): void {
-  if (isStopped()) throw new Unavailable("stopping", "this node is shutting down");
-  if (!replica.readiness.check(true).ready) throw new Unavailable("catching-up", "this node lacks records");
+async function pause(parts: SurveyParts): Promise<void> {
+  await new Promise<void>((resume) => parts.env.timers.soon(resume));
+  mustGoOn(parts);
+}
+
+export function mustGoOn({ isStopped }: Pick<SurveyParts, "isStopped">): void {
+  if (isStopped()) throw new Unavailable("stopping", "this replica is closing");
 }

@@ -1,10 +1,10 @@
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { type Body, bodiesIn } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { isTransient, type ReplicaApi } from "../api.ts";
+import { isTransient } from "../api.ts";
 import type { ChunkStore } from "./chunk-store.ts";
-import type { ChunkFetcher } from "./fetch.ts";
-import { type Buckets, type SurveyParts, scanReferences } from "./reference-scan.ts";
+import { type ChunkFetcher, ChunkMissing, throwWorst } from "./fetch.ts";
+import { type Buckets, mustGoOn, type SurveyParts, scanReferences } from "./reference-scan.ts";
 
 // Background resync of chunks. Replication brings only records, so each node pulls the chunks itself.
 
@@ -15,19 +15,22 @@ const AT_ONCE = 8;
 const RETRY_MS = { least: 500, most: 30_000 };
 
 export interface ChunkResyncParts extends SurveyParts {
-  readonly replica: SurveyParts["replica"] & Pick<ReplicaApi, "read">;
   readonly env: Pick<Env, "timers" | "log">;
   readonly chunkStore: ChunkStore;
   readonly fetcher: ChunkFetcher;
 }
 
-/** Fetches the chunks that this node's records name, so that every node comes to hold every object. */
+/** Fetches the chunks that this node's records name, so that each owner of a record comes to hold its object. */
 export class ChunkResync {
   readonly #parts: ChunkResyncParts;
   readonly #waiting = new Map<string, RowKey>();
   /** Bodies whose chunks were all here, so that a new version of a key doesn't cost a look at the files of all others. Only a body of
    *  a record in memory is found again, and the garbage collector spares its chunks. Whatever else loses a file asks for a survey. */
   #whole = new WeakSet<Body>();
+  /** Waiting records that lack only chunks which most owners lack, too. */
+  readonly #rare = new WeakSet<RowKey>();
+  /** True if `#waiting` has each incomplete record: all buckets were surveyed, and nothing was dropped or damaged since. */
+  #knowsAll = false;
   #needsSurvey = false;
   #buckets: Buckets = "all";
   /** Counts the wishes for a survey: one that comes during a survey needs another. */
@@ -52,12 +55,35 @@ export class ChunkResync {
     return this.#waiting;
   }
 
+  /** Like `waiting`, for those who must overlook no record. Null while a survey is needed, which this begins. */
+  allWaiting(): ReadonlyMap<string, RowKey> | null {
+    if (this.#knowsAll || (this.#needsSurvey && this.#buckets === "all")) this.hurry();
+    else this.wantAll();
+    return this.#knowsAll ? this.#waiting : null;
+  }
+
+  /** @param key one of `waiting` */
+  isLackedByMost(key: RowKey): boolean {
+    return this.#rare.has(key);
+  }
+
   want(key: RowKey): void {
     if (this.#note(key)) this.hurry();
     else this.wantAll();
   }
 
+  /** To be called when some record may lack chunks, and nobody knows which. */
   wantAll(buckets: Buckets = "all"): void {
+    this.#knowsAll = false;
+    this.#askForSurvey(buckets);
+  }
+
+  /** A routine look for files that somebody has deleted. */
+  checkAll(): void {
+    if (!this.#needsSurvey) this.#askForSurvey("all");
+  }
+
+  #askForSurvey(buckets: Buckets): void {
     if (!this.#needsSurvey || buckets === "all") this.#buckets = buckets;
     this.#whole = new WeakSet();
     this.#needsSurvey = true;
@@ -87,18 +113,24 @@ export class ChunkResync {
   /** Resolves when this node holds all chunks of a record. Rejects with Unavailable. */
   async complete(key: RowKey): Promise<void> {
     const { replica, chunkStore, fetcher } = this.#parts;
-    const { row } = await replica.read(key);
+    mustGoOn(this.#parts);
+    const row = await replica.storedRecords.read(key);
+    const source = fetcher.sourceFor(key);
     const failures: Error[] = [];
     const whole = this.#whole;
     // A version whose chunks can't be had must not hold back the others.
     for (const body of bodiesIn(row).filter((one) => !whole.has(one)))
       await chunkStore
-        .pinning(async (pins) => fetcher.keep(pins, await fetcher.namesOf(pins, body)))
+        .pinning(async (pins) => fetcher.keep(pins, await fetcher.namesOf(pins, body, source), source))
         .then(
           () => whole.add(body),
           (error: Error) => failures.push(error),
         );
-    if (failures[0]) throw failures.find((error) => !isTransient(error)) ?? failures[0];
+    const isRare = (error: Error): boolean =>
+      error instanceof ChunkMissing && 2 * error.denials > replica.owners.others.length;
+    if (failures.every(isRare)) this.#rare.add(key);
+    else this.#rare.delete(key);
+    throwWorst(failures);
   }
 
   async #run(): Promise<void> {
@@ -153,5 +185,6 @@ export class ChunkResync {
       if (running.push(complete(key)) >= AT_ONCE) await running.shift();
     await Promise.all(running);
     this.#needsSurvey = isFull || wishes !== this.#surveys;
+    this.#knowsAll = !this.#needsSurvey && this.#buckets === "all";
   }
 }

@@ -17,13 +17,13 @@ const TIMEOUT_MS = 5_000;
 /** Sends reads that this node can't answer to a node that is ready. A read goes one hop, never two. */
 export class ReadForwarder {
   readonly #replica: Replica;
-  readonly #answerHere: (request: ReadRequest) => Promise<BufferedResponse>;
+  readonly #answerHere: (request: ReadRequest, from: string) => Promise<BufferedResponse>;
 
   /** @param answerHere answers a request as this node does for its own clients */
-  constructor(replica: Replica, answerHere: (request: ReadRequest) => Promise<BufferedResponse>) {
+  constructor(replica: Replica, answerHere: (request: ReadRequest, from: string) => Promise<BufferedResponse>) {
     this.#replica = replica;
     this.#answerHere = answerHere;
-    replica.peerListener.answerTo("read-http", (body) => this.#answer(body));
+    replica.peerListener.answerTo("read-http", (body, { node }) => this.#answer(body, node));
   }
 
   /** Asks any ready node, or a certain one. */
@@ -51,7 +51,7 @@ export class ReadForwarder {
 
   /** Asks one node, or this one, about itself, also if it isn't ready. Rejects with LinkError if it can't be reached or can't answer. */
   async askNode(node: string, request: ReadRequest, timeoutMs: number = TIMEOUT_MS): Promise<BufferedResponse> {
-    if (node === this.#replica.node) return this.#answerHere(request);
+    if (node === this.#replica.node) return this.#answerHere(request, node);
     const peer = this.#replica.readiness.peers().find((one) => one.node === node);
     if (!peer?.isUp) throw new LinkError(`there is no link to ${node}`);
     const link = await peer.bulk();
@@ -60,13 +60,13 @@ export class ReadForwarder {
     return answer;
   }
 
-  async #answer(body: unknown): Promise<ReturnType<typeof readReply.parse>> {
+  async #answer(body: unknown, from: string): Promise<ReturnType<typeof readReply.parse>> {
     const { vectors, ...request } = parseBody(readBody, body);
     // Who sends no vectors asks about this node, and not for its data.
     if (vectors.length > 0 && !this.#replica.readiness.check().ready) return null;
     const theirs = vectors.map((vector, partition) => ({ partition, vector: VersionVector.decode(vector) }));
     if ((await this.#replica.waitFor(theirs, LEVEL_MS)).length > 0) return null;
-    const whole = await this.#answerHere(request);
+    const whole = await this.#answerHere(request, from);
     const sent = typeof whole.body === "string" ? utf8(whole.body) : (whole.body ?? EMPTY_BYTES);
     return sent.length > ANSWER_BYTES_MAX ? null : { ...whole, body: sent };
   }

@@ -17,6 +17,8 @@ export interface BlobStore {
   /** One text that is kept beside the blobs; "" at first. */
   readNote(): Promise<string>;
   writeNote(text: string): Promise<void>;
+  /** About how large all blobs are. The first call begins to count them, so the first answers may be too small. */
+  sizeBytes(): number;
   /** The room on the disk of the blobs. */
   room(): Promise<{ readonly freeBytes: number; readonly totalBytes: number }>;
 }

@@ -70,6 +70,21 @@ export function piecesIn({ pieces }: Body): Piece[] {
   return pieces === undefined ? [] : unpackPieces(fromBase64(pieces));
 }
 
+type GetChunk = (name: string) => Promise<Uint8Array>;
+
+/** The pieces that have a body's bytes. */
+export async function piecesOf(body: Body, get: GetChunk): Promise<Piece[]> {
+  if (!body.isListed) return piecesIn(body);
+  const lists: Uint8Array[] = [];
+  for (const { name } of piecesIn(body)) lists.push(await get(name));
+  return unpackPieces(concatBytes(lists));
+}
+
+/** The names of a body's chunks, those of its list included. */
+export async function chunksOf(body: Body, get: GetChunk): Promise<string[]> {
+  return [...(body.isListed ? piecesIn(body) : []), ...(await piecesOf(body, get))].map(({ name }) => name);
+}
+
 /** Null for other values. Buckets are ordinary ones, so a client of the HTTP API may have written anything. */
 export function manifestIn<T>({ content }: Pick<Cell, "content">, schema: z.ZodType<T>): T | null {
   if (content.kind !== "register" || content.contentType !== MANIFEST_TYPE) return null;

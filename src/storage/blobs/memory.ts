@@ -37,6 +37,7 @@ export function memoryBlobs(
       inTime(() => {
         image.note = text;
       }),
+    sizeBytes: () => [...blobs.values()].reduce((sum, { length }) => sum + length, 0),
     room: async () => ({ freeBytes: image.isFull ? 0 : DISK_BYTES, totalBytes: DISK_BYTES }),
   };
 }

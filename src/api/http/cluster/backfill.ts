@@ -20,8 +20,7 @@ export async function takeOffer(api: Api, call: HttpRequest): Promise<Response> 
   // A chunk is named by its content, so it needs no proof: a bucket may be restored into another cluster.
   if (api.chunks && (chunk ?? after) !== undefined) {
     api.replica.owners.mustServe();
-    api.chunks.begin();
-    const { restore } = api.chunks;
+    const { restore } = api.chunks.of(api.shard.number);
     if (chunk === undefined) return jsonResponse(api, call, { gaps: [], wanted: await restore.wanted(after ?? "") });
     return jsonResponse(api, call, { gaps: [], isHeld: await restore.take(chunk, await readBody(call, limit)) });
   }

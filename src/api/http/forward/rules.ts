@@ -1,4 +1,5 @@
 import { mapConcurrently } from "../../../cluster/backup/archive/map-concurrently.ts";
+import { RECORD_HEADER } from "../../../cluster/backup/restore/objects.ts";
 import { EVERYWHERE, holdersOf, type Shard, shardNumbered, shardsOf } from "../../../cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
@@ -8,7 +9,7 @@ import { onLeaving } from "../../../db/router/bucket-home.ts";
 import { retryIfMoved } from "../../../db/router/router.ts";
 import { LivesElsewhere } from "../../../db/sql/api.ts";
 import { Unavailable } from "../../../replica/api.ts";
-import { flagOf, parseQuery } from "../../listener/request.ts";
+import { flagOf, parseQuery, percentDecode } from "../../listener/request.ts";
 import { documentKeyOf } from "../documents/routes.ts";
 import { jsonResponse } from "../handler/api.ts";
 import { shardMapVersion } from "../placement/shard-map.ts";
@@ -149,8 +150,11 @@ export const QUERIES: Rules = { "post /v1/query": query };
 // Changes from backups go to their shard. Calls about a bucket's key need no rule, except the one that counts the bucket's records.
 
 const offer: Rule = (proxy, asked, state) => {
-  const shard = shardNumbered(state, Number(parseQuery(asked.call.search).get("shard") ?? EVERYWHERE.number));
-  // An entry that a holder has already changes nothing.
+  const [, bucket, key = ""] = /^([^/]+)\/(.+)$/.exec(asked.call.headers.get(RECORD_HEADER) ?? "") ?? [];
+  const shard = bucket
+    ? proxy.router.shardOf({ bucket, key: percentDecode(key, "bad-parameter") })
+    : shardNumbered(state, Number(parseQuery(asked.call.search).get("shard") ?? EVERYWHERE.number));
+  // An entry or a chunk that a holder has already changes nothing.
   return shard && shard !== EVERYWHERE ? proxy.ask(shard, asked, { mayRepeat: true }) : null;
 };
 

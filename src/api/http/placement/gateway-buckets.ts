@@ -13,7 +13,8 @@ export async function mustBeFreeOfGateways(api: Api, bucket: string, advice = ""
   const gateway = GATEWAY_BUCKETS.get(bucket);
   const mayHaveHome = gateway?.servesHomes && (api.plane.state?.featureLevel ?? 0) >= GATEWAY_HOMES_LEVEL;
   if (gateway && !mayHaveHome && (await mayBeOn(api, gateway))) throw refusal("gateway-bucket", gateway.name);
-  // Nodes would take the files of its objects for garbage.
+  if ((api.plane.state?.featureLevel ?? 0) >= GATEWAY_HOMES_LEVEL) return;
+  // Nodes of earlier releases would take the files of its objects for garbage.
   if ((await api.replica.read({ bucket, key: BUCKET_KEY })).row.cells.size > 0)
     throw refusal("has-objects", "the object store");
 }

@@ -82,7 +82,7 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   prefix: z.string().openapi({ description: "Only keys that begin with this text." }),
   chunk: z.string().openapi({
     description:
-      "The body is the chunk of an object with this SHA-256. With an empty body, the node looks for the chunk.",
+      "The body is the chunk of an object with this SHA-256. With an empty body, the node looks for the chunk. `Starling-Record: bucket/key` sends it to the shard of that record.",
   }),
   wantedAfter: z.string().openapi({ description: "Lists records after this `bucket/key` that lack chunks." }),
   proof: z.string().openapi({

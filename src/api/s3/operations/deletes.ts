@@ -3,7 +3,7 @@ import { problemOf } from "../../../db/problems.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { Mutex } from "../../../storage/mutex.ts";
 import { conditionsOf } from "../records/conditions.ts";
-import type { Outcome } from "../records/objects.ts";
+import type { Outcome } from "../records/object-changes.ts";
 import { codeOf } from "../wire/errors.ts";
 import { type Element, malformed, type Xml, xmlAnswer } from "../wire/xml.ts";
 import type { RequestContext } from "./request-context.ts";

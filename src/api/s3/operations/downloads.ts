@@ -90,18 +90,18 @@ export async function getObject(exchange: RequestContext): Promise<BufferedRespo
 /** The first chunk is read before the answer begins, so that most failures get a proper error. A later one cuts the connection: after a
  *  polite end, half a file would look whole. */
 async function bytesOf(
-  { storage }: RequestContext,
+  { storage, bucket, key }: RequestContext,
   { body }: Version,
   from: number,
   to: number,
 ): Promise<Uint8Array | ReadableStream<Uint8Array>> {
   if (to - from <= CHUNK_BYTES)
-    return storage.bodies.withLease(async (lease) => {
+    return storage.bodies.withLease({ bucket, key }, async (lease) => {
       const parts: Uint8Array[] = [];
       for await (const part of lease.read(body, from, to)) parts.push(part);
       return parts.length === 1 ? (parts[0] as Uint8Array) : concatBytes(parts);
     });
-  const lease = storage.bodies.lease();
+  const lease = storage.bodies.lease({ bucket, key });
   const parts = lease.read(body, from, to);
   const next = (): Promise<IteratorResult<Uint8Array>> =>
     parts.next().catch((error: unknown) => {

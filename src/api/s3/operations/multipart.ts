@@ -1,11 +1,11 @@
 import { fromBase64, fromHex, toBase64, toHex } from "../../../core/kernel/bytes.ts";
-import type { BodyLease } from "../../../db/object-bodies.ts";
+import type { BodyLease, StoredBody } from "../../../db/objects/object-bodies.ts";
 import { ignoreTransient } from "../../../db/records/rows.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { writeConditions } from "../records/conditions.ts";
-import { type Checksum, isoTime, type Manifest, NULL_VERSION, quoted, UPLOADS } from "../records/layout.ts";
-import { noSuchUpload, type Upload } from "../records/uploads.ts";
+import { type Checksum, isoTime, type Manifest, NULL_VERSION, partsOf, quoted, UPLOADS } from "../records/layout.ts";
+import { keyOfPart, noSuchUpload, type Upload } from "../records/uploads.ts";
 import { s3Error } from "../wire/errors.ts";
 import { countOf, pathEncode } from "../wire/request.ts";
 import { malformed, xmlAnswer } from "../wire/xml.ts";
@@ -39,32 +39,30 @@ export async function createUpload(exchange: RequestContext): Promise<BufferedRe
   return xmlAnswer("InitiateMultipartUploadResult", { Bucket: bucket, Key: key, UploadId: id }, told);
 }
 
-async function storePart(
-  exchange: RequestContext,
-  lease: BodyLease,
-  upload: Upload,
-  bytes: ChecksummedBody,
-): Promise<Manifest> {
+function storePart(exchange: RequestContext, upload: Upload, bytes: ChecksummedBody): Promise<Manifest> {
   const { storage, uploads, call, bucket } = exchange;
   const number = partNumberOf(exchange);
   if (number === undefined) throw s3Error("InvalidArgument", "a part needs a partNumber");
-  const body = await lease.write(bytes, { key: upload.sealedBy, mayInline: false });
-  const [id, atMs, { checksum }] = [storage.newId(), storage.nowMs, bytes];
-  const part: Manifest = { layout: 1, id, atMs, order: 0, etag: toHex(bytes.md5), body, headers: {}, checksum };
-  await uploads.putPart(call, bucket, upload, number, part);
-  return part;
+  const record = { bucket, key: keyOfPart(upload.id, number) };
+  return storage.bodies.withLease(record, async (lease) => {
+    const body = await lease.write(bytes, { key: upload.sealedBy, mayInline: false });
+    const [id, atMs, { checksum }] = [storage.newId(), storage.nowMs, bytes];
+    const part: Manifest = { layout: 1, id, atMs, order: 0, etag: toHex(bytes.md5), body, headers: {}, checksum };
+    await uploads.putPart(call, record, part, lease);
+    return part;
+  });
 }
 
 export async function putPart(exchange: RequestContext): Promise<BufferedResponse> {
   const upload = await uploadOf(exchange);
   const bytes = exchange.payload(upload.checksum);
-  const part = await exchange.storage.bodies.withLease((lease) => storePart(exchange, lease, upload, bytes));
+  const part = await storePart(exchange, upload, bytes);
   return emptyAnswer(200, { etag: quoted(part), ...checksumHeaders(part.checksum) });
 }
 
 export async function copyPart(exchange: RequestContext): Promise<BufferedResponse | Response> {
   const { bodies, parts } = exchange.storage;
-  const [upload, { object, headers }] = [await uploadOf(exchange), await sourceOf(exchange)];
+  const [upload, { object, record, headers }] = [await uploadOf(exchange), await sourceOf(exchange)];
   const range = exchange.headers.get("x-amz-copy-source-range");
   const [, first, last] = /^bytes=(\d+)-(\d+)$/.exec(range ?? "") ?? [];
   const [from, to] = range === undefined ? [0, object.body.size] : [Number(first), Number(last) + 1];
@@ -72,9 +70,9 @@ export async function copyPart(exchange: RequestContext): Promise<BufferedRespon
     throw s3Error("InvalidArgument", "x-amz-copy-source-range is bytes=first-last");
   if (to > object.body.size) throw s3Error("InvalidRange", `the source has ${object.body.size} bytes`);
   if (to - from > UPLOAD_BYTES_MAX) throw s3Error("EntityTooLarge", "a part has 5 GiB at most");
-  const copy = bodies.withLease(async (lease) => {
-    const bytes = new ChecksummedBody(parts.env.cryptography, lease.read(object.body, from, to), upload.checksum);
-    const part = await storePart(exchange, lease, upload, bytes);
+  const source = bodies.read({ record, body: object.body }, from, to);
+  const bytes = new ChecksummedBody(parts.env.cryptography, source, upload.checksum);
+  const copy = storePart(exchange, upload, bytes).then((part) => {
     const result = { LastModified: isoTime(part.atMs), ETag: quoted(part), ...checksumXml(part.checksum, false) };
     return xmlAnswer("CopyPartResult", result, headers);
   });
@@ -86,7 +84,7 @@ export async function listParts(exchange: RequestContext): Promise<BufferedRespo
   const upload = await uploadOf(exchange);
   const most = countOf(query.get("max-parts"), "max-parts", 1_000);
   const after = countOf(query.get("part-number-marker"), "part-number-marker", PARTS_MAX, 0);
-  await storage.catchUp("everywhere", null);
+  await storage.catchUp("everywhere", { bucket, prefix: partsOf(upload.id) });
   const all = [...(await uploads.parts(bucket, upload, after, most + 1))].flatMap(([PartNumber, [part]]) =>
     part
       ? [
@@ -141,7 +139,9 @@ export async function completeUpload(exchange: RequestContext): Promise<Buffered
   if (named.length === 0 || named.length > PARTS_MAX) throw malformed(`name 1 to ${PARTS_MAX} parts`);
   if (named.some(({ number }, at) => !(number > (named[at - 1]?.number ?? 0))))
     throw s3Error("InvalidPartOrder", "name the parts in the order of their numbers, each once");
-  const parts = await storage.find("everywhere", null, () => chosen(exchange, upload, named));
+  const parts = await storage.find("everywhere", { bucket: exchange.bucket, prefix: partsOf(id) }, () =>
+    chosen(exchange, upload, named),
+  );
   if (!parts) throw s3Error("InvalidPart", "a part that is named was not uploaded, or has another ETag");
   if (parts.slice(0, -1).some(({ body }) => body.size < PART_BYTES_MIN))
     throw s3Error("EntityTooSmall", "each part but the last has 5 MiB at least");
@@ -149,14 +149,19 @@ export async function completeUpload(exchange: RequestContext): Promise<Buffered
     throw s3Error("EntityTooLarge", "an object has 1 TiB at most");
   return withKeepAlive(
     exchange,
-    storage.bodies.withLease((lease) => join(exchange, lease, upload, parts)),
+    storage.bodies.withLease(exchange, (lease) => join(exchange, lease, upload, parts)),
   );
 }
 
+type Part = Manifest & StoredBody;
+
 /** Null if a part is missing. */
-async function chosen({ uploads, bucket }: RequestContext, upload: Upload, named: Named): Promise<Manifest[] | null> {
+async function chosen({ uploads, bucket }: RequestContext, upload: Upload, named: Named): Promise<Part[] | null> {
   const all = await uploads.parts(bucket, upload);
-  const parts = named.flatMap(({ number, etag }) => all.get(number)?.find((part) => part.etag === etag) ?? []);
+  const parts = named.flatMap(({ number, etag }) => {
+    const part = all.get(number)?.find((one) => one.etag === etag);
+    return part ? [{ ...part, record: { bucket, key: keyOfPart(upload.id, number) } }] : [];
+  });
   return parts.length === named.length ? parts : null;
 }
 
@@ -164,7 +169,7 @@ async function join(
   exchange: RequestContext,
   lease: BodyLease,
   upload: Upload,
-  parts: readonly Manifest[],
+  parts: readonly Part[],
 ): Promise<BufferedResponse> {
   const { storage, uploads, call, bucket, headers } = exchange;
   const { cryptography } = storage.parts.env;
@@ -184,14 +189,11 @@ async function join(
     if (last?.[0] === body.size) last[1] += 1;
     else runs.push([body.size, 1]);
   }
-  const body = await lease.concat(
-    parts.map((part) => part.body),
-    upload.sealedBy,
-  );
+  const body = await lease.concat(parts, upload.sealedBy);
   const etag = `${toHex(hashOf(cryptography, "md5", ...parts.map((part) => fromHex(part.etag))))}-${parts.length}`;
   const put = { id: upload.id, etag, body, headers: upload.headers, checksum, parts: runs };
-  const { version } = await change(exchange, { put, conditions, ends: UPLOADS + upload.id });
-  await uploads.removeParts(call, bucket, upload).catch(ignoreTransient);
+  const { version } = await change(exchange, { put, conditions, ends: UPLOADS + upload.id }, lease);
+  await uploads.cleanUp(call, bucket, upload).catch(ignoreTransient);
   return completed(exchange, put, version);
 }
 

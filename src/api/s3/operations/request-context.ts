@@ -1,9 +1,9 @@
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Bucket, Buckets } from "../records/buckets.ts";
-import type { ConditionalWrites } from "../records/conditional-writes.ts";
 import type { ChecksumName } from "../records/layout.ts";
+import type { Outcome } from "../records/object-changes.ts";
 import type { ObjectStorage } from "../records/object-storage.ts";
-import type { Objects, Outcome } from "../records/objects.ts";
+import type { RoutedObjects } from "../records/routed-objects.ts";
 import type { Uploads } from "../records/uploads.ts";
 import type { S3Request } from "../wire/request.ts";
 import type { Payload } from "./payload.ts";
@@ -12,8 +12,7 @@ import type { Payload } from "./payload.ts";
 export interface S3Services {
   readonly storage: ObjectStorage;
   readonly buckets: Buckets;
-  readonly objects: Objects;
-  readonly conditionalWrites: ConditionalWrites;
+  readonly objects: RoutedObjects;
   readonly uploads: Uploads;
 }
 

@@ -1,10 +1,13 @@
 import { toHex } from "../../../core/kernel/bytes.ts";
+import type { BodyLease } from "../../../db/objects/object-bodies.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { BUCKET_KEY } from "../../../storage/blobs/manifest.ts";
+import type { RowKey } from "../../../storage/store.ts";
 import { percentDecode } from "../../listener/request.ts";
 import { conditionsOf, failed, isWanted, writeConditions } from "../records/conditions.ts";
 import { isoTime, NULL_VERSION, quoted, type Version } from "../records/layout.ts";
-import { checkKey, type ObjectChange, type Outcome } from "../records/objects.ts";
+import type { ObjectChange, Outcome } from "../records/object-changes.ts";
+import { checkKey } from "../records/objects.ts";
 import { s3Error } from "../wire/errors.ts";
 import { xmlAnswer } from "../wire/xml.ts";
 import { withKeepAlive } from "./keep-alive.ts";
@@ -18,20 +21,20 @@ import { emptyAnswer, outcomeHeaders, type RequestContext } from "./request-cont
 /** Begins the names of the conditions about a copy's source. */
 const SOURCE = "x-amz-copy-source-";
 
-export function change(exchange: RequestContext, wanted: Partial<ObjectChange>): Promise<Outcome> {
-  const { objects, conditionalWrites, call, bucket, key, found } = exchange;
+export function change(exchange: RequestContext, wanted: Partial<ObjectChange>, lease?: BodyLease): Promise<Outcome> {
+  const { objects, call, bucket, key, found } = exchange;
   const order = { bucket, key, versioning: found.versioning, ...wanted };
-  return order.conditions ? conditionalWrites.change(call, order) : objects.change(call, order);
+  return objects.change(call, order, lease);
 }
 
 /** Stores bytes as the exchange's object. Returns the headers that say what was stored. */
 export function store(exchange: RequestContext, bytes: ChecksummedBody): Promise<Record<string, string>> {
   const { storage, bucket } = exchange;
   const [headers, conditions] = [keptHeaders(exchange.headers), writeConditions(exchange.headers)];
-  return storage.bodies.withLease(async (lease) => {
+  return storage.bodies.withLease(exchange, async (lease) => {
     const body = await lease.write(bytes, { key: storage.newKey(bucket), mayInline: true });
     const put = { id: storage.newId(), etag: toHex(bytes.md5), body, headers, checksum: bytes.checksum };
-    const outcome = await change(exchange, { put, conditions });
+    const outcome = await change(exchange, { put, conditions }, lease);
     return { etag: quoted(put), ...checksumHeaders(put.checksum), ...outcomeHeaders(outcome) };
   });
 }
@@ -42,7 +45,7 @@ export async function putObject(exchange: RequestContext): Promise<BufferedRespo
 
 export interface Source {
   readonly object: Version;
-  readonly bucket: string;
+  readonly record: RowKey;
   /** True if the request names the current version of its own key. */
   readonly isItself: boolean;
   /** For the answer. */
@@ -66,7 +69,7 @@ export async function sourceOf(exchange: RequestContext): Promise<Source> {
   const isItself = bucket === exchange.bucket && key === exchange.key && version === undefined;
   return {
     object,
-    bucket,
+    record: { bucket, key },
     isItself,
     headers: object.version === NULL_VERSION ? {} : { "x-amz-copy-source-version-id": object.version },
   };
@@ -80,22 +83,27 @@ export async function copyObject(exchange: RequestContext): Promise<BufferedResp
     throw s3Error("InvalidRequest", "a copy of an object onto itself must replace its metadata");
   const headers = isReplaced ? keptHeaders(exchange.headers) : source.object.headers;
   const conditions = writeConditions(exchange.headers);
-  const copy = storage.bodies.withLease(async (lease) => {
+  const copy = storage.bodies.withLease(exchange, async (lease) => {
     let { body, etag, checksum, parts } = source.object;
     const key = storage.newKey(bucket);
     const name = checksumNamed(exchange.headers.get("x-amz-checksum-algorithm")) ?? checksum?.name;
     // Chunks are shared unless a bucket's key says otherwise: a copy must outlive the key of its source, and end with its own.
-    const isShared = body.key === undefined ? key === undefined : source.bucket === bucket;
-    if (isShared && name === checksum?.name) await lease.hold(body);
+    const isShared = body.key === undefined ? key === undefined : source.record.bucket === bucket;
+    const stored = { record: source.record, body };
+    if (isShared && name === checksum?.name) await lease.share(stored);
     else {
-      const bytes = new ChecksummedBody(storage.parts.env.cryptography, lease.read(body), name);
+      const bytes = new ChecksummedBody(storage.parts.env.cryptography, storage.bodies.read(stored), name);
       body = await lease.write(bytes, { key, mayInline: true });
       [etag, checksum, parts] = [toHex(bytes.md5), bytes.checksum, undefined];
     }
-    const outcome = await change(exchange, {
-      put: { id: storage.newId(), etag, body, headers, checksum, parts },
-      conditions,
-    });
+    const outcome = await change(
+      exchange,
+      {
+        put: { id: storage.newId(), etag, body, headers, checksum, parts },
+        conditions,
+      },
+      lease,
+    );
     const result = { LastModified: isoTime(outcome.atMs), ETag: quoted({ etag }), ...checksumXml(checksum) };
     return xmlAnswer("CopyObjectResult", result, { ...source.headers, ...outcomeHeaders(outcome) });
   });

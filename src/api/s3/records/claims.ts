@@ -4,8 +4,8 @@ import { type Change, ignoreTransient, REMOVE_ALL } from "../../../db/records/ro
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { KeyedSemaphore } from "./keyed-semaphore.ts";
-import type { ObjectStorage } from "./object-storage.ts";
 import { type Quorum, tryAgain } from "./quorum.ts";
+import type { ShardStorage } from "./shard-storage.ts";
 
 /** A claim that a node has watched for so long is taken for that of a dead node. Longer: a crash holds up its key for longer; shorter:
  *  a slow node and the next one write at the same time, and their clients get 409. */
@@ -23,12 +23,12 @@ const claimOf = (id: string): Op[] => [{ path: [id], slot: { op: "enable" } }];
  *
  *  A node that stalls may lose its claim without knowing. So turns only make collisions rare, and the caller must still detect them. */
 export class Claims {
-  readonly #storage: ObjectStorage;
+  readonly #storage: ShardStorage;
   readonly #majority: Quorum;
   /** The requests of this node, of which one at a time claims a key. */
   readonly #queues = new KeyedSemaphore(1);
 
-  constructor(storage: ObjectStorage, majority: Quorum) {
+  constructor(storage: ShardStorage, majority: Quorum) {
     this.#storage = storage;
     this.#majority = majority;
   }
@@ -37,7 +37,8 @@ export class Claims {
    *  @param mustGoOn rejects if the turn isn't needed any more */
   async holding<T>(key: RowKey, mustGoOn: () => Promise<unknown>, work: () => Promise<T>): Promise<T> {
     const { clock, sha256 } = this.#storage.parts.env;
-    const place = { bucket: key.bucket, key: `${OWN_KEYS}s3/claims/${toHex(sha256(utf8(key.key)))}` };
+    const name = toHex(sha256(utf8(key.key))) + this.#storage.router.hashTagOf(key);
+    const place = { bucket: key.bucket, key: `${OWN_KEYS}s3/claims/${name}` };
     const [id, untilMs] = [this.#storage.newId(), clock.monotonicMs() + WAIT_MS];
     return this.#queues.run(`${key.bucket}/${key.key}`, async () => {
       try {

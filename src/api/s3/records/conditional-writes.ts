@@ -1,30 +1,20 @@
-import { problemOf } from "../../../db/problems.ts";
 import type { Writer } from "../../../db/records/rows.ts";
-import { Principal } from "../../../security/auth/principal.ts";
-import type { RpcHandler } from "../../gateway/rpc.ts";
-import { textAnswer } from "../../listener/gateway-port.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Claims } from "./claims.ts";
-import type { ObjectStorage } from "./object-storage.ts";
-import { checkKey, type ObjectChange, type Objects, type Outcome } from "./objects.ts";
+import type { ObjectChange, Outcome } from "./object-changes.ts";
+import { checkKey, type Objects } from "./objects.ts";
 import type { Quorum } from "./quorum.ts";
-
-/** What a node of an earlier version sends to the node that it takes for the key's home. */
-interface Sent {
-  readonly order: ObjectChange;
-  readonly author: string;
-  readonly id: string;
-}
+import type { ShardStorage } from "./shard-storage.ts";
 
 /** Clients use conditional writes as locks. So of two writes on one condition only one succeeds, and each of them orders the other
  *  objects as well: a majority has what this node had before the write, and this node has what a majority has after it. */
 export class ConditionalWrites {
-  readonly #storage: ObjectStorage;
+  readonly #storage: ShardStorage;
   readonly #objects: Objects;
   readonly #majority: Quorum;
   readonly #claims: Claims;
 
-  constructor(storage: ObjectStorage, objects: Objects, majority: Quorum) {
+  constructor(storage: ShardStorage, objects: Objects, majority: Quorum) {
     this.#storage = storage;
     this.#objects = objects;
     this.#majority = majority;
@@ -38,7 +28,10 @@ export class ConditionalWrites {
     await this.#majority.mustGather(order.bucket);
     const mustHold = (): Promise<void> => this.#objects.mustAllow(order);
     await mustHold();
-    const outcome = await this.#claims.holding(order, mustHold, () => this.#decide(writer, order));
+    // Fetching a large object would outlast a claim.
+    const outcome = await this.#storage.bodies.holding(order.put?.body, () =>
+      this.#claims.holding(order, mustHold, () => this.#decide(writer, order)),
+    );
     // The client's next request may go to another node behind the same balancer.
     await this.#storage.shareInRegion();
     return outcome;
@@ -58,21 +51,4 @@ export class ConditionalWrites {
       );
     return outcome;
   }
-
-  readonly answerOthers: RpcHandler = async (question) => {
-    const { order, author, id } = JSON.parse(question) as Sent;
-    try {
-      await this.#storage.mustBeReady();
-      const outcome = await this.#storage.bodies.withLease(async (lease) => {
-        // Fetching a large object would outlast a claim.
-        if (order.put) await lease.hold(order.put.body);
-        return this.change({ caller: new Principal(author, null), id }, order);
-      });
-      return textAnswer(200, JSON.stringify(outcome));
-    } catch (error) {
-      const problem = problemOf(error)?.problem;
-      if (!problem) throw error;
-      return textAnswer(problem.status, JSON.stringify(problem));
-    }
-  };
 }

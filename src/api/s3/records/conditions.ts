@@ -1,3 +1,4 @@
+import { z } from "zod";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import type { Manifest } from "./layout.ts";
 
@@ -8,6 +9,10 @@ export interface Conditions {
   readonly size?: number | undefined;
   readonly modifiedMs?: number | undefined;
 }
+
+export const conditionsSchema: z.ZodType<Conditions> = z
+  .strictObject({ ifMatch: z.string(), ifNoneMatch: z.string(), size: z.number(), modifiedMs: z.number() })
+  .partial();
 
 const seconds = (ms: number): number => Math.floor(ms / 1_000);
 

@@ -1,8 +1,9 @@
 import { z } from "zod";
-import type { Cell, Op, Row } from "../../../../crdt/index.ts";
+import type { Cell, Row } from "../../../../crdt/index.ts";
 import { later } from "../../../core/conflicts/orderings.ts";
 import { compareText, utf8 } from "../../../core/kernel/bytes.ts";
 import { groupBy } from "../../../core/kernel/group-by.ts";
+import type { PlainOp } from "../../../db/records/plain-changes.ts";
 import {
   type Body,
   bodySchema,
@@ -66,7 +67,7 @@ export const headersSchema: z.ZodType<KeptHeaders> = z.record(
   z.string().regex(/^[\t -~\u0080-\u00ff]*$/),
 );
 
-export const manifestSchema: z.ZodType<Manifest> = z.object({
+const manifestFields = z.object({
   layout: z.literal(1),
   id: word,
   atMs: timeMs,
@@ -83,6 +84,13 @@ export const manifestSchema: z.ZodType<Manifest> = z.object({
   isConditional: z.boolean().optional(),
   expiresMs: timeMs.optional(),
 });
+
+export const manifestSchema: z.ZodType<Manifest> = manifestFields;
+
+const SET_BY_HOLDER = { layout: true, order: true, atMs: true, expiresMs: true, isConditional: true } as const;
+/** What a request says of a version. */
+export type NewVersion = Omit<Manifest, keyof typeof SET_BY_HOLDER>;
+export const newVersionSchema: z.ZodType<NewVersion> = manifestFields.omit(SET_BY_HOLDER);
 
 export interface Version extends Manifest {
   /** As clients name it. */
@@ -144,7 +152,7 @@ export function finderIn(versions: readonly Version[]): (wanted: string) => Vers
   return (wanted) => byName.get(wanted);
 }
 
-export function assign(path: readonly string[], value: unknown, contentType: string = MANIFEST_TYPE): Op {
+export function assign(path: readonly string[], value: unknown, contentType: string = MANIFEST_TYPE): PlainOp {
   return { path, slot: { op: "assign", contentType, bytes: utf8(JSON.stringify(value)) } };
 }
 

@@ -1,11 +1,11 @@
 import type { Dot, Op, Row } from "../../../../crdt/index.ts";
 import { utf8Length } from "../../../core/kernel/bytes.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Change, REMOVE_ALL, type Writer } from "../../../db/records/rows.ts";
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
-import type { Versioning } from "./buckets.ts";
-import { type Conditions, mustHold } from "./conditions.ts";
+import { mustHold } from "./conditions.ts";
 import { KeyedSemaphore } from "./keyed-semaphore.ts";
 import {
   assign,
@@ -17,8 +17,9 @@ import {
   type Version,
   versionsIn,
 } from "./layout.ts";
-import type { ObjectStorage } from "./object-storage.ts";
+import { NEEDS_BARRIER, type ObjectChange, type Outcome, type Removal } from "./object-changes.ts";
 import { QUORUM, type Quorum } from "./quorum.ts";
+import type { ShardStorage } from "./shard-storage.ts";
 
 /** All versions of a key stand in one record, which has a size. */
 export const VERSIONS_MAX = 1_000;
@@ -26,25 +27,6 @@ export const VERSIONS_MAX = 1_000;
  *  wait for the disk at a time: of one key, and of all keys with many versions. */
 const WRITES_AT_ONCE = 4;
 const MANY_VERSIONS = 100;
-
-/** A change of an object, as plain data: nodes of earlier versions send it to others. */
-export interface ObjectChange extends RowKey {
-  readonly versioning: Versioning | undefined;
-  /** The new version. Absent for a delete. */
-  readonly put?: Omit<Manifest, "layout" | "order" | "atMs" | "expiresMs" | "isConditional"> | undefined;
-  /** The version that a delete removes for good. */
-  readonly version?: string | undefined;
-  /** The key of a record that ends with this change. */
-  readonly ends?: string | undefined;
-  readonly conditions?: Conditions | undefined;
-}
-
-export interface Outcome {
-  /** The version that was written or removed. Undefined in a bucket that never had versioning. */
-  readonly version: string | undefined;
-  readonly isMarker: boolean;
-  readonly atMs: number;
-}
 
 /** What to write, if anything, and what to tell the client. */
 type Planned<T> = [Omit<Change, "bucket" | "key"> | null, T];
@@ -56,39 +38,24 @@ export function checkKey(key: string, bytesMax: number): void {
     throw s3Error("InvalidArgument", "a key is not empty, and doesn't begin with U+10FFFF");
 }
 
-/** The versions of objects. Every change of them takes this way. */
+/** The versions of objects in one replica. Every change of them takes this way. */
 export class Objects {
-  readonly #storage: ObjectStorage;
+  readonly #storage: ShardStorage;
   readonly #majority: Quorum;
   readonly #lanes = new KeyedSemaphore(WRITES_AT_ONCE);
 
-  constructor(storage: ObjectStorage, majority: Quorum) {
+  constructor(storage: ShardStorage, majority: Quorum) {
     this.#storage = storage;
     this.#majority = majority;
   }
 
-  async versions(key: RowKey): Promise<Version[]> {
-    return unexpired(await this.#stored(key), this.#storage.records.clocks.nowMs());
-  }
-
   async #stored(key: RowKey): Promise<readonly Version[]> {
     checkKey(key.key, this.#storage.parts.config.limits.keyBytes);
-    return this.#storage.versions.in(await this.#storage.records.read({ bucket: key.bucket, key: key.key }));
-  }
-
-  /** The current version, or the one named. A node asks the others of its region before it answers 404 or 412.
-   *  @param check throws if the version is not what the client expects */
-  async find(key: RowKey, wanted: string | undefined, check: (version: Version) => void): Promise<Version> {
-    const look = async (): Promise<Version> => {
-      const version = shown(await this.versions(key), key.key, wanted);
-      check(version);
-      return version;
-    };
-    return look().catch(async (error: unknown) => {
-      const mayBeBehind = error instanceof Error && "status" in error && (error.status === 404 || error.status === 412);
-      if (!mayBeBehind || !(await this.#storage.catchUp("region", key))) throw error;
-      return look();
-    });
+    const { records, versions } = this.#storage;
+    const row = await records.read({ bucket: key.bucket, key: key.key });
+    // If the bucket has moved meanwhile, a delete would find nothing to do and succeed.
+    records.mustLiveHere(key.bucket);
+    return versions.in(row);
   }
 
   /** Throws 412 or 404 unless the order's conditions hold for what this node has. */
@@ -97,8 +64,8 @@ export class Objects {
   }
 
   /** Removes versions of a key for good, with one write. Returns an outcome for each name. */
-  removeVersions(writer: Writer, { bucket, key }: RowKey, names: readonly string[]): Promise<Outcome[]> {
-    return this.#write(writer, { bucket, key }, (stored) => {
+  removeVersions(writer: Writer, { names, ...key }: Removal): Promise<Outcome[]> {
+    return this.#write(writer, key, (stored) => {
       const { nowMs: atMs, records } = this.#storage;
       const meant = names.map(finderIn(unexpired(stored, records.clocks.nowMs())));
       const outcomes = names.map((version, at) => ({ version, isMarker: meant[at]?.isMarker ?? false, atMs }));
@@ -117,7 +84,8 @@ export class Objects {
   ): Promise<T> {
     const { bucket, key, put, ends } = order;
     const how = { hasChunks: put?.body.pieces !== undefined, level: isHandedOver ? QUORUM : undefined };
-    const ended: Change[] = ends === undefined ? [] : [{ bucket, key: ends, ops: REMOVE_ALL }];
+    const isEnding = ends !== undefined && this.#storage.router.shareShard(order, { bucket, key: ends });
+    const ended: Change[] = isEnding ? [{ bucket, key: ends, ops: REMOVE_ALL }] : [];
     const done = await this.#lanes.run(`${bucket}/${key}`, async () => {
       const stored = await this.#stored(order);
       if (!isHandedOver && mayBeLock(stored)) return null;
@@ -129,6 +97,7 @@ export class Objects {
       await done.confirm?.();
       return done.outcome;
     }
+    if (order.lacksBarrier) throw new ProblemError(NEEDS_BARRIER, "this object may be a lock", { status: 409 });
     await this.#majority.mustGather(bucket);
     await this.#majority.mustHaveAll();
     return this.#write(writer, order, plan, true);
@@ -147,10 +116,9 @@ export class Objects {
 
   /** Carries out an order. Its conditions are compared with what this node has, so they mean something only in the key's turn. */
   change(writer: Writer, order: ObjectChange): Promise<Outcome> {
-    return this.#storage.bodies.withLease(async (lease) => {
-      if (order.put) await lease.hold(order.put.body);
-      return this.#write(writer, order, (stored) => this.#plan(order, stored));
-    });
+    return this.#storage.bodies.holding(order.put?.body, () =>
+      this.#write(writer, order, (stored) => this.#plan(order, stored)),
+    );
   }
 
   #plan(order: ObjectChange, stored: readonly Version[]): Planned<Outcome> {
@@ -218,20 +186,4 @@ function mustHaveRoom({ cells }: Row): void {
 /** A key that is full can still be deleted, once. */
 function mustHaveRoomForMarker(row: Row): void {
   if (row.cells.size >= VERSIONS_MAX && versionsIn(row)[0]?.isMarker) mustHaveRoom(row);
-}
-
-function shown(versions: readonly Version[], Key: string, wanted: string | undefined): Version {
-  const found = wanted === undefined ? versions[0] : findVersion(versions, wanted);
-  if (!found && wanted !== undefined)
-    throw s3Error("NoSuchVersion", "this key has no such version", { Key, VersionId: wanted });
-  if (!found) throw s3Error("NoSuchKey", "there is no object with this key", { Key });
-  if (!found.isMarker) return found;
-  const headers = { "x-amz-delete-marker": "true", "x-amz-version-id": found.version };
-  if (wanted === undefined) throw s3Error("NoSuchKey", "the object with this key was deleted", { Key }, headers);
-  throw s3Error(
-    "MethodNotAllowed",
-    "this version is a delete marker",
-    { ResourceType: "DeleteMarker" },
-    { ...headers, allow: "DELETE" },
-  );
 }

@@ -1,7 +1,7 @@
 import type { Level } from "../../../db/records/rows.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
-import type { ObjectStorage } from "./object-storage.ts";
+import type { ShardStorage } from "./shard-storage.ts";
 
 export const QUORUM: Level = { among: "owners", amount: "majority" };
 const ASK_MS = 3_000;
@@ -12,9 +12,9 @@ export function tryAgain(why: string): Error {
 
 /** What locks need from more than half of the nodes. Any two majorities share a node, whoever is thought to be up. */
 export class Quorum {
-  readonly #storage: ObjectStorage;
+  readonly #storage: ShardStorage;
 
-  constructor(storage: ObjectStorage) {
+  constructor(storage: ShardStorage) {
     this.#storage = storage;
   }
 

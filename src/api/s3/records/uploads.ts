@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { Row } from "../../../../crdt/index.ts";
-import type { Page } from "../../../db/records/rows.ts";
+import type { BodyLease } from "../../../db/objects/object-bodies.ts";
+import type { RowPage } from "../../../db/records/routed-rows.ts";
 import { REMOVE_ALL, type Writer } from "../../../db/records/rows.ts";
 import { keySchema, MANIFEST_TYPE, manifestIn } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
@@ -23,7 +24,8 @@ import type { ObjectStorage } from "./object-storage.ts";
 /** An upload that nobody completes ends by itself, with its parts. */
 const LIFE_MS = 7 * 86_400_000;
 const PARTS_AT_ONCE = 500;
-const ID = /^[0-9a-f]{32}$/;
+/** In a home, an id ends with the hash tag of its object, so that `Complete` finds the parts' chunks in the object's shard. */
+const ID = /^[0-9a-f]{32}(?:-[0-9a-f]{2})?$/;
 
 export interface Upload {
   readonly layout: 1;
@@ -46,7 +48,7 @@ const uploadSchema: z.ZodType<Upload> = z.object({
   checksum: z.enum(CHECKSUMS).optional(),
 });
 
-const keyOfPart = (upload: string, number: number): string => partsOf(upload) + String(number).padStart(5, "0");
+export const keyOfPart = (upload: string, number: number): string => partsOf(upload) + String(number).padStart(5, "0");
 
 function uploadIn(row: Row): Upload | undefined {
   return [...row.cells.values()].flatMap((cell) => manifestIn(cell, uploadSchema) ?? [])[0];
@@ -70,14 +72,17 @@ export class Uploads {
     const storage = this.#storage;
     const upload: Upload = {
       layout: 1,
-      id: storage.newId(),
+      id: storage.newId() + storage.router.hashTagOf({ bucket, key }),
       key,
       atMs: storage.nowMs,
       sealedBy: storage.newKey(bucket),
       ...more,
     };
     const ops = [assign([], upload, MANIFEST_TYPE)];
-    await storage.write(writer, [{ bucket, key: UPLOADS + upload.id, ops, life: { ttlMs: LIFE_MS } }]);
+    await storage.write(writer, {
+      change: { bucket, key: UPLOADS + upload.id, ops, life: { ttlMs: LIFE_MS } },
+      reach: "region",
+    });
     return upload;
   }
 
@@ -95,11 +100,9 @@ export class Uploads {
     }
   }
 
-  /** The caller holds the part's chunks. */
-  putPart(writer: Writer, bucket: string, { id }: Upload, number: number, part: Manifest): Promise<void> {
-    const key = keyOfPart(id, number);
-    const change = { bucket, key, ops: [assign([], part)], life: { ttlMs: LIFE_MS } };
-    return this.#storage.write(writer, [change], { hasChunks: part.body.pieces !== undefined });
+  putPart(writer: Writer, record: RowKey, part: Manifest, lease: BodyLease): Promise<void> {
+    const change = { ...record, ops: [assign([], part)], life: { ttlMs: LIFE_MS } };
+    return this.#storage.write(writer, { change, body: part.body, reach: "region" }, lease);
   }
 
   /** By number, in their order. A part that was sent to two nodes has two forms, the later one first.
@@ -113,7 +116,7 @@ export class Uploads {
     const parts = new Map<number, Version[]>();
     for (let from: string | undefined = keyOfPart(id, after); from !== undefined && parts.size < most; ) {
       const limit = Math.min(most - parts.size, PARTS_AT_ONCE);
-      const { rows, next }: Page = await this.#storage.records.page(bucket, partsOf(id), from, limit);
+      const { rows, next }: RowPage = await this.#storage.records.page(bucket, partsOf(id), from, limit);
       for (const { key, row } of rows) {
         const forms = versionsIn(row);
         if (forms.length > 0) parts.set(Number(key.slice(partsOf(id).length)), forms);
@@ -124,16 +127,27 @@ export class Uploads {
   }
 
   async abort(writer: Writer, bucket: string, upload: Upload): Promise<void> {
-    await this.#storage.write(writer, [{ bucket, key: UPLOADS + upload.id, ops: REMOVE_ALL }]);
-    await this.removeParts(writer, bucket, upload);
+    await this.#storage.write(writer, {
+      change: { bucket, key: UPLOADS + upload.id, ops: REMOVE_ALL },
+      reach: "region",
+    });
+    await this.#removeParts(writer, bucket, upload);
+  }
+
+  /** Removes what is left of an upload whose object was written. After a move, its record may lie in another shard than the object. */
+  cleanUp(writer: Writer, bucket: string, upload: Upload): Promise<void> {
+    const hasEnded = this.#storage.router.shareShard({ bucket, key: upload.key }, { bucket, key: UPLOADS + upload.id });
+    return hasEnded ? this.#removeParts(writer, bucket, upload) : this.abort(writer, bucket, upload);
   }
 
   /** Parts that this misses end by themselves. */
-  async removeParts(writer: Writer, bucket: string, { id }: Upload): Promise<void> {
+  async #removeParts(writer: Writer, bucket: string, { id }: Upload): Promise<void> {
     const { records } = this.#storage;
     for (let after: string | undefined; ; ) {
       const { rows, next } = await records.page(bucket, partsOf(id), after);
-      await Promise.all(rows.map(({ key }) => records.commit(writer, [{ bucket, key, ops: REMOVE_ALL }])));
+      await Promise.all(
+        rows.map(({ key }) => this.#storage.write(writer, { change: { bucket, key, ops: REMOVE_ALL }, reach: "node" })),
+      );
       if (!next) return;
       after = next.key;
     }

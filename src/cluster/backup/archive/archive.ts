@@ -47,6 +47,8 @@ export class Archive {
   readonly #key: Uint8Array | null;
   readonly #sealing: ArchiveEncryption | null;
   #replica = EVERYWHERE;
+  /** Begins the names of the folders of chunks. */
+  #objectsFolder: string;
 
   /** @param key 32 bytes, from `backup.key_file`; null: files are only compressed
    *  @param folder if given, an archive that is there already. Without its key, only the manifests of a sealed one can be read */
@@ -57,6 +59,7 @@ export class Archive {
     this.#key = key;
     this.#sealing = key && new ArchiveEncryption(env, key);
     this.folder = folder ?? folderOf(clusterId, this.#sealing);
+    this.#objectsFolder = this.folder;
   }
 
   /** Returns the clusters that have backups in a target, the one with the newest backup first. */
@@ -90,6 +93,8 @@ export class Archive {
   ofShard({ name, number }: ShardName): Archive {
     const archive = new Archive(this.#env, this.target, "", this.#key, `${this.folder}+shards/${name}-${number}`);
     archive.#replica = name;
+    // A listing of the shards must not cost one of all their chunks.
+    archive.#objectsFolder = `${this.folder}+objects/${name}-${number}`;
     return archive;
   }
 
@@ -204,12 +209,15 @@ export class Archive {
   /** Stores a second copy of a chunk that another node may be about to remove. Each copy has a name of its own, so no node that removes an
    *  old copy can hit a new one. */
   async putSpare(name: string, plain: Uint8Array, nowMs: number): Promise<void> {
-    await this.target.put(`${this.folder}+spares/${name}-${nowMs}`, this.#sealing?.seal("chunk", plain) ?? plain);
+    await this.target.put(
+      `${this.#objectsFolder}+spares/${name}-${nowMs}`,
+      this.#sealing?.seal("chunk", plain) ?? plain,
+    );
   }
 
   /** Returns the spare copies, each with the name of its chunk, and what interrupted writes left there. */
   async *spares(): AsyncGenerator<TargetFile & { readonly chunk: string | null }> {
-    for await (const file of this.target.list(`${this.folder}+spares`)) {
+    for await (const file of this.target.list(`${this.#objectsFolder}+spares`)) {
       const [found, chunk = null] = /\/(?:([0-9a-f]{64})-\d+|\.unfinished-[^/]*)$/.exec(file.name) ?? [];
       if (found) yield { ...file, chunk };
     }
@@ -236,13 +244,13 @@ export class Archive {
 
   /** Returns the chunks in one of their folders, or in all, and what interrupted writes left there. */
   async *chunks(folder = ""): AsyncGenerator<TargetFile> {
-    for await (const file of this.target.list(`${this.folder}+chunks${folder && `/${folder}`}`))
+    for await (const file of this.target.list(`${this.#objectsFolder}+chunks${folder && `/${folder}`}`))
       if (/\/(?:[0-9a-f]{64}|\.unfinished-[^/]*)$/.test(file.name)) yield file;
   }
 
   /** Chunks lie beside this archive's folder, like shards. */
   pathOfChunk(name: string): string {
-    return `${this.folder}+chunks/${name.slice(0, CHUNK_FOLDER_DIGITS)}/${name}`;
+    return `${this.#objectsFolder}+chunks/${name.slice(0, CHUNK_FOLDER_DIGITS)}/${name}`;
   }
 
   /** Stores the manifest of a backup, last of all: without it there is no backup. Returns its name. */

@@ -42,7 +42,7 @@ export async function removeOld(archive: Archive, keepMs: number, nowMs: number)
     }
   };
   await remove(archive.files(), DAY_MS);
-  if (manifests[0]?.replica !== "everywhere") return removed;
+  if (manifests.length === 0) return removed;
   await remove(archive.chunks(), CHUNK_STAYS_MS);
   await remove(sparesPutBack(archive, named), CHUNK_STAYS_MS);
   return removed;

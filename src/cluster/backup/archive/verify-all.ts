@@ -52,8 +52,10 @@ export async function verifyCluster(
   const { backups, files, sizeBytes, findings } = joined(parts);
   const missing = lacking.length === 0 ? [] : [{ kind: "missing", file: null, detail: lackingText(lacking) } as const];
   const unheard = parts.flatMap((part) => part.unheard ?? []);
+  const lackingObjects = parts.reduce((sum, part) => sum + (part.lackingObjects ?? 0), 0);
   return {
     ...everywhere,
+    ...(lackingObjects > 0 && { lackingObjects }),
     ...(unheard.length > 0 && { unheard }),
     backups,
     files,

@@ -46,6 +46,7 @@ export class ShardBackups {
     const backups = new BackupScheduler({
       ...optionsOf({ config, env, plane, replica, store, bucketKeys }),
       shard,
+      objects: held,
       isFit: () => {
         if (!held.isReady) return false;
         copiedMs ??= env.clock.wallMs();

@@ -26,12 +26,16 @@ export interface Offered {
 /** Gives a living cluster all changes that it lacks and that the log in the backups has. A shard that takes none holds up no other. */
 export async function offer(archive: Archive, ask: SendRequest): Promise<Offered> {
   const survey = await BucketLocations.of(archive, Number.POSITIVE_INFINITY);
-  const offerTo = (shard: Shard): Promise<Offered> =>
-    offerOne(survey.archiveOf(shard), receiverOf(shard, survey.newest.cluster.saltProof, ask));
+  const objects: { lacking?: readonly ObjectRecord[] } = {};
+  const offerTo = async (shard: Shard): Promise<Offered> => {
+    const own = survey.archiveOf(shard);
+    const offered = await offerOne(own, receiverOf(shard, survey.newest.cluster.saltProof, ask));
+    if ((await own.manifests()).some(({ chunks }) => chunks))
+      objects.lacking = (objects.lacking ?? []).concat(await offerChunks(own, shard, ask));
+    return offered;
+  };
   let { taken, waiting } = await offerTo(EVERYWHERE);
   const shards = allShards(survey.newest);
-  const hasChunks = (await survey.archiveOf(EVERYWHERE).manifests()).some(({ chunks }) => chunks);
-  const objects = hasChunks && { lacking: await offerChunks(archive, ask) };
   if (shards.length === 0) return { taken, waiting, ...objects };
   const missing = survey.lacking(shards);
   const leftOut = missing.length === 0 ? [] : [lackingText(missing)];

@@ -9,7 +9,7 @@ import { type BoundedCounter, countersWithBounds, reopen } from "./counters.ts";
 import { type MadeData, makeData, type RestoreDataOptions, type RestoreTarget } from "./data.ts";
 import { type ClusterPlan, withHomesOf } from "./homes.ts";
 import { foundedState, foundWith } from "./init-cluster.ts";
-import { type ObjectRecord, objectsIn } from "./objects.ts";
+import { bringChunks, type ObjectRecord, objectsIn } from "./objects.ts";
 import type { Plan } from "./plan.ts";
 
 // Restores a whole cluster into a new data directory, with the folders of its shards.
@@ -23,6 +23,8 @@ export interface DirectoryOptions extends Pick<RestoreDataOptions<unknown>, "onl
 
 export interface RestoredShard extends Pick<MadeData<unknown>, "digest" | "records" | "waiting"> {
   readonly shard: string;
+  /** The objects of which the archive has a chunk missing or damaged. */
+  readonly lacking: readonly ObjectRecord[];
   readonly counters: readonly BoundedCounter[];
 }
 
@@ -32,7 +34,7 @@ export interface RestoredDirectory extends Omit<MadeData<unknown>, "result"> {
   /** One sentence for each part of the configuration that the new cluster lacks. */
   readonly leftOut: readonly string[];
   readonly shards: readonly RestoredShard[];
-  /** The records that name chunks. The directory has none of these chunks yet. */
+  /** The records without a home that name chunks. The directory has none of these chunks yet. */
   readonly objects: readonly ObjectRecord[];
 }
 
@@ -50,7 +52,7 @@ export async function makeDirectory(
     finally: async (replica) => {
       if ("shards" in plan) await removeCopies(replica, plan);
       const counters = await countersOf(replica, reopens);
-      if (plan.hasChunks) objects = await objectsIn(replica, place.env);
+      objects = await objectsIn(replica, place.env, plan);
       vectors = replica.written();
       return counters;
     },
@@ -77,8 +79,10 @@ export async function makeShard(
 ): Promise<RestoredShard> {
   const { shard } = plan;
   const inFolder = { ...config, node: { ...config.node, dataDir: folderOf(config, shard.name) } };
+  let objects: readonly ObjectRecord[] = [];
   const finish = async (replica: Replica): Promise<BoundedCounter[]> => {
     await removeCopies(replica, plan);
+    objects = await objectsIn(replica, env, plan);
     const counters = await countersOf(replica, reopens);
     if ((await replica.remember(WHOLE_NOTE, "yes")) && (await replica.remember(SHARD_NOTE, markOf(config, shard))))
       return counters;
@@ -86,7 +90,9 @@ export async function makeShard(
   };
   const place = { config: inFolder, env, use: "shard" } as const;
   const { digest, records, waiting, result } = await makeData(plan, place, { finally: finish });
-  return { shard: shard.name, digest, records, waiting, counters: present(result, "it was finished") };
+  const blobs = env.disk.openBlobs(inFolder.node.dataDir);
+  const lacking = await bringChunks(objects, () => blobs);
+  return { shard: shard.name, lacking, digest, records, waiting, counters: present(result, "it was finished") };
 }
 
 async function removeCopies(replica: Replica, { copies }: ShardPlan): Promise<void> {

@@ -23,7 +23,7 @@ import {
   type RestoredShard,
 } from "./directory.ts";
 import { type Choice, type ClusterPlan, planCluster, planShards } from "./homes.ts";
-import { bringChunks, nodeAt, type ObjectRecord, type SendRequest } from "./objects.ts";
+import { bringChunks, holderOf, type ObjectRecord, type SendRequest } from "./objects.ts";
 import { type Plan, planOf, stateIn } from "./plan.ts";
 import { type PrivateNode, type StartNode, startPrivately } from "./private-node.ts";
 import { scratchEnv } from "./scratch-env.ts";
@@ -121,12 +121,13 @@ export class BackupRestorer {
   ): Promise<RestoredDirectory & { readonly lacking: readonly ObjectRecord[] }> {
     const made = await makeDirectory(plan, { config, env: this.#env }, options);
     const blobs = this.#env.disk.openBlobs(config.node.dataDir);
-    return { ...made, lacking: await bringChunks(plan.archive, made.objects, blobs) };
+    const lacking = await bringChunks(made.objects, () => blobs);
+    return { ...made, lacking: lacking.concat(made.shards.flatMap((shard) => shard.lacking)) };
   }
 
   /** Gives the living cluster the chunks of these records, before they are written. Returns those that would lack some. */
-  chunks(archive: Archive, objects: readonly ObjectRecord[], ask: SendRequest): Promise<ObjectRecord[]> {
-    return bringChunks(archive, objects, nodeAt(ask));
+  chunks(objects: readonly ObjectRecord[], ask: SendRequest): Promise<ObjectRecord[]> {
+    return bringChunks(objects, (object) => holderOf(object, ask));
   }
 
   offer(archive: Archive, ask: SendRequest): Promise<Offered> {

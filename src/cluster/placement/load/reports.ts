@@ -21,7 +21,7 @@ const WAITS_CHARS = 300;
 const rate = z.number().min(0);
 const shardReport = z.object({
   shard: count,
-  /** The shard's files, its log included. */
+  /** The shard's files, its log and its chunks included. */
   bytes: count,
   records: count,
   conflicts: count,
@@ -183,7 +183,7 @@ export class Reports {
     load.turn();
     return {
       shard: shard.number,
-      bytes: dataBytes,
+      bytes: dataBytes + (held.chunks.isBegun ? held.chunks.chunkStore.blobs.sizeBytes() : 0),
       records,
       conflicts,
       digest,

@@ -111,6 +111,10 @@ export class ShardPositions {
     return stand ? stand.selling : null;
   }
 
+  get mayHaveChunks(): boolean {
+    return this.#told.some(({ mayHaveChunks }) => mayHaveChunks);
+  }
+
   hasRecords({ number }: Shard): boolean {
     return this.#told.some(({ shard, hasRecords }) => shard === number && hasRecords);
   }

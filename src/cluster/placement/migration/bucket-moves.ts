@@ -2,6 +2,7 @@ import type { NodeId } from "../../../core/kernel/ids.ts";
 import type { Move } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
+import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import type { Config } from "../../../runtime/config/types.ts";
@@ -11,10 +12,11 @@ import { PeriodicTask } from "../../control-plane/periodic-task.ts";
 import type { ClientLinks } from "../rpc/client-links.ts";
 import type { Shards } from "../shards/shards.ts";
 import { Attempt, askAny, type MigrationContext, report } from "./attempt.ts";
+import { ChunkTransfer } from "./chunk-transfer.ts";
 import { Coordinator } from "./coordinator.ts";
 import { candidatesFor, shardsNamed } from "./homes.ts";
 import { Replicas } from "./replicas.ts";
-import { MigrationRpcClient, SHORT_MS } from "./rpc-client.ts";
+import { MigrationRpcClient, type MigrationRpcHandlers, SHORT_MS } from "./rpc-client.ts";
 import type { MigrationProgress } from "./rpc-messages.ts";
 import { MigrationRpcServer } from "./rpc-server.ts";
 import { StrayRecords } from "./stray-records.ts";
@@ -36,6 +38,7 @@ export interface BucketMovesOptions {
   readonly config: Config;
   readonly plane: ControlPlane;
   readonly everywhere: Replica;
+  readonly chunks: Chunks;
   readonly shards: Shards;
   readonly links: ClientLinks;
   readonly isAlive: (node: NodeId) => boolean;
@@ -73,7 +76,14 @@ export class BucketMoves {
     const [self, hashing] = [config.node.id, { sha256: env.sha256, salt: config.cluster.salt }];
     this.replicas = new Replicas({ ...options, hashing });
     const progress = async ({ bucket }: { bucket: string }): Promise<MigrationProgress> => this.#progressHere(bucket);
-    const handlers = { ...new MigrationRpcServer(env, this.replicas).handlers, progress };
+    const ofRecords = new MigrationRpcServer(env, this.replicas).handlers;
+    const handlers: MigrationRpcHandlers = {
+      ...ofRecords,
+      progress,
+      strays: (ask) => chunkTransfer.withChunksOf(ask, () => ofRecords.strays(ask)),
+      chunk: (ask) => chunkTransfer.chunk(ask),
+      "chunks-held": (ask) => chunkTransfer.mustHoldAll(ask),
+    };
     this.#tools = {
       env,
       self,
@@ -82,6 +92,9 @@ export class BucketMoves {
       isAlive,
       calls: new MigrationRpcClient({ env, self, plane, links, handlers }),
     };
+    const chunkTransfer = new ChunkTransfer(this.#tools, this.replicas);
+    for (const here of this.replicas.all) chunkTransfer.connect(here);
+    options.shards.onOpen((held) => chunkTransfer.connect(held));
     this.#strays = new StrayRecords(this.#tools, this.replicas);
     this.#looks = new PeriodicTask(env, async () => this.#look());
     this.#strayLooks = new PeriodicTask(env, async () => {

@@ -5,6 +5,7 @@ import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import { holdersOf, type Shard } from "../shard-map.ts";
 import { type Attempt, AttemptOver, report } from "./attempt.ts";
 import { BucketCopy } from "./bucket-copy.ts";
+import { mustHaveChunks } from "./chunk-transfer.ts";
 import { holding, serving, shardsNamed } from "./homes.ts";
 import { allOf } from "./rpc-client.ts";
 import type { MigrationResponse, Vectors } from "./rpc-messages.ts";
@@ -116,7 +117,7 @@ export class Coordinator {
     }
   }
 
-  /** Makes the five rules of a switch hold (docs/internals/design.md, Bucket migration). Returns how long that took, in ms. */
+  /** Makes the six rules of a switch hold (docs/internals/design.md, Bucket migration). Returns how long that took, in ms. */
   async #round(state: ControlState, move: Move, copy: BucketCopy): Promise<number> {
     const attempt = this.#attempt;
     const startedMs = attempt.nowMs;
@@ -141,6 +142,8 @@ export class Coordinator {
     // Rule 3: all holders of the new home have what was carried.
     const written = await copy.written();
     await attempt.level(written.map(({ shard, vectors }) => ({ shard, vectors, nodes: serving(state, shard) })));
+    // Rule 6: they also have the chunks that these records name.
+    if (stands.mayHaveChunks) await mustHaveChunks(attempt, shardsNamed(state, move.to));
     attempt.progress.lastRoundMs = Math.ceil(attempt.nowMs - startedMs);
     return attempt.progress.lastRoundMs;
   }

@@ -2,6 +2,7 @@ import { homesOfKey } from "../../../core/metadata/home-commands.ts";
 import { hiddenIn } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
+import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
@@ -18,12 +19,15 @@ export interface ReplicasOptions {
   readonly hashing: Hashing;
   readonly plane: { readonly state: ControlState | null; keep(): Promise<boolean> };
   readonly everywhere: Replica;
+  /** Those of `everywhere`. */
+  readonly chunks: Chunks;
   readonly shards: Pick<Shards, "all" | "find" | "onOpen">;
 }
 
 export interface LocalReplica {
   readonly shard: Shard;
   readonly replica: Replica;
+  readonly chunks: Chunks;
 }
 
 /** The replicas of this node, as moves see them. It tells each replica which buckets to hide from clients. */
@@ -37,7 +41,7 @@ export class Replicas {
   }
 
   get all(): LocalReplica[] {
-    return [{ shard: EVERYWHERE, replica: this.#o.everywhere }, ...this.#o.shards.all];
+    return [{ shard: EVERYWHERE, replica: this.#o.everywhere, chunks: this.#o.chunks }, ...this.#o.shards.all];
   }
 
   /** Throws Unavailable if this node has heard of no configuration. */

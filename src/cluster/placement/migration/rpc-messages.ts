@@ -3,6 +3,7 @@ import { decodePart, dotKey, encodePart, parseDotKey, VersionVector } from "../.
 import { encodeReceipt, readReceipt } from "../../../replica/idempotency/receipts.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import { bytes, count, text } from "../../../runtime/transport/frames.ts";
+import { BLOB_NAME } from "../../../storage/blobs/blob-store.ts";
 
 // The schemas of the migration RPC, for bucket moves and stray records.
 
@@ -21,6 +22,8 @@ const selling = z.object({ sinceMs: count, runs: z.array(text).readonly() }).nul
 /** The runs whose shares nobody may sell. Earlier versions name none. */
 const ended = z.array(text).optional();
 
+const mayHaveChunks = z.literal(true).optional();
+
 const ofShard = { bucket: text, shard: count };
 /** The holder answers only if it has `atLeast`, so that no answer is older than the changes that were followed. */
 const reading = { ...ofShard, atLeast: vectors };
@@ -33,7 +36,9 @@ export const QUESTIONS = {
   /** Where a member stands in each of the move's shards, once it follows the move's present phase. */
   stand: question(
     { bucket: text, phaseSince: count },
-    z.array(z.object({ shard: count, vectors, hasRecords: z.boolean(), stopped: vectors.nullable(), selling })),
+    z.array(
+      z.object({ shard: count, vectors, hasRecords: z.boolean(), stopped: vectors.nullable(), selling, mayHaveChunks }),
+    ),
   ),
   /** Answered once the node has these vectors. `stoppedIn`: they are where all members stopped in this move. */
   level: question(
@@ -56,7 +61,12 @@ export const QUESTIONS = {
     { ...ofShard, attempt: count, after, upTo: vectors.nullable() },
     z.object({ removed: count, next: after }),
   ),
-  strays: question({ ...ofShard, records, ended }, nothing),
+  /** `chunksIn`: the shard that has the chunks of these records. */
+  strays: question({ ...ofShard, records, ended, chunksIn: count.optional() }, nothing),
+  /** Null if the node has no sound copy. From feature level 4 on, like the next one. */
+  chunk: question({ shard: count, name: z.string().regex(BLOB_NAME) }, bytes.nullable()),
+  /** Answered once the node has all chunks that the bucket's records name in these shards. */
+  "chunks-held": question({ bucket: text, shards: z.array(count) }, nothing),
   ping: question({}, nothing),
   progress: question(
     { bucket: text },

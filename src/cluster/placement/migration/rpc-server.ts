@@ -47,7 +47,7 @@ export class MigrationRpcServer {
     this.#replicas = replicas;
   }
 
-  readonly handlers: Omit<MigrationRpcHandlers, "progress"> = {
+  readonly handlers: Omit<MigrationRpcHandlers, "progress" | "chunk" | "chunks-held"> = {
     stand: (ask) => this.#stand(ask),
     level: (ask) => this.#level(ask),
     begin: async ({ bucket, shard }) => {
@@ -90,12 +90,13 @@ export class MigrationRpcServer {
     if (move.phase !== "preparing" && move.phase !== "copying") await replicas.keepState();
     const here = await replicas.among([...shardsNamed(state, move.from), ...shardsNamed(state, move.to)]);
     if (move.phase === "preparing") for (const one of here) replicas.mustHaveKeys(one);
-    const standOf = async ({ shard, replica }: LocalReplica): Promise<MigrationResponse<"stand">[number]> => ({
+    const standOf = async ({ shard, replica, chunks }: LocalReplica): Promise<MigrationResponse<"stand">[number]> => ({
       shard: shard.number,
       vectors: encodeVectors(await replica.bucketTransfer.source.vectors()),
       hasRecords: move.phase === "preparing" && (await replica.bucketTransfer.source.has(bucket)),
       stopped: move.phase === "clearing" ? this.#stopsOf(replica).of(move.since) : null,
       selling: replica.bucketTransfer.selling(),
+      ...(chunks.isBegun && { mayHaveChunks: true as const }),
     });
     return Promise.all(here.map(standOf));
   }

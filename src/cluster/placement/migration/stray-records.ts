@@ -8,6 +8,7 @@ import { runsWithShares } from "../../../replica/types/share-owners.ts";
 import { ignoreTransient, isTransient } from "../../../replica/types/transient-errors.ts";
 import { type Shard, shardOfKey } from "../shard-map.ts";
 import { askAny, type MigrationContext } from "./attempt.ts";
+import { bodiesOf } from "./chunk-transfer.ts";
 import type { LocalReplica, Replicas } from "./replicas.ts";
 import { hasEnded, type ReportedOwnership } from "./retired-actors.ts";
 import { allOf, SHORT_MS } from "./rpc-client.ts";
@@ -21,6 +22,15 @@ const MAJORITY = { among: "owners", amount: "majority" } as const;
 function isStray(state: ControlState, { home }: Shard, bucket: string): boolean {
   const move = state.moves.get(bucket);
   return (homeOf(state, bucket)?.home ?? EVERYWHERE_NAME) !== home && !(move && hiddenIn(move) === home);
+}
+
+/** An object whose chunks have not come yet stays, and holds up no other record. */
+async function hasChunks({ chunks }: LocalReplica, record: MigratedRecord): Promise<boolean> {
+  const holdAll = chunks.chunkStore.pinning(async (pins) => {
+    for (const body of bodiesOf(record)) await chunks.fetcher.hold(pins, body);
+    return true;
+  });
+  return (await holdAll.catch(ignoreTransient)) ?? false;
 }
 
 /** Finds records in a replica where their bucket doesn't live. A member wrote them that didn't know the bucket's home: it was cut off,
@@ -60,7 +70,8 @@ export class StrayRecords {
     }
   }
 
-  async #carryAll({ shard, replica }: LocalReplica, bucket: string): Promise<void> {
+  async #carryAll(here: LocalReplica, bucket: string): Promise<void> {
+    const { shard, replica } = here;
     const { plane, env } = this.#tools;
     // By an old state, a mover's copy would look like strays. So would an old home's copy whose deletion hasn't arrived yet.
     const state = await plane.read(CONFIRM_MS);
@@ -77,12 +88,13 @@ export class StrayRecords {
         runsWithShares(body).every((run) => verdicts.get(run) !== null);
       const strays: MigratedRecord[] = [];
       for (const record of records.filter(({ body }) => body && decodeRow(body).cells.size > 0).filter(isJudged))
-        strays.push({ ...record, receipts: await source.receiptsOf({ bucket, key: record.key }) });
+        if (await hasChunks(here, record))
+          strays.push({ ...record, receipts: await source.receiptsOf({ bucket, key: record.key }) });
       after = next;
       if (strays.length === 0) continue;
       if ((await plane.read(CONFIRM_MS)).version !== state.version) return;
       const ended = [...verdicts.keys()].filter((run) => verdicts.get(run));
-      await this.#send(state, bucket, strays, ended);
+      await this.#send(state, shard, bucket, strays, ended);
       await replica.bucketTransfer.removeStrays(bucket, strays);
       env.log.warn("strays.carried", { bucket, shard: shard.name, records: strays.length });
     }
@@ -107,7 +119,13 @@ export class StrayRecords {
     return new Map(runs.map((run) => [run, hasEnded(state, shard, run, told.get(nodeOfActor(run)))]));
   }
 
-  async #send(state: ControlState, bucket: string, strays: readonly MigratedRecord[], ended: string[]): Promise<void> {
+  async #send(
+    state: ControlState,
+    from: Shard,
+    bucket: string,
+    strays: readonly MigratedRecord[],
+    ended: string[],
+  ): Promise<void> {
     const tools = this.#tools;
     const byShard = new Map<number, { readonly shard: Shard; readonly records: Packed[] }>();
     for (const stray of strays) {
@@ -116,8 +134,9 @@ export class StrayRecords {
       byShard.set(shard.number, some);
       some.records.push(packed(stray));
     }
+    const ofObjects = strays.some((stray) => bodiesOf(stray).length > 0) && { chunksIn: from.number };
     const sent = [...byShard.values()].map(({ shard, records }) =>
-      askAny(tools, state, shard, ["strays", { bucket, shard: shard.number, records, ended }]),
+      askAny(tools, state, shard, ["strays", { bucket, shard: shard.number, records, ended, ...ofObjects }]),
     );
     await allOf(sent);
   }

@@ -36,15 +36,19 @@ export class Handoff {
     if (role === "left") return this.#afterLeaving();
     const { change, unopened } = holders;
     if (!this.held.isReady) others.hurry();
-    if (role === "coming" && change) {
-      if (!replica.readiness.isCaughtUpWithMost()) return waits("copying from more than half of the holders");
-      if (!this.#isSound()) return waits("checking and healing what it had copied before");
-      return (await this.held.noteWhole()) ? { kind: "done", since: change.since } : waits("the disk is full");
-    }
+    if (role === "coming" && change) return this.#come(change.since);
     if (!this.held.isWhole) return this.#afterLoss();
     if (unopened?.includes(replica.node)) return { kind: "opened" };
     if (role === "going" && change) return this.#handOver(change.since) ?? { kind: "done", since: change.since };
     return this.held.isReady ? { kind: "nothing" } : waits("catching up with the other holders");
+  }
+
+  async #come(since: number): Promise<HandoffStep> {
+    const { replica, chunks } = this.held;
+    if (!replica.readiness.isCaughtUpWithMost()) return waits("copying from more than half of the holders");
+    if (!this.#isSound()) return waits("checking and healing what it had copied before");
+    if (!chunks.isCaughtUp()) return waits(chunks.figures()?.trouble ?? "copying the files of objects");
+    return (await this.held.noteWhole()) ? { kind: "done", since } : waits("the disk is full");
   }
 
   /** A crash may have damaged what an earlier run has copied. Once this node has come, the holder that could heal it may go. */
@@ -79,7 +83,9 @@ export class Handoff {
       }
       this.#mark = { step, vectors: replica.written() };
     }
-    return others.haveAll(this.#mark.vectors) ? null : waits("handing over what other holders lack");
+    if (!others.haveAll(this.#mark.vectors)) return waits("handing over what other holders lack");
+    // Records go first: a holder may delete a chunk that none of its records names.
+    return this.held.chunks.isHandedOver(this.#mark) ? null : waits("handing over the files of objects");
   }
 
   #hasHandedOn(): boolean {

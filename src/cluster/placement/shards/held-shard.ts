@@ -3,6 +3,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import type { NodeId } from "../../../core/kernel/ids.ts";
 import { type Holders, isInside, nodesOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, ttlsOf } from "../../../core/metadata/state.ts";
+import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import type { Documents } from "../../../replica/documents/documents.ts";
 import type { Engines } from "../../../replica/documents/engines.ts";
 import type { Hub } from "../../../replica/documents/hub.ts";
@@ -21,6 +22,7 @@ import { isSame, ownersAmong } from "../../control-plane/ownership.ts";
 import { holdersOf, type Shard } from "../shard-map.ts";
 import { keysOf } from "./bucket-keys.ts";
 import { folderOf, layoutOfShard, markOf, SHARD_NOTE, WHOLE_NOTE } from "./folders.ts";
+import { openChunks } from "./open-chunks.ts";
 import { openEditing } from "./open-documents.ts";
 import { OtherHolders } from "./other-holders.ts";
 import { ShardLoad } from "./shard-load.ts";
@@ -38,6 +40,8 @@ export interface ShardParts extends Pick<ReplicaOptions, "gossipedAddress" | "go
   readonly config: Config;
   readonly env: Env;
   readonly everywhere: Replica;
+  /** Those of the data without a home. */
+  readonly chunks: Chunks;
   readonly plane: Pick<PlaneApi, "state" | "onChange" | "propose" | "preview" | "read"> & SoleHolderOptions["plane"];
   readonly policies: Policies;
   readonly engines: Engines | undefined;
@@ -72,6 +76,7 @@ export class HeldShard {
   readonly bucketKeys: BucketKeys;
   readonly documents: Documents;
   readonly hub: Hub;
+  readonly chunks: Chunks;
   readonly others: OtherHolders;
   /** False if the folder was made when the shard was opened this time. */
   readonly wasThere: boolean;
@@ -97,6 +102,7 @@ export class HeldShard {
       const held = new HeldShard(parts, shard, opened);
       await held.#mark(state);
       held.follow(parts.plane.state ?? state);
+      await held.chunks.open();
       closers.push(parts.everywhere.peerListener.passTo(shard.number, held.replica.peerListener));
       held.replica.start();
       return held;
@@ -123,6 +129,9 @@ export class HeldShard {
     const resolver = new ConflictResolver({ replica, policies, env });
     closers.push(() => resolver.stop());
     ({ documents: this.documents, hub: this.hub } = openEditing({ config, env, replica, plane, engines }, closers));
+    const blobs = env.disk.openBlobs(folderOf(config, shard.name));
+    const ofShard = { ...env, log: env.log.child({ shard: shard.name }) };
+    this.chunks = openChunks({ config, env: ofShard, replica, blobs, everywhere: parts.chunks }, closers);
   }
 
   async #mark(state: ControlState): Promise<void> {

@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import { BLOB_NAME, BlobError, type BlobStore } from "../../../storage/blobs/blob-store.ts";
-import { Mutex } from "../../../storage/mutex.ts";
+import { Semaphore } from "../../../storage/mutex.ts";
 import { directoryTarget, syncFolder } from "./backup-targets/directory.ts";
 
 // The blob store on a file system, with a file for each blob.
@@ -14,7 +14,7 @@ const NOTE = "note";
 /** No write takes so long, so an unfinished file of this age was left by a crash. */
 const LEFT_MS = 3_600_000;
 /** A write holds a thread of Node's pool while it waits for the disk. The pool has four, and SQLite needs one to commit and one to read. */
-const WRITES_AT_ONCE = 2;
+const writes = new Semaphore(2);
 
 /** Blobs in a folder, which is made with the first one. */
 export function blobFiles(root: string): BlobStore {
@@ -43,25 +43,49 @@ export function blobFiles(root: string): BlobStore {
       failed(error);
     }
   };
-  const lanes = Array.from({ length: WRITES_AT_ONCE }, () => new Mutex());
-  let writes = 0;
+  const sizeOf = (name: string): Promise<number> =>
+    stat(join(root, pathOf(name))).then(({ size }) => size, ifAbsent(0));
+  /** Null until somebody asks. */
+  let counted: { sizeBytes: number } | null = null;
+  const change = async (name: string, afterBytes: number, run: () => Promise<void>): Promise<void> => {
+    const beforeBytes = counted ? await sizeOf(name) : 0;
+    await run();
+    if (counted) counted.sizeBytes += afterBytes - beforeBytes;
+  };
+  const count = async (total: { sizeBytes: number }): Promise<void> => {
+    for await (const names of listIn(root))
+      for (const name of names) {
+        const sizeBytes = await sizeOf(name);
+        total.sizeBytes += sizeBytes;
+      }
+  };
   return {
-    put: (name, bytes) => (lanes[writes++ % WRITES_AT_ONCE] as Mutex).run(() => put(name, bytes)),
+    put: (name, bytes) => change(name, bytes.length, () => writes.run(() => put(name, bytes))),
     get: (name) => files.get(pathOf(name)).catch(failed),
     has: (name) => stat(join(root, pathOf(name))).then(() => true, ifAbsent(false)),
-    remove: (name) => files.remove(pathOf(name)).catch(failed),
-    async *list() {
-      for (const folder of await readdir(root).catch(ifAbsent([])))
-        if (folder.length === FOLDER_DIGITS) yield await namesIn(join(root, folder));
-    },
+    remove: (name) => change(name, 0, () => files.remove(pathOf(name)).catch(failed)),
+    list: () => listIn(root),
     isUnused: async () => (await readdir(root).catch(ifAbsent([]))).every((name) => name.length !== FOLDER_DIGITS),
     readNote: async () => fromUtf8((await files.get(NOTE).catch(failed)) ?? new Uint8Array()),
     writeNote: (text) => files.put(NOTE, utf8(text)).catch(failed),
+    sizeBytes() {
+      if (counted) return Math.max(0, counted.sizeBytes);
+      counted = { sizeBytes: 0 };
+      count(counted).catch(() => {
+        counted = null;
+      });
+      return 0;
+    },
     async room() {
       const { bavail, blocks, bsize } = await statfs(root).catch(() => statfs(dirname(root)).catch(failed));
       return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
     },
   };
+}
+
+async function* listIn(root: string): AsyncGenerator<string[]> {
+  for (const folder of await readdir(root).catch(ifAbsent([])))
+    if (folder.length === FOLDER_DIGITS) yield await namesIn(join(root, folder));
 }
 
 /** Also removes what a crash has left unfinished. */

@@ -1,0 +1,135 @@
+import { z } from "zod";
+import type { LocalShard } from "../../../db/local-shard.ts";
+import type { ObjectRouter } from "../../../db/objects/object-router.ts";
+import { jsonOfChange, type PlainChange, plainChangeSchema } from "../../../db/records/plain-changes.ts";
+import type { Writer } from "../../../db/records/rows.ts";
+import type { ShardOp } from "../../../db/router/shard-op.ts";
+import { asIs, type Codec, type JsonForm, jsonCodec } from "../../../db/router/wire.ts";
+import { type Body, bodySchema } from "../../../storage/blobs/manifest.ts";
+import type { RowKey } from "../../../storage/store.ts";
+import { ConditionalWrites } from "./conditional-writes.ts";
+import {
+  changeSchema,
+  type ObjectChange,
+  type Outcome,
+  outcomeSchema,
+  type Removal,
+  removalSchema,
+} from "./object-changes.ts";
+import { Objects } from "./objects.ts";
+import { Quorum } from "./quorum.ts";
+import { type LookupScope, ShardStorage } from "./shard-storage.ts";
+import type { S3Parts } from "./storage-base.ts";
+
+// What the holder of a shard does for the node that serves a client. That node has checked the client's rights.
+
+/** The object store's parts over one replica at this node. */
+export interface Holder {
+  readonly storage: ShardStorage;
+  readonly majority: Quorum;
+  readonly objects: Objects;
+  readonly conditionalWrites: ConditionalWrites;
+}
+
+/** A write of a record about a bucket, an upload or a part. */
+export interface OwnWrite {
+  readonly change: PlainChange;
+  /** The body that the record names. */
+  readonly body?: Body | undefined;
+  /** The live holders for which the write waits a moment, beside its bucket's level. With `node` it waits for no other node at all. */
+  readonly reach: LookupScope | "node";
+}
+
+const writeSchema = z.object({
+  change: plainChangeSchema,
+  body: bodySchema.optional(),
+  reach: z.enum(["node", "region", "everywhere"]),
+});
+const WRITE: JsonForm<OwnWrite> = {
+  ...asIs<OwnWrite>(writeSchema),
+  encode: (write) => ({ ...write, change: jsonOfChange(write.change) }),
+};
+const catchUpSchema = z.object({
+  reach: z.enum(["region", "everywhere"]),
+  record: z.object({ bucket: z.string(), key: z.string() }).nullable(),
+});
+
+export const codecOf = <I, O>(input: z.ZodType<I>, output: z.ZodType<O>): Codec<I, O> =>
+  jsonCodec(asIs(input), asIs(output));
+
+export class HolderOps {
+  readonly change: ShardOp<ObjectChange, Outcome>;
+  readonly removeVersions: ShardOp<Removal, Outcome[]>;
+  readonly write: ShardOp<OwnWrite, null>;
+  /** `record` is null for all records. */
+  readonly catchUp: ShardOp<{ readonly reach: LookupScope; readonly record: RowKey | null }, boolean>;
+  /** The barriers of a lock, as in release consistency. `release` takes a bucket, and gives a majority all that the holder has. */
+  readonly release: ShardOp<string, null>;
+  /** Gives the holder, and the others of its region, all that a majority has. */
+  readonly acquire: ShardOp<null, null>;
+  readonly #parts: S3Parts;
+  readonly #router: ObjectRouter;
+  readonly #holders = new WeakMap<LocalShard, Holder>();
+
+  constructor(parts: S3Parts, router: ObjectRouter) {
+    this.#parts = parts;
+    this.#router = router;
+    this.change = this.define("change", "writes", codecOf(changeSchema, outcomeSchema), (holder, order, writer) =>
+      (order.conditions ? holder.conditionalWrites : holder.objects).change(writer, order),
+    );
+    const ofRemovals = codecOf(removalSchema, z.array(outcomeSchema));
+    this.removeVersions = this.define("remove-versions", "writes", ofRemovals, ({ objects }, removal, writer) =>
+      objects.removeVersions(writer, removal),
+    );
+    this.write = this.define("write", "writes", jsonCodec(WRITE, asIs(z.null())), writeOwn);
+    this.catchUp = this.define(
+      "catch-up",
+      "reads",
+      codecOf(catchUpSchema, z.boolean()),
+      ({ storage }, { reach, record }) => storage.catchUp(reach, record),
+    );
+    this.release = this.define("release", "reads", codecOf(z.string(), z.null()), async ({ majority }, bucket) => {
+      await majority.mustGather(bucket);
+      await majority.mustHaveAll();
+      return null;
+    });
+    this.acquire = this.define("acquire", "reads", codecOf(z.null(), z.null()), async ({ majority, storage }) => {
+      await majority.mustJoin(null);
+      await storage.shareInRegion();
+      return null;
+    });
+  }
+
+  define<I, O>(
+    name: string,
+    kind: "reads" | "writes",
+    codec: Codec<I, O>,
+    run: (holder: Holder, input: I, writer: Writer) => Promise<O>,
+  ): ShardOp<I, O> {
+    return this.#router.serve({
+      name: `s3-${name}`,
+      isRead: kind === "reads",
+      codec,
+      run: (local, { caller, requestId }, input) => run(this.holderOf(local), input, { caller, id: requestId }),
+    });
+  }
+
+  holderOf(local: LocalShard): Holder {
+    const known = this.#holders.get(local);
+    if (known) return known;
+    const storage = new ShardStorage(this.#parts, local);
+    const majority = new Quorum(storage);
+    const objects = new Objects(storage, majority);
+    const holder = { storage, majority, objects, conditionalWrites: new ConditionalWrites(storage, objects, majority) };
+    this.#holders.set(local, holder);
+    return holder;
+  }
+}
+
+function writeOwn({ storage }: Holder, { change, body, reach }: OwnWrite, writer: Writer): Promise<null> {
+  return storage.bodies.holding(body, async () => {
+    if (reach === "node") await storage.records.commit(writer, [change]);
+    else await storage.write(writer, [change], { reach, hasChunks: body?.pieces !== undefined });
+    return null;
+  });
+}

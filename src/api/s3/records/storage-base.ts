@@ -1,0 +1,62 @@
+import type { Row } from "../../../../crdt/index.ts";
+import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import type { ObjectBodies } from "../../../db/objects/object-bodies.ts";
+import { ObjectRouter } from "../../../db/objects/object-router.ts";
+import { MANY_CELLS } from "../../../storage/blobs/manifest.ts";
+import { finishInTurns, Mutex } from "../../../storage/mutex.ts";
+import type { GatewayParts } from "../../gateway/gateway.ts";
+import { findingVersions, type Version, versionsIn } from "./layout.ts";
+
+/** Finds the versions in committed records. A record with many of them is worked out once for all requests, in turns of the event
+ *  loop of its own. */
+class Versions {
+  readonly #pause: () => Promise<void>;
+  readonly #turns = new Mutex();
+  readonly #known = new WeakMap<Row, Promise<readonly Version[]>>();
+
+  constructor(pause: () => Promise<void>) {
+    this.#pause = pause;
+  }
+
+  in(row: Row): readonly Version[] | Promise<readonly Version[]> {
+    if (row.cells.size < MANY_CELLS) return versionsIn(row);
+    const versions = this.#known.get(row) ?? this.#turns.run(() => finishInTurns(findingVersions(row), this.#pause));
+    this.#known.set(row, versions);
+    return versions;
+  }
+}
+
+const KEY_BYTES = 32;
+
+export interface S3Parts extends GatewayParts {
+  readonly bodies: ObjectBodies;
+}
+
+/** What both sides of the object store use: the node that serves a client, and the holder of a shard. */
+export class StorageBase {
+  readonly parts: S3Parts;
+  readonly router: ObjectRouter;
+  /** Lets other requests run. */
+  readonly pause = (): Promise<void> => new Promise((resume) => this.parts.env.timers.soon(resume));
+  readonly versions: Versions = new Versions(this.pause);
+
+  constructor(parts: S3Parts) {
+    this.parts = parts;
+    this.router = new ObjectRouter(parts.db.router);
+  }
+
+  get nowMs(): number {
+    return Math.floor(this.parts.env.clock.wallMs());
+  }
+
+  /** Ids sort by their time. */
+  newId(): string {
+    return this.nowMs.toString(16).padStart(12, "0") + toHex(this.parts.env.secretBytes(10));
+  }
+
+  /** In an encrypted bucket each body has a key of its own. The key stands in a record, which the bucket's key seals. */
+  newKey(bucket: string): string | undefined {
+    const { env, plane } = this.parts;
+    return plane.state?.bucketKeys.has(bucket) ? toBase64(env.secretBytes(KEY_BYTES)) : undefined;
+  }
+}

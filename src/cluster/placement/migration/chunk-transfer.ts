@@ -1,0 +1,109 @@
+import { decodeRow } from "../../../../crdt/index.ts";
+import { groupBy } from "../../../core/kernel/group-by.ts";
+import { GATEWAY_HOMES_LEVEL } from "../../../core/metadata/gateway-buckets.ts";
+import { Unavailable } from "../../../replica/api.ts";
+import type { ChunkSource } from "../../../replica/chunks/fetch.ts";
+import type { MigratedRecord } from "../../../replica/migration/source.ts";
+import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
+import { pollUntil } from "../../../runtime/env/timeout.ts";
+import { type Body, bodiesIn } from "../../../storage/blobs/manifest.ts";
+import { type Shard, shardNumbered, shardOfKey } from "../shard-map.ts";
+import { type Attempt, inOrder, type MigrationContext } from "./attempt.ts";
+import { holding, serving } from "./homes.ts";
+import type { LocalReplica, Replicas } from "./replicas.ts";
+import { allOf, SHORT_MS } from "./rpc-client.ts";
+import { type MigrationRequest, unpacked } from "./rpc-messages.ts";
+
+// The chunks of objects follow their records to another home. The new holders pull them, and the old home keeps its records until then.
+
+/** How long a node waits for chunks that it lacks, before it says so. */
+const FETCH_MS = 1_500;
+const AT_MAJORITY = { level: { among: "owners", amount: "majority" }, timeoutMs: 10_000 } as const;
+
+export function bodiesOf({ body }: MigratedRecord): Body[] {
+  return body?.length ? bodiesIn(decodeRow(body)) : [];
+}
+
+/** For the coordinator: resolves once all holders of these shards have the chunks of their records. Rejects with Unavailable. */
+export async function mustHaveChunks(
+  { tools, bucket, now: { state } }: Attempt,
+  shards: readonly Shard[],
+): Promise<void> {
+  // Below this level no bucket of objects moves, and nodes may not know the question.
+  if (state.featureLevel < GATEWAY_HOMES_LEVEL) return;
+  const copies = shards.flatMap((shard) => serving(state, shard).map((node) => ({ node, shard: shard.number })));
+  await allOf(
+    [...groupBy(copies, ({ node }) => node)].map(([node, own]) =>
+      tools.calls.ask(node, "chunks-held", { bucket, shards: own.map(({ shard }) => shard) }, SHORT_MS),
+    ),
+  );
+}
+
+/** A holder's part in the transfer. Methods reject with Unavailable. */
+export class ChunkTransfer {
+  readonly #tools: MigrationContext;
+  readonly #replicas: Replicas;
+
+  constructor(tools: MigrationContext, replicas: Replicas) {
+    this.#tools = tools;
+    this.#replicas = replicas;
+  }
+
+  /** Lets a replica fetch chunks from the old home while a bucket moves to it. */
+  connect({ replica, chunks }: LocalReplica): void {
+    const { plane, hashing } = this.#tools;
+    chunks.fetcher.sourceFor = (key) => {
+      const phase = replica.owners.isListed(key) ? undefined : plane.state?.moves.get(key.bucket)?.phase;
+      const isComing = phase === "copying" || phase === "closing";
+      return isComing ? this.#sourceAt(shardOfKey(this.#replicas.state, hashing, key)) : undefined;
+    };
+  }
+
+  #sourceAt(shard: Shard): ChunkSource {
+    const tools = this.#tools;
+    return async (name) => {
+      for (const node of inOrder(tools, holding(this.#replicas.state, shard))) {
+        const bytes = await tools.calls.ask(node, "chunk", { shard: shard.number, name }).catch(ignoreTransient);
+        if (bytes) return bytes;
+      }
+      return null;
+    };
+  }
+
+  async chunk({ shard, name }: MigrationRequest<"chunk">): Promise<Uint8Array | null> {
+    return this.#replicas.open(shard).chunks.chunkStore.get(name);
+  }
+
+  async mustHoldAll({ bucket, shards }: MigrationRequest<"chunks-held">): Promise<null> {
+    const all = shards.map((shard) => this.#replicas.open(shard).chunks);
+    const lacking = (): typeof all => all.filter((chunks) => chunks.incompleteIn(bucket) !== 0);
+    if (await pollUntil(this.#tools.env, () => lacking().length === 0, FETCH_MS)) return null;
+    const [trouble] = lacking().flatMap((chunks) => chunks.figures()?.trouble ?? []);
+    const why = trouble
+      ? `it lacks files of objects, and its health check names one: ${trouble}`
+      : "it is copying the files of objects";
+    throw new Unavailable("move-waits", why);
+  }
+
+  /** Writes stray records while this node holds their chunks. Most holders must get these, because the old home deletes them next. */
+  async withChunksOf(
+    { bucket, shard, records, chunksIn }: MigrationRequest<"strays">,
+    write: () => Promise<null>,
+  ): Promise<null> {
+    if (chunksIn === undefined) return write();
+    const { replica, chunks } = this.#replicas.open(shard);
+    const from = shardNumbered(this.#replicas.state, chunksIn);
+    const objects = records.map(unpacked).filter((record) => bodiesOf(record).length > 0);
+    chunks.begin();
+    await chunks.chunkStore.pinning(async (pins) => {
+      for (const body of objects.flatMap(bodiesOf)) await chunks.fetcher.hold(pins, body, from && this.#sourceAt(from));
+      await write();
+    });
+    for (const { key } of objects) {
+      const { partition, sessionVector: vector } = await replica.read({ bucket, key });
+      if (!(await chunks.durability.reach({ bucket, key }, { partition, vector }, AT_MAJORITY, true)))
+        throw new Unavailable("move-waits", "most holders lack the files of stray objects");
+    }
+    return null;
+  }
+}

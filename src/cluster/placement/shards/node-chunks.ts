@@ -1,0 +1,67 @@
+import { Unavailable } from "../../../replica/api.ts";
+import type { ChunkGcResult } from "../../../replica/chunks/chunk-gc.ts";
+import type { ChunkFigures, Chunks } from "../../../replica/chunks/chunks.ts";
+import type { Config } from "../../../runtime/config/types.ts";
+import type { Env } from "../../../runtime/env/env.ts";
+import { EVERYWHERE } from "../shard-map.ts";
+import { folderOf, shardsFolder } from "./folders.ts";
+import type { Shards } from "./shards.ts";
+
+/** The gossip tag of a node that takes objects or has chunks. */
+export const CHUNKS_TAG = "chunks";
+
+/** The chunks of all replicas at this node. They do nothing until the cluster is known to have objects. */
+export class NodeChunks {
+  readonly #everywhere: Chunks;
+  readonly #shards: Pick<Shards, "all" | "find">;
+
+  constructor(everywhere: Chunks, shards: Pick<Shards, "all" | "find" | "onOpen">) {
+    this.#everywhere = everywhere;
+    this.#shards = shards;
+    shards.onOpen(({ chunks }) => {
+      if (everywhere.isBegun) chunks.begin();
+    });
+    everywhere.onBegin = () => {
+      for (const { chunks } of shards.all) chunks.begin();
+    };
+  }
+
+  /** Begins if this node takes objects or has chunks. Returns the tags that tell other members so. */
+  async open(config: Config, { disk }: Pick<Env, "disk">): Promise<[string, string][]> {
+    const shards = await disk.listStores(shardsFolder(config));
+    const folders = [config.node.dataDir, ...shards.map((name) => folderOf(config, name))];
+    const unused = await Promise.all(folders.map((folder) => disk.openBlobs(folder).isUnused()));
+    if (!config.settings["s3.bind"] && unused.every(Boolean)) return [];
+    this.#everywhere.begin();
+    return [[CHUNKS_TAG, "1"]];
+  }
+
+  get all(): Chunks[] {
+    return [this.#everywhere, ...this.#shards.all.map(({ chunks }) => chunks)];
+  }
+
+  /** The chunks of the replica with this number, for work with objects. Throws Unavailable if it isn't open here. */
+  of(shard: number): Chunks {
+    const chunks = shard === EVERYWHERE.number ? this.#everywhere : this.#shards.find(shard)?.chunks;
+    if (!chunks) throw new Unavailable("not-serving", "this node no longer holds the shard: ask again");
+    chunks.begin();
+    return chunks;
+  }
+
+  /** Sums over the replicas, and the first trouble of any. Null in a cluster without objects. */
+  figures(): ChunkFigures | null {
+    const serving = this.#shards.all.filter(({ role }) => role !== "left").map(({ chunks }) => chunks);
+    const all = [this.#everywhere, ...serving].flatMap((chunks) => chunks.figures() ?? []);
+    const first = all.find(({ trouble }) => trouble !== null) ?? all[0];
+    if (!first) return null;
+    const sweeps = all.flatMap(({ swept }) => swept ?? []);
+    const sum = (of: keyof ChunkGcResult): number => sweeps.reduce((total, swept) => total + swept[of], 0);
+    const counts = all.flatMap(({ incomplete }) => incomplete ?? []);
+    return {
+      ...first,
+      incomplete: counts.length < all.length ? null : counts.reduce((total, count) => total + count),
+      stopsSweeps: all.find(({ stopsSweeps }) => stopsSweeps)?.stopsSweeps ?? null,
+      swept: sweeps.length === 0 ? null : { chunks: sum("chunks"), unnamed: sum("unnamed"), removed: sum("removed") },
+    };
+  }
+}

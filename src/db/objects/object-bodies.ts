@@ -1,0 +1,108 @@
+import type { Env } from "../../runtime/env/env.ts";
+import { type Body, chunksOf, type Piece, piecesOf } from "../../storage/blobs/manifest.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { contextOf } from "../records/routed-rows.ts";
+import type { Router } from "../router/router.ts";
+import { GET_CHUNK, PIN_CHUNKS, PUT_CHUNK, RELEASE_CHUNKS } from "./chunk-ops.ts";
+import { type BodyWriteOptions, Chunker } from "./chunker.ts";
+import { RoutedChunks } from "./routed-chunks.ts";
+
+// The bodies of objects, which lie in chunks at the holders of their records.
+
+/** A body, and the record that names it. */
+export interface StoredBody {
+  readonly record: RowKey;
+  readonly body: Body;
+}
+
+/** Access to the bodies of one record. The garbage collector spares what the lease has written or is reading, until it ends. */
+export class BodyLease {
+  readonly #chunks: RoutedChunks;
+  readonly #chunker: Chunker;
+
+  constructor(env: Pick<Env, "aead" | "timers">, chunks: RoutedChunks) {
+    this.#chunks = chunks;
+    this.#chunker = new Chunker(env, chunks);
+  }
+
+  /** Resolves when each chunk is on a holder's disk. */
+  write(source: AsyncIterable<Uint8Array>, options: BodyWriteOptions): Promise<Body> {
+    return this.#chunker.write(source, options);
+  }
+
+  /** The bytes from `from` up to `to`, which is left out. Rejects with 503 if a chunk can't be had. */
+  read(body: Body, from?: number, to?: number): AsyncGenerator<Uint8Array> {
+    return this.#chunker.read(body, from, to);
+  }
+
+  /** Lets the record name the body of another one. */
+  async share({ record, body }: StoredBody): Promise<void> {
+    this.#chunks.share(await chunksOf(body, (name) => this.#chunks.get(name, record)), record);
+  }
+
+  /** One body of these, which shares their chunks.
+   *  @param key the one that seals them all */
+  async concat(parts: readonly StoredBody[], key: string | undefined): Promise<Body> {
+    const all: Piece[][] = [];
+    for (const { record, body } of parts) {
+      const pieces = await piecesOf(body, (name) => this.#chunks.get(name, record));
+      this.#chunks.share(
+        pieces.map(({ name }) => name),
+        record,
+      );
+      all.push(pieces);
+    }
+    return this.#chunker.of(all.flat(), key);
+  }
+
+  /** Brings all that was written or shared to the record's present shard. To be called before each attempt to write the record. */
+  gather(): Promise<void> {
+    return this.#chunks.gather();
+  }
+
+  release(): void {
+    this.#chunks.release();
+  }
+}
+
+export class ObjectBodies {
+  readonly #router: Router;
+  readonly #env: Pick<Env, "aead" | "timers">;
+  #leases = 0;
+
+  constructor(router: Router, env: Pick<Env, "aead" | "timers">) {
+    this.#router = router;
+    this.#env = env;
+    router.serve(PUT_CHUNK);
+    router.serve(GET_CHUNK);
+    router.serve(PIN_CHUNKS);
+    router.serve(RELEASE_CHUNKS);
+  }
+
+  /** The caller must release it. */
+  lease(record: RowKey): BodyLease {
+    const { caller, from } = contextOf(null);
+    const requestId = `${this.#router.everywhere.replica.node}-${++this.#leases}`;
+    return new BodyLease(this.#env, new RoutedChunks(this.#router, { caller, from, requestId }, record));
+  }
+
+  /** Runs work with a lease that ends with it. */
+  async withLease<T>(record: RowKey, work: (lease: BodyLease) => Promise<T>): Promise<T> {
+    const lease = this.lease(record);
+    try {
+      return await work(lease);
+    } finally {
+      lease.release();
+    }
+  }
+
+  /** Like `BodyLease.read`, under a lease that ends with the reading. */
+  async *read({ record, body }: StoredBody, from?: number, to?: number): AsyncGenerator<Uint8Array> {
+    const lease = this.lease(record);
+    try {
+      yield* lease.read(body, from, to);
+    } finally {
+      lease.release();
+    }
+  }
+}

@@ -1,0 +1,104 @@
+import { allShards, EVERYWHERE, hashTagOf } from "../../cluster/placement/shard-map.ts";
+import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
+import { homeOf } from "../../core/metadata/homes.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { problemOf } from "../problems.ts";
+import { contextOf } from "../records/routed-rows.ts";
+import type { Writer } from "../records/rows.ts";
+import { fromEach, homesLeftOut, shardsOfPrefix, whileUnmoved } from "../router/fan-out.ts";
+import { type RouteOptions, type Router, retryIfMoved } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import type { BodyLease } from "./object-bodies.ts";
+
+/** Refusals that changed nothing, and that end in a moment. A client of S3 would have to send its whole body again. */
+const PASSING = new Set(["bucket-closed", "moved", "not-serving"]);
+/** Longer than a move may close a bucket. */
+const PATIENCE_MS = 5_000;
+const AGAIN_MS = 100;
+
+export interface WriteOptions extends Pick<RouteOptions, "mayRepeat"> {
+  /** Has the body that the write names. */
+  readonly lease?: BodyLease | undefined;
+}
+
+/** Brings the operations of the object store to the holders of a record, of a bucket, or of all buckets. */
+export class ObjectRouter {
+  readonly #router: Router;
+
+  constructor(router: Router) {
+    this.#router = router;
+  }
+
+  /** Lets holders run the operation, once their copy has caught up. */
+  serve<I, O>(op: ShardOp<I, O>): ShardOp<I, O> {
+    const run: typeof op.run = (local, context, input) =>
+      local.shard === EVERYWHERE
+        ? op.run(local, context, input)
+        : mustBeReadable(local).then(() => op.run(local, context, input));
+    this.#router.serve({ ...op, run });
+    return { ...op, run };
+  }
+
+  /** The replicas at this node that serve requests. */
+  get localShards(): LocalShard[] {
+    const router = this.#router;
+    const ready = router.placement.shards.all.filter(({ isReady }) => isReady);
+    return [router.everywhere, ...ready.map((held) => router.localShard(held))];
+  }
+
+  /** The text that puts the key of another record into this record's shard. */
+  hashTagOf(key: RowKey): string {
+    const { plane, env, config } = this.#router.everywhere;
+    return plane.state ? hashTagOf(plane.state, { sha256: env.sha256, salt: config.cluster.salt }, key) : "";
+  }
+
+  shareShard(one: RowKey, other: RowKey): boolean {
+    return this.#router.shardOf(one).number === this.#router.shardOf(other).number;
+  }
+
+  isSharded(bucket: string): boolean {
+    const { state } = this.#router.everywhere.plane;
+    return state !== null && (homeOf(state, bucket)?.shards ?? 1) > 1;
+  }
+
+  atRecord<I, O>(key: RowKey, op: ShardOp<I, O>, input: I): Promise<O> {
+    return retryIfMoved(() => this.#router.one(this.#router.shardOf(key), op, contextOf(null), input));
+  }
+
+  /** Waits while the record's bucket or shard changes hands. */
+  async write<I, O>(writer: Writer, key: RowKey, op: ShardOp<I, O>, input: I, options: WriteOptions): Promise<O> {
+    const router = this.#router;
+    for (let waitedMs = 0; ; waitedMs += AGAIN_MS) {
+      try {
+        await options.lease?.gather();
+        return await router.one(router.shardOf(key), op, contextOf(writer), input, options);
+      } catch (error) {
+        if (waitedMs >= PATIENCE_MS || !PASSING.has(problemOf(error)?.problem.type ?? "")) throw error;
+      }
+      await new Promise<void>((resume) => void router.everywhere.env.timers.after(AGAIN_MS, resume));
+    }
+  }
+
+  /** Asks a holder of each shard that can have keys with this prefix. */
+  atPrefix<I, O>(bucket: string, prefix: string, op: ShardOp<I, O>, input: I): Promise<O[]> {
+    const router = this.#router;
+    return retryIfMoved(() =>
+      Promise.all(shardsOfPrefix(router, bucket, prefix).map((shard) => router.one(shard, op, contextOf(null), input))),
+    );
+  }
+
+  /** Asks each replica that can have objects, and that this node may serve. Rejects if one is missing. */
+  async atAll<O>(op: ShardOp<null, O>): Promise<O[]> {
+    const router = this.#router;
+    const { state } = router.everywhere.plane;
+    if (!state?.homes.size || state.featureLevel < GATEWAY_HOMES_LEVEL)
+      return [await router.one(EVERYWHERE, op, contextOf(null), null)];
+    return whileUnmoved(router, (now) => {
+      const leftOut = homesLeftOut(router, now);
+      const shards = [EVERYWHERE, ...allShards(now).filter(({ home }) => !leftOut.includes(home))];
+      return fromEach(shards, (shard) => router.one(shard, op, contextOf(null), null));
+    });
+  }
+}
