@@ -31,7 +31,40 @@ const notWrittenAgain = shelf("", STORIES, [
 ]);
 const spreads = chunks("chunk-deletes-spread", STORIES, ...SPREADS);
 
+const IN_HOMES: Finder = { tests: "test/objects/homes.test.ts", named: /./ };
+const SEEDS: Finder = { tests: "test/objects/home-seeds.test.ts", named: /chunk/ };
+const inPlacement = (file: string) => inFile(`src/cluster/placement/${file}.ts`);
+
+const inHomes: readonly Mutant[] = [
+  inPlacement("shards/handoff")("shard-erased-with-its-chunks", SEEDS, [
+    "this.held.chunks.isHandedOver(this.#mark)",
+    "this.#mark",
+  ]),
+  inPlacement("migration/coordinator")("switch-before-chunks", SEEDS, [
+    "if (stands.mayHaveChunks)",
+    "if (startedMs < 0)",
+  ]),
+  inFile("src/replica/chunks/reference-scan.ts")("sweep-overlooks-moving-copy", IN_HOMES, [
+    "owners.destroyed.has(bucket)",
+    "owners.destroyed.has(bucket) || !owners.isListed({ bucket })",
+  ]),
+  inPlacement("shards/handoff")("holder-comes-without-chunks", IN_HOMES, [
+    "if (!chunks.isCaughtUp())",
+    "if (since < 0)",
+  ]),
+  inPlacement("migration/stray-records")("strays-go-without-chunks", IN_HOMES, [
+    "{ chunksIn: from.number }",
+    "{ from: from.number }",
+  ]),
+  inFile("src/replica/chunks/leases.ts")("lease-pins-nothing", IN_HOMES, [
+    "await chunkStore.put(lease.pins, name, bytes);",
+    "await chunkStore.pinning((pins) => chunkStore.put(pins, name, bytes));",
+  ]),
+  inFile("src/db/objects/object-router.ts")("lock-guards-one-shard", IN_HOMES, ["?? 1) > 1;", "?? 1) < 1;"]),
+];
+
 export const ofTheObjects: readonly Mutant[] = [
+  ...inHomes,
   spreads,
   {
     ...spreads,

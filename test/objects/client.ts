@@ -6,6 +6,7 @@ import type { Pins } from "../../src/replica/chunks/chunk-store.ts";
 import type { Body, Piece } from "../../src/storage/blobs/manifest.ts";
 import { askAt, type Reply, type Sent } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";
+import { movesEnded } from "../sim/moves.ts";
 
 // A client of S3 for simulated clusters. It doesn't sign: real clients do that in test/e2e.
 
@@ -100,6 +101,7 @@ export class Client {
 /** Waits until all nodes have the same records, and the chunks that these name. */
 export async function settled(c: SimCluster): Promise<void> {
   await c.converged();
-  const hasAll = (name: string): boolean => c.member(name).running?.chunks.figures()?.incomplete === 0;
+  await movesEnded(c);
+  const hasAll = (name: string): boolean => c.member(name).running?.placement.chunks.figures()?.incomplete === 0;
   await c.until(() => c.names.every(hasAll), 70_000, "all nodes have all chunks");
 }

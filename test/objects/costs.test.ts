@@ -1,5 +1,6 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { dotsIn } from "../../src/replica/api.ts";
+import { StoredRecords } from "../../src/replica/read/stored-records.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { withBox } from "./box.ts";
 import { type Client, content, outcomeOf, textsOf } from "./client.ts";
@@ -103,12 +104,11 @@ it("a start looks at one record of an ordinary bucket, and at all records of a b
   alone(async (at, c) => {
     await at.ask("PUT /box/k", content("a"));
     for (let n = 0; n < 5; n++) await c.request("eu", { method: "PUT", path: `/v1/kv/plain/${n}`, body: "1" });
-    const scan = vi.spyOn(Object.getPrototypeOf(c.replica("eu")) as ReturnType<SimCluster["replica"]>, "scan");
+    const scan = vi.spyOn(StoredRecords.prototype, "page");
     onTestFinished(() => scan.mockRestore());
     await c.stop("eu");
     await c.start("eu");
     await c.kernel.sleep(10_000);
-    const limitsIn = (name: string) =>
-      scan.mock.calls.flatMap(([{ bucket, limit }]) => (bucket === name ? [limit] : []));
-    expect([limitsIn("plain"), limitsIn("box")]).toEqual([[1], [1, 250]]);
+    const limitsIn = (name: string) => scan.mock.calls.flatMap(([bucket, , limit]) => (bucket === name ? [limit] : []));
+    expect([limitsIn("plain"), limitsIn("box")]).toEqual([[1], [1, 250, 250]]);
   }));

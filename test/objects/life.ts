@@ -9,9 +9,9 @@ import { Client, content, md5, S3, settled } from "./client.ts";
 // Whole nodes take uploads, copies and deletes, and sweep at any moment with no time of grace, through cuts, crashes, full disks and lost
 // disks. Few keys and few contents make the same chunk garbage at one node while another node needs it.
 
-const BUCKET = "/box";
+export const BUCKET = "/box";
 const KEYS = ["a", "b", "c"];
-const CONTENTS = ["x", "y"].map((name) => content(name));
+export const CONTENTS = ["x", "y"].map((name) => content(name));
 const STEPS = 40;
 const LAYOUTS = [
   ["eu", "us", "ap"],
@@ -32,35 +32,37 @@ interface Change {
   isAcknowledged: boolean;
 }
 
-class Life {
-  readonly #c: SimCluster;
-  readonly #rng: Rng;
-  readonly #clients: readonly Client[];
+export class Life {
+  protected kinds: readonly string[] = KINDS;
+  protected readonly c: SimCluster;
+  protected readonly rng: Rng;
+  protected readonly clients: readonly Client[];
   readonly #changes: Change[] = [];
   readonly #open: Promise<unknown>[] = [];
   #steps = 0;
+  lostDisks = 0;
 
   constructor(cluster: SimCluster, seed: number) {
-    this.#c = cluster;
-    this.#rng = seededRng(seed);
-    this.#clients = cluster.names.map((name) => new Client(cluster, name));
+    this.c = cluster;
+    this.rng = seededRng(seed);
+    this.clients = cluster.names.map((name) => new Client(cluster, name));
   }
 
   async live(): Promise<number> {
-    const first = this.#clients[0] as Client;
+    const first = this.clients[0] as Client;
     assert((await first.tries(`PUT ${BUCKET}`)) === "200", "the bucket is made");
-    if (this.#rng.below(4) === 0) await first.setVersioning(BUCKET, "Enabled");
+    if (this.rng.below(4) === 0) await first.setVersioning(BUCKET, "Enabled");
     for (let step = 0; step < STEPS; step++) {
-      await this.#step(pick(KINDS, this.#rng), pick(this.#clients, this.#rng));
-      await this.#c.kernel.sleep(pick([0, 1, 5, 20, 150], this.#rng));
+      await this.step(pick(this.kinds, this.rng), pick(this.clients, this.rng));
+      await this.c.kernel.sleep(pick([0, 1, 5, 20, 150], this.rng));
     }
-    await this.#rest();
-    await this.#judge();
+    await this.rest();
+    await this.judge();
     return this.#changes.filter(({ isAcknowledged }) => isAcknowledged).length;
   }
 
-  async #step(kind: string, at: Client): Promise<void> {
-    const [c, rng] = [this.#c, this.#rng];
+  protected async step(kind: string, at: Client): Promise<void> {
+    const [c, rng] = [this.c, this.rng];
     const [key, bytes] = [pick(KEYS, rng), pick(CONTENTS, rng)];
     const path = `${BUCKET}/${key}`;
     const { node, running } = c.member(at.node);
@@ -71,25 +73,29 @@ class Life {
     else if (kind === "copy")
       this.#send(key, null, at.ask(`PUT ${path}`, "", { "x-amz-copy-source": `${BUCKET}/${pick(KEYS, rng)}` }));
     else if (kind === "sweep")
-      for (const name of c.names) void c.member(name).running?.chunks.sweep().catch(ignoreTransient);
+      for (const name of c.names)
+        for (const chunks of c.member(name).running?.placement.chunks.all ?? [])
+          void chunks.sweep().catch(ignoreTransient);
     else if (kind === "cut") c.cutRegion(c.config(at.node).node.region);
     else if (kind === "heal") c.heal();
-    else if (kind === "full" && node) node.disk.blobs.isFull = !node.disk.blobs.isFull;
+    else if (kind === "full" && node) node.disk.fillBlobs(!node.disk.blobs.isFull);
     else if (kind === "crash" && running && rng.below(3) === 0) {
       c.crash(at.node, "machine");
       c.start(at.node);
     } else if (kind === "lose" && node && rng.below(4) === 0) {
       // No rule can save a chunk whose only copy is lost.
-      await this.#rest();
+      await this.rest();
       c.crash(at.node);
+      this.lostDisks += 1;
       node.disk.blobFolders.clear();
+      node.disk.empty("/data/shards");
       c.start(at.node);
     }
   }
 
   /** Each request goes to any node. */
   async #inParts(at: Client, path: string, bytes: Buffer<ArrayBuffer>): Promise<Reply> {
-    const [second, third] = [pick(this.#clients, this.#rng), pick(this.#clients, this.#rng)];
+    const [second, third] = [pick(this.clients, this.rng), pick(this.clients, this.rng)];
     const upload = await at.begin(path);
     await second.ask(`PUT ${path}?uploadId=${upload}&partNumber=1`, bytes);
     return third.complete(path, upload, [bytes]);
@@ -106,18 +112,30 @@ class Life {
     this.#open.push(request.then(answered, () => {}));
   }
 
-  async #rest(): Promise<void> {
-    const c = this.#c;
+  protected async rest(): Promise<void> {
+    const c = this.c;
     c.heal();
-    for (const name of c.names) Object.assign(c.member(name).node?.disk.blobs ?? {}, { isFull: false });
+    for (const name of c.names) c.member(name).node?.disk.fillBlobs(false);
     await Promise.all(this.#open.splice(0));
     await c.startAll();
     await settled(c);
   }
 
-  async #judge(): Promise<void> {
+  /** @param shown `KEY MD5` of each version */
+  protected mustShowUploads(shown: ReadonlySet<string>): void {
+    // The naive twin: only a request that had not ended before an upload began may replace that upload.
+    for (const one of this.#changes) {
+      const mayBeReplaced = this.#changes.some(
+        (other) => other !== one && other.key === one.key && other.ended > one.began,
+      );
+      if (one.isAcknowledged && one.sum && !mayBeReplaced)
+        assert(shown.has(`${one.key} ${one.sum}`), `an upload of ${one.key} is lost`);
+    }
+  }
+
+  protected async judge(): Promise<void> {
     const listings = new Set<string>();
-    for (const client of this.#clients) {
+    for (const client of this.clients) {
       await client.chunks.sweep();
       const versions = await client.versions(BUCKET);
       listings.add(JSON.stringify(versions));
@@ -128,17 +146,10 @@ class Life {
         assert(status === 200 && files.has(md5(bytes)), `${client.node} lacks the chunk of ${key}`);
         shown.add(`${key} ${md5(bytes)}`);
       }
-      // The naive twin: only a request that had not ended before an upload began may replace that upload.
-      for (const one of this.#changes) {
-        const mayBeReplaced = this.#changes.some(
-          (other) => other !== one && other.key === one.key && other.ended > one.began,
-        );
-        if (one.isAcknowledged && one.sum && !mayBeReplaced)
-          assert(shown.has(`${one.key} ${one.sum}`), `an upload of ${one.key} is lost`);
-      }
+      this.mustShowUploads(shown);
       const hasParts =
         (
-          await this.#c
+          await this.c
             .replica(client.node)
             .scan({ bucket: "box", prefix: "\u{10FFFF}s3/parts", limit: 1, maxBytes: 1e6 })
         ).rows.length > 0;

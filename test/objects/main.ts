@@ -1,12 +1,14 @@
-// npm run -s sim:objects -- A..B
+// npm run -s sim:objects -- A..B [--homes]
 
+import { liveInHomes, tally } from "./home-life.ts";
 import { liveWithObjects } from "./life.ts";
 
 const [first = 1, last = first] = (process.argv[2] ?? "1..100").split("..").map(Number);
+const live = process.argv[3] === "--homes" ? liveInHomes : liveWithObjects;
 let [failed, acknowledged] = [0, 0];
 for (let seed = first; seed <= last; seed++) {
   try {
-    acknowledged += await liveWithObjects(seed);
+    acknowledged += await live(seed);
   } catch (error) {
     failed += 1;
     console.log(`seed ${seed} FAILED: ${error instanceof Error ? error.message : error}`);
@@ -14,4 +16,5 @@ for (let seed = first; seed <= last; seed++) {
   if (seed % 500 === 0 && seed < last) console.log(`up to seed ${seed}: ${failed} failed`);
 }
 console.log(`${last - first + 1} seeds, ${failed} failed, ${acknowledged} acknowledged changes`);
+if (live === liveInHomes) console.log(JSON.stringify(tally));
 process.exitCode = failed > 0 ? 1 : 0;

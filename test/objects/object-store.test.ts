@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { VERSIONS_MAX } from "../../src/api/s3/records/objects.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { CHUNK_BYTES } from "../../src/storage/blobs/manifest.ts";
-import { sendJson, setHome } from "../sim/homes.ts";
+import { sendJson } from "../sim/homes.ts";
 import { withBox } from "./box.ts";
 import { type Client, content, md5, outcomeOf, settled, textsOf } from "./client.ts";
 
@@ -268,7 +268,6 @@ it("listings go page by page over folders, and leave out deleted keys and the ga
 it("bad requests get the code that names their cause, and change nothing", () =>
   withBox(13, async ([eu], c) => {
     await sendJson(c, "eu", "PUT", "/v1/kv/plain/k", 1);
-    await setHome(c, "near", { buckets: ["near"], regions: { eu: 1 }, shards: 1 });
     const framed = {
       "x-amz-content-sha256": "STREAMING-UNSIGNED-PAYLOAD-TRAILER",
       "x-amz-trailer": "x-amz-checksum-crc32",
@@ -296,10 +295,7 @@ it("bad requests get the code that names their cause, and change nothing", () =>
     ];
     for (const [expected, ...request] of table)
       expect([request[0], await eu.tries(...request)]).toEqual([request[0], expected]);
-    expect([
-      await eu.versions("/box"),
-      (await sendJson(c, "eu", "POST", "/v1/buckets/box/move", { to: "near" })).status,
-    ]).toEqual([[], 409]);
+    expect(await eu.versions("/box")).toEqual([]);
   }));
 
 it("a delete on a condition fails at a delete marker, which a put on a condition takes for no object", () =>

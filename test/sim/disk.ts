@@ -49,9 +49,16 @@ export class SimDisk implements DiskPace {
   }
 
   blobsIn(dataDir: string): BlobImage {
-    const image = this.blobFolders.get(dataDir) ?? new BlobImage();
+    const image =
+      this.blobFolders.get(dataDir) ??
+      Object.assign(new BlobImage(), { isFull: this.blobFolders.get(DATA_DIR)?.isFull ?? false });
     this.blobFolders.set(dataDir, image);
     return image;
+  }
+
+  /** The disk has room for records, and none for chunks. */
+  fillBlobs(isFull: boolean): void {
+    for (const image of [this.blobs, ...this.blobFolders.values()]) image.isFull = isFull;
   }
 
   /** What is on disk now; undefined when nothing ever was. */

@@ -1,0 +1,137 @@
+import { holdersOf, shardsOfBucket } from "../../src/cluster/placement/shard-map.ts";
+import { assert } from "../../src/core/kernel/assert.ts";
+import type { Step } from "../../src/core/metadata/holder-commands.ts";
+import { LEASE_IDLE_MS } from "../../src/replica/chunks/leases.ts";
+import { withPorts } from "../gateways/ports.ts";
+import type { SimCluster } from "../sim/cluster.ts";
+import { newestState, nodesIn, proposeAt, sendJson, setHome } from "../sim/homes.ts";
+import { setApart } from "../sim/moves.ts";
+import { pick } from "../sim/workload.ts";
+import { type Client, md5, S3 } from "./client.ts";
+import { placesFor, placesWith, SMALL, shardOf, sweepAll } from "./homes-kit.ts";
+import { BUCKET, CONTENTS, Life } from "./life.ts";
+
+// The life of life.ts, while the bucket moves between two homes and `everywhere`, and holders come, go and are given up.
+
+const HOMES = {
+  eu: { buckets: ["box"], regions: { eu: 2 }, shards: 2 },
+  both: { buckets: ["other"], regions: { eu: 1, us: 1 }, shards: 1 },
+};
+const KINDS = [
+  "put put put put put copy copy parts delete sweep sweep sweep",
+  "cut apart heal heal heal full full crash lose lose",
+  "move move cancel holders holders holders wait wait",
+].flatMap((line) => line.split(" "));
+
+/** What happened in a campaign, so that its reader sees that it tried what it claims. */
+export const tally = { switches: 0, erasedShards: 0, lostDisks: 0 };
+
+class HomeLife extends Life {
+  protected override kinds = KINDS;
+  readonly #orders: Promise<unknown>[] = [];
+  #home = "eu";
+
+  protected override async step(kind: string, at: Client): Promise<void> {
+    const { c, rng } = this;
+    if (kind === "move")
+      this.#order(at, "POST", "/v1/buckets/box/move", { to: pick(["eu", "both", "everywhere"], rng) });
+    else if (kind === "cancel") this.#order(at, "POST", "/v1/buckets/box/move/cancel", {});
+    else if (kind === "holders") this.#changeHolders(at);
+    else if (kind === "apart") setApart(c, at.node);
+    else if (kind === "wait") await c.kernel.sleep(2_000);
+    else await super.step(kind, at);
+    this.#noteHome();
+  }
+
+  #noteHome(): void {
+    const { home } = shardOf(this.c, "");
+    if (home !== this.#home) tally.switches += 1;
+    this.#home = home;
+  }
+
+  /** It may be refused, or get no answer. */
+  #order({ node }: Client, method: string, path: string, body: unknown): void {
+    const sent = sendJson(this.c, node, method, path, body).then((response) => response.text());
+    this.#orders.push(sent.catch(() => {}));
+  }
+
+  /** The balancer makes missing copies anew. */
+  #changeHolders(at: Client): void {
+    const { c, rng } = this;
+    const state = newestState(c);
+    const shard = pick(shardsOfBucket(state, "box"), rng);
+    const holds = holdersOf(state, shard)?.holds ?? [];
+    if (holds.length < 2) return;
+    const [node, free] = [pick(holds, rng), c.names.find((name) => name.startsWith("eu") && !holds.includes(name))];
+    const steps: Step[] = [
+      free && rng.below(2) === 0
+        ? { step: "come", shard: shard.number, node: free, instead: node }
+        : { step: pick(["go", "give-up"] as const, rng), shard: shard.number, node },
+    ];
+    const wish = { kind: "change-holders", steps, by: "tester", reason: null, ifVersion: null } as const;
+    this.#orders.push(proposeAt(c, at.node, wish, 2_000));
+  }
+
+  protected override async rest(): Promise<void> {
+    const { c } = this;
+    c.heal();
+    await Promise.all(this.#orders.splice(0));
+    await super.rest();
+    const hasCopies = (): boolean =>
+      [...newestState(c).homes.values()].every(({ holders }) => holders.every(({ holds }) => holds.length === 2));
+    await c.until(hasCopies, 120_000, "each shard has two holders");
+    await super.rest();
+  }
+
+  protected override async judge(): Promise<void> {
+    const { c } = this;
+    this.#noteHome();
+    await this.#mustHaveNoChunkElsewhere();
+    const listings = await Promise.all(this.clients.map((client) => client.versions(BUCKET)));
+    assert(new Set(listings.map((one) => JSON.stringify(one))).size === 1, "the nodes list different versions");
+    const shown = new Set<string>();
+    // Before any read, which would repair a holder.
+    const stored = new Map(CONTENTS.map(md5).map((sum) => [sum, placesWith(c, sum)]));
+    for (const { key, id } of listings[0] ?? []) {
+      const { status, bytes, text } = await pick(this.clients, this.rng).ask(`GET ${BUCKET}/${key}?versionId=${id}`);
+      assert(status === 200, () => `the chunk of ${key} is lost: ${text}`);
+      const lacking = placesFor(c, shardOf(c, key)).filter((place) => !stored.get(md5(bytes))?.includes(place));
+      assert(lacking.length === 0, `${lacking} lacks the chunk of ${key}`);
+      shown.add(`${key} ${md5(bytes)}`);
+    }
+    this.mustShowUploads(shown);
+  }
+
+  async #mustHaveNoChunkElsewhere(): Promise<void> {
+    const { c } = this;
+    const elsewhere = async (): Promise<string[]> => {
+      await sweepAll(c);
+      const right = shardsOfBucket(newestState(c), "box").flatMap((shard) => placesFor(c, shard));
+      return placesWith(c).filter((place) => !right.includes(place));
+    };
+    if ((await elsewhere()).length === 0) return;
+    // A lease whose release was lost has to expire.
+    await c.kernel.sleep(LEASE_IDLE_MS);
+    const left = await elsewhere();
+    assert(left.length === 0, `chunks stay in ${left}`);
+  }
+}
+
+/** Like `liveWithObjects`. */
+export async function liveInHomes(seed: number): Promise<number> {
+  let acknowledged = 0;
+  const live = async (c: SimCluster): Promise<void> => {
+    const failures: string[] = [];
+    c.onNodeFailed = (name, reason) => failures.push(`${name} failed: ${reason}`);
+    for (const [home, settings] of Object.entries(HOMES)) await setHome(c, home, settings);
+    const life = new HomeLife(c, seed);
+    acknowledged = await life.live();
+    tally.lostDisks += life.lostDisks;
+    assert(failures.length === 0, failures.join());
+  };
+  const onLog = ({ event }: { readonly event: string }): void => {
+    if (event === "shard.erased") tally.erasedShards += 1;
+  };
+  await withPorts(seed, { ...S3, "s3.keep": "0s" }, live, { nodes: nodesIn({ eu: 3, us: 1 }), tuning: SMALL, onLog });
+  return acknowledged;
+}
