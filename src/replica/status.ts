@@ -10,7 +10,7 @@ import type { CatchUp } from "./snapshot/catch-up.ts";
 import type { SnapshotServer } from "./snapshot/server.ts";
 import { digestOfAll } from "./sync/comparison.ts";
 import type { OutboundPeer } from "./sync/outbound-peer.ts";
-import type { PeerSync, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
+import type { CacheReads, PeerSync, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
 import type { Pipeline } from "./write/pipeline.ts";
 import { badEntriesOf } from "./write/quarantine.ts";
 import type { Timestamper } from "./write/timestamps.ts";
@@ -27,6 +27,7 @@ export interface StatusSources {
   readonly catchUp: CatchUp;
   readonly copies: SnapshotServer;
   readonly retention: LogRetention;
+  readonly ofNode: { readonly cacheReads: CacheReads };
 }
 
 /** Counts missing entries from the vectors that are known now: the counts of a sync round are as old as that round. */
@@ -80,6 +81,7 @@ export function statusOf(sources: StatusSources): ReplicaStatus {
     ...(failed !== null && { failed }),
     writes: pipeline.writes,
     commitSeconds: pipeline.commitSeconds,
+    cacheReads: { ...sources.ofNode.cacheReads },
     queueDepth: pipeline.depth,
     earlyEntries: sources.partitions.reduce((sum, { state }) => sum + state.early.length, 0),
     badEntries: badEntriesOf(sources.partitions),

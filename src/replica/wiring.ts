@@ -30,7 +30,7 @@ import { SNAPSHOT_SIZES, type SnapshotSizes } from "./sync/snapshot-reader.ts";
 import { WanCompression } from "./sync/wan-compression.ts";
 import type { PeerHint } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
-import type { PeerSync } from "./types/status.ts";
+import type { CacheReads, PeerSync } from "./types/status.ts";
 import { ignoreTransient } from "./types/transient-errors.ts";
 import { VectorWaiters, Waiters } from "./types/waiters.ts";
 import { Pipeline, type Published } from "./write/pipeline.ts";
@@ -68,6 +68,7 @@ export interface OfNode {
   readonly timestamper: Timestamper;
   readonly clockCheck: ClockCheck;
   readonly wanCompression: WanCompression;
+  readonly cacheReads: CacheReads;
   /** All nodes that own data. Their clocks confirm this node's clock, also for a shard with one holder. */
   readonly owners: Pick<ReplicaSet, "others">;
 }
@@ -127,6 +128,7 @@ function ofNodeIn({ shard, env, config, owners }: ReplicaOptions): OfNode {
     timestamper,
     clockCheck: new ClockCheck({ env, owners, timestamper }),
     wanCompression: new WanCompression(env, config),
+    cacheReads: { hits: 0, misses: 0 },
     owners,
   };
 }
@@ -237,7 +239,7 @@ export function makeParts(
   const served = { store, waiting, partitions, layout, wanCompression, pipeline, repair, catchUp, copies };
   const peers: Peers = makePeers(options, served, { ...events, timestamper, waiters });
   const durability = new Durability({ env, store, config, owners, partitions, peers, waiting, waiters });
-  const reader = new RowReader({ ...context, env, store, pipeline, repair, peers: () => peers.nearestFirst() });
+  const reader = new RowReader({ ...context, env, store, pipeline, repair, ofNode, peers: () => peers.nearestFirst() });
   const escrow = new EscrowTransfers({
     ...options,
     store,

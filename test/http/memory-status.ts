@@ -31,9 +31,10 @@ export function recordsOf(
 /** Nothing waits, and nobody copies. */
 export const IDLE: Pick<
   ReplicaStatus,
-  "commitSeconds" | "copies" | "queueDepth" | "earlyEntries" | "badEntries" | "journalBytes" | "disk"
+  "commitSeconds" | "cacheReads" | "copies" | "queueDepth" | "earlyEntries" | "badEntries" | "journalBytes" | "disk"
 > = {
   commitSeconds: new Histogram(),
+  cacheReads: { hits: 0, misses: 0 },
   copies: { served: 0, refused: 0 },
   queueDepth: 0,
   earlyEntries: 0,

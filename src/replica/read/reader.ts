@@ -22,6 +22,7 @@ import type { BulkSource } from "../sync/host.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { Deletion, Page, ReadResult } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
+import type { CacheReads } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { TransactionContext } from "../write/transaction.ts";
@@ -34,6 +35,7 @@ export interface RowReaderOptions extends TransactionContext {
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly repair: MerkleRepair;
+  readonly ofNode: { readonly cacheReads: CacheReads };
   readonly owners: ReplicaSet;
   readonly peers: () => readonly OutboundPeer[];
 }
@@ -66,6 +68,7 @@ export class RowReader {
     if (!cached) return undefined;
     const { keyHash, partition, leaf } = cached.place;
     if (this.#isDamaged(partition, leaf)) return undefined;
+    this.#o.ofNode.cacheReads.hits += 1;
     const vector = this.#o.pipeline.vectorOf(cached.place);
     cached.showsAsItIs ??= this.#o.expiryFilter.showsAsItIs(cached.row);
     const shown = cached.showsAsItIs ? cached : this.#o.expiryFilter.show(cached.row);
@@ -76,6 +79,7 @@ export class RowReader {
 
   async #readStored(key: RowKey): Promise<ReadResult> {
     checkKey(key.bucket, key.key, this.#o.limits);
+    this.#o.ofNode.cacheReads.misses += 1;
     const place = this.#o.pipeline.place(key);
     const { partition, keyHash, leaf } = place;
     const contextVector = this.#o.pipeline.vectorOf(place);

@@ -29,6 +29,8 @@ export interface ReplicaStatus {
   readonly writes: number;
   /** How long commits took, fsync included. */
   readonly commitSeconds: Histogram;
+  /** Of all replicas of this node together. */
+  readonly cacheReads: Readonly<CacheReads>;
   readonly queueDepth: number;
   readonly earlyEntries: number;
   readonly badEntries: readonly BadEntry[];
@@ -239,4 +241,10 @@ export function totalLoss(all: readonly Loss[]): Loss {
     unnamed: all.reduce((sum, { unnamed }) => sum + unnamed, 0),
     problems: [...new Set(all.flatMap(({ problems }) => problems))],
   };
+}
+
+/** Reads of single records since the start, by whether the cache of rows answered them. */
+export interface CacheReads {
+  hits: number;
+  misses: number;
 }

@@ -221,6 +221,7 @@ describe("the observer rejects", () => {
     behindEntries: 0,
     writes: 0,
     commitSeconds: new Histogram(),
+    cacheReads: { hits: 0, misses: 0 },
     copies: { served: 0, refused: 0 },
     queueDepth: 0,
     earlyEntries: 0,
