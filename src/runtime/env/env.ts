@@ -183,6 +183,8 @@ export interface DatagramSocket {
 
 export interface Listener {
   readonly local: Address;
+  /** Counts the accepted connections that are still open. Absent in a simulation. */
+  connections?(): Promise<number>;
   close(): Promise<void>;
 }
 

@@ -8,6 +8,7 @@ import { Credentials } from "../../listener/credentials.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { baseHeaders, type HeaderMap } from "../../listener/responses.ts";
 import { LoadSampler } from "../../metrics/load-sampler.ts";
+import { OpenPorts } from "../../metrics/open-ports.ts";
 import { RequestStats } from "../../metrics/request-stats.ts";
 import type { HttpDeps } from "../deps.ts";
 
@@ -22,6 +23,7 @@ export interface Api extends HttpDeps, Omit<LocalShard, keyof HttpDeps> {
   readonly access: Access;
   readonly credentials: Credentials;
   readonly requests: RequestStats;
+  readonly ports: OpenPorts;
   readonly load: LoadSampler;
   /** When this node began to listen (wall ms). */
   readonly startedMs: number;
@@ -43,6 +45,7 @@ export function makeApi(deps: HttpDeps): Api {
     access,
     credentials: new Credentials(config.client),
     requests,
+    ports: new OpenPorts(),
     load: new LoadSampler(requests, deps.replica, env.clock, deps.placement?.shards),
     startedMs: env.clock.wallMs(),
   };

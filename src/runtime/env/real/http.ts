@@ -12,6 +12,7 @@ import { createServer as createSecureServer, Server as SecureServer } from "node
 import type { Socket } from "node:net";
 import type { Duplex } from "node:stream";
 import type { TLSSocket } from "node:tls";
+import { promisify } from "node:util";
 import { getRequestListener, RequestError } from "@hono/node-server";
 import {
   type Address,
@@ -121,7 +122,7 @@ export async function serveRealHttp(
     closeSockets?.();
     return connections.close(port);
   };
-  return { local: port.local, close };
+  return { local: port.local, connections: port.connections, close };
 }
 
 interface PortParts {
@@ -138,6 +139,7 @@ interface PortParts {
 /** A bound port that brings a server its connections. */
 interface Port {
   readonly local: Address;
+  readonly connections: () => Promise<number>;
   /** Stops accepting. Resolves when the last connection has ended. */
   close(): Promise<unknown>;
   /** Ends the connections that the server doesn't have. */
@@ -158,7 +160,11 @@ async function listenHere({ local, server, connections, limits, certificates, lo
     throw bindError(local, error as NodeJS.ErrnoException);
   }
   server.on("error", (error) => log.warn("http.error", { error: error.message }));
-  return { local: localAddress(server.address()), close: () => once(server.close(), "close") };
+  return {
+    local: localAddress(server.address()),
+    connections: promisify(server.getConnections.bind(server)),
+    close: () => once(server.close(), "close"),
+  };
 }
 
 async function listenInThread({ local, server, options, limits, certificates, log }: PortParts): Promise<Port> {
@@ -184,7 +190,12 @@ async function listenInThread({ local, server, options, limits, certificates, lo
     server.closeIdleConnections();
     return ended;
   };
-  return { local: await thread.listening, close, abort: () => thread.terminate() };
+  return {
+    local: await thread.listening,
+    connections: async () => thread.connections,
+    close,
+    abort: () => thread.terminate(),
+  };
 }
 
 function optionsOf(limits: HttpLimits): ServerOptions {

@@ -1,6 +1,7 @@
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 import { connect as connectSecurely, createServer as createSecureServer, TLSSocket } from "node:tls";
+import { promisify } from "node:util";
 import { assert } from "../../../core/kernel/assert.ts";
 import { type Address, formatAddress, type Listener, type Log, type Stream, type StreamHandlers } from "../env.ts";
 import { greetSecurely } from "./https.ts";
@@ -41,6 +42,7 @@ export async function listenWith(server: Server, local: Address, log: Log): Prom
   server.on("error", (error) => log.warn("listener.error", { error: error.message }));
   return {
     local: localAddress(server.address()),
+    connections: promisify(server.getConnections.bind(server)),
     // The port is free at once; the callback of `server.close` would wait for every stream to end.
     close: async () => {
       server.close();

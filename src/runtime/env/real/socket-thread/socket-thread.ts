@@ -64,6 +64,11 @@ export class SocketThread extends EventEmitter {
     });
   }
 
+  /** Those that are still in their TLS handshake are known only to the thread. */
+  get connections(): number {
+    return this.#sockets.size;
+  }
+
   /** Applies from the next connection on. */
   setSecureContext(options: SecureContextOptions): void {
     this.#out.addJson(EVENT.certificates, 0, options);
