@@ -167,8 +167,10 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     const rotation = keepSecurity(parts, upstream ? (why) => upstream.expel(why) : onGone, closers);
     const { app, healthReports, gateways } = openApi({ ...parts, rotation }, closers);
     const client = await serveClients(config, env, app);
+    app.api.ports.add("client", client);
+    if (peer) app.api.ports.add("peer", peer);
     closers.push(listen(audit, { ...parts, healthReports }), () => client.close());
-    closers.push(await servePostgres(config.postgres, env, served.queries, app.api.access));
+    closers.push(await servePostgres(config.postgres, env, served.queries, app.api.access, app.api.ports));
     const meta = metaOf(config, replica.actor(), { client, peer }, env.sha256).set("version", versionOf(extras));
     if (relayed) relayed.setOwnMeta(meta);
     else {

@@ -10,6 +10,7 @@ import {
   type HttpLimits,
   type Listener,
 } from "../../runtime/env/env.ts";
+import type { OpenPorts } from "../metrics/open-ports.ts";
 import type { RequestStats } from "../metrics/request-stats.ts";
 import { Origins } from "./cors.ts";
 import { makeGuard } from "./host-guard.ts";
@@ -37,6 +38,7 @@ export interface PortParts extends Responder {
   readonly config: Config;
   readonly env: Env;
   readonly requests: RequestStats;
+  readonly ports: OpenPorts;
 }
 
 /** Opens a gateway's port, with the TLS, the guard against foreign web pages, the figures and the audit log of the client port. */
@@ -75,6 +77,7 @@ export async function openPort(parts: PortParts, bind: Address, protocol: Protoc
   };
   const limits: HttpLimits = Object.create(clientLimits(config), protocol.limits ?? {});
   const listener = await env.network.serveHttp(bind, handle, limits);
+  parts.ports.add(protocol.name, listener);
   env.log.info("gateway.listening", { gateway: protocol.name, at: formatAddress(listener.local) });
   return listener;
 }

@@ -1,5 +1,6 @@
 import type { QueriesApi } from "../../db/sql/api.ts";
 import { type Address, type Env, formatAddress, type Stream } from "../../runtime/env/env.ts";
+import type { OpenPorts } from "../metrics/open-ports.ts";
 import type { Authenticator } from "./connection.ts";
 
 /** Sessions at one node. Each may have one result in memory. */
@@ -11,6 +12,7 @@ export async function servePostgres(
   { network, clock, timers, log }: Pick<Env, "network" | "clock" | "timers" | "log">,
   queries: QueriesApi | null | undefined,
   gate: Authenticator,
+  ports?: OpenPorts,
 ): Promise<() => Promise<void>> {
   if (!at || !queries) return async () => {};
   // Only nodes with this listener load the protocol and the translation of SQL.
@@ -26,6 +28,7 @@ export async function servePostgres(
     serveConnection(stream, { clock, timers, queries, gate, onEnd: () => sessions.delete(stream) });
   };
   const listener = await network.listen(at.bind, take, "postgres");
+  ports?.add("postgres", listener);
   log.info("postgres.listening", { postgres: formatAddress(listener.local) });
   return async () => {
     await listener.close();
