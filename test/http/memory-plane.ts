@@ -6,6 +6,7 @@ import {
 } from "../../src/cluster/control-plane/api.ts";
 import { commandOf } from "../../src/cluster/control-plane/control-plane.ts";
 import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
+import { LinkStats, RaftStats } from "../../src/cluster/raft-driver/stats.ts";
 import { NO_FIGURES, type RaftStatus } from "../../src/cluster/raft-driver/status.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import type { Result } from "../../src/core/metadata/apply.ts";
@@ -106,6 +107,13 @@ export class MemoryPlane implements PlaneApi {
         messagesRefused: 0,
       },
     };
+  }
+
+  measurements(): ReturnType<PlaneApi["measurements"]> {
+    const contact = { silentMs: 0, lagMs: 0 };
+    const followers = new Map(this.status().followers.map(({ node }) => [node, contact]));
+    const group = { ...contact, followers, logBytes: 0, recentElections: 0, electionMs: 1_000 };
+    return { seconds: new RaftStats().seconds, group, links: new LinkStats(), joins: 0 };
   }
 
   readiness(): ReturnType<PlaneApi["readiness"]> {

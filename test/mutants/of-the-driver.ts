@@ -82,8 +82,8 @@ export const ofTheDriver: readonly Mutant[] = [
   run("driver-keeps-them-waiting-at-its-end", BY_GROUP, ["    this.proposals.end();\n", ""]),
   proposals("driver-takes-anothers-entry", BY_GROUP, ["if (id?.node !== this.#node || id.log", "if (!id || id.log"]),
   proposals("driver-waits-for-ever", BY_GROUP, [
-    "    this.unknown += 1;\n",
-    "    if (this.#max > 0) return;\n    this.unknown += 1;\n",
+    "    this.#stats.counts.proposalsUnknown += 1;\n",
+    "    if (this.#max > 0) return;\n    this.#stats.counts.proposalsUnknown += 1;\n",
   ]),
   proposals("driver-takes-any-number", BY_GROUP, ["this.#waiting.size >= this.#max", "this.#waiting.size >= 1e9"]),
   reads("driver-reads-before-applying", BY_MEMBER, [
@@ -97,7 +97,7 @@ export const ofTheDriver: readonly Mutant[] = [
   reads("driver-never-asks-again", BY_GROUP, ["      waiting.age = 0;\n", "      if (waiting.age >= 0) continue;\n"]),
   ticker("driver-catches-up-ticks", BY_MEMBER, [
     "    this.#tick();\n",
-    "    for (let i = 0; i < (this.stalls % 2 === 1 ? 30 : 1); i++) this.#tick();\n",
+    "    for (let i = 0; i < (this.#stats.counts.stalls % 2 === 1 ? 30 : 1); i++) this.#tick();\n",
   ]),
   links("driver-snapshot-without-end", BY_LINKS, [
     "this.#isStopped || this.#o.snapshotEnded(this.#node, arrived)",

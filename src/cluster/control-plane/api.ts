@@ -4,10 +4,12 @@ import type { Going, Obstacle } from "../../core/metadata/removal-checks.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { WatchFeed } from "../../core/metadata/watch-feed.ts";
 import type { Snapshotted } from "../raft-driver/ready-loop.ts";
-import type { RaftStatus } from "../raft-driver/status.ts";
+import type { LinkStats } from "../raft-driver/stats.ts";
+import type { RaftMeasurements, RaftStatus } from "../raft-driver/status.ts";
 
 // The control plane's interface to the layers above it, so that they don't depend on Raft.
 
+export { RECENT_MS } from "../raft-driver/election-monitor.ts";
 export { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 export { type RaftStatus, suffrageIn } from "../raft-driver/status.ts";
 
@@ -25,6 +27,12 @@ export interface ControlLink {
   readonly reason: string | null;
 }
 
+export interface PlaneMeasurements extends RaftMeasurements {
+  readonly links: LinkStats;
+  /** Joins of other members of which this process has learned. */
+  readonly joins: number;
+}
+
 /** What a node's part in the control plane offers to the HTTP API. */
 export interface PlaneApi {
   /** The latest committed state that this node has; null before it heard of any. Reading it never waits for a newer one. */
@@ -40,6 +48,7 @@ export interface PlaneApi {
    *  changes. */
   readiness(): { readonly ready: boolean; readonly warning?: string };
   status(): RaftStatus;
+  measurements(): PlaneMeasurements;
   links(): readonly ControlLink[];
   /** Calls `listener` after each change of the state or of the leader, until the returned function is called. */
   onChange(listener: () => void): () => void;

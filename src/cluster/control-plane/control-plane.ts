@@ -18,7 +18,7 @@ import { RaftRefusal } from "../raft-driver/refusal.ts";
 import { RAFT_SETTINGS } from "../raft-driver/settings.ts";
 import type { RaftStatus } from "../raft-driver/status.ts";
 import { ActorRetirementProposer } from "./actor-retirement.ts";
-import type { CommandRequest, PlaneApi } from "./api.ts";
+import type { CommandRequest, PlaneApi, PlaneMeasurements } from "./api.ts";
 import { AutopilotRunner } from "./autopilot-runner.ts";
 import { ConfigDrift } from "./config-drift.ts";
 import { type StateTag, tagOf, tagsOf } from "./gossip-tags.ts";
@@ -70,6 +70,7 @@ export class ControlPlane implements PlaneApi {
   #links: RaftLinks | null = null;
   readonly #looks: PeriodicTask;
   readonly #openedMs: number;
+  #joins = 0;
   #isStopped = false;
 
   /** Rejects with InputError if the data directory belongs to another node, or if the settings contradict what was agreed. */
@@ -301,6 +302,11 @@ export class ControlPlane implements PlaneApi {
     return { ...this.#rpcClient.statusOf(status), reason: this.#membership.why ?? status.reason };
   }
 
+  measurements(): PlaneMeasurements {
+    const { seconds, group } = this.#raft.measurements();
+    return { seconds, group: this.#isRaftMember ? group : null, links: this.#control.stats, joins: this.#joins };
+  }
+
   readiness(): ReturnType<GroupCompleteness["check"]> {
     return this.#completeness.check();
   }
@@ -396,6 +402,8 @@ export class ControlPlane implements PlaneApi {
   }
 
   #membersChanged(before: ControlState | null, state: ControlState): void {
+    // A newcomer may replay the joins before its own.
+    if (before && nodeIn(before, this.#o.config.node.id)) this.#joins += joinsBetween(before, state);
     this.#links?.keepOnly(new Set(state.members.keys()));
     if (before !== null && before.cluster.incarnation !== state.cluster.incarnation) this.#links?.reopen();
     if (this.#host === null) return;
@@ -429,6 +437,12 @@ export class ControlPlane implements PlaneApi {
     if (this.#configDrift.why !== null) await this.#configDrift.confirm();
     return LOOK_MS;
   }
+}
+
+/** A node that replaces a member under the same id has joined, too. */
+function joinsBetween(before: ControlState, after: ControlState): number {
+  return [...after.members.values()].filter(({ id, joinedAtMs }) => before.members.get(id)?.joinedAtMs !== joinedAtMs)
+    .length;
 }
 
 // Wraps a proposal in a command with an id, so that retries are applied only once.

@@ -16,7 +16,8 @@ import { ROOM_RETRY_MS, type Snapshotted } from "./ready-loop.ts";
 import { RaftRefusal } from "./refusal.ts";
 import type { RaftSettings } from "./settings.ts";
 import type { StateMachine } from "./state-machine.ts";
-import { figuresOf, type HostState, NO_FIGURES, type RaftStatus, statusOf } from "./status.ts";
+import { RaftStats } from "./stats.ts";
+import { figuresOf, type HostState, type RaftMeasurements, type RaftStatus, statusOf } from "./status.ts";
 import { decodeMessage } from "./wire.ts";
 
 // The life cycle of a Raft member, around the pure core in core/raft.
@@ -62,8 +63,7 @@ export class RaftHost<Result> {
   #run: RaftNode<Result> | null = null;
   /** Queues calls to the store, which takes one at a time. */
   readonly #turns = new Mutex();
-  #received = 0;
-  #refused = 0;
+  readonly #stats = new RaftStats();
   readonly #listeners = new Set<LeaderListener>();
 
   /** Loads the log from disk, and runs if that log may take part. Rejects with InputError if it is another node's. A node with a full disk starts
@@ -153,7 +153,7 @@ export class RaftHost<Result> {
     const onLost = (lost: LostLogError): void => this.#lost(lost);
     const onFailure = (error: unknown): void => this.#fail(error);
     try {
-      this.#run = new RaftNode({ ...this.#o, node: this.node, onLeader, onLost, onFailure }, log);
+      this.#run = new RaftNode({ ...this.#o, node: this.node, stats: this.#stats, onLeader, onLost, onFailure }, log);
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
       this.#fail(error); // a later version's snapshot: ends the seat, not the node, whose data needs no log
@@ -312,12 +312,12 @@ export class RaftHost<Result> {
 
   /** Takes a message from a peer that has proved to be `from`. Throws InputError if this node doesn't accept the message, and counts it. */
   receive(from: Id, bytes: Uint8Array): void {
-    this.#received += 1;
+    this.#stats.counts.messagesReceived += 1;
     try {
       const message = decodeMessage(bytes);
       this.#present().receive(message, from);
     } catch (error) {
-      if (error instanceof InputError) this.#refused += 1;
+      if (error instanceof InputError) this.#stats.counts.messagesRefused += 1;
       throw error;
     }
   }
@@ -385,12 +385,12 @@ export class RaftHost<Result> {
       instance: this.#instance,
       node: this.node,
       ...statusOf(this.#state === "running" ? run : null),
-      figures: {
-        ...(run ? figuresOf(run) : NO_FIGURES),
-        messagesReceived: this.#received,
-        messagesRefused: this.#refused,
-      },
+      figures: figuresOf(this.#stats, run),
     };
+  }
+
+  measurements(): RaftMeasurements {
+    return { seconds: this.#stats.seconds, group: this.isRunning ? this.#present().measurements() : null };
   }
 }
 

@@ -1,4 +1,5 @@
 import { InputError } from "../../core/kernel/assert.ts";
+import type { Snapshot } from "../../core/raft/log.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
 import type { Address, Env } from "../../runtime/env/env.ts";
@@ -7,6 +8,7 @@ import { bytes, FRAME, type Hello, parseBody } from "../../runtime/transport/fra
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import type { PeerListener } from "../../runtime/transport/listener.ts";
 import { checkAnswer, RaftRpc } from "./rpc.ts";
+import { LinkStats } from "./stats.ts";
 import { encodeMessage } from "./wire.ts";
 
 // The transport of Raft, apart from replication so that data traffic can't delay heartbeats.
@@ -63,6 +65,7 @@ const REOPENED = "another incarnation of the cluster began";
  *  them when it has something to send. Messages may get lost: Raft repeats them. Other questions between nodes (`ask`) have their
  *  own links. */
 export class RaftLinks {
+  readonly stats: LinkStats = new LinkStats();
   readonly #o: RaftLinksOptions;
   readonly #peers = new Map<Id, RaftPeer>();
   readonly #asks: RaftRpc;
@@ -90,7 +93,7 @@ export class RaftLinks {
     if (this.#isStopped) return;
     let peer = this.#peers.get(message.to);
     if (!peer) {
-      peer = new RaftPeer(message.to, this.#o);
+      peer = new RaftPeer(message.to, this.#o, this.stats);
       this.#peers.set(message.to, peer);
     }
     peer.send(message);
@@ -142,6 +145,7 @@ function checkEpoch({ node, epoch }: Hello, mine: number): void {
 class RaftPeer {
   readonly #node: Id;
   readonly #o: RaftLinksOptions;
+  readonly #stats: LinkStats;
   #link: Link | null = null;
   #isDialing = false;
   #isStopped = false;
@@ -155,7 +159,8 @@ class RaftPeer {
   #reason = "nothing was sent yet";
   #dropped = 0;
 
-  constructor(node: Id, options: RaftLinksOptions) {
+  constructor(node: Id, options: RaftLinksOptions, stats: LinkStats) {
+    this.#stats = stats;
     this.#node = node;
     this.#o = options;
   }
@@ -163,7 +168,7 @@ class RaftPeer {
   send(message: Message): void {
     const encoded = encodeMessage(message);
     const link = this.#link;
-    if (message.type === "snapshot") this.#sendSnapshot(encoded);
+    if (message.type === "snapshot") this.#sendSnapshot(encoded, message.snapshot);
     else if (!link) this.#wait(encoded);
     else if (link.queuedBytes > QUEUED_BYTES_MAX) this.#dropped += 1;
     else {
@@ -174,12 +179,15 @@ class RaftPeer {
   }
 
   /** Sends a snapshot. The core waits to hear whether it arrived, and hears it only after this call has returned. */
-  #sendSnapshot(encoded: Uint8Array): void {
+  #sendSnapshot(encoded: Uint8Array, { index, data }: Snapshot): void {
+    const span = this.#o.env.spans?.begin("raft snapshot send");
     const asked = this.#link
       ? this.#link.request("snapshot", encoded, SNAPSHOT_TIMEOUT_MS)
       : Promise.reject(new LinkError("no link"));
     const ended = (arrived: boolean): void => {
       if (!arrived) this.#dropped += 1;
+      this.#stats.snapshotsSent[arrived ? "arrived" : "failed"] += 1;
+      span?.end({ to: this.#node, index, bytes: data.length, ...(!arrived && { "error.type": "snapshot-not-sent" }) });
       this.#o.env.timers.soon(() => this.#isStopped || this.#o.snapshotEnded(this.#node, arrived));
     };
     asked.then(
@@ -225,6 +233,7 @@ class RaftPeer {
       hello: { ...hello, traffic: "control", epoch },
       heartbeatMs,
       handlers: {
+        onRoundTrip: (rttMs) => this.#stats.heartbeatSeconds.note(rttMs / 1_000),
         onClose: (reason, closed) => {
           if (this.#link === closed) this.#onClose(reason);
         },

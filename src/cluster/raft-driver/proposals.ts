@@ -3,8 +3,8 @@ import { Reader, Writer } from "../../core/kernel/bytes.ts";
 import type { Payload } from "../../core/raft/log.ts";
 import type { Id } from "../../core/raft/quorum.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
-import { Latencies } from "./latencies.ts";
 import { OutcomeUnknown, RaftRefusal } from "./refusal.ts";
+import type { RaftStats } from "./stats.ts";
 
 // Tracks proposals in flight, and matches committed entries to the callers that wait for them.
 
@@ -62,20 +62,24 @@ export class Proposals<Result> {
   readonly #log: string;
   readonly #life: number;
   readonly #max: number;
+  readonly #stats: RaftStats;
   readonly #waiting = new Map<number, Waiting<Result>>();
   #counter = 0;
-  readonly latencies = new Latencies();
-  applied = 0;
-  unknown = 0;
-  refused = 0;
 
   /** @param life never the same for two runs of the log with that instance */
-  constructor(env: Env, node: Id, { instance, life }: { instance: string; life: number }, max: number) {
+  constructor(
+    env: Env,
+    node: Id,
+    { instance, life }: { instance: string; life: number },
+    max: number,
+    stats: RaftStats,
+  ) {
     this.#env = env;
     this.#node = node;
     this.#log = instance.slice(0, LOG_DIGITS);
     this.#life = life;
     this.#max = max;
+    this.#stats = stats;
   }
 
   get inFlight(): number {
@@ -85,7 +89,7 @@ export class Proposals<Result> {
   /** @param hand passes the framed bytes on. If it throws, the promise rejects with that error, and nothing has happened */
   ask(bytes: Uint8Array, timeoutMs: number, hand: (framed: Uint8Array) => void): Promise<Outcome<Result>> {
     if (this.#waiting.size >= this.#max) {
-      this.refused += 1;
+      this.#stats.counts.proposalsRefused += 1;
       const message = `${this.#max} proposals of this node wait for their outcome: try again`;
       return Promise.reject(new RaftRefusal("too-many-in-flight", message, RETRY_AFTER_MS));
     }
@@ -99,7 +103,7 @@ export class Proposals<Result> {
       } catch (error) {
         timer.cancel();
         this.#waiting.delete(counter);
-        this.refused += 1;
+        this.#stats.counts.proposalsRefused += 1;
         throw error;
       }
     });
@@ -114,15 +118,15 @@ export class Proposals<Result> {
     if (id?.node !== this.#node || id.log !== this.#log || id.life !== this.#life) return;
     const waiting = this.#take(id.counter);
     if (!waiting) return; // its time was over
-    this.applied += 1;
-    this.latencies.add(this.#env.clock.monotonicMs() - waiting.askedMs);
+    this.#stats.counts.proposalsApplied += 1;
+    this.#stats.proposalMs.add(this.#env.clock.monotonicMs() - waiting.askedMs);
     waiting.resolve({ index, result });
   }
 
   #giveUp(counter: number, when: string): void {
     const waiting = this.#take(counter);
     if (!waiting) return;
-    this.unknown += 1;
+    this.#stats.counts.proposalsUnknown += 1;
     waiting.reject(
       new OutcomeUnknown(`the proposal was not applied here ${when}: it may have been elsewhere, or may yet be`),
     );

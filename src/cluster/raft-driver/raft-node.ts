@@ -5,14 +5,17 @@ import type { Id } from "../../core/raft/quorum.ts";
 import { Raft } from "../../core/raft/raft.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftStore, WholeRaftLoad } from "../../storage/raft-store.ts";
+import { ElectionMonitor } from "./election-monitor.ts";
 import { LinearizableReads } from "./linearizable-reads.ts";
 import { checkPlausible } from "./message-validation.ts";
 import { checkForwarded, type Outcome, Proposals } from "./proposals.ts";
 import { ReadyLoop } from "./ready-loop.ts";
 import { RaftRefusal, refusalOf } from "./refusal.ts";
+import { ReplicationMonitor } from "./replication-monitor.ts";
 import { coreConfig, type RaftSettings } from "./settings.ts";
 import type { StateMachine } from "./state-machine.ts";
-import type { FigureSources } from "./status.ts";
+import type { RaftStats } from "./stats.ts";
+import type { FigureSources, GroupMeasurements } from "./status.ts";
 import { Ticker } from "./ticker.ts";
 
 // A running Raft node: it connects the pure core with its ticker, its storage and its state machine.
@@ -23,6 +26,7 @@ export interface RaftNodeOptions<Result> {
   readonly store: RaftStore;
   readonly machine: StateMachine<Result>;
   readonly settings: RaftSettings;
+  readonly stats: RaftStats;
   readonly send: (message: Message) => void;
   readonly allow: (node: Id) => boolean;
   /** Whether a candidate whose log ends at this index may be elected, by what this node knows beside its log. Candidates try again. */
@@ -41,17 +45,19 @@ export class RaftNode<Result> implements FigureSources<Result> {
   readonly reads: LinearizableReads;
   readonly ticker: Ticker;
   readonly #o: RaftNodeOptions<Result>;
+  readonly #elections: ElectionMonitor;
+  readonly #replication: ReplicationMonitor;
   #hasEnded = false;
 
   /** Call `begin` afterwards. */
   constructor(options: RaftNodeOptions<Result>, { identity, saved, life }: WholeRaftLoad) {
-    const { env, node, machine, settings } = options;
+    const { env, node, machine, settings, stats } = options;
     this.#o = options;
     const { snapshot } = saved;
     if (snapshot) machine.restore(snapshot.data, snapshot.index);
     const raft = new Raft(coreConfig(node, settings), saved, env.rng.fork());
     const { inFlightMax, electionTicks } = settings;
-    const proposals = new Proposals<Result>(env, node, { instance: identity.instance, life }, inFlightMax);
+    const proposals = new Proposals<Result>(env, node, { instance: identity.instance, life }, inFlightMax, stats);
     // An emptied node counts its lives from one again, but with another log.
     const readsFrom = Number.parseInt(identity.instance.slice(0, 5), 16) + life;
     const reads = new LinearizableReads(env, readsFrom, inFlightMax, electionTicks, (id) =>
@@ -59,8 +65,11 @@ export class RaftNode<Result> implements FigureSources<Result> {
     );
     const onLeader = (leader: Id | null, term: number): void => this.#onLeader(leader, term);
     const send = (message: Message): void => (this.#isUnfitCandidate(message) ? undefined : options.send(message));
-    this.loop = new ReadyLoop<Result>({ ...options, send, raft, proposals, reads, onLeader }, saved.hardState);
-    this.ticker = new Ticker(env, settings.tickMs, () => {
+    this.#elections = new ElectionMonitor(env, raft, stats);
+    this.#replication = new ReplicationMonitor(env.clock, raft, stats);
+    const observe = (): void => this.#observe();
+    this.loop = new ReadyLoop<Result>({ ...options, send, raft, proposals, reads, onLeader, observe }, saved);
+    this.ticker = new Ticker(env, settings.tickMs, stats, () => {
       this.step((core) => core.tick());
       if (raft.leader !== null) this.#guarded(() => reads.askAgain(false));
     });
@@ -85,6 +94,21 @@ export class RaftNode<Result> implements FigureSources<Result> {
     this.loop.stop();
     this.proposals.end();
     this.reads.end();
+    this.#elections.end();
+  }
+
+  measurements(): GroupMeasurements {
+    return {
+      ...this.#replication.contacts(),
+      logBytes: this.raft.logBytes(),
+      recentElections: this.#elections.recent,
+      electionMs: this.#electionMs,
+    };
+  }
+
+  #observe(): void {
+    this.#elections.observe();
+    this.#replication.observe(this.loop.applied);
   }
 
   // ---- what is asked of it
@@ -126,7 +150,9 @@ export class RaftNode<Result> implements FigureSources<Result> {
     if (message.type === "propose")
       for (const payload of message.payloads)
         checkForwarded(payload, settings.proposalBytesMax, (data) => machine.check(data));
+    this.#elections.received(message);
     this.step((core) => core.step(message));
+    this.#replication.received(message);
     if (message.type === "propose") this.loop.sender.waits(from, this.raft.indexes.last);
   }
 
@@ -165,6 +191,7 @@ export class RaftNode<Result> implements FigureSources<Result> {
     if (this.#hasEnded) return;
     this.#guarded(() => {
       act(this.raft);
+      this.#observe();
       this.loop.run();
     });
   }

@@ -1,6 +1,8 @@
 import { present } from "../../core/kernel/assert.ts";
-import type { HardState } from "../../core/raft/core.ts";
-import type { Entry } from "../../core/raft/log.ts";
+import type { Histogram } from "../../core/kernel/histogram.ts";
+import { failedWith } from "../../core/kernel/span.ts";
+import type { HardState, Saved } from "../../core/raft/core.ts";
+import type { Entry, Snapshot } from "../../core/raft/log.ts";
 import { sizeOf } from "../../core/raft/log.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
@@ -8,13 +10,13 @@ import type { Raft, Ready } from "../../core/raft/raft.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftSave, RaftStore } from "../../storage/raft-store.ts";
 import { DiskFullError } from "../../storage/store.ts";
-import { Latencies } from "./latencies.ts";
 import type { LinearizableReads } from "./linearizable-reads.ts";
 import { type Proposals, unframe } from "./proposals.ts";
 import { RaftRefusal } from "./refusal.ts";
 import { Sender } from "./sender.ts";
 import type { RaftSettings } from "./settings.ts";
 import type { StateMachine } from "./state-machine.ts";
+import type { RaftStats } from "./stats.ts";
 
 // The Ready loop of Raft, which orders persisting, sending and applying.
 
@@ -30,6 +32,9 @@ export interface ReadyLoopOptions<Result> {
   readonly proposals: Proposals<Result>;
   readonly reads: LinearizableReads;
   readonly send: (message: Message) => void;
+  readonly stats: RaftStats;
+  /** Called between batches, each of which may have changed the core. */
+  readonly observe: () => void;
   readonly onLeader: (leader: Id | null, term: number) => void;
   readonly onFailure: (error: unknown) => void;
 }
@@ -70,20 +75,15 @@ export class ReadyLoop<Result> {
   #asked: Asked | null = null;
   /** Last index that the state machine has seen. The core counts a snapshot as applied as soon as it arrives. */
   applied: number;
-  readonly saveMs = new Latencies();
-  readonly snapshotMs = new Latencies();
-  terms = 0;
-  leaders = 0;
-  snapshotsTaken = 0;
-  snapshotsRestored = 0;
-  snapshotBytes = 0;
+  snapshotBytes: number;
   oversizedBytes: number | null = null;
 
-  constructor(options: ReadyLoopOptions<Result>, saved: HardState) {
+  constructor(options: ReadyLoopOptions<Result>, saved: Saved) {
     this.#o = options;
     this.sender = new Sender(options.env.timers, options.send);
     this.#term = options.raft.term;
-    this.#promised = saved;
+    this.#promised = saved.hardState;
+    this.snapshotBytes = saved.snapshot?.data.length ?? 0;
     this.applied = options.raft.indexes.applied;
   }
 
@@ -125,6 +125,7 @@ export class ReadyLoop<Result> {
       for (;;) {
         this.#watch();
         if (this.#isStopped) return;
+        this.#o.observe();
         if (raft.hasReady) await this.#carryOut(raft.ready());
         else if (this.#asked !== null || this.#isCompactionDue()) await this.#compact();
         else return;
@@ -153,12 +154,12 @@ export class ReadyLoop<Result> {
   }
 
   async #save(ready: Ready): Promise<void> {
-    const { store, env } = this.#o;
+    const { store, env, stats } = this.#o;
     const save = this.#saveOf(ready);
     if (!save) return;
     const startMs = env.clock.monotonicMs();
     await this.#whenThereIsRoom(() => store.save(save));
-    if (!this.#isStopped) this.saveMs.add(env.clock.monotonicMs() - startMs);
+    if (!this.#isStopped) stats.saveMs.add(env.clock.monotonicMs() - startMs);
   }
 
   /** Repeats a write while the disk is full. Earlier writes are still sound then, so this member only says nothing new until
@@ -197,14 +198,8 @@ export class ReadyLoop<Result> {
   }
 
   #apply({ snapshot, committed, reads }: Ready): void {
-    const { machine, env, raft, reads: waiting } = this.#o;
-    if (snapshot) {
-      const startMs = env.clock.monotonicMs();
-      machine.restore(snapshot.data, snapshot.index);
-      this.#noteSnapshot(snapshot.data.length, startMs);
-      this.snapshotsRestored += 1;
-      this.#bytesSinceSnapshot = 0;
-    }
+    const { raft, reads: waiting } = this.#o;
+    if (snapshot) this.#restore(snapshot);
     for (const entry of committed) this.#applyOne(entry);
     this.applied = raft.indexes.applied;
     waiting.answered(reads);
@@ -212,25 +207,27 @@ export class ReadyLoop<Result> {
   }
 
   #applyOne(entry: Entry): void {
-    const { machine, proposals } = this.#o;
+    const { machine, proposals, env, stats } = this.#o;
     const { index, term, payload } = entry;
     this.#bytesSinceSnapshot += sizeOf(entry);
     if (payload.kind === "nothing") return;
     const { id, data } = unframe(payload.data);
     const change = payload.kind === "change" ? payload.change : null;
-    proposals.settle(id, index, machine.apply({ index, term, data, change }));
+    const startMs = env.clock.monotonicMs();
+    const result = machine.apply({ index, term, data, change });
+    stats.seconds.apply.note((env.clock.monotonicMs() - startMs) / 1_000);
+    proposals.settle(id, index, result);
   }
 
   /** Reports a new leader, or a new term of the same leader. */
   #watch(): void {
-    const { raft, onLeader } = this.#o;
+    const { raft, onLeader, stats } = this.#o;
     const { leader, term } = raft;
     const isNews = leader !== this.#leader || (leader !== null && term !== this.#term);
-    this.terms += term - this.#term;
     this.#term = term;
     this.#leader = leader;
     if (!isNews) return;
-    if (leader !== null) this.leaders += 1;
+    if (leader !== null) stats.counts.leaders += 1;
     onLeader(leader, term);
   }
 
@@ -245,28 +242,54 @@ export class ReadyLoop<Result> {
 
   /** Takes a snapshot while no batch is in work, so that the state machine has seen exactly what is applied. */
   async #compact(): Promise<void> {
-    const { machine, raft, settings, store, env } = this.#o;
+    const { machine, raft, settings, store, env, stats } = this.#o;
     const { applied, first } = raft.indexes;
     if (applied < first) {
       this.#settle((asked) => asked.resolve({ index: first - 1, bytes: this.snapshotBytes, isNew: false }));
       return;
     }
+    const span = env.spans?.begin("raft snapshot take");
     const startMs = env.clock.monotonicMs();
     const data = machine.snapshot();
+    const about = { index: applied, bytes: data.length };
     this.oversizedBytes = data.length > settings.snapshotBytesMax ? data.length : null;
     if (this.oversizedBytes !== null) {
       env.log.error("raft.state-too-large", { bytes: data.length, limit: settings.snapshotBytesMax });
+      span?.end({ ...about, "error.type": "snapshot-too-large" });
       this.#compactFrom = applied + settings.compactEntries;
       this.#settle((asked) => asked.reject(tooLarge(data.length, settings.snapshotBytesMax)));
       return;
     }
     this.#bytesSinceSnapshot = 0;
     const snapshot = raft.compact(applied, data);
-    await this.#whenThereIsRoom(() => store.compact(snapshot));
+    try {
+      await this.#whenThereIsRoom(() => store.compact(snapshot));
+    } catch (error) {
+      span?.end({ ...about, ...failedWith(error) });
+      throw error;
+    }
+    span?.end(this.#isStopped ? { ...about, "error.type": "raft-not-running" } : about);
     if (this.#isStopped) return;
-    this.#noteSnapshot(data.length, startMs);
-    this.snapshotsTaken += 1;
-    this.#settle((asked) => asked.resolve({ index: applied, bytes: data.length, isNew: true }));
+    this.#noteSnapshot(stats.seconds.takeSnapshot, data.length, startMs);
+    stats.counts.snapshotsTaken += 1;
+    this.#settle((asked) => asked.resolve({ ...about, isNew: true }));
+  }
+
+  #restore({ index, data }: Snapshot): void {
+    const { machine, env, stats } = this.#o;
+    const span = env.spans?.begin("raft snapshot restore");
+    const startMs = env.clock.monotonicMs();
+    const about = { index, bytes: data.length };
+    try {
+      machine.restore(data, index);
+    } catch (error) {
+      span?.end({ ...about, ...failedWith(error) });
+      throw error;
+    }
+    span?.end(about);
+    this.#noteSnapshot(stats.seconds.restoreSnapshot, data.length, startMs);
+    stats.counts.snapshotsRestored += 1;
+    this.#bytesSinceSnapshot = 0;
   }
 
   #settle(tell: (asked: Asked) => void): void {
@@ -275,9 +298,11 @@ export class ReadyLoop<Result> {
     if (asked) tell(asked);
   }
 
-  #noteSnapshot(bytes: number, startMs: number): void {
+  #noteSnapshot(seconds: Histogram, bytes: number, startMs: number): void {
     this.snapshotBytes = bytes;
-    this.snapshotMs.add(this.#o.env.clock.monotonicMs() - startMs);
+    const ms = this.#o.env.clock.monotonicMs() - startMs;
+    this.#o.stats.snapshotMs.add(ms);
+    seconds.note(ms / 1_000);
   }
 }
 

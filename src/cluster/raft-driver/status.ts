@@ -1,11 +1,12 @@
 import type { Role } from "../../core/raft/core.ts";
 import type { Id } from "../../core/raft/quorum.ts";
 import type { Raft } from "../../core/raft/raft.ts";
-import { Latencies, type LatencyFigures } from "./latencies.ts";
+import type { LatencyFigures } from "./latencies.ts";
 import type { LinearizableReads } from "./linearizable-reads.ts";
 import type { Proposals } from "./proposals.ts";
 import type { ReadyLoop } from "./ready-loop.ts";
-import type { Ticker } from "./ticker.ts";
+import type { Contacts } from "./replication-monitor.ts";
+import { RaftStats } from "./stats.ts";
 
 // The status and the statistics of a Raft member, for the API and the metrics.
 
@@ -125,53 +126,40 @@ export function statusOf<Result>(run: { readonly raft: Raft; readonly loop: Read
   };
 }
 
-/** The objects that count the figures. */
+/** The parts of a run that have figures of their own. */
 export interface FigureSources<Result> {
   readonly loop: ReadyLoop<Result>;
   readonly proposals: Proposals<Result>;
   readonly reads: LinearizableReads;
-  readonly ticker: Ticker;
 }
 
-type OwnFigures = Omit<RaftFigures, "messagesReceived" | "messagesRefused">;
-
-export function figuresOf<Result>({ loop, proposals, reads, ticker }: FigureSources<Result>): OwnFigures {
+export function figuresOf<Result>(stats: RaftStats, run: FigureSources<Result> | null): RaftFigures {
   return {
-    terms: loop.terms,
-    leaders: loop.leaders,
-    stalls: ticker.stalls,
-    proposalsInFlight: proposals.inFlight,
-    proposalsApplied: proposals.applied,
-    proposalsUnknown: proposals.unknown,
-    proposalsRefused: proposals.refused,
-    proposalMs: proposals.latencies.figures(),
-    readsWaiting: reads.waiting,
-    saveMs: loop.saveMs.figures(),
-    snapshotsTaken: loop.snapshotsTaken,
-    snapshotsRestored: loop.snapshotsRestored,
-    snapshotMs: loop.snapshotMs.figures(),
-    snapshotBytes: loop.snapshotBytes,
-    oversizedBytes: loop.oversizedBytes,
+    ...stats.counts,
+    proposalMs: stats.proposalMs.figures(),
+    saveMs: stats.saveMs.figures(),
+    snapshotMs: stats.snapshotMs.figures(),
+    proposalsInFlight: run?.proposals.inFlight ?? 0,
+    readsWaiting: run?.reads.waiting ?? 0,
+    snapshotBytes: run?.loop.snapshotBytes ?? 0,
+    oversizedBytes: run?.loop.oversizedBytes ?? null,
   };
 }
 
-const NO_LATENCIES = new Latencies().figures();
-
 /** Figures of a member that never ran. */
-export const NO_FIGURES: OwnFigures = {
-  terms: 0,
-  leaders: 0,
-  stalls: 0,
-  proposalsInFlight: 0,
-  proposalsApplied: 0,
-  proposalsUnknown: 0,
-  proposalsRefused: 0,
-  proposalMs: NO_LATENCIES,
-  readsWaiting: 0,
-  saveMs: NO_LATENCIES,
-  snapshotsTaken: 0,
-  snapshotsRestored: 0,
-  snapshotMs: NO_LATENCIES,
-  snapshotBytes: 0,
-  oversizedBytes: null,
-};
+export const NO_FIGURES: RaftFigures = figuresOf(new RaftStats(), null);
+
+/** What only metrics and health checks need. It is apart from the status, which is read far more often. */
+export interface RaftMeasurements {
+  readonly seconds: RaftStats["seconds"];
+  /** Null unless this node takes part in the group. */
+  readonly group: GroupMeasurements | null;
+}
+
+export interface GroupMeasurements extends Contacts {
+  readonly logBytes: number;
+  /** Leaders that were elected within RECENT_MS because the one before was lost. */
+  readonly recentElections: number;
+  /** Shortest time that a follower waits for its leader. */
+  readonly electionMs: number;
+}

@@ -1,4 +1,5 @@
 import type { Env, Timer } from "../../runtime/env/env.ts";
+import type { RaftStats } from "./stats.ts";
 
 // The logical clock of Raft. It drops missed ticks, so that a pause of the process causes no election.
 
@@ -13,11 +14,12 @@ export class Ticker {
   readonly #env: Env;
   readonly #tickMs: number;
   readonly #tick: () => void;
+  readonly #stats: RaftStats;
   #timer: Timer;
   #isStopped = false;
-  stalls = 0;
 
-  constructor(env: Env, tickMs: number, tick: () => void) {
+  constructor(env: Env, tickMs: number, stats: RaftStats, tick: () => void) {
+    this.#stats = stats;
     this.#env = env;
     this.#tickMs = tickMs;
     this.#tick = tick;
@@ -29,7 +31,7 @@ export class Ticker {
     const dueMs = clock.monotonicMs() + this.#tickMs;
     return timers.after(this.#tickMs, () => {
       const isLate = clock.monotonicMs() - dueMs > LATE_SHARE * this.#tickMs;
-      if (isLate) this.stalls += 1;
+      if (isLate) this.#stats.counts.stalls += 1;
       this.#fire(isLate ? TURNS : 0);
     });
   }

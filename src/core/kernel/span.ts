@@ -21,6 +21,8 @@ export interface Spans {
    *  @param context the caller's `traceparent`
    *  @param mayDecide whether the caller may say if the request is traced */
   take(context: string | null, mayDecide: boolean, name: string): Span | null;
+  /** Begins a trace of rare work that the node does by itself. Such work is always traced. */
+  begin(name: string): Span;
   /** Goes on with a span that began at another node. Null if the context is malformed. */
   continue(context: string, name: string): Span | null;
 }

@@ -4,7 +4,7 @@ import { type Configuration, isJoint } from "./configuration.ts";
 import { Core, type HardState, type RaftConfig, type Role, restored, type Saved, savedGroup } from "./core.ts";
 import { Election } from "./election.ts";
 import { Leader } from "./leader.ts";
-import { type Entry, LostLogError, type Payload, type Snapshot } from "./log.ts";
+import { type Entry, LostLogError, type Payload, type Snapshot, sizeOf } from "./log.ts";
 import type { Append, Heartbeat, InstallSnapshot, Message } from "./messages.ts";
 import type { FollowerProgress } from "./progress.ts";
 import type { Id } from "./quorum.ts";
@@ -79,6 +79,12 @@ export class Raft {
   } {
     const { lastIndex: last, committed, applied, firstIndex: first } = this.#core.log;
     return { last, committed, applied, first };
+  }
+
+  /** Size of the entries after the snapshot. It reads all of them. */
+  logBytes(): number {
+    const { log } = this.#core;
+    return log.slice(log.firstIndex).reduce((sum, entry) => sum + sizeOf(entry), 0);
   }
 
   /** What a leader knows about the other members; empty if this node doesn't lead. */

@@ -57,6 +57,10 @@ export class Tracer implements Spans {
     return isWanted ? this.#begin(trace ?? this.#id(4), parent, name, KIND.server) : null;
   }
 
+  begin(name: string): Span {
+    return this.#begin(this.#id(4), "", name, KIND.internal);
+  }
+
   continue(context: string, name: string): Span | null {
     const [, trace, parent] = CONTEXT.exec(context) ?? [];
     return trace !== undefined && parent !== undefined ? this.#begin(trace, parent, name, KIND.server) : null;

@@ -44,6 +44,8 @@ export interface LinkHandlers {
   watermark?(): Uint8Array | undefined;
   /** Takes that from the other side, with the moment at which its ping was sent. Throws InputError if the link must end. */
   onWatermark?(watermark: Uint8Array, asked: Instant): void;
+  /** Called with the round trip of a heartbeat. */
+  onRoundTrip?(rttMs: number): void;
   /** Called when this process stood still for so long. */
   onStall?(lateMs: number): void;
   onClose(reason: string): void;
@@ -289,6 +291,7 @@ export class Link {
     if (!ping?.isTimed) return;
     const answered = instantOf(this.#env.clock);
     this.rttMs = answered.monotonicMs - ping.sent.monotonicMs;
+    this.#handlers.onRoundTrip?.(this.rttMs);
     if (pong) this.#handlers.onClock?.({ asked: ping.sent, answered, peerWallMs: pong.wallMs });
   }
 
