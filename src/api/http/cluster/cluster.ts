@@ -17,7 +17,7 @@ import { reachOf } from "../../health/reachability.ts";
 import { ownShardsView, replicasOf, shardsSummary } from "../../health/shards.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import type { MemberView } from "../deps.ts";
-import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";
 import { departureOf } from "./decommission.ts";
 
 // The handlers that show the cluster and its members, as this node sees them.
@@ -204,6 +204,7 @@ export function roundTrip(api: Api, call: HttpRequest): Response {
 /** `POST /cluster/sync`: runs a round of anti-entropy with every reachable peer, and answers when it is done. */
 export async function runSync(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
+  noteAct(api, call, "sync");
   await Promise.all(replicasOf(api).map((replica) => replica.syncNow()));
   return jsonResponse(api, call, syncView(api, api.replica.status()));
 }

@@ -5,7 +5,7 @@ import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { formatAddress } from "../../../runtime/env/env.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
-import { type Api, jsonResponse } from "../handler/api.ts";
+import { type Api, jsonResponse, noteAct } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere } from "../handler/control.ts";
 
 // The handlers about Raft: its leader, its state and its snapshots, and the maintenance of members.
@@ -59,6 +59,7 @@ export async function takeSnapshot(api: Api, call: HttpRequest): Promise<Respons
   checkParameters(parseQuery(call.search), []);
   if (api.upstream) throw new ProblemError("wrong-state", NO_RAFT_LOG, { status: 409 });
   const { index, bytes, isNew } = await api.plane.snapshot();
+  noteAct(api, call, "snapshot", { index, bytes, isNew });
   return jsonResponse(api, call, { node: api.replica.node, index, bytes, isNew });
 }
 

@@ -7,7 +7,7 @@ import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../../re
 import { replicasOf } from "../../health/shards.ts";
 import { checkType, readJson } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
-import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
+import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";
 import { networkSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
 import { contextOf } from "../request/context.ts";
@@ -18,6 +18,7 @@ export function startRepair(api: Api, call: HttpRequest): Response {
   checkParameters(parseQuery(call.search), []);
   for (const replica of replicasOf(api)) replica.repair();
   const progress = present(progressOf(api), "a repair has just begun");
+  noteAct(api, call, "repair", { operation: progress.id });
   const headers = { location: `/v1/operations/${progress.id}` };
   return jsonResponse(api, call, repairView(api, progress), { status: 202, headers });
 }
