@@ -29,6 +29,14 @@ const OF_NODE = { job: "starling", instance: "eu:7001" };
 const OF_CLUSTER = { job: "starling" };
 const OF_LINK = { ...OF_NODE, peer: "us" };
 
+/** The histogram of Raft's commits, from the counts of those within half a second and within one. */
+const commits = (quick: string, all: string): Record<string, string> => ({
+  [`starling_raft_commit_seconds_bucket{${EU}, le="0.5"}`]: quick,
+  [`starling_raft_commit_seconds_bucket{${EU}, le="1"}`]: all,
+  [`starling_raft_commit_seconds_bucket{${EU}, le="+Inf"}`]: all,
+  [`starling_raft_commit_seconds_count{${EU}}`]: all,
+});
+
 const CASES: Readonly<Record<string, Case>> = {
   StarlingNodeDown: {
     series: { [`up{${EU}}`]: "1+0x9 0+0x20" },
@@ -58,6 +66,29 @@ const CASES: Readonly<Record<string, Case>> = {
     rings: 40,
     summary: "15 elections within 15 minutes",
     labels: OF_CLUSTER,
+  },
+  StarlingQuorumAtRisk: {
+    series: {
+      [`starling_raft_voters{${EU}}`]: "3+0x30",
+      [`starling_raft_failures_borne{${EU}}`]: "1+0x9 0+0x20",
+      [`starling_raft_follower_last_contact_seconds{${EU}, follower="us"}`]: "0+0x9 30+60x20",
+    },
+    silent: 19,
+    rings: 20,
+    summary: "The leader eu:7001 has no voter to spare",
+  },
+  StarlingRaftCommitsSlow: {
+    series: commits("0+0x40", "0+0x9 1+1x30"),
+    silent: 22,
+    rings: 30,
+    summary: "Half of Raft's commits take more than 750ms",
+    labels: OF_CLUSTER,
+  },
+  StarlingRaftLogLarge: {
+    series: { [`starling_raft_log_bytes{${EU}}`]: "4194304+0x9 20971520+0x20" },
+    silent: 19,
+    rings: 20,
+    summary: "The Raft log of eu:7001 has grown to 20MiB",
   },
   StarlingPeerUnreachable: {
     series: { [`starling_peer_link_up{${TO_US}}`]: "1+0x9 0+0x20" },
@@ -204,6 +235,17 @@ const CASES: Readonly<Record<string, Case>> = {
 
 /** Other causes of the same alarms. */
 const MORE_CASES: Readonly<Record<string, Case>> = {
+  // Many small entries.
+  StarlingRaftLogLarge: {
+    series: {
+      [`starling_raft_log_bytes{${EU}}`]: "2097152+0x30",
+      [`starling_raft_last_index{${EU}}`]: "51000+0x9 61000+0x20",
+      [`starling_raft_snapshot_index{${EU}}`]: "50000+0x30",
+    },
+    silent: 19,
+    rings: 20,
+    summary: "The Raft log of eu:7001 has grown to 2MiB",
+  },
   // Without `backup.to`.
   StarlingBackupOld: {
     series: { [`starling_ready{${EU}}`]: "1+0x30" },
@@ -241,6 +283,20 @@ const CALM: Readonly<Record<string, string>> = {
   'up{job="another", instance="x"}': "0+0x200",
   [`starling_raft_has_leader{${EU}}`]: "1+0x200",
   [`starling_raft_elections_total{${EU}}`]: "40+0x100 42+0x100",
+  // Two voters restart right after each other, for four minutes each.
+  [`starling_raft_voters{${EU}}`]: "3+0x200",
+  [`starling_raft_failures_borne{${EU}}`]: "1+0x52 0+0x7 1+0x140",
+  [`starling_raft_follower_last_contact_seconds{${EU}, follower="us"}`]: "0+0x52 60+60x3 0+0x143",
+  [`starling_raft_follower_last_contact_seconds{${EU}, follower="ap"}`]: "0+0x56 60+60x3 0+0x139",
+  // Of two nodes, the one that doesn't vote is away.
+  'starling_raft_voters{job="starling-pair", instance="a"}': "1+0x200",
+  'starling_raft_failures_borne{job="starling-pair", instance="a"}': "0+0x200",
+  'starling_raft_follower_last_contact_seconds{job="starling-pair", instance="a", follower="b"}': "0+60x200",
+  // The only two commits of an hour are slow. Later there are many, and a tenth of them is slow.
+  ...commits("0+0x100 9+9x100", "0+0x47 2+0x52 12+10x100"),
+  [`starling_raft_log_bytes{${EU}}`]: "4194304+0x200",
+  [`starling_raft_last_index{${EU}}`]: "51000+0x200",
+  [`starling_raft_snapshot_index{${EU}}`]: "50000+0x200",
   // The link is down for nine minutes, and writes wait.
   [`starling_peer_link_up{${TO_US}}`]: "1+0x190 0+0x8",
   [`starling_peer_lag_entries{${TO_US}}`]: "0+0x190 9000+0x8",

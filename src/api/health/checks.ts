@@ -7,6 +7,7 @@ import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { HttpDeps, MemberView } from "../http/deps.ts";
 import { type Finding, found, type MayRead, repairAdvice } from "./finding.ts";
+import { electionsFinding, lagFinding } from "./raft.ts";
 import { homesFinding, shardsFinding } from "./shards.ts";
 import { maintenanceFinding, movesFinding, rebalanceFinding } from "./warnings.ts";
 
@@ -32,6 +33,8 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   storage: { isOwn: true, look: (_, { failed, disk }) => found(failed === undefined, failed ?? STORAGE[disk.level]) },
   ready: { isOwn: true, look: readiness },
   consensus: { isOwn: true, look: consensus },
+  lag: { isOwn: true, look: lagFinding },
+  elections: { isOwn: true, look: electionsFinding },
   disk: { isOwn: true, look: (_, { disk }) => found(disk.level === "ample", DISK[disk.level]) },
   clock: { isOwn: true, look: clock },
   members: { isOwn: false, look: members },

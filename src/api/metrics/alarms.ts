@@ -51,6 +51,30 @@ export const ALARMS: Readonly<Record<string, Alarm>> = {
     summary: "{{ $value | humanize }} elections within 15 minutes",
     why: "The voters lose their leader again and again: a slow disk, a busy machine, or a bad network between them. Changes of the configuration take long or fail.",
   },
+  StarlingQuorumAtRisk: {
+    // During a rolling restart some voter is away all the time, but none for long.
+    when: "starling_raft_failures_borne == 0 and starling_raft_voters > 2 and on (job, instance) starling_raft_follower_last_contact_seconds > 300",
+    for: "5m",
+    severity: "ticket",
+    summary: "The leader {{ $labels.instance }} has no voter to spare",
+    why: "The configuration can still be changed, but not if one more voter fails. A member has been silent for ten minutes, and autopilot has not replaced it. Clusters of one or two nodes have one voter, so this never rings for them.",
+  },
+  StarlingRaftCommitsSlow: {
+    // Commits are rare, and one or two slow ones say little.
+    when: "histogram_quantile(0.5, sum by (job, le) (rate(starling_raft_commit_seconds_bucket[15m]))) > 0.5 and sum by (job) (increase(starling_raft_commit_seconds_count[15m])) >= 5",
+    for: "10m",
+    severity: "ticket",
+    summary: "Half of Raft's commits take more than {{ $value | humanizeDuration }}",
+    why: "A change of the configuration needs one round trip and one durable write at most voters, which takes less than half a second even around the world. Writes of data don't wait for Raft.",
+  },
+  StarlingRaftLogLarge: {
+    // Another 8 MiB may wait for a quorum.
+    when: "starling_raft_log_bytes > 16 * 2^20 or (starling_raft_log_bytes and starling_raft_last_index - starling_raft_snapshot_index > 10000)",
+    for: "10m",
+    severity: "ticket",
+    summary: "The Raft log of {{ $labels.instance }} has grown to {{ $value | humanize1024 }}B",
+    why: "A snapshot replaces the log after 1,024 entries or 4 MiB, so this node takes none. The whole log stays in memory, and each start applies it again.",
+  },
   StarlingPeerUnreachable: {
     when: "starling_peer_link_up == 0",
     for: "10m",

@@ -1,6 +1,7 @@
 import type { RaftStatus } from "../../cluster/control-plane/api.ts";
+import { ANSWER_MS } from "../../core/metadata/raft-roles.ts";
 import type { Value } from "./metric.ts";
-import { gauge, type Metrics, oldCounter, type Read, samples } from "./sources.ts";
+import { counter, gauge, histogram, type Metrics, oldCounter, type Read, type Scrape, samples } from "./sources.ts";
 
 // The metrics of Raft and the autopilot, read from their status at each scrape.
 
@@ -24,10 +25,12 @@ const ROLES: readonly RaftStatus["role"][] = ["follower", "pre-candidate", "cand
 
 /** How many more voters may fail before nothing can be decided. Only the leader knows which voters answer. While the group changes, both
  *  the old and the new voters must agree. */
-function failuresBorne({ role, node, followers, voters, outgoingVoters }: RaftStatus): number | null {
-  if (role !== "leader") return null;
+function failuresBorne({ raft: { role, node, voters, outgoingVoters }, measured }: Scrape): number | null {
+  if (role !== "leader" || !measured.group) return null;
+  const { followers, electionMs } = measured.group;
+  // The core's own flag won't do: each check of the quorum clears it for a round trip.
   const isActive = (id: string): boolean =>
-    id === node || followers.some((follower) => follower.node === id && follower.isActive);
+    id === node || (followers.get(id)?.silentMs ?? Number.POSITIVE_INFINITY) <= Math.max(ANSWER_MS, electionMs);
   const borneBy = (group: readonly string[]): number =>
     group.filter(isActive).length - (Math.floor(group.length / 2) + 1);
   return Math.max(0, Math.min(...[voters, outgoingVoters].filter(({ length }) => length > 0).map(borneBy)));
@@ -55,7 +58,7 @@ export const PLANE_METRICS: Metrics = {
   ),
   starling_raft_failures_borne: gauge(
     "How many more voters may fail now before the configuration can't be changed; at the leader only.",
-    ofRunning(failuresBorne),
+    failuresBorne,
   ),
   starling_raft_last_index: gauge(
     "The last entry of this node's log.",
@@ -75,6 +78,22 @@ export const PLANE_METRICS: Metrics = {
   ),
   starling_raft_follower_lag_entries: gauge("What a follower lacks; at the leader only.", ({ raft }) =>
     raft.followers.map(({ node, lagEntries }) => ({ labels: { follower: node }, value: lagEntries })),
+  ),
+  starling_raft_last_contact_seconds: gauge(
+    "Time since this node last heard from a leader; 0 at the leader.",
+    ({ measured: { group } }) => group && group.silentMs / 1_000,
+  ),
+  starling_raft_follower_last_contact_seconds: gauge(
+    "Time since a follower last answered; at the leader only.",
+    ({ measured: { group } }) =>
+      [...(group?.followers ?? [])].map(([follower, { silentMs }]) => ({
+        labels: { follower },
+        value: silentMs / 1_000,
+      })),
+  ),
+  starling_raft_log_bytes: gauge(
+    "Size of the entries that no snapshot has replaced yet.",
+    ({ measured: { group } }) => group?.logBytes ?? null,
   ),
   starling_raft_proposals_in_flight: gauge(
     "Proposals of this node that wait.",
@@ -126,6 +145,30 @@ export const PLANE_METRICS: Metrics = {
   ),
   starling_raft_save_ms: gauge("Durable writes of the log. Of the last 512.", quantilesOf("saveMs")),
   starling_raft_snapshot_ms: gauge("Taking or restoring a snapshot. Of the last 512.", quantilesOf("snapshotMs")),
+  starling_raft_commit_seconds: histogram(
+    "Time from the append of an entry until a quorum had it on disk, while this node led.",
+    ({ measured }) => measured.seconds.commit,
+  ),
+  starling_raft_apply_seconds: histogram(
+    "Time that this node took to apply one committed entry.",
+    ({ measured }) => measured.seconds.apply,
+  ),
+  starling_raft_heartbeat_seconds: histogram(
+    "Round trips of the heartbeats on this node's links for Raft.",
+    ({ measured }) => measured.links.heartbeatSeconds,
+  ),
+  starling_raft_snapshot_duration_seconds: histogram(
+    "Time to take and save a snapshot, or to restore the state from a leader's.",
+    ({ measured: { seconds } }) =>
+      samples("operation", { take: seconds.takeSnapshot, restore: seconds.restoreSnapshot }),
+  ),
+  starling_raft_snapshots_sent_total: counter("Snapshots that this node sent to its followers.", ({ measured }) =>
+    samples("result", measured.links.snapshotsSent),
+  ),
+  starling_member_joins_total: counter(
+    "Joins of other members of which this node has learned since its start.",
+    ({ measured }) => measured.joins,
+  ),
   starling_config_version: gauge(
     "Version of the configuration that this node has; 0 before the first.",
     ({ state }) => state?.version ?? 0,

@@ -5,6 +5,9 @@ interface Panel {
 }
 
 const RATE = "[$__rate_interval]";
+/** For events so rare that a shorter range would mostly have none. */
+const RARE = "[15m]";
+const CACHE_HITS = `rate(starling_cache_hits_total${RATE})`;
 
 /** What the dashboard shows, from left to right and from top to bottom. */
 export const PANELS: Readonly<Record<string, Panel>> = {
@@ -40,11 +43,27 @@ export const PANELS: Readonly<Record<string, Panel>> = {
   "The event loop is late by (99 %)": { expr: 'starling_event_loop_delay_ms{quantile="p99"}', unit: "ms" },
   "Elections within an hour": { expr: "max by (job) (increase(starling_raft_elections_total[1h]))", unit: "short" },
   "Voters that may fail": { expr: "max by (job) (starling_raft_failures_borne)", unit: "short" },
+  "Raft: time since a follower answered": {
+    expr: "max by (job, follower) (starling_raft_follower_last_contact_seconds)",
+    unit: "s",
+  },
+  "Raft: time since the leader was heard": { expr: "starling_raft_last_contact_seconds", unit: "s" },
+  "Raft: 99 % of the heartbeats return within": { expr: p99("starling_raft_heartbeat_seconds_bucket"), unit: "s" },
+  "Raft: 99 % of the commits take": { expr: p99("starling_raft_commit_seconds_bucket", RARE), unit: "s" },
+  "Raft: 99 % of the entries are applied within": { expr: p99("starling_raft_apply_seconds_bucket", RARE), unit: "s" },
+  "Raft: 99 % of the snapshots take": { expr: p99("starling_raft_snapshot_duration_seconds_bucket", RARE), unit: "s" },
+  "Raft: size of the log": { expr: "starling_raft_log_bytes", unit: "bytes" },
+  "Joins within an hour": { expr: "max by (job) (increase(starling_member_joins_total[1h]))", unit: "short" },
+  "Open connections": { expr: "starling_open_connections", unit: "short" },
+  "Reads that the cache answers": {
+    expr: `${CACHE_HITS} / (${CACHE_HITS} + rate(starling_cache_misses_total${RATE}))`,
+    unit: "percentunit",
+  },
   "Age of the last backup": { expr: "time() - max by (job) (starling_backup_last_seconds)", unit: "s" },
 };
 
-function p99(buckets: string): string {
-  return `histogram_quantile(0.99, sum by (le, job, instance) (rate(${buckets}${RATE})))`;
+function p99(buckets: string, range: string = RATE): string {
+  return `histogram_quantile(0.99, sum by (le, job, instance) (rate(${buckets}${range})))`;
 }
 
 function answeredWithin(methods: string): string {

@@ -6,6 +6,7 @@ import { PLANE_METRICS } from "./control-plane-metrics.ts";
 import { GOSSIP_METRICS } from "./gossip-metrics.ts";
 import { CONTENT_TYPE, textOf, withSeconds } from "./metric.ts";
 import { HEALTH_METRICS, NODE_METRICS, SHARD_METRICS, USER_METRICS } from "./node-metrics.ts";
+import type { OpenPorts } from "./open-ports.ts";
 import { PROCESS_METRICS } from "./process-metrics.ts";
 import type { RequestStats } from "./request-stats.ts";
 import type { BackupFigures, CheckFigures, HomeFigures, Metrics, Scrape } from "./sources.ts";
@@ -27,7 +28,8 @@ export interface MetricSources {
   readonly replica: Pick<ReplicaApi, "status" | "sizes" | "conflictCounts" | "node" | "region">;
   members(): readonly { readonly state: string }[];
   gossipFigures(): GossipFigures | null;
-  readonly plane: Pick<PlaneApi, "status" | "state">;
+  readonly plane: Pick<PlaneApi, "status" | "measurements" | "state">;
+  readonly ports: OpenPorts;
   readonly backups?: { view(): BackupFigures } | null;
   readonly chunks?: { figures(): Scrape["chunks"] };
   readonly version: string;
@@ -43,7 +45,11 @@ export async function scrape(
   homes: HomeFigures | undefined,
   checks: readonly CheckFigures[],
 ): Promise<{ readonly contentType: string; readonly text: string }> {
-  const [data, process] = await Promise.all([dataOf(replica, homes), env.process?.()]);
+  const [data, process, connections] = await Promise.all([
+    dataOf(replica, homes),
+    env.process?.(),
+    sources.ports.connections(),
+  ]);
   const backups = sources.backups?.view();
   const seen: Scrape = {
     node: replica.node,
@@ -56,11 +62,13 @@ export async function scrape(
     members: sources.members(),
     gossip: sources.gossipFigures(),
     raft: plane.status(),
+    measured: plane.measurements(),
     state: plane.state,
     certificates: env.certificates,
     process,
     spans: env.spans?.figures,
     requests,
+    connections,
     issuers: sources.issuers,
     invitations: sources.invitations,
     backups: backups && backups.to !== "" ? backups : null,

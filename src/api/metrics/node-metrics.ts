@@ -50,6 +50,9 @@ export const NODE_METRICS: Metrics = {
     "Requests that too few other nodes confirmed in time for the level that they asked for.",
     ({ requests }) => requests.notMet(),
   ),
+  starling_open_connections: gauge("Connections that others have open to each port of this node.", ({ connections }) =>
+    samples("port", connections),
+  ),
 
   // ---- data
   starling_records: gauge("Live records on this node.", ({ status }) => status.records),
@@ -68,6 +71,14 @@ export const NODE_METRICS: Metrics = {
   starling_commit_seconds: histogram(
     "Time that one transaction took to be on disk. Writes that wait at the same time share one.",
     ({ status }) => status.commitSeconds,
+  ),
+  starling_cache_hits_total: counter(
+    "Reads of one record that the cache of rows answered, those of shards included.",
+    ({ status }) => status.cacheReads.hits,
+  ),
+  starling_cache_misses_total: counter(
+    "Reads of one record that went to the store, also for a record that doesn't exist.",
+    ({ status }) => status.cacheReads.misses,
   ),
   starling_queued_writes: gauge("Writes that wait for a commit.", ({ status }) => status.queueDepth),
   starling_early_entries: gauge("Entries that wait for a gap.", ({ status }) => status.earlyEntries),

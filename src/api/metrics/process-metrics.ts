@@ -32,7 +32,7 @@ export const PROCESS_METRICS: Metrics = {
   starling_event_loop_delay_ms: gauge("How late the event loop was lately.", ({ process }) =>
     samples("quantile", { ...process?.loopDelayMs }),
   ),
-  starling_trace_spans_total: counter("Spans of traced requests, sent to the collector or dropped.", ({ spans }) =>
+  starling_trace_spans_total: counter("Spans of traces, sent to the collector or dropped.", ({ spans }) =>
     samples("result", { ...spans }),
   ),
   starling_disk_sync_seconds: histogram(

@@ -1,5 +1,5 @@
 import type { GossipFigures } from "../../../gossip/drivers/gossip-host.ts";
-import type { PlaneApi, RaftStatus } from "../../cluster/control-plane/api.ts";
+import type { PlaneApi, PlaneMeasurements, RaftStatus } from "../../cluster/control-plane/api.ts";
 import type { ReplicaApi, ReplicaSizes, ReplicaStatus } from "../../replica/api.ts";
 import type { Env, ProcessFigures } from "../../runtime/env/env.ts";
 import type { Metric, Sample, Value } from "./metric.ts";
@@ -63,6 +63,7 @@ export interface Scrape {
   /** Null before gossip has started. */
   readonly gossip: GossipFigures | null;
   readonly raft: RaftStatus;
+  readonly measured: PlaneMeasurements;
   readonly state: PlaneApi["state"];
   readonly certificates: Env["certificates"];
   /** Undefined in a simulation. */
@@ -70,6 +71,8 @@ export interface Scrape {
   /** Undefined if no request is traced. */
   readonly spans: { readonly sent: number; readonly dropped: number } | undefined;
   readonly requests: RequestStats;
+  /** By the name of the port. */
+  readonly connections: Readonly<Record<string, number | null>>;
   /** Undefined if this node lets nobody in by a secret. */
   readonly invitations: { readonly counts: { readonly invited: number; readonly refused: number } } | undefined;
   readonly issuers?: IssuerFigures | undefined;

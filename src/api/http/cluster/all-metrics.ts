@@ -7,7 +7,7 @@ import { askNode, memberIds, type NodeReply } from "./fan-out.ts";
 /** Metrics that a part of `/cluster/metrics` shows, by their names. */
 const PARTS = {
   replication: /^starling_(?:peer_|early_entries|catch_up_|copies_|level_not_met|ready$|clock_)/,
-  storage: /^starling_(?:disk_|data_|log_|journal_|records$|damaged_|commit_|queued_writes|conflict|backup_)/,
+  storage: /^starling_(?:disk_|data_|log_|journal_|records$|damaged_|commit_|cache_|queued_writes|conflict|backup_)/,
 } as const;
 
 /** Makes the handlers of `GET /cluster/metrics`, which has the metrics of all members, and of its parts. Callers that ask at the same time
