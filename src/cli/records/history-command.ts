@@ -8,6 +8,10 @@ import { valueText } from "./kv-command.ts";
 // `starling history`: who wrote what to a key, and when.
 
 type HistoryAnswer = ResponseOf<"GET /v1/history/{bucket}/{key}">;
+type Written = HistoryAnswer["writes"][number]["values"][number];
+
+/** What the number in a write to a counter is. It goes by the type, because nodes of earlier releases don't say `partial`. */
+const PART_NAMES: Partial<Record<Written["type"], string>> = { counter: "subtotal", bounded: "share" };
 
 const END: Readonly<Record<HistoryAnswer["end"], string>> = {
   beginning: "nothing was there before",
@@ -37,12 +41,17 @@ export function historyCommand(): Command {
             replaced.join(", "),
           ]),
         );
+        if (answer.writes.some(({ values }) => values.some(({ type }) => type in PART_NAMES)))
+          out.note("a share or a subtotal is one node's part of a counter: `starling kv get` shows the whole value");
         out.note(END[answer.end]);
       });
     });
   return withExamples(command, ["what a key was before", "history demo greeting"]);
 }
 
-function textOf({ path, value }: HistoryAnswer["writes"][number]["values"][number]): string {
-  return `${path ? `${path.join(".")} = ` : ""}${valueText(value)}`;
+function textOf({ path, type, value }: Written): string {
+  const part = PART_NAMES[type];
+  // A reset has no number.
+  const text = part && value !== undefined ? `${part} ${valueText(value)}` : valueText(value);
+  return `${path ? `${path.join(".")} = ` : ""}${text}`;
 }

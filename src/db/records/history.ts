@@ -1,4 +1,4 @@
-import type { Entry } from "../../../crdt/index.ts";
+import type { Content, Entry } from "../../../crdt/index.ts";
 import { addedCells, dotKey } from "../../../crdt/index.ts";
 import { historyOf } from "../../core/conflicts/ancestry.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -15,6 +15,9 @@ import { dotView } from "../values/views.ts";
 
 /** Values that are shown of one write. */
 const VALUES_MAX = 100;
+
+/** A write to a counter holds only its own node's part. The log doesn't say what the other parts were at that time. */
+const PARTS_OF_COUNTERS: ReadonlySet<Content["kind"]> = new Set(["counter", "past", "share"]);
 
 export interface HistoryQuery extends RowKey {
   /** The most writes to list. */
@@ -52,6 +55,7 @@ function writeView(local: LocalShard, entry: Entry): View {
       dot: dotKey(cell.dot),
       path: cell.path.length > 0 ? cell.path : undefined,
       ...cellView(cell),
+      partial: PARTS_OF_COUNTERS.has(cell.content.kind) || undefined,
     })),
     more: more > 0 ? more : undefined,
     expires: atMs ? rfc3339(atMs) : undefined,

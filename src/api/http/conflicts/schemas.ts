@@ -157,6 +157,10 @@ export const history = z
           z.object({
             dot: z.string(),
             ...written,
+            partial: z
+              .literal(true)
+              .optional()
+              .openapi({ description: "`value` is one node's part of a counter, and not the counter's value." }),
             plus: z.union([z.int(), z.string()]).optional(),
             minus: z.union([z.int(), z.string()]).optional(),
           }),
