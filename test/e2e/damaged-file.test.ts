@@ -166,7 +166,7 @@ describe("damage in the file of a node that is alone", () => {
     expect((await starling("repair", "--accept")).stdout).toMatch(/are accepted.*\nlost: "b\/lost"\n.*--bucket b/);
     expect([await statusOf("lost"), await statusOf("kept")]).toEqual([404, 200]);
     expect(await health()).toContain("no damaged leaf");
-    const audited = await (await fetch(`${eu.url}/v1/audit?what=repair`)).json();
+    const audited = await (await fetch(`${eu.url}/v1/audit?what=repair.accepted`)).json();
     expect(audited).toMatchObject({ what: "repair.accepted", leaves: 1, lost: 1, buckets: ["b"] });
   });
 
