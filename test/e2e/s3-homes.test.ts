@@ -26,7 +26,8 @@ if (lacking) console.warn(`objects in homes are skipped: ${lacking} missing`);
 
 const bytesOf = (name: string): Buffer<ArrayBuffer> =>
   createHash("shake128", { outputLength: 1e6 }).update(name).digest();
-const put = (url: string, body?: string | Buffer<ArrayBuffer>): Promise<string> => must(fetch(url, { method: "PUT", body: body ?? null }));
+const put = (url: string, body?: string | Buffer<ArrayBuffer>): Promise<string> =>
+  must(fetch(url, { method: "PUT", body: body ?? null }));
 
 /** Returns the way to each node's port for S3. */
 async function startWithS3(cluster: RealCluster, more = (_: string): Record<string, string> => ({})) {
@@ -151,6 +152,6 @@ describe.skipIf(lacking)("objects in homes (skipped without restic, and root for
 
     await spare.printed(null, "backup", "verify", ...from);
     rmSync(join(placeOf("eu1"), filesWith(textOf(paths[0] ?? ""), placeOf("eu1"))[0] ?? ""));
-    await expect(spare.printed(null, "backup", "verify", ...from)).rejects.toThrow(/missing|damaged/);
+    expect(JSON.stringify(await spare.starling(null, "backup", "verify", ...from))).toContain("missing");
   });
 });

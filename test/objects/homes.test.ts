@@ -1,8 +1,8 @@
-import { elected } from "../control-plane/clusters.ts";
 import { expect, it } from "vitest";
 import { present } from "../../src/core/kernel/assert.ts";
 import { LEASE_IDLE_MS, LEASES_MAX } from "../../src/replica/chunks/leases.ts";
 import { CHUNK_BYTES } from "../../src/storage/blobs/manifest.ts";
+import { elected } from "../control-plane/clusters.ts";
 import { withPorts } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { holdersNow, newestState, nodesIn, proposeAt, runningAt, sendJson, setHome, takeSteps } from "../sim/homes.ts";
