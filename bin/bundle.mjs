@@ -39,6 +39,7 @@ const WORKERS = {
   "node-sqlite-alone.worker": "src/storage/sqlite/node-sqlite-alone.worker.ts",
   "engines.worker": "src/replica/documents/threads/engines.worker.ts",
   "sockets.worker": "src/runtime/env/real/socket-thread/sockets.worker.ts",
+  "blob-files.worker": "src/runtime/env/real/blob-files.worker.ts",
   "queries.worker": "src/db/sql/sqlite/queries.worker.ts",
   "copies.worker": "src/db/sql/sqlite/copies.worker.ts",
 };

@@ -2,9 +2,12 @@ import { mkdtemp, readdir, rm, utimes, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
-import { blobFiles } from "../../src/runtime/env/real/blob-files.ts";
-import { BlobError, type BlobStore } from "../../src/storage/blobs/blob-store.ts";
+import type { BlobStore } from "../../src/storage/blobs/blob-store.ts";
 import { BlobImage, memoryBlobs } from "../../src/storage/blobs/memory.ts";
+
+// Node 20 can't start a worker from TypeScript.
+const COMPILED = new URL("../../dist/src/runtime/env/real/blob-files.js", import.meta.url).href;
+const { blobFiles }: typeof import("../../src/runtime/env/real/blob-files.ts") = await import(COMPILED);
 
 const root = await mkdtemp(join(tmpdir(), "starling-blobs-"));
 afterAll(() => rm(root, { recursive: true }));
@@ -58,5 +61,14 @@ it("a listing removes what a crash left unfinished, and spares a write that is u
 
 it("a disk that refuses gives a BlobError", async () => {
   await writeFile(join(root, "file"), "");
-  await expect(blobFiles(join(root, "file")).put(A, Uint8Array.of(1))).rejects.toBeInstanceOf(BlobError);
+  await expect(blobFiles(join(root, "file")).put(A, Uint8Array.of(1))).rejects.toMatchObject({ name: "BlobError" });
+});
+
+it("the size counts the blobs that were there, and follows writes and removals", async () => {
+  const store = blobFiles(join(root, "chunks"));
+  await expect.poll(() => store.sizeBytes()).toBe(1);
+  await store.put(A, new Uint8Array(10));
+  await store.put(A, new Uint8Array(20));
+  await store.remove(B);
+  expect(store.sizeBytes()).toBe(20);
 });

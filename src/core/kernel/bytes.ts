@@ -129,11 +129,9 @@ export function fromHex(text: string): Uint8Array {
 const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 const URL_DIGITS = utf8(ALPHABET);
 const PADDED_DIGITS = utf8(`${ALPHABET.slice(0, -2)}+/`);
-/** By code unit. */
-const VALUE_OF: readonly (number | undefined)[] = Array.from({ length: 128 }, (_, unit) => {
-  const value = ALPHABET.indexOf(String.fromCharCode(unit));
-  return value < 0 ? undefined : value;
-});
+/** By code unit; -1 for one that is no digit. */
+const valuesOf = (digits: Uint8Array): Int8Array => Int8Array.from({ length: 128 }, (_, unit) => digits.indexOf(unit));
+const [URL_VALUES, PADDED_VALUES] = [valuesOf(URL_DIGITS), valuesOf(PADDED_DIGITS)];
 
 /** base64url without padding (RFC 4648 §5). */
 export function toBase64Url(bytes: Uint8Array): string {
@@ -160,13 +158,17 @@ function base64Of(bytes: Uint8Array, digits: Uint8Array): string {
 
 /** Throws InputError on anything that `toBase64Url` cannot have made. */
 export function fromBase64Url(text: string): Uint8Array {
-  const out = new Uint8Array(Math.floor((text.length * 3) / 4));
+  return bytesOfDigits(text, text.length, URL_VALUES);
+}
+
+function bytesOfDigits(text: string, length: number, values: Int8Array): Uint8Array {
+  const out = new Uint8Array(Math.floor((length * 3) / 4));
   let bits = 0;
   let held = 0;
   let at = 0;
-  for (let i = 0; i < text.length; i++) {
-    const value = VALUE_OF[text.charCodeAt(i)];
-    if (value === undefined) throw new InputError("bad-base64url", "expected base64url without padding");
+  for (let i = 0; i < length; i++) {
+    const value = values[text.charCodeAt(i)] ?? -1;
+    if (value < 0) throw new InputError("bad-base64url", "expected base64url without padding");
     bits = (bits << 6) | value;
     held += 6;
     if (held >= 8) {
@@ -175,7 +177,7 @@ export function fromBase64Url(text: string): Uint8Array {
       bits &= (1 << held) - 1;
     }
   }
-  if (text.length % 4 === 1 || bits !== 0) throw new InputError("bad-base64url", "expected base64url without padding");
+  if (length % 4 === 1 || bits !== 0) throw new InputError("bad-base64url", "expected base64url without padding");
   return out;
 }
 
@@ -186,10 +188,10 @@ export function toBase64(bytes: Uint8Array): string {
 
 /** Throws InputError on anything that `toBase64` cannot have made. */
 export function fromBase64(text: string): Uint8Array {
-  const bare = text.replace(/={1,2}$/, "");
-  if (/[-_]/.test(bare) || Math.ceil(bare.length / 4) * 4 !== text.length)
+  const length = text.length - (text.endsWith("==") ? 2 : text.endsWith("=") ? 1 : 0);
+  if (text.includes("-") || text.includes("_") || Math.ceil(length / 4) * 4 !== text.length)
     throw new InputError("bad-base64", "expected base64 with padding");
-  return fromBase64Url(bare.replaceAll("+", "-").replaceAll("/", "_"));
+  return bytesOfDigits(text, length, PADDED_VALUES);
 }
 
 // Rows and entries are small and many: their buffers are used again. Larger ones are left to the collector.

@@ -13,6 +13,12 @@ const LIST_BYTES_MAX = 16 * 2 ** 10;
 /** An upload lets the event loop turn after so many bytes. Otherwise it would hash 2 MiB in each turn, and a small write needs several. */
 const TURN_BYTES = 64 * 2 ** 10;
 
+/** Chunks of one upload that are on their way to a disk. A disk syncs several as fast as one. */
+const PUTS_AT_ONCE = 6;
+/** The memory of chunks is used again: it lives until a disk has the bytes, so only full collections would free it. */
+const spareChunks: Uint8Array[] = [];
+const SPARE_CHUNKS_MAX = 16;
+
 export interface BodyWriteOptions {
   /** Seals the chunks. */
   readonly key?: string | undefined;
@@ -22,7 +28,7 @@ export interface BodyWriteOptions {
 
 /** The chunks of one shard, wherever that is. Methods reject with errors that a client may see. */
 export interface ChunkAccess {
-  /** Resolves with the chunk's name when it is on a holder's disk. */
+  /** Resolves with the chunk's name when it is on a holder's disk. Then the caller may change the bytes. */
   put(bytes: Uint8Array): Promise<string>;
   get(name: string): Promise<Uint8Array>;
   /** Keeps the garbage collector from these chunks. */
@@ -45,8 +51,12 @@ export class Chunker {
       const size = bytes.length;
       if (mayInline && pieces.length === 0 && size <= INLINE_BYTES_MAX) return { size, data: toBase64(bytes) };
       const stored = key === undefined ? bytes : this.#env.aead.seal(fromBase64(key), bytes, EMPTY_BYTES);
-      pieces.push(awaitedLater(this.#chunks.put(stored).then((name) => ({ name, size }))));
-      await pieces.at(-AT_ONCE);
+      const piece = this.#chunks.put(stored).then((name) => {
+        if (size === CHUNK_BYTES && spareChunks.length < SPARE_CHUNKS_MAX) spareChunks.push(bytes);
+        return { name, size };
+      });
+      pieces.push(awaitedLater(piece));
+      await pieces.at(-PUTS_AT_ONCE);
     }
     return this.of(await Promise.all(pieces), key);
   }
@@ -103,6 +113,16 @@ function awaitedLater<T>(work: Promise<T>): Promise<T> {
   return work;
 }
 
+function wholeChunkOf(parts: readonly Uint8Array[]): Uint8Array {
+  const chunk = spareChunks.pop() ?? new Uint8Array(CHUNK_BYTES);
+  let at = 0;
+  for (const part of parts) {
+    chunk.set(part, at);
+    at += part.length;
+  }
+  return chunk;
+}
+
 /** Only the last chunk may be short, and it comes after the source has ended without an error. */
 async function* inChunks(source: AsyncIterable<Uint8Array>, timers: Timers): AsyncGenerator<Uint8Array> {
   let parts: Uint8Array[] = [];
@@ -111,8 +131,7 @@ async function* inChunks(source: AsyncIterable<Uint8Array>, timers: Timers): Asy
     turnBytes += bytes.length;
     while (size + bytes.length >= CHUNK_BYTES) {
       const room = CHUNK_BYTES - size;
-      // A buffer that is used again would be slower: without new ones, V8 frees the network's buffers by full collections only.
-      yield concatBytes([...parts, bytes.subarray(0, room)]);
+      yield wholeChunkOf([...parts, bytes.subarray(0, room)]);
       [parts, size, bytes] = [[], 0, bytes.subarray(room)];
     }
     parts.push(bytes);

@@ -54,7 +54,9 @@ export function asHeader(text: string): string {
 }
 
 export function bytesOfHeader(text: string): Uint8Array {
-  return Uint8Array.from(text, (character) => character.charCodeAt(0));
+  const bytes = new Uint8Array(text.length);
+  for (let at = 0; at < text.length; at++) bytes[at] = text.charCodeAt(at);
+  return bytes;
 }
 
 /** Percent-encodes all but letters, digits and `-._~`, as signatures demand. */

@@ -67,9 +67,18 @@ function mustMatch(made: string, shown: string): void {
     );
 }
 
+/** A signing key costs four HMACs, and a client uses one for a day. They are all forgotten when there are so many. */
+const SIGNING_KEYS_MAX = 256;
+const signingKeys = new Map<string, Uint8Array>();
+
 /** @param scope day, region, service and `aws4_request`. Any region will do, because clients make one up */
 function signerOf(hashing: Hashing, secret: string, scope: readonly string[]): (text: string) => string {
-  const key = scope.reduce((before, part) => hmac(hashing, "sha256", before, utf8(part)), utf8(`AWS4${secret}`));
+  const name = `${secret}/${scope.join("/")}`;
+  const key =
+    signingKeys.get(name) ??
+    scope.reduce((before, part) => hmac(hashing, "sha256", before, utf8(part)), utf8(`AWS4${secret}`));
+  if (signingKeys.size >= SIGNING_KEYS_MAX) signingKeys.clear();
+  signingKeys.set(name, key);
   return (text) => toHex(hmac(hashing, "sha256", key, utf8(text)));
 }
 

@@ -1,10 +1,12 @@
-import { mkdir, readdir, rm, stat, statfs } from "node:fs/promises";
+import { fstatSync } from "node:fs";
+import { open, readdir, rm, stat, statfs } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import { BLOB_NAME, BlobError, type BlobStore } from "../../../storage/blobs/blob-store.ts";
-import { Semaphore } from "../../../storage/mutex.ts";
-import { directoryTarget, syncFolder } from "./backup-targets/directory.ts";
+import { directoryTarget } from "./backup-targets/directory.ts";
+import { writeBlob } from "./blob-writers.ts";
+import { noteShortLived } from "./buffer-gc.ts";
 
 // The blob store on a file system, with a file for each blob.
 
@@ -13,45 +15,20 @@ const FOLDER_DIGITS = 3;
 const NOTE = "note";
 /** No write takes so long, so an unfinished file of this age was left by a crash. */
 const LEFT_MS = 3_600_000;
-/** A write holds a thread of Node's pool while it waits for the disk. The pool has four, and SQLite needs one to commit and one to read. */
-const writes = new Semaphore(2);
 
 /** Blobs in a folder, which is made with the first one. */
 export function blobFiles(root: string): BlobStore {
   const files = directoryTarget(root);
-  const folders = new Map<string, Promise<void>>();
-  let isRootSynced = false;
+  /** The folders that are known to outlive a crash. Each sync makes the disk flush, and commits wait for that. */
+  const durable = new Set<string>();
   const pathOf = (name: string): string => {
     assert(BLOB_NAME.test(name), "a blob is named by its hash");
     return `${name.slice(0, FOLDER_DIGITS)}/${name}`;
-  };
-  const makeFolder = async (folder: string): Promise<void> => {
-    await mkdir(join(root, folder), { recursive: true, mode: 0o700 });
-    await syncFolder(root);
-    // Each sync makes the disk flush, and commits wait for that.
-    if (!isRootSynced) await syncFolder(dirname(root));
-    isRootSynced = true;
-  };
-  const put: BlobStore["put"] = async (name, bytes) => {
-    const folder = dirname(pathOf(name));
-    if (!folders.has(folder)) folders.set(folder, makeFolder(folder));
-    try {
-      await folders.get(folder);
-      await files.put(pathOf(name), bytes);
-    } catch (error) {
-      folders.delete(folder);
-      failed(error);
-    }
   };
   const sizeOf = (name: string): Promise<number> =>
     stat(join(root, pathOf(name))).then(({ size }) => size, ifAbsent(0));
   /** Null until somebody asks. */
   let counted: { sizeBytes: number } | null = null;
-  const change = async (name: string, afterBytes: number, run: () => Promise<void>): Promise<void> => {
-    const beforeBytes = counted ? await sizeOf(name) : 0;
-    await run();
-    if (counted) counted.sizeBytes += afterBytes - beforeBytes;
-  };
   const count = async (total: { sizeBytes: number }): Promise<void> => {
     for await (const names of listIn(root))
       for (const name of names) {
@@ -60,10 +37,21 @@ export function blobFiles(root: string): BlobStore {
       }
   };
   return {
-    put: (name, bytes) => change(name, bytes.length, () => writes.run(() => put(name, bytes))),
-    get: (name) => files.get(pathOf(name)).catch(failed),
+    async put(name, bytes) {
+      const path = join(root, pathOf(name));
+      const fresh = [dirname(path), root].filter((folder) => !durable.has(folder));
+      noteShortLived(bytes.length);
+      const replacedBytes = await writeBlob({ path, bytes, unsynced: fresh.map(dirname) }).catch(failed);
+      for (const folder of fresh) durable.add(folder);
+      if (counted) counted.sizeBytes += bytes.length - replacedBytes;
+    },
+    get: (name) => readWhole(join(root, pathOf(name))).catch(ifAbsent(null)),
     has: (name) => stat(join(root, pathOf(name))).then(() => true, ifAbsent(false)),
-    remove: (name) => change(name, 0, () => files.remove(pathOf(name)).catch(failed)),
+    async remove(name) {
+      const sizeBytes = counted ? await sizeOf(name) : 0;
+      await files.remove(pathOf(name)).catch(failed);
+      if (counted) counted.sizeBytes -= sizeBytes;
+    },
     list: () => listIn(root),
     isUnused: async () => (await readdir(root).catch(ifAbsent([]))).every((name) => name.length !== FOLDER_DIGITS),
     readNote: async () => fromUtf8((await files.get(NOTE).catch(failed)) ?? new Uint8Array()),
@@ -81,6 +69,19 @@ export function blobFiles(root: string): BlobStore {
       return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
     },
   };
+}
+
+/** `readFile` would read a chunk in two steps. The reader's check of the hash finds a short read. */
+async function readWhole(path: string): Promise<Uint8Array> {
+  const file = await open(path);
+  try {
+    const { size } = fstatSync(file.fd);
+    noteShortLived(size);
+    const { buffer, bytesRead } = await file.read(Buffer.allocUnsafeSlow(size), 0, size, 0);
+    return new Uint8Array(buffer.buffer, 0, bytesRead);
+  } finally {
+    await file.close();
+  }
 }
 
 async function* listIn(root: string): AsyncGenerator<string[]> {

@@ -26,6 +26,7 @@ import {
   type Log,
   type SocketHandler,
 } from "../env.ts";
+import { noteShortLived } from "./buffer-gc.ts";
 import { type Answering, FastPathConnection, type WholeParts } from "./http-fast-path.ts";
 import { closing, isHttp2, isTooLarge, makeHttp2, PROTOCOLS, socketOf } from "./http2.ts";
 import { greetSecurely } from "./https.ts";
@@ -506,6 +507,8 @@ async function* partsOf(incoming: IncomingMessage): AsyncGenerator<Uint8Array> {
   const outgoing = waiting.get(incoming);
   if (outgoing?.headersSent === false) outgoing.writeContinue();
   // A reader that gives up has still to answer, so the connection stays.
-  for await (const { buffer, byteOffset, length } of incoming.iterator({ destroyOnReturn: false }))
+  for await (const { buffer, byteOffset, length } of incoming.iterator({ destroyOnReturn: false })) {
+    noteShortLived(length);
     yield new Uint8Array(buffer, byteOffset, length);
+  }
 }
