@@ -167,6 +167,11 @@ const choice: fc.Arbitrary<Choice> = fc.oneof(
     fingerprint: fc.constantFrom(hashOfText("a key"), hashOfText("another")),
     wrapped: fc.constantFrom("A".repeat(80), "B".repeat(80), null),
   }),
+  of("set-default-key", {
+    fingerprint: fc.constantFrom(hashOfText("a key"), hashOfText("another")),
+    wrapped: fc.constantFrom("A".repeat(80), "B".repeat(80)),
+    existing: fc.array(bucket, { maxLength: 4 }),
+  }),
   of("set-table", {
     table: fc.constantFrom("stock", "people"),
     declaration: orNull(

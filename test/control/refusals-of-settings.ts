@@ -67,6 +67,8 @@ export const ofRoles: readonly Case[] = [
 
 const bucketKey = { bucket: "b", fingerprint: HASH, wrapped: "A".repeat(80) };
 const withBucketKey = (): Cluster => three().ok("set-bucket-key", bucketKey);
+const defaultKey = { fingerprint: HASH, wrapped: "A".repeat(80), existing: [] };
+const withDefaultKey = (): Cluster => three().ok("set-default-key", defaultKey);
 
 export const ofSettings: readonly Case[] = [
   refused("no-such-bucket", "there is no policy to take back", /default/, three, "set-policy", {
@@ -168,6 +170,19 @@ export const ofSettings: readonly Case[] = [
     "set-bucket-key",
     bucketKey,
   ),
+  refused("wrong-key", "there is a default key already", /another key/, withDefaultKey, "set-default-key", {
+    ...defaultKey,
+    fingerprint: "1".repeat(64),
+  }),
+  refused("table-full", "too many buckets would stay plain", /1900 buckets/, three, "set-default-key", {
+    ...defaultKey,
+    existing: Array.from({ length: 1_900 }, (_, n) => `${n}`.padEnd(64, "b")),
+  }),
+  refused("derived-key", "a new bucket shall get its own key", /derives/, withDefaultKey, "set-bucket-key", bucketKey),
+  refused("bucket-encrypted", "a table would have a new bucket's values", /all new/, withDefaultKey, "set-table", {
+    table: "stock",
+    declaration,
+  }),
   refused("bucket-encrypted", "a table would have its values", /no table/, withBucketKey, "set-table", {
     table: "stock",
     declaration,

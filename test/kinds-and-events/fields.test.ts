@@ -60,9 +60,10 @@ function restoredInto(before: ControlState): [ControlState, string] {
   return [decodeState(encodeState(whole)), made.leftOut.join("\n")];
 }
 
+const { defaultKey: _, ...WITHOUT_DEFAULT_KEY } = FULL_STATE;
 /** Without the fields that 09f2954 doesn't have. */
 const RELEASED_STATE: ControlState = {
-  ...FULL_STATE,
+  ...WITHOUT_DEFAULT_KEY,
   followers: new Map(),
   homes: new Map([...FULL_STATE.homes].map(([name, { publicHash: _, ...home }]) => [name, home])),
 };
@@ -87,6 +88,7 @@ function partsOf(state: ControlState, field: keyof ControlState): unknown[] {
   if (field === "homes") return [...state.homes.values()].map(({ holders: _, version: __, ...home }) => home);
   if (field === "sharding") return [{ made: state.sharding?.made, reads: state.sharding?.reads }];
   const value = state[field];
+  if (value === undefined) return [];
   return value instanceof Map || Array.isArray(value) ? [...value] : [value];
 }
 

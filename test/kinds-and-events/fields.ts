@@ -31,6 +31,7 @@ export const FIELDS: Readonly<Record<keyof ControlState, Field>> = {
   issuers: field("issuers"),
   limits: field("limits of callers"),
   bucketKeys: field("keys of encrypted buckets"),
+  defaultKey: field("the encryption of all new buckets"),
   homes: field("homes"),
   pins: field("the homes of buckets that have moved"),
   sharding: field("which holder answers reads, and the numbers of shards"),

@@ -5,6 +5,7 @@ import type { Sha256 } from "../kernel/hashing.ts";
 import type { Control, RecentCommand, Result } from "./apply.ts";
 import { RECENT_MAX } from "./apply.ts";
 import { type Command, commandSchema } from "./commands.ts";
+import { defaultKeySchema, EXEMPT_BYTES_MAX } from "./default-key.ts";
 import { DROPS_BYTES_MAX, DROPS_MAX, dropSchema, ENDED_DROPS_MAX, endedDropSchema } from "./drops.ts";
 import { FOLLOWERS_MAX, followerSchema } from "./followers.ts";
 import { HOMES_BYTES_MAX, HOMES_MAX, homeSchema, shardingSchema } from "./homes.ts";
@@ -53,13 +54,14 @@ import { agreedTextSchema, TEXTS_BYTES_MAX, TEXTS_MAX } from "./texts.ts";
 // such a field, its state would differ from that of nodes which understand it. A new field therefore needs a higher feature level. A node
 // that meets a level above its own stops applying (`unknown-level`) until it is upgraded.
 
-/** The longest text takes half of this, if each of its characters is escaped. Commands about many shards may take all of it, those about roles
+/** The longest text takes half of this, if each of its characters is escaped. Commands about many shards or buckets may take all of it, those about roles
  *  10 KiB, all others less than 4 KiB. */
 export const COMMAND_BYTES_MAX = 131_072;
 export const STATE_BYTES_MAX: number =
   7 * 2 ** 20 +
   MAX.roles * (10_240 + MAX.roleHistoryBytes) +
   FOLLOWERS_MAX * 512 +
+  EXEMPT_BYTES_MAX +
   TEXTS_BYTES_MAX +
   HOMES_BYTES_MAX +
   MOVES_BYTES_MAX +
@@ -153,6 +155,7 @@ const stateSchema = z.strictObject({
   keys: z.array(keyReferenceSchema).max(MAX.keys),
   /** Left out if there are none: states of feature level 1 have no such table. */
   bucketKeys: z.array(bucketKeySchema).min(1).max(MAX.bucketKeys).exactOptional(),
+  defaultKey: defaultKeySchema.exactOptional(),
   /** Left out if there are none: nodes of level 1 don't know it. */
   limits: z.array(limitsOfSchema).min(1).max(MAX.limits).exactOptional(),
   /** Left out if there are none: nodes of level 2 don't know it. */

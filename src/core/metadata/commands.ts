@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { BUCKET_TYPE_LEVELS, type BucketType } from "../../../crdt/type-names.ts";
 import { POLICIES } from "../conflicts/policy-names.ts";
+import { DEFAULT_KEY_LEVEL, defaultKeySchema } from "./default-key.ts";
 import { FOLLOWERS_LEVEL, newFollowerSchema } from "./followers.ts";
 import {
   homeName,
@@ -166,6 +167,11 @@ const settings = [
   commandOf("set-placement", { minOwners }),
   commandOf("set-autopilot", { settings: autopilotSchema }),
   commandOf("set-bucket-key", bucketKeySchema.omit({ homes: true }).shape),
+  /** `existing` names the buckets that stay as they are. From feature level 4 on. */
+  commandOf("set-default-key", {
+    ...defaultKeySchema.pick({ fingerprint: true, wrapped: true }).shape,
+    existing: defaultKeySchema.shape.exempt,
+  }),
   commandOf("set-key", { key: name, reference: keyReferenceSchema.omit({ key: true }).nullable() }),
 ] as const;
 
@@ -263,6 +269,7 @@ export function levelNeeded(command: {
   const { kind, request, policy, prefix, settings } = command;
   if (command.publicHash) return PUBLIC_HASH_LEVEL;
   if (kind === "add-follower" || kind === "remove-follower") return FOLLOWERS_LEVEL;
+  if (kind === "set-default-key") return DEFAULT_KEY_LEVEL;
   if (kind === "drop-bucket" || kind === "end-drop" || kind === "set-issuer") return 3;
   if (command.grants?.some((grant) => "keyPattern" in grant)) return 3;
   const isOfThree = policy?.r !== undefined || (settings && "removeAfterMs" in settings);

@@ -1,4 +1,5 @@
 import type { CommandOf } from "./commands.ts";
+import { withoutExemption } from "./default-key-commands.ts";
 import { DROPS_MAX, dropOf, ENDED_DROPS_MAX } from "./drops.ts";
 import { refuse } from "./refusals.ts";
 import type { ControlState } from "./state.ts";
@@ -17,7 +18,7 @@ export function dropBucket(state: ControlState, command: CommandOf<"drop-bucket"
   if (state.bucketKeys.get(bucket)?.wrapped === null)
     refuse("key-destroyed", `the key of bucket ${bucket} was destroyed, and its records go without a drop`);
   if (drops.length >= DROPS_MAX) refuse("table-full", `at most ${DROPS_MAX} buckets are dropped at once: wait for one`);
-  return { ...state, drops: [...drops, { bucket, since, startedAtMs: atMs, by, reason }] };
+  return { ...withoutExemption(state, bucket), drops: [...drops, { bucket, since, startedAtMs: atMs, by, reason }] };
 }
 
 export function endDrop(state: ControlState, { bucket, since, outcome, atMs }: CommandOf<"end-drop">): ControlState {

@@ -45,6 +45,7 @@ export const REFUSALS = {
   "no-such-bucket": 404,
   "no-such-key": 404,
   "wrong-key": 409,
+  "derived-key": 409,
   "key-destroyed": 410,
   "has-table": 409,
   "bucket-encrypted": 409,

@@ -1,5 +1,7 @@
 import { utf8Length } from "../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
+import { hasDerivedKey, isEncrypted } from "./default-key.ts";
+import { setDefaultKey } from "./default-key-commands.ts";
 import { mustNotBeDropping } from "./drop-commands.ts";
 import { homeOf } from "./homes.ts";
 import { refuse, type Slug } from "./refusals.ts";
@@ -70,6 +72,8 @@ function setKey(state: ControlState, { key, reference }: CommandOf<"set-key">): 
 /** A bucket keeps its key for ever: with another key, nobody could read the values that it has. */
 function setBucketKey(state: ControlState, command: CommandOf<"set-bucket-key">): ControlState {
   const { bucket, fingerprint, wrapped } = command;
+  if (hasDerivedKey(state, bucket))
+    refuse("derived-key", `bucket ${bucket} has a key that derives from the default key`);
   const old = state.bucketKeys.get(bucket);
   if (old?.wrapped === null) refuse("key-destroyed", `the key of bucket ${bucket} was destroyed: choose another name`);
   if (old ? old.fingerprint !== fingerprint : wrapped === null)
@@ -88,8 +92,10 @@ function setTable(state: ControlState, command: CommandOf<"set-table">, version:
   if (declaration === null)
     return { ...state, tables: dropped(state.tables, table, "no-such-table", `there is no table ${table}`) };
   // A table's file holds its rows as they are.
-  if (state.bucketKeys.has(declaration.bucket))
-    refuse("bucket-encrypted", `bucket ${declaration.bucket} is encrypted: no table can be made of it`);
+  if (isEncrypted(state, declaration.bucket)) {
+    const why = hasDerivedKey(state, declaration.bucket) ? ", like all new buckets" : "";
+    refuse("bucket-encrypted", `bucket ${declaration.bucket} is encrypted${why}: no table can be made of it`);
+  }
   return { ...state, tables: put(state.tables, table, { table, version, declaration }, TABLES_MAX, "tables") };
 }
 
@@ -102,6 +108,7 @@ export const SETTING_COMMANDS = {
   "set-autopilot": setAutopilot,
   "set-key": setKey,
   "set-bucket-key": setBucketKey,
+  "set-default-key": setDefaultKey,
 };
 
 export function put<V>(

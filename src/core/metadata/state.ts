@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import { InputError } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
+import type { DefaultKey } from "./default-key.ts";
 import type { Drop, EndedDrop } from "./drops.ts";
 import type { Follower } from "./followers.ts";
 import type { Home, Sharding } from "./homes.ts";
@@ -63,6 +64,8 @@ export interface ControlState {
   readonly issuers: ReadonlyMap<string, Readonly<Issuer>>;
   readonly keys: ReadonlyMap<string, Readonly<KeyReference>>;
   readonly bucketKeys: ReadonlyMap<string, Readonly<BucketKey>>;
+  /** From feature level 4 on, if all new buckets are encrypted. */
+  readonly defaultKey?: Readonly<DefaultKey>;
   /** The key is a role, a token's label, a person, `ISSUER:*`, or `anonymous`. */
   readonly limits: ReadonlyMap<string, Readonly<z.infer<typeof limitsOfSchema>>>;
   readonly texts: ReadonlyMap<string, Readonly<AgreedText>>;

@@ -1,4 +1,5 @@
 import type { Json } from "./codec.ts";
+import { plainBucketsOf } from "./default-key.ts";
 import type { Follower } from "./followers.ts";
 import type { Member, MemberCertificate } from "./schemas.ts";
 import type { ControlState } from "./state.ts";
@@ -41,6 +42,7 @@ export function viewOf(state: ControlState): Tree {
       bucket,
       state: wrapped === null ? "destroyed" : "encrypted",
     })),
+    ...(state.defaultKey && { defaultKey: { plainBuckets: plainBucketsOf(state) } }),
     ...(state.texts.size > 0 && { texts: treeOf(state.texts, textView) }),
     ...(state.limits.size > 0 && { limits: treeOf(state.limits, (one) => ({ ...one })) }),
     autopilot: { ...state.autopilot },
