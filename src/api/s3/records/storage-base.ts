@@ -1,5 +1,6 @@
 import type { Row } from "../../../../crdt/index.ts";
 import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import type { ObjectBodies } from "../../../db/objects/object-bodies.ts";
 import { ObjectRouter } from "../../../db/objects/object-router.ts";
 import { MANY_CELLS } from "../../../storage/blobs/manifest.ts";
@@ -57,6 +58,6 @@ export class StorageBase {
   /** In an encrypted bucket each body has a key of its own. The key stands in a record, which the bucket's key seals. */
   newKey(bucket: string): string | undefined {
     const { env, plane } = this.parts;
-    return plane.state?.bucketKeys.has(bucket) ? toBase64(env.secretBytes(KEY_BYTES)) : undefined;
+    return isEncrypted(plane.state, bucket) ? toBase64(env.secretBytes(KEY_BYTES)) : undefined;
   }
 }
