@@ -1,12 +1,13 @@
-import { homesOfKey } from "../../../core/metadata/home-commands.ts";
 import { hiddenIn } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
+import { countKeys } from "../../../replica/encryption/key-wrapping.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { EVERYWHERE, type Hashing, type Shard } from "../shard-map.ts";
+import { keysNeededIn } from "../shards/bucket-keys.ts";
 import { shardsFolder } from "../shards/folders.ts";
 import type { Shards } from "../shards/shards.ts";
 import { fenceOf } from "../shards/write-fence.ts";
@@ -88,8 +89,7 @@ export class Replicas {
   }
 
   mustHaveKeys({ shard, replica }: LocalReplica): void {
-    const agreed = [...this.state.bucketKeys.values()].filter((key) => homesOfKey(key).includes(shard.home));
-    if (replica.owners.keys.here < agreed.length)
+    if (replica.owners.keys.here < countKeys(keysNeededIn(this.state, shard.home)))
       throw new Unavailable("move-waits", `${shard.name} lacks the key of an encrypted bucket`);
   }
 

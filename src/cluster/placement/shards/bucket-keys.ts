@@ -1,28 +1,46 @@
+import { DEFAULT_KEY } from "../../../core/metadata/default-key.ts";
 import { homesOfKey } from "../../../core/metadata/home-commands.ts";
 import { EVERYWHERE_NAME, homeOf, isInside, nodesOf } from "../../../core/metadata/homes.ts";
 import type { BucketKey } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import type { Agreement } from "../../../replica/encryption/bucket-keys.ts";
+import type { AgreedKey, Agreement } from "../../../replica/encryption/bucket-keys.ts";
 import type { Closer } from "../../../storage/close-all.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
 
 // Which nodes need which encryption keys, so that a key is required only where its bucket can be stored.
 
-type Keys = ControlState["bucketKeys"];
+type Keys = Pick<ControlState, "bucketKeys" | "defaultKey">;
+
+/** The default key in the form of a bucket's key; undefined if there is none. */
+export function defaultKeyOf({ defaultKey }: Keys): AgreedKey | undefined {
+  return defaultKey && { ...defaultKey, bucket: DEFAULT_KEY };
+}
 
 /** The agreed keys of one home's buckets. A node that holds nothing of a home needs none of its keys. But each node takes a destroyed
- *  key: the node's key file may have the wrapping key, which would still open older backups. */
-export function keysOf(plane: Pick<PlaneApi, "state" | "onChange">, home: string, closers: Closer[]): Agreement {
-  let known: { readonly all: Keys; readonly bucketKeys: Keys } | null = null;
+ *  key: the node's key file may have the wrapping key, which would still open older backups. Any home may get a new bucket. */
+export function keysNeededIn(state: Keys, home: string): AgreedKey[] {
   const isNeeded = (key: BucketKey): boolean =>
     homesOfKey(key).includes(home) || (key.wrapped === null && home === EVERYWHERE_NAME);
+  const defaultKey = defaultKeyOf(state);
+  return [...[...state.bucketKeys.values()].filter(isNeeded), ...(defaultKey ? [defaultKey] : [])];
+}
+
+/** Follows `keysNeededIn`. */
+export function keysOf(
+  plane: Pick<PlaneApi, "state" | "onChange"> & Pick<Agreement, "keep">,
+  home: string,
+  closers: Closer[],
+): Agreement {
+  let known: { readonly all: Keys; readonly bucketKeys: ReadonlyMap<string, AgreedKey> } | null = null;
   return {
     get state() {
-      const all = plane.state?.bucketKeys;
+      const all = plane.state;
       if (!all) return null;
-      if (known?.all !== all) known = { all, bucketKeys: new Map([...all].filter(([, key]) => isNeeded(key))) };
+      if (known?.all.bucketKeys !== all.bucketKeys || known.all.defaultKey !== all.defaultKey)
+        known = { all, bucketKeys: new Map(keysNeededIn(all, home).map((key) => [key.bucket, key])) };
       return known;
     },
+    keep: () => plane.keep(),
     onChange: (listener) => closers.push(plane.onChange(listener)),
   };
 }

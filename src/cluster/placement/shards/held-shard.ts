@@ -7,7 +7,7 @@ import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import type { Documents } from "../../../replica/documents/documents.ts";
 import type { Engines } from "../../../replica/documents/engines.ts";
 import type { Hub } from "../../../replica/documents/hub.ts";
-import { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
+import { type Agreement, BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
 import { Replica } from "../../../replica/replica.ts";
 import { ConflictResolver } from "../../../replica/resolver/resolver.ts";
 import { DeltaRowStore } from "../../../replica/rows/delta-rows.ts";
@@ -42,7 +42,9 @@ export interface ShardParts extends Pick<ReplicaOptions, "gossipedAddress" | "go
   readonly everywhere: Replica;
   /** Those of the data without a home. */
   readonly chunks: Chunks;
-  readonly plane: Pick<PlaneApi, "state" | "onChange" | "propose" | "preview" | "read"> & SoleHolderOptions["plane"];
+  readonly plane: Pick<PlaneApi, "state" | "onChange" | "propose" | "preview" | "read"> &
+    Pick<Agreement, "keep"> &
+    SoleHolderOptions["plane"];
   readonly policies: Policies;
   readonly engines: Engines | undefined;
   /** Does gossip report this node as alive? */
