@@ -3,6 +3,7 @@ import { homesOfKey } from "../../../core/metadata/home-commands.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { EVERYWHERE, type Shard, shardsOfBucket } from "../../placement/shard-map.ts";
+import { defaultKeyOf } from "../../placement/shards/bucket-keys.ts";
 import { layoutOfShard } from "../../placement/shards/folders.ts";
 import { type Archive, type ShardBackups, timeOfManifest } from "../archive/archive.ts";
 import { chainFor, newestConfigured } from "../archive/chain.ts";
@@ -270,13 +271,15 @@ function prefixesOf({ homes }: ControlState, isMeant: (first: number) => boolean
 }
 
 /** A key may have been made, wrapped anew or destroyed after this replica's last backup. @param kept the keys as that backup has them */
-function keysFor({ home }: Shard, kept: string | null, { bucketKeys }: ControlState): string | null {
+function keysFor({ home }: Shard, kept: string | null, newest: ControlState): string | null {
   const keys = new Map((JSON.parse(kept ?? "[]") as { readonly bucket: string }[]).map((key) => [key.bucket, key]));
-  for (const key of bucketKeys.values()) {
+  for (const key of newest.bucketKeys.values()) {
     const { bucket, fingerprint, wrapped } = key;
     const newer = { ...keys.get(bucket), bucket, fingerprint, wrapped };
     if (keys.has(bucket) || homesOfKey(key).includes(home)) keys.set(bucket, newer);
   }
+  const defaultKey = defaultKeyOf(newest);
+  if (defaultKey) keys.set(defaultKey.bucket, defaultKey);
   return keys.size === 0 ? null : JSON.stringify([...keys.values()]);
 }
 

@@ -1,3 +1,4 @@
+import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { rightsAfterRestore } from "./rights.ts";
@@ -34,6 +35,7 @@ const SOURCES = {
   issuers: "derived",
   keys: "founding",
   bucketKeys: "derived",
+  defaultKey: "derived",
   limits: "backup",
   texts: "backup",
   endedRuns: "founding",
@@ -74,7 +76,8 @@ export function restoredState(founded: ControlState, restored: Restored): Restor
   const { leftOut: withdrawn, ...rights } = rightsAfterRestore(restored);
   // A key that was wrapped anew opens only with the new wrapping key, and a key that was destroyed stays destroyed.
   const bucketKeys = new Map([...newest.bucketKeys].map(([bucket, { homes: _, ...key }]) => [bucket, key]));
-  const exposing = sorted(state.tables).filter(({ declaration }) => bucketKeys.has(declaration.bucket));
+  const keys = { bucketKeys, ...(newest.defaultKey && { defaultKey: newest.defaultKey }) };
+  const exposing = sorted(state.tables).filter(({ declaration }) => isEncrypted(keys, declaration.bucket));
   const tables = new Map([...state.tables].filter(([, table]) => !exposing.includes(table)));
   // Entries keep their versions, which clients compare and histories are sorted by. So the new cluster counts on from the old one.
   const version = Math.max(founded.version, state.version, newest.version) + 1;
@@ -85,7 +88,7 @@ export function restoredState(founded: ControlState, restored: Restored): Restor
     ...unfinishedIn(state),
     ...laterHomes(restored),
   ];
-  return { state: { ...founded, ...copied, ...rights, bucketKeys, tables, version }, leftOut };
+  return { state: { ...founded, ...copied, ...rights, ...keys, tables, version }, leftOut };
 }
 
 /** Work that an operator had begun, and that the members of the old cluster would have finished. */

@@ -3,6 +3,7 @@ import { Policies } from "../../../core/conflicts/policy.ts";
 import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
 import { type NodeId, nodeOfActor, type Region, startOfActor } from "../../../core/kernel/ids.ts";
 import { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
+import { forRestoredRows, type KeptKey } from "../../../replica/encryption/kept-keys.ts";
 import { Replica } from "../../../replica/replica.ts";
 import { isAuxRow, recordOfAuxRow } from "../../../replica/rows/aux-rows.ts";
 import { ReplicaSet } from "../../../replica/types/replica-set.ts";
@@ -173,7 +174,7 @@ async function fillRows<T>(
 function settingsOf({ bucketKeys }: Plan, sinceMs: number, withoutSecrets: boolean): Commit["settings"] {
   const settings = [{ name: "countsSince", value: String(sinceMs) }];
   if (bucketKeys === null) return settings;
-  const keys = JSON.parse(bucketKeys) as readonly object[];
+  const keys = (JSON.parse(bucketKeys) as readonly KeptKey[]).map(forRestoredRows);
   const kept = withoutSecrets ? keys.map((key) => ({ ...key, wrapped: null })) : keys;
   return [...settings, { name: "bucket.keys", value: JSON.stringify(kept) }];
 }

@@ -1,6 +1,7 @@
 import { decodeEntry } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { nodeOfActor } from "../../../core/kernel/ids.ts";
+import { DEFAULT_KEY, hasDerivedKey } from "../../../core/metadata/default-key.ts";
 import { decodeStateTransfer } from "../../../core/metadata/state-transfer.ts";
 import { LAYOUT } from "../../../replica/replica.ts";
 import { makeConfig } from "../../../runtime/config/config.ts";
@@ -211,7 +212,9 @@ function keysToRead({ wrappingKeys }: Env): Pick<Env, "wrappingKeys"> {
 function onlyKeyOf(plan: Plan, bucket: string): Plan {
   const own = [...plan.newest.bucketKeys].filter(([name]) => name === bucket);
   const keys = JSON.parse(plan.bucketKeys ?? "[]") as readonly { readonly bucket: string }[];
-  const known = keys.map((key) => (key.bucket === bucket ? key : { ...key, wrapped: null }));
+  const { defaultKey: _, ...withoutDefault } = plan.newest;
+  const [needed, newest] = hasDerivedKey(plan.newest, bucket) ? [DEFAULT_KEY, plan.newest] : [bucket, withoutDefault];
+  const known = keys.map((key) => (key.bucket === needed ? key : { ...key, wrapped: null }));
   const { archive, chain, atMs, salt, hasChunks = false } = plan;
   const state = { ...plan.state, tables: new Map(), texts: new Map() };
   return {
@@ -223,7 +226,7 @@ function onlyKeyOf(plan: Plan, bucket: string): Plan {
     hasChunks,
     // The node that shows the records has them in its own store, also those of a shard.
     layout: { ...plan.layout, leafBits: LAYOUT.leafBits },
-    newest: { ...plan.newest, bucketKeys: new Map(own) },
+    newest: { ...newest, bucketKeys: new Map(own) },
     bucketKeys: known.length === 0 ? null : JSON.stringify(known),
   };
 }
