@@ -36,4 +36,5 @@ export const CALLS_ABOUT_HOMES: readonly (readonly [route: string, path: string,
   ["post /v1/buckets/{bucket}/drop", "/v1/buckets/b/drop"],
   ["delete /v1/buckets/{bucket}/drop", "/v1/buckets/b/drop"],
   ["get /v1/buckets/{bucket}/drop", "/v1/buckets/b/drop"],
+  ["put /v1/default-key", "/v1/default-key"],
 ];

@@ -167,6 +167,7 @@ export const ROUTES: readonly string[] = [
   "put /v1/buckets/{bucket}/key",
   "put /v1/config/autopilot",
   "put /v1/config/texts/{id}",
+  "put /v1/default-key",
   "put /v1/dev/network",
   "put /v1/documents/{bucket}/{key}",
   "put /v1/issuers/{id}",

@@ -36,7 +36,7 @@ import {
   removeSchema,
   setPolicySchema,
 } from "./handler/schemas.ts";
-import { destroyBucketKey, getBucketKey, putBucketKey } from "./security/bucket-keys.ts";
+import { destroyBucketKey, getBucketKey, putBucketKey, putDefaultKey } from "./security/bucket-keys.ts";
 import { invite } from "./security/invite.ts";
 import { createToken, listTokens, revokeToken } from "./security/join-tokens.ts";
 
@@ -462,7 +462,7 @@ function bucketKeyRoutes(api: Api): Route[] {
       id: "putBucketKey",
       right: "admin",
       response: "config.bucketKey",
-      answers: { 200: nodes, 400: "`no-bucket-key`", 410: "`key-destroyed`", ...REFUSED },
+      answers: { 200: nodes, 400: "`no-bucket-key`", 409: "`derived-key`", 410: "`key-destroyed`", ...REFUSED },
     },
     {
       ...change(
@@ -475,7 +475,21 @@ function bucketKeyRoutes(api: Api): Route[] {
       right: "admin",
       response: "config.destroyedKey",
       query: ["timeoutMs", "dryRun"],
-      answers: { 200: nodes, 409: "`wrong-key`: it isn't encrypted", ...REFUSED },
+      answers: { 200: nodes, 409: "`wrong-key`: it isn't encrypted; `derived-key`", ...REFUSED },
+    },
+    {
+      ...change("put", "/v1/default-key", "Encrypts all new buckets for good, or wraps the default key anew", (call) =>
+        putDefaultKey(api, call),
+      ),
+      id: "putDefaultKey",
+      right: "admin",
+      response: "config.defaultKey",
+      answers: {
+        200: "all members encrypt new buckets",
+        400: "`no-bucket-key`",
+        409: "`table-full`: too many buckets exist",
+        ...REFUSED,
+      },
     },
   ];
 }

@@ -42,6 +42,7 @@ export const config = z
         texts: z.record(z.string(), tree).optional(),
         keys: z.record(z.string(), tree),
         bucketKeys: z.record(z.string(), tree),
+        defaultKey: z.object({ plainBuckets: z.array(z.string()) }).optional(),
         autopilot,
         security: tree.optional(),
       })
@@ -111,6 +112,12 @@ export const bucketKey = z
     ),
   })
   .openapi("BucketKey");
+export const defaultKey = z
+  .object({
+    plainBuckets: z.array(z.string()).openapi({ description: "The buckets that stay in plain text." }),
+    nodes: bucketKey.shape.nodes,
+  })
+  .openapi("DefaultKey");
 const lostWithKey = z.object({ bucket: z.string(), dryRun: z.boolean(), records: count }).openapi("LostWithKey");
 export const destroyedKey = z.union([bucketKey, lostWithKey]);
 
