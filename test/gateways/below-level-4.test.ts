@@ -29,6 +29,7 @@ it("no bucket of a gateway gets a home, by a move or by a prefix", () =>
     expect(newestState(c).featureLevel).toBe(3);
     await setHome(c, "eu", { buckets: ["b"], regions: { eu: 1 }, shards: 1 });
     const us = clientAt(c, "us");
+    expect((await us("PUT /v1/default-key")).json.type).toBe("level-not-final");
     const refusal = { status: 409, json: { type: "gateway-bucket" } };
     for (const bucket of GATEWAY_BUCKETS.keys()) {
       expect(await us(`POST /v1/buckets/${bucket}/move`, { to: "eu" })).toMatchObject(refusal);

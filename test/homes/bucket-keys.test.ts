@@ -1,4 +1,3 @@
-import { gunzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { allShards, type Shard } from "../../src/cluster/placement/shard-map.ts";
 import { present } from "../../src/core/kernel/assert.ts";
@@ -7,6 +6,7 @@ import type { SimCluster } from "../sim/cluster.ts";
 import { foldersAt, holdersNow, newestState, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";
 import { everywhere, get, put, said } from "../sim/scenarios/kit.ts";
 import { all, archiveIn, backUpNow, Restorer, withBackups } from "./backups-kit.ts";
+import { placesWith } from "./plain-text.ts";
 
 const EU = { buckets: ["b"], regions: { eu: 2 }, shards: 1 };
 const SECRET = "a secret value";
@@ -46,23 +46,6 @@ async function onKey(c: SimCluster, method: string, query = ""): Promise<[number
   return [response.status, JSON.parse(await response.text())];
 }
 
-function hasSecret(value: unknown): boolean {
-  if (value instanceof Uint8Array) return Buffer.from(value).includes(SECRET);
-  if (value instanceof Map || value instanceof Set) return [...value].some(hasSecret);
-  return typeof value === "object" && value !== null && Object.values(value).some(hasSecret);
-}
-
-/** The stores and the files of backups in which the secret can be read. */
-function leaks(c: SimCluster): string[] {
-  const stores = c.names.flatMap((node) =>
-    ["/data", ...foldersAt(c, node).map((name) => `/data/shards/${name}`)]
-      .filter((folder) => hasSecret(c.member(node).node?.disk.snapshot(folder)))
-      .map((folder) => `${node} ${folder}`),
-  );
-  const files = [...c.kernel.places.values()].flatMap((place) => [...place]);
-  return [...stores, ...files.filter(([, { bytes }]) => hasSecret(gunzipSync(bytes))).map(([name]) => name)];
-}
-
 function sceneOf(c: SimCluster): { readonly shard: Shard; readonly holds: readonly string[]; readonly spare: string } {
   const shard = present(allShards(newestState(c))[0], "the home has one");
   const { holds } = holdersNow(c, shard);
@@ -97,10 +80,10 @@ describe("an encrypted bucket in a home", () => {
       await settled(c);
       expect(await everywhere(c, "k")).toEqual(c.names.map(() => SECRET));
       await backUpNow(c, "us1");
-      expect(leaks(c)).toEqual([]);
+      expect(placesWith(c, SECRET)).toEqual([]);
       // The search finds a value that isn't encrypted.
       await sendJson(c, "us1", "PUT", "/v1/kv/b2/k?w=all", SECRET);
-      expect(leaks(c)).toHaveLength(2);
+      expect(placesWith(c, SECRET)).toHaveLength(2);
     }));
 
   it("is lost with its key at any node and in older backups, and no node inside keeps the wrapping key", () =>

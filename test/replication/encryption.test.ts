@@ -41,7 +41,7 @@ class SealedCluster extends ReplicaCluster {
     const onChange = (listener: () => void): void => void this.listeners.set(name, listener);
     const bucketKeys = this.agreed.get(name) ?? new Map<string, AgreedKey>();
     this.agreed.set(name, bucketKeys);
-    this.keys.get(name)?.serve(member.replica, { state: { bucketKeys }, onChange });
+    this.keys.get(name)?.serve(member.replica, { state: { bucketKeys }, onChange, keep: async () => true });
     return member;
   }
 

@@ -6,6 +6,7 @@ import { unreachedNodes } from "../framework/node-discovery.ts";
 import { formatCount } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { bucketPath, createCommand, listAllCommand, setCommand } from "./bucket-settings.ts";
+import { showDefaultKey } from "./default-key.ts";
 
 // `starling bucket`, with the subcommands that encrypt a bucket, destroy its key or drop it. A drop runs in the cluster, so the command
 // polls for its end.
@@ -16,6 +17,10 @@ const PLAIN_IS_LEFT = "its log has older values in plain text: see docs/operate/
 
 interface ReasonOption {
   readonly reason?: string;
+}
+
+interface KeyOptions extends ReasonOption {
+  readonly allNew?: boolean;
 }
 
 /** `starling bucket`: settings of buckets, and the keys that encrypt their values on disk. */
@@ -35,7 +40,7 @@ export function bucketCommand(): Command {
 function listCommand(): Command {
   const command = new Command("ls")
     .description(
-      "list only encrypted buckets, also those whose key was destroyed; for one bucket, show the state of each node",
+      "list the buckets with a key of their own, and those that stay plain if all new ones are encrypted; for one bucket, show the state of each node",
     )
     .argument("[bucket]")
     .action(async (bucket: string | undefined, _options, self: Command) => {
@@ -47,11 +52,12 @@ function listCommand(): Command {
       }
       const { config } = await client.get("/v1/config");
       const buckets = Object.entries(config.bucketKeys).map(([name, { state }]) => ({ bucket: name, state }));
-      out.result({ buckets }, () =>
-        out.table(
-          ["bucket", "key"],
-          buckets.map((one) => [one.bucket, String(one.state)]),
-        ),
+      const { defaultKey } = config;
+      const others = defaultKey
+        ? [...defaultKey.plainBuckets.map((name) => [name, "plain"]), ["* (all others)", "encrypted"]]
+        : [];
+      out.result({ buckets, ...(defaultKey && { defaultKey }) }, () =>
+        out.table(["bucket", "key"], [...buckets.map((one) => [one.bucket, String(one.state)]), ...others]),
       );
     });
   return withExamples(command, ["all of them", "bucket ls"], ["node by node", "bucket ls patients"]);
@@ -62,28 +68,58 @@ function encryptCommand(): Command {
     .description(
       "encrypt a bucket's values with the bucket's own key; first add its line to security.key_file on every node",
     )
-    .argument("<bucket>")
+    .argument("[bucket]")
+    .option(
+      "--all-new",
+      "encrypt all buckets that don't exist yet, by the line `* KEY`. They can have no SQL table and no key of their own. This can't be undone",
+    )
     .option("--reason <text>", "the reason for the change, which is stored with it")
-    .action(async (bucket: string, options: ReasonOption, self: Command) => {
+    .action(async (bucket: string | undefined, options: KeyOptions, self: Command) => {
       const context = contextOf(self);
+      mustNameOneKey(bucket, options);
+      if (bucket === undefined) return putDefaultKey(context, options);
       show(context, await put(context, bucket, options));
     });
-  return withExamples(command, ["once every node has the line in security.key_file", "bucket encrypt patients"]);
+  return withExamples(
+    command,
+    ["once every node has the line in security.key_file", "bucket encrypt patients"],
+    ["also those that S3's clients create", "bucket encrypt --all-new"],
+  );
 }
 
 function rewrapCommand(): Command {
   const command = new Command("rewrap")
     .description("use the newest line for this bucket in security.key_file; you can then remove the older lines")
-    .argument("<bucket>")
+    .argument("[bucket]")
+    .option("--all-new", "wrap the default key, by the newest line `* KEY`")
     .option("--reason <text>", "the reason for the change, which is stored with it")
-    .action(async (bucket: string, options: ReasonOption, self: Command) => {
+    .action(async (bucket: string | undefined, options: KeyOptions, self: Command) => {
       const context = contextOf(self);
+      mustNameOneKey(bucket, options);
+      if (bucket === undefined) {
+        const { config } = await context.client.get("/v1/config");
+        if (!config.defaultKey)
+          throw new CliError(EXIT.failed, "new buckets are not encrypted: see starling bucket encrypt --help");
+        return putDefaultKey(context, options);
+      }
       const { nodes } = await context.client.get(pathOf(bucket));
       if (nodes[0]?.state !== "encrypted")
         throw new CliError(EXIT.failed, `bucket ${bucket} is not encrypted: see starling bucket ls`);
       show(context, await put(context, bucket, options));
     });
   return withExamples(command, ["after you have added the new line on every node", "bucket rewrap patients"]);
+}
+
+function mustNameOneKey(bucket: string | undefined, { allNew = false }: KeyOptions): void {
+  if (allNew === (bucket !== undefined)) throw new CliError(EXIT.usage, "give either a bucket or --all-new");
+}
+
+async function putDefaultKey(context: Context, options: ReasonOption): Promise<void> {
+  const answer = await context.client.json("PUT", "/v1/default-key", undefined, { headers: writeHeaders(options) });
+  context.out.result(answer, () => {
+    showNodes(context, "new buckets", answer.nodes);
+    showDefaultKey(context, answer);
+  });
 }
 
 interface DestroyOptions extends ReasonOption {
@@ -206,15 +242,17 @@ function pathOf(bucket: string): `/v1/buckets/${string}/key` {
   return `/v1/buckets/${encodeURIComponent(bucket)}/key`;
 }
 
-function show({ out }: Context, answer: KeyAnswer): void {
-  out.result(answer, () =>
-    out.table(
-      ["node", "bucket", "to do"],
-      answer.nodes.map(({ node, state, keyIsLeft, plainIsLeft }) => [
-        node,
-        state,
-        keyIsLeft ?? (plainIsLeft && state !== "encrypting" ? PLAIN_IS_LEFT : ""),
-      ]),
-    ),
+function show(context: Context, answer: KeyAnswer): void {
+  context.out.result(answer, () => showNodes(context, "bucket", answer.nodes));
+}
+
+function showNodes({ out }: Context, subject: string, nodes: KeyAnswer["nodes"]): void {
+  out.table(
+    ["node", subject, "to do"],
+    nodes.map(({ node, state, keyIsLeft, plainIsLeft }) => [
+      node,
+      state,
+      keyIsLeft ?? (plainIsLeft && state !== "encrypting" ? PLAIN_IS_LEFT : ""),
+    ]),
   );
 }

@@ -12,7 +12,15 @@ import { countWithin } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
-import { asRefusal, homesLeftOut, noteMissing, type Refusal, shardsOfPrefix, stateNow } from "../router/fan-out.ts";
+import {
+  asRefusal,
+  homesLeftOut,
+  noteMissing,
+  type Refusal,
+  shardsMissing,
+  shardsOfPrefix,
+  stateNow,
+} from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
@@ -132,6 +140,19 @@ export async function countEverywhere({ everywhere }: Router, { caller }: Contex
   await mustBeReadable(everywhere);
   const counts = (await countsIn(everywhere.replica)).filter(([bucket]) => caller.may("read", bucket));
   return { records: sorted(counts), missing: new Map(), leftOut: [] };
+}
+
+/** The names of all buckets with records, also in homes that this node may not serve. Callers check rights. Throws 503 if a shard is
+ *  missing. */
+export async function namesOfBuckets(router: Router): Promise<string[]> {
+  const { everywhere } = router;
+  await mustBeReadable(everywhere);
+  if (!stateWithHomes(everywhere)) return (await countsIn(everywhere.replica)).map(([bucket]) => bucket);
+  return readUnmoved(router, async () => {
+    const { records, missing } = await sumShards(router, [EVERYWHERE, ...allShards(stateNow(router))], () => true);
+    if (missing.size > 0) throw shardsMissing(missing);
+    return [...records.keys()];
+  });
 }
 
 /** The records of one bucket that the caller's rules cover. */

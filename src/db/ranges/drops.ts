@@ -1,5 +1,7 @@
 import type { DropSurvey } from "../../cluster/placement/buckets/drops.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { isEncrypted } from "../../core/metadata/default-key.ts";
+import { withoutExemption } from "../../core/metadata/default-key-commands.ts";
 import { type Drop, dropOf, type EndedDrop } from "../../core/metadata/drops.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
 import { type LocalShard, stateOf } from "../local-shard.ts";
@@ -71,10 +73,13 @@ function membersAway(away: DropSurvey["away"]): ProblemError {
 }
 
 /** What belongs to the bucket's name, and applies to a later bucket of that name too. */
-export function keptOf({ bucketKeys, policies, pins, tables }: ControlState, bucket: string): string[] {
+export function keptOf(state: ControlState, bucket: string): string[] {
+  const { defaultKey, policies, pins, tables } = state;
+  const hasKey = isEncrypted(withoutExemption(state, bucket), bucket);
   const hasPolicy = [...policies.values()].some((one) => one.bucket === bucket && one.policy !== null);
   return [
-    ...(bucketKeys.has(bucket) ? ["key"] : []),
+    ...(hasKey ? ["key"] : []),
+    ...(defaultKey && !hasKey ? ["storage in plain text"] : []),
     ...(hasPolicy ? ["policy"] : []),
     ...(pins.has(bucket) ? ["pin"] : []),
     ...sorted(tables).flatMap(({ table, declaration }) => (declaration.bucket === bucket ? [`table ${table}`] : [])),

@@ -1,25 +1,22 @@
 import { InputError, present } from "../../core/kernel/assert.ts";
+import { DEFAULT_KEY } from "../../core/metadata/default-key.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store, StoredRow } from "../../storage/store.ts";
 import { StoreFailedError } from "../../storage/store.ts";
 import type { Replica } from "../replica.ts";
 import { isTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import { hasOldValues, type OldValues, sealOldRows } from "./backfill.ts";
+import type { OldValues } from "./backfill.ts";
 import { EncryptedStore } from "./encrypted-store.ts";
 import { isSealed, kindOfEntry, kindOfRow, open } from "./envelope.ts";
+import { backfill, type KeptKey, plainIsLeftIn, updated } from "./kept-keys.ts";
 import { type Among, KeyRpc, type KeyState, type KeyStateOf } from "./key-rpc.ts";
-import { type AgreedKey, KeyWrapping, noKey } from "./key-wrapping.ts";
+import { type AgreedKey, countKeys, KeyWrapping, noKey } from "./key-wrapping.ts";
 import { Keyring } from "./keyring.ts";
 
 // The life cycle of the buckets' data keys in one replica, from agreement to destruction.
 
 export type { AgreedKey, Among, KeyStateOf };
-
-/** A key as a node saves it. `plainIsLeft` is absent while old rows are being sealed. */
-interface KeptKey extends AgreedKey {
-  readonly plainIsLeft?: boolean;
-}
 
 const SAVED = "bucket.keys";
 const AGAIN_MS = 1_000;
@@ -27,10 +24,12 @@ const AGAIN_MS = 1_000;
 const PAUSE_MS = 5;
 const STEPS: readonly KeyState["state"][] = ["plain", "encrypting", "encrypted", "destroyed"];
 
-/** Tells a node which keys were agreed on. */
+/** Tells a node which keys were agreed on. The default key is among them. */
 export interface Agreement {
   readonly state: { readonly bucketKeys: ReadonlyMap<string, AgreedKey> } | null;
   onChange(listener: () => void): unknown;
+  /** Saves the agreed state for the next start. Resolves with false if there is no room. */
+  keep(): Promise<boolean>;
 }
 
 type Host = Pick<Replica, "peerListener" | "owners" | "readiness" | "followerRpc" | "remember" | "alone">;
@@ -54,6 +53,8 @@ export class BucketKeys {
   #agreement: Agreement | null = null;
   #questions: KeyRpc | null = null;
   #isStopped = false;
+  /** The wrapped default key, once it is on disk and in use. */
+  #savedDefault: string | null = null;
   #following: Promise<void> = Promise.resolve();
   #next: readonly AgreedKey[] | null = null;
   /** The keys of this node's other replicas. The node's answers about a bucket cover them, too. */
@@ -95,8 +96,8 @@ export class BucketKeys {
     this.#replica = replica;
     this.#agreement = plane;
     replica.owners.destroyed = new Set(this.#ended.keys());
-    replica.owners.keys.here = this.#known.size;
-    replica.peerListener.agreedKeys = () => plane.state?.bucketKeys.size ?? 0;
+    replica.owners.keys.here = countKeys(this.#known.values());
+    replica.peerListener.agreedKeys = () => countKeys(plane.state?.bucketKeys.values() ?? []);
     // The first holders of a new shard have no peer yet that tells them of keys, and must not store a value in plain text meanwhile.
     replica.owners.keys.told(replica.peerListener.mine.node, replica.peerListener.agreedKeys());
     this.#questions = new KeyRpc(replica, this.#wrapping, (bucket) => this.#stateAtNode(bucket));
@@ -126,7 +127,14 @@ export class BucketKeys {
       const dataKey = await this.#wrapping.unwrap(key);
       if (dataKey) this.#keyring.hold(key.bucket, dataKey);
       else this.#forget(key.bucket);
+      this.#deriveIfDefault(key);
     }
+  }
+
+  #deriveIfDefault({ exempt, wrapped }: AgreedKey): void {
+    if (!exempt) return;
+    this.#keyring.deriveExcept(exempt);
+    this.#savedDefault = wrapped;
   }
 
   #forget(bucket: string): void {
@@ -143,7 +151,7 @@ export class BucketKeys {
       const next = this.#next ?? [];
       this.#next = null;
       for (const key of next) await this.#take(key);
-      if (this.#replica) this.#replica.owners.keys.here = this.#known.size;
+      if (this.#replica) this.#replica.owners.keys.here = countKeys(this.#known.values());
     });
     this.#following.catch((error: unknown) => {
       if (this.#isStopped) return;
@@ -155,16 +163,29 @@ export class BucketKeys {
 
   async #take(key: AgreedKey): Promise<void> {
     const { bucket, wrapped } = key;
-    const isKnown = this.#known.get(bucket)?.wrapped === wrapped;
+    const kept = this.#known.get(bucket);
+    // The agreed state may be older than this replica's disk, and rows that were sealed must stay readable.
+    if ((key.revision ?? 0) < (kept?.revision ?? 0)) return;
+    const isKnown = kept?.wrapped === wrapped;
+    if (isKnown && key.revision !== kept.revision) return this.#adopt(key, null);
     if (isKnown && (wrapped !== null || this.#tidied.has(bucket))) return;
     const dataKey = isKnown ? null : await this.#wrapping.unwrap(key);
     if (dataKey === null) this.#forget(bucket);
     if (this.#replica) this.#replica.owners.destroyed = new Set(this.#ended.keys());
-    // What is sealed must be read after the next start.
-    if (!isKnown) await this.#keep({ ...this.#known.get(bucket), ...key });
-    if (dataKey) this.#keyring.hold(bucket, dataKey);
-    void this.#sealOld(bucket);
+    if (!isKnown) await this.#adopt(key, dataKey);
     if (wrapped === null) await this.#destroyWrapping(bucket);
+  }
+
+  /** @param dataKey null if there is no new one to hold */
+  async #adopt(key: AgreedKey, dataKey: Uint8Array | null): Promise<void> {
+    const { bucket } = key;
+    // With an older state, the next start would store objects in plain text, or ask for a wrapping key that is gone.
+    while (!(await this.#agreement?.keep())) await this.#pause(AGAIN_MS);
+    // What is sealed must be read after the next start.
+    await this.#keep(updated(this.#known.get(bucket), key));
+    if (dataKey) this.#keyring.hold(bucket, dataKey);
+    this.#deriveIfDefault(key);
+    void this.#sealOld(bucket);
   }
 
   async #keep(key: KeptKey): Promise<void> {
@@ -182,20 +203,25 @@ export class BucketKeys {
 
   /** Seals what was written before the bucket had a key. If this ends early, it goes on after the next start. */
   async #sealOld(bucket: string): Promise<void> {
-    const [replica, stores] = [this.#replica, this.#stores];
-    if (!replica || !stores || this.#looking.has(bucket) || this.#known.get(bucket)?.plainIsLeft !== undefined) return;
-    this.#looking.add(bucket);
-    const old = { ...stores, alone: replica.alone.bind(replica), pause: () => this.#pause(PAUSE_MS) };
+    const [replica, stores, key] = [this.#replica, this.#stores, this.#known.get(bucket)];
+    const work = `${bucket} ${key?.revision}`;
+    if (!replica || !stores || !key || this.#looking.has(work) || plainIsLeftIn(key, bucket) !== undefined) return;
+    this.#looking.add(work);
+    // The work for a later revision of the key includes this one.
+    const isOutdated = (): boolean => this.#known.get(bucket)?.revision !== key.revision;
+    const pause = async (): Promise<void> => {
+      await this.#pause(PAUSE_MS);
+      if (isOutdated()) throw new Unavailable("stopping", "the key has a later revision");
+    };
     try {
-      const plainIsLeft = (await sealOldRows(old, bucket)) || (await hasOldValues(old, bucket));
-      const key = this.#known.get(bucket);
-      if (key) await this.#keep({ ...key, plainIsLeft });
+      const progress = await backfill({ ...stores, alone: replica.alone.bind(replica), pause }, key);
+      if (!isOutdated()) await this.#keep({ ...key, ...this.#known.get(bucket), ...progress });
     } catch (error) {
       if (this.#isStopped) return;
       if (!isTransient(error)) throw error;
-      this.#env.log.warn("bucket.not-sealed-yet", { bucket, reason: String(error) });
+      if (!isOutdated()) this.#env.log.warn("bucket.not-sealed-yet", { bucket, reason: String(error) });
     } finally {
-      this.#looking.delete(bucket);
+      this.#looking.delete(work);
     }
   }
 
@@ -234,9 +260,12 @@ export class BucketKeys {
   /** A node is only as far as the last of its replicas that need the key. */
   async #stateAtNode(bucket: string): Promise<KeyState> {
     if (this.#ended.get(bucket)) await this.#destroyWrapping(bucket); // somebody may have seen to it
-    const needing = [this, ...this.ofShards()].filter((one) => one.#agreement?.state?.bucketKeys.has(bucket));
+    const name = this.#keyring.nameOfKey(bucket);
+    const needing = [this, ...this.ofShards()].filter((one) => one.#agreement?.state?.bucketKeys.has(name));
     const states = (needing.length > 0 ? needing : [this]).map((one) => one.#stateOf(bucket));
+    const saved = bucket === DEFAULT_KEY ? this.#savedDefault : null;
     return {
+      ...(saved !== null && needing.every((one) => one.#savedDefault === saved) && { saved }),
       state: STEPS.find((step) => states.some(({ state }) => state === step)) ?? "plain",
       keyIsLeft: this.#ended.get(bucket) ?? null,
       plainIsLeft: states.some(({ plainIsLeft }) => plainIsLeft),
@@ -244,7 +273,8 @@ export class BucketKeys {
   }
 
   #stateOf(bucket: string): Omit<KeyState, "keyIsLeft"> {
-    const plainIsLeft = this.#known.get(bucket)?.plainIsLeft;
+    const key = this.#known.get(this.#keyring.nameOfKey(bucket));
+    const plainIsLeft = key && plainIsLeftIn(key, bucket);
     const sealed = plainIsLeft === undefined ? "encrypting" : "encrypted";
     const state = this.#ended.has(bucket) ? "destroyed" : this.#keyring.has(bucket) ? sealed : "plain";
     return { state, plainIsLeft: plainIsLeft ?? state !== "plain" };

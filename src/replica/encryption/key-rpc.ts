@@ -4,7 +4,7 @@ import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import type { Replica } from "../replica.ts";
 import { bucketKeyBody, bucketKeyReply, type KeyResponse } from "../sync/messages.ts";
-import type { AgreedKey, KeyWrapping, Wrapped } from "./key-wrapping.ts";
+import { type AgreedKey, type KeyWrapping, subjectOf, type Wrapped } from "./key-wrapping.ts";
 
 // RPC between nodes about bucket keys, so that one node can tell how far all of them have encrypted a bucket.
 
@@ -16,6 +16,8 @@ export interface KeyState {
   readonly keyIsLeft: string | null;
   /** True if the node's log or journal had values from before the bucket was encrypted. */
   readonly plainIsLeft: boolean;
+  /** Only for the default key: the wrapped form with which all replicas of the node would start. Absent while they differ. */
+  readonly saved?: string;
 }
 
 export interface KeyStateOf extends Omit<KeyState, "state"> {
@@ -145,6 +147,6 @@ function lacking(nodes: readonly string[], bucket: string, among: Among): InputE
   const all = among === null ? "all nodes" : "all nodes that may hold the bucket";
   return new InputError(
     "no-bucket-key",
-    `${nodes.join(", ")} can't be reached, or has not the same key for bucket ${bucket}: ${all} need it first`,
+    `${nodes.join(", ")} can't be reached, or has not the same key for ${subjectOf(bucket)}: ${all} need it first`,
   );
 }

@@ -1,17 +1,26 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, fromBase64, toBase64, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { DEFAULT_KEY } from "../../core/metadata/default-key.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { DATA_KEY_BYTES } from "./keyring.ts";
 
 // Envelope encryption: a bucket's data key is stored and sent only wrapped, by a key that lies outside the data directory.
 
-/** A bucket's key, as all nodes have it. */
+/** A bucket's key or the default key, as all nodes have it. */
 export interface AgreedKey {
   readonly bucket: string;
   /** SHA-256 of the key, hex. */
   readonly fingerprint: string;
   /** The wrapped key in base64; null if it was destroyed. */
   readonly wrapped: string | null;
+  /** Only the default key has these two (core/metadata/default-key.ts). */
+  readonly exempt?: readonly string[];
+  readonly revision?: number;
+}
+
+/** The number that peers compare to see who lacks a key. Each revision of the default key counts, because it encrypts one more bucket. */
+export function countKeys(keys: Iterable<AgreedKey>): number {
+  return [...keys].reduce((sum, { revision = 1 }) => sum + revision, 0);
 }
 
 /** A wrapped key, and the fingerprint of the wrapping key that opens it. */
@@ -34,6 +43,8 @@ export class KeyWrapping {
   async unwrap({ bucket, wrapped, fingerprint }: AgreedKey): Promise<Uint8Array | null> {
     if (wrapped === null) return null;
     const found = await this.#find(bucket);
+    // A node that went on without the default key would drop the values of all new buckets.
+    if (found === "destroyed" && bucket === DEFAULT_KEY) throw noKey(bucket, "its line says that it is destroyed");
     if (found === "destroyed") return null;
     for (const key of found) {
       const dataKey = this.#env.aead.open(key, fromBase64(wrapped), aboutKey(bucket));
@@ -78,9 +89,15 @@ function aboutKey(bucket: string): Uint8Array {
   return utf8(`key of ${bucket}`);
 }
 
+/** What a key is for, in a message. */
+export function subjectOf(bucket: string): string {
+  return bucket === DEFAULT_KEY ? `new buckets (${DEFAULT_KEY})` : `bucket ${bucket}`;
+}
+
 export function noKey(bucket: string, why: string): InputError {
+  const line = bucket === DEFAULT_KEY ? `"${DEFAULT_KEY} KEY"` : "with the bucket and its key";
   return new InputError(
     "no-bucket-key",
-    `this node has no key for bucket ${bucket}: ${why}. Add a line with the bucket and its key to the file that security.key_file names, the same on all nodes`,
+    `this node has no key for ${subjectOf(bucket)}: ${why}. Add a line ${line} to the file that security.key_file names, the same on all nodes`,
   );
 }

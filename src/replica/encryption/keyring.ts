@@ -1,5 +1,6 @@
 import { concatBytes, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
+import { DEFAULT_KEY, isCovered } from "../../core/metadata/default-key.ts";
 import type { Env } from "../../runtime/env/env.ts";
 
 // Authenticated encryption with the unwrapped data keys, which never reach the disk.
@@ -24,7 +25,9 @@ export class Keyring {
   readonly #env: Pick<Env, "aead" | "sha256" | "secretBytes">;
   /** Null: the key was destroyed. */
   readonly #keys = new Map<string, Uint8Array | null>();
-  readonly #writing = new Map<string, Subkey>();
+  /** The buckets whose keys don't derive from the default key; null if there is no such key. */
+  #exempt: readonly string[] | null = null;
+  readonly #writing = new LruMap<string, Subkey>(SUBKEYS_MAX);
   readonly #subkeys = new LruMap<string, Uint8Array>(SUBKEYS_MAX);
 
   constructor(env: Pick<Env, "aead" | "sha256" | "secretBytes">) {
@@ -36,12 +39,22 @@ export class Keyring {
     return this.#keys.size === 0;
   }
 
+  /** The name under which the bucket's key is held, if it has one. */
+  nameOfKey(bucket: string): string {
+    return this.#exempt !== null && isCovered(this.#exempt, bucket) ? DEFAULT_KEY : bucket;
+  }
+
+  /** From now on, all other buckets have keys that derive from the one that is held as `DEFAULT_KEY`. */
+  deriveExcept(exempt: readonly string[]): void {
+    this.#exempt = exempt;
+  }
+
   has(bucket: string): boolean {
-    return this.#keys.has(bucket);
+    return this.#keys.has(this.nameOfKey(bucket));
   }
 
   isDestroyed(bucket: string): boolean {
-    return this.#keys.get(bucket) === null;
+    return this.#keys.get(this.nameOfKey(bucket)) === null;
   }
 
   hold(bucket: string, dataKey: Uint8Array): void {
@@ -57,13 +70,13 @@ export class Keyring {
 
   /** Null if the key was destroyed. */
   seal(bucket: string, about: string, plain: Uint8Array): Uint8Array | null {
-    const dataKey = this.#keys.get(bucket);
+    const dataKey = this.#keys.get(this.nameOfKey(bucket));
     if (!dataKey) return null;
     let subkey = this.#writing.get(bucket);
     if (!subkey || subkey.messages >= MESSAGES_MAX) {
       const salt = this.#env.secretBytes(SALT_BYTES);
-      subkey = { salt, key: this.#derive(dataKey, salt), messages: 0 };
-      this.#writing.set(bucket, subkey);
+      subkey = { salt, key: this.#subkeyOf(bucket, dataKey, salt), messages: 0 };
+      this.#writing.set(bucket, subkey, 1);
     }
     subkey.messages += 1;
     return concatBytes([subkey.salt, this.#env.aead.seal(subkey.key, plain, utf8(about))]);
@@ -71,16 +84,21 @@ export class Keyring {
 
   /** Null if the key was destroyed, or if these bytes were sealed with another key, or as being about something else. */
   open(bucket: string, about: string, sealed: Uint8Array): Uint8Array | null {
-    const dataKey = this.#keys.get(bucket);
+    const dataKey = this.#keys.get(this.nameOfKey(bucket));
     if (!dataKey || sealed.length < SALT_BYTES) return null;
     const salt = sealed.subarray(0, SALT_BYTES);
     const name = `${bucket} ${toHex(salt)}`;
     let key = this.#subkeys.get(name);
     if (!key) {
-      key = this.#derive(dataKey, salt);
+      key = this.#subkeyOf(bucket, dataKey, salt);
       this.#subkeys.set(name, key, 1);
     }
     return this.#env.aead.open(key, sealed.subarray(SALT_BYTES), utf8(about)) ?? null;
+  }
+
+  #subkeyOf(bucket: string, held: Uint8Array, salt: Uint8Array): Uint8Array {
+    const isDerived = this.nameOfKey(bucket) === DEFAULT_KEY;
+    return this.#derive(isDerived ? this.#derive(held, utf8(`key of ${bucket}`)) : held, salt);
   }
 
   /** The one-step derivation of NIST SP 800-56C: SHA-256(1 ‖ key ‖ salt). */

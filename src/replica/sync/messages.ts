@@ -142,6 +142,8 @@ export const bucketKeyReply = z.object({
   state: z.enum(["plain", "encrypting", "encrypted", "destroyed"]),
   keyIsLeft: z.string().max(1_000).nullable(),
   plainIsLeft: z.boolean(),
+  /** Only for the default key: the wrapped form that all replicas of the node have on disk. */
+  saved: z.string().max(256).exactOptional(),
   /** Fingerprints of the keys with which the node could wrap the bucket's key. */
   wrapping: z.array(z.string().max(64)).max(64),
 });

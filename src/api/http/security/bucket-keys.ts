@@ -1,14 +1,23 @@
-import { nodesNeedingKey, nodesWithKey } from "../../../cluster/placement/shards/bucket-keys.ts";
+import { defaultKeyOf, nodesNeedingKey, nodesWithKey } from "../../../cluster/placement/shards/bucket-keys.ts";
+import { present } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import {
+  DEFAULT_KEY,
+  DEFAULT_KEY_LEVEL,
+  hasDerivedKey,
+  plainBucketsOf,
+  whyTooMany,
+} from "../../../core/metadata/default-key.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import { namesOfBuckets } from "../../../db/ranges/bucket-counts.ts";
 import { check } from "../../../db/values/validate.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, elsewhere, stateOf, timeoutOf } from "../handler/control.ts";
 
-// The handlers of encryption at rest: they show, make and destroy the key of a bucket.
+// The handlers of encryption at rest: they show, make and destroy the key of a bucket, and make the default key.
 
 /** The first feature level at which buckets can have keys. */
 const KEYS_LEVEL = 2;
@@ -29,6 +38,11 @@ export async function putBucketKey(api: Api, call: HttpRequest, name: string): P
   if (other) return other;
   const bucket = check(bucketName, name, "bad-bucket");
   needsLevel(stateOf(api), KEYS_LEVEL, "encrypted buckets");
+  mustNotBeDerived(
+    api,
+    bucket,
+    "it can't get a key of its own, and `starling bucket rewrap --all-new` wraps the default key anew",
+  );
   const agreed = stateOf(api).bucketKeys.get(bucket);
   if (agreed?.wrapped === null) throw destroyed(bucket);
   const key = await api.bucketKeys.wrap(bucket, agreed, nodesNeedingKey(stateOf(api), bucket));
@@ -44,6 +58,7 @@ export async function destroyBucketKey(api: Api, call: HttpRequest, name: string
   const other = elsewhere(api, call);
   if (other) return other;
   const bucket = check(bucketName, name, "bad-bucket");
+  mustNotBeDerived(api, bucket, "its key can't be destroyed, and `starling bucket drop` deletes its records");
   const agreed = stateOf(api).bucketKeys.get(bucket);
   if (!agreed) throw new ProblemError("wrong-key", `bucket ${bucket} isn't encrypted`, { status: 409 });
   if (flagOf(query, "dryRun")) {
@@ -53,6 +68,56 @@ export async function destroyBucketKey(api: Api, call: HttpRequest, name: string
   const { fingerprint, wrapped } = agreed;
   if (wrapped !== null) await agree(api, call, { kind: "set-bucket-key", bucket, fingerprint, wrapped: null });
   return answer(api, call, bucket, await untilAll(api, call, bucket, "destroyed"));
+}
+
+/** `PUT /v1/default-key`: encrypts all buckets that don't exist yet. If that is on already, the default key is wrapped again. Succeeds only
+ *  if no node can store a plain value of a new bucket any more. */
+export async function putDefaultKey(api: Api, call: HttpRequest): Promise<Response> {
+  checkParameters(parseQuery(call.search), ["timeoutMs"]);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  needsLevel(stateOf(api), DEFAULT_KEY_LEVEL, "keys for all new buckets");
+  const agreed = defaultKeyOf(stateOf(api));
+  const { fingerprint, wrapped } = await api.bucketKeys.wrap(DEFAULT_KEY, agreed);
+  const existing = agreed ? [] : await existingBuckets(api, call);
+  await agree(api, call, {
+    kind: "set-default-key",
+    fingerprint,
+    wrapped: present(wrapped, "it was just wrapped"),
+    existing,
+  });
+  const nodes = await untilAll(api, call, DEFAULT_KEY, "encrypted", wrapped);
+  // A follower takes no writes, and when its link is back, it takes no data before it has the key.
+  const late = nodes.filter(
+    ({ node, state, saved }) => saved !== wrapped && !(state === "unknown" && stateOf(api).followers.has(node)),
+  );
+  if (late.length > 0) {
+    const why = `the cluster has agreed on the key, but ${late.map(({ node }) => node).join(", ")} may not use it yet: ask again`;
+    throw new ProblemError("key-not-everywhere", why, { status: 503 });
+  }
+  return jsonResponse(api, call, {
+    plainBuckets: plainBucketsOf(stateOf(api)),
+    nodes: nodes.map(({ saved: _, ...node }) => node),
+  });
+}
+
+/** The buckets that have records at any member, or settings. */
+async function existingBuckets(api: Api, call: HttpRequest): Promise<string[]> {
+  const missing = await api.db.rows.join({ among: "owners", amount: "all" }, null, timeoutOf(call));
+  if (missing.length > 0)
+    throw new ProblemError("level-not-met", `${missing.join(", ")} may have buckets that this node lacks: ask again`, {
+      status: 503,
+    });
+  const names = [...new Set([...(await namesOfBuckets(api.db.router)), ...stateOf(api).buckets.keys()])];
+  const tooMany = whyTooMany(names);
+  if (tooMany !== null) throw new ProblemError("table-full", tooMany, { status: 409 });
+  return names;
+}
+
+function mustNotBeDerived(api: Api, bucket: string, consequence: string): void {
+  if (!hasDerivedKey(stateOf(api), bucket)) return;
+  const why = `bucket ${bucket} is encrypted like all new buckets, with a key that derives from the default key: ${consequence}`;
+  throw new ProblemError("derived-key", why, { status: 409 });
 }
 
 /** Rejects with `no-bucket-key` if a change of homes would bring an encrypted bucket to a node that can't unwrap its key: that node would
@@ -69,7 +134,7 @@ export async function mustHaveKeysFor(api: Api, next: ControlState): Promise<voi
 
 function statesOf(api: Api, bucket: string): Promise<KeyStateOf[]> {
   const { state } = api.plane;
-  return api.bucketKeys.states(bucket, state && nodesWithKey(state, bucket));
+  return api.bucketKeys.states(bucket, state && bucket !== DEFAULT_KEY ? nodesWithKey(state, bucket) : null);
 }
 
 function destroyed(bucket: string): ProblemError {
@@ -78,18 +143,22 @@ function destroyed(bucket: string): ProblemError {
   });
 }
 
-/** Waits for all nodes. A node that can't be reached learns of the change when it is back; the answer names it. */
+/** Waits for all nodes. A node that can't be reached learns of the change when it is back; the answer names it.
+ *  @param wrapped the default key as they must have saved it */
 async function untilAll(
   api: Api,
   call: HttpRequest,
   bucket: string,
   state: KeyStateOf["state"],
+  wrapped: string | null = null,
 ): Promise<KeyStateOf[]> {
   const { clock, timers } = api.env;
   const untilMs = clock.monotonicMs() + timeoutOf(call);
   for (;;) {
     const states = await statesOf(api, bucket);
-    const isDone = states.every((one) => one.state === state || one.state === "unknown");
+    const isDone = states.every(
+      (one) => (one.state === state && (one.saved ?? null) === wrapped) || one.state === "unknown",
+    );
     if (isDone || clock.monotonicMs() >= untilMs) return states;
     await new Promise<void>((resolve) => {
       timers.after(LOOK_MS, resolve);

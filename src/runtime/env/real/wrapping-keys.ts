@@ -8,7 +8,7 @@ import type { WrappingKeys } from "../env.ts";
 // Loads the key-encryption keys of buckets, which are kept outside the data directory.
 
 /** The source of wrapping keys: a file with a line `BUCKET KEY` for each key, or a command that prints the keys of the bucket
- *  `$STARLING_BUCKET`. */
+ *  `$STARLING_BUCKET`. The default key has `*` in the place of a bucket. */
 export type KeySource = { readonly file: string } | { readonly command: string };
 
 const FILE_BYTES_MAX = 2 ** 20;
