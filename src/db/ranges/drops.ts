@@ -74,11 +74,11 @@ function membersAway(away: DropSurvey["away"]): ProblemError {
 
 /** What belongs to the bucket's name, and applies to a later bucket of that name too. */
 export function keptOf(state: ControlState, bucket: string): string[] {
-  const { defaultKey, policies, pins, tables } = state;
+  const { bucketKeys, defaultKey, policies, pins, tables } = state;
   const hasKey = isEncrypted(withoutExemption(state, bucket), bucket);
   const hasPolicy = [...policies.values()].some((one) => one.bucket === bucket && one.policy !== null);
   return [
-    ...(hasKey ? ["key"] : []),
+    ...(hasKey ? [bucketKeys.has(bucket) ? "key" : "the encryption of new buckets"] : []),
     ...(defaultKey && !hasKey ? ["storage in plain text"] : []),
     ...(hasPolicy ? ["policy"] : []),
     ...(pins.has(bucket) ? ["pin"] : []),
