@@ -42,7 +42,7 @@ const PAGE_KEYS = 500;
 const PAGE_BYTES = 2 ** 20;
 
 /** For reads, and for writes that no client has asked for. */
-const OWN: Context = { caller: new Principal("starling", null), requestId: "gateway", from: "" };
+export const OWN: Context = { caller: new Principal("starling", null), requestId: "gateway", from: "" };
 
 export function contextOf(writer: Writer): Context {
   return writer ? { caller: writer.caller, requestId: writer.id, from: "" } : OWN;
@@ -239,7 +239,7 @@ const PAGE: ShardOp<z.infer<typeof boundedRangeSchema>, RowPage> = {
 
 const levelSchema = z.object({ bucket: z.string(), keys: z.array(z.string()).optional() });
 
-const MEET_LEVEL: ShardOp<z.infer<typeof levelSchema>, null> = {
+export const MEET_LEVEL: ShardOp<z.infer<typeof levelSchema>, null> = {
   name: "rows-meet-level",
   isRead: true,
   codec: jsonCodec(asIs(levelSchema), NOTHING),
@@ -262,7 +262,7 @@ const WRITE_FORM: JsonForm<Write> = {
   decode: (json) => parseBody(writeSchema, json),
 };
 
-const WRITE: ShardOp<Write, null> = {
+export const WRITE: ShardOp<Write, null> = {
   name: "rows-write",
   isRead: false,
   codec: jsonCodec(WRITE_FORM, NOTHING),
