@@ -3,6 +3,7 @@ import { Conflicts } from "./conflicts/conflicts.ts";
 import type { DatabaseDeps } from "./deps.ts";
 import { Documents } from "./documents/documents.ts";
 import { openEverywhere } from "./local-shard.ts";
+import { serveRowFeeds } from "./mirror/row-feed-rpc.ts";
 import { Drops } from "./ranges/drops.ts";
 import { Ranges } from "./ranges/ranges.ts";
 import { Locks } from "./records/locks.ts";
@@ -33,6 +34,7 @@ export interface Database {
 
 export function openDatabase(deps: DatabaseDeps): Database {
   const router = new Router(openEverywhere(deps));
+  serveRowFeeds(router);
   return {
     records: new Records(router),
     ranges: new Ranges(router),

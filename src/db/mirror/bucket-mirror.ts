@@ -1,0 +1,165 @@
+import type { Row } from "../../../crdt/index.ts";
+import { EVERYWHERE, shardsOf } from "../../cluster/placement/shard-map.ts";
+import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
+import { type Home, homeOf, isInside } from "../../core/metadata/homes.ts";
+import type { Semaphore } from "../../storage/mutex.ts";
+import { OWN, type PlainChange } from "../records/routed-rows.ts";
+import { ignoreTransient, Rows, Unavailable, type Writer } from "../records/rows.ts";
+import { asRefusal } from "../router/fan-out.ts";
+import type { Router } from "../router/router.ts";
+import { EverywhereSource } from "./everywhere-source.ts";
+import { HomeSource } from "./home-source.ts";
+import type { Pass, Sink, Source } from "./source.ts";
+
+// Feeds a protocol's in-memory view of a whole bucket, wherever the bucket lives, and through its moves. Nothing is written to this
+// node's disk for that. Callers check rights.
+
+/** Refusals that pass when a move or a failover has ended. Clients of other protocols don't know that they should try again. */
+const PASSING: readonly string[] = ["moved", "bucket-closed", "has-a-home", "no-holder", "not-serving", "store-closed"];
+const PATIENCE_MS = 8_000;
+const AGAIN_MS = 200;
+
+export interface MirrorListener {
+  /** Returns false if the view has nothing of the record now. @param row null if the record is gone */
+  take(key: string, row: Row | null): boolean;
+  /** The view can't be kept up to date now, and `whole` rejects. */
+  lost(): void;
+}
+
+/** It begins with the first call of `whole`. */
+export class BucketMirror {
+  readonly #router: Router;
+  readonly #bucket: string;
+  readonly #listener: MirrorListener;
+  /** The records that the listener has, each with the pass that told it last. */
+  readonly #told = new Map<string, Pass>();
+  #source: Source | null = null;
+  /** Names the shards of the source; empty if there is none. */
+  #place = "";
+  #unfollow: (() => void) | undefined;
+  #isStopped = false;
+
+  constructor(router: Router, bucket: string, listener: MirrorListener) {
+    this.#router = router;
+    this.#bucket = bucket;
+    this.#listener = listener;
+  }
+
+  get #home(): Readonly<Home> | null {
+    const { state } = this.#router.everywhere.plane;
+    return (state && homeOf(state, this.#bucket)) ?? null;
+  }
+
+  /** True if no file of this node may have a key or a value of the bucket. */
+  get isOutside(): boolean {
+    const home = this.#home;
+    return home !== null && !isInside(home, this.#router.everywhere.replica.region);
+  }
+
+  get isServed(): boolean {
+    const level = this.#router.everywhere.plane.state?.featureLevel ?? 0;
+    const home = this.#home;
+    return !home || (level >= GATEWAY_HOMES_LEVEL && !(home.outside === "refuse" && this.isOutside));
+  }
+
+  /** True while the listener has all records, and hears of their changes. */
+  get isWhole(): boolean {
+    return this.#source?.isWhole ?? false;
+  }
+
+  /** Throws 421 `lives-elsewhere`, or 409 `has-a-home` below feature level 4. */
+  mustBeServed(): void {
+    if (this.isServed) return;
+    this.#router.mustBeAllowed(this.#home ?? EVERYWHERE, OWN);
+    new Rows(this.#router.everywhere).mustLiveHere(this.#bucket);
+  }
+
+  /** Waits until `isWhole`. Rejects like `mustBeServed`, and with a 503 that names the missing shards. */
+  async whole(): Promise<void> {
+    await this.#wholeSource();
+  }
+
+  /** Waits until the listener has what the default level of the bucket's reads asks for. Throws 503 `level-not-met`. */
+  meetReadLevel(): Promise<void> {
+    return this.#patiently((source) => source.meetReadLevel());
+  }
+
+  /** Resolves when the listener has the changes. Those of one shard count together, and the shard of the first one is written first.
+   *  A change may be made twice if a link breaks, or the bucket moves.
+   *  @param slots one of them is held while the changes of a bucket without a home wait for the disk */
+  write(writer: Writer, changes: readonly PlainChange[], slots: Semaphore): Promise<void> {
+    return this.#patiently((source) => source.write(writer, changes, slots));
+  }
+
+  /** The listener keeps what it has, for the answers that are under way. */
+  stop(): void {
+    this.#isStopped = true;
+    this.#unfollow?.();
+    this.#source?.stop();
+  }
+
+  async #patiently(work: (source: Source) => Promise<void>): Promise<void> {
+    const { clock, timers } = this.#router.everywhere.env;
+    for (const untilMs = clock.monotonicMs() + PATIENCE_MS; ; ) {
+      const source = await this.#wholeSource();
+      try {
+        await work(source);
+        return source === this.#source ? undefined : await this.whole();
+      } catch (error) {
+        if (!PASSING.includes(asRefusal(error).slug) || this.#isStopped || clock.monotonicMs() >= untilMs) throw error;
+      }
+      await new Promise<void>((resume) => void timers.after(AGAIN_MS, resume));
+    }
+  }
+
+  async #wholeSource(): Promise<Source> {
+    while (!this.#isStopped) {
+      this.#unfollow ??= this.#router.everywhere.plane.onChange(() => this.#follow());
+      this.#follow();
+      this.mustBeServed();
+      const source = this.#source;
+      await source?.whole();
+      if (source?.isWhole && source === this.#source) return source;
+    }
+    if (this.#source?.isWhole) return this.#source;
+    throw new Unavailable("stopping", "this node is stopping: ask another one");
+  }
+
+  /** Changes the source at the switch of a move, before the old home deletes its copy. */
+  #follow(): void {
+    const [router, bucket, home] = [this.#router, this.#bucket, this.#home];
+    const place = !this.isServed ? "" : home ? `${home.first}+${home.shards}` : EVERYWHERE.name;
+    if (place === this.#place) return;
+    this.#place = place;
+    this.#source?.stop();
+    if (place === "") {
+      this.#source = null;
+      this.#sweep();
+      this.#listener.lost();
+      return;
+    }
+    const sink: Sink = {
+      take: (key, row, pass) => this.#take(key, row, pass),
+      whole: () => this.#sweep(),
+      lost: () => this.#listener.lost(),
+    };
+    this.#source = home
+      ? new HomeSource(router, bucket, shardsOf(home), sink)
+      : new EverywhereSource(new Rows(router.everywhere), bucket, sink);
+    void this.#source.whole().catch(ignoreTransient);
+  }
+
+  #take(key: string, row: Row, pass: Pass): void {
+    if (pass.isOver) return;
+    if (this.#listener.take(key, row.cells.size > 0 ? row : null)) this.#told.set(key, pass);
+    else this.#told.delete(key);
+  }
+
+  #sweep(): void {
+    for (const [key, { isOver }] of this.#told) {
+      if (!isOver) continue;
+      this.#told.delete(key);
+      this.#listener.take(key, null);
+    }
+  }
+}

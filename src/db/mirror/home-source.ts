@@ -1,0 +1,93 @@
+import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import { groupBy } from "../../core/kernel/group-by.ts";
+import { levelName } from "../../replica/api.ts";
+import { pollUntil } from "../../runtime/env/timeout.ts";
+import { usualLevel } from "../consistency/levels.ts";
+import { MEET_LEVEL, OWN, type PlainChange, WRITE } from "../records/routed-rows.ts";
+import { Unavailable, type Writer } from "../records/rows.ts";
+import { type Refusal, shardsMissing } from "../router/fan-out.ts";
+import type { Router } from "../router/router.ts";
+import { ShardReader } from "./shard-reader.ts";
+import type { Sink, Source } from "./source.ts";
+
+/** How long callers wait for feeds that begin, at most. */
+const WAIT_MS = 4_000;
+/** Feeds of two shards have no order. This head start lets other mirrors show a new record before they lose the one that it replaces. */
+const HEAD_START_MS = 500;
+
+/** The rows of a bucket in a home, from one holder of each shard. Writes go to the same holders, so that their feeds show them. */
+export class HomeSource implements Source {
+  readonly #router: Router;
+  readonly #bucket: string;
+  readonly #readers: readonly ShardReader[];
+  /** All callers share one wait, because there may be thousands. */
+  #settling: Promise<unknown> | undefined;
+  #isStopped = false;
+
+  constructor(router: Router, bucket: string, shards: readonly Shard[], sink: Sink) {
+    const onSettled = (): void => {
+      if (this.#isStopped) return;
+      if (this.isWhole) sink.whole();
+      else if (this.#missing.size > 0) sink.lost();
+    };
+    this.#router = router;
+    this.#bucket = bucket;
+    this.#readers = shards.map((shard) => new ShardReader(shard, { router, bucket, sink, onSettled }));
+  }
+
+  get isWhole(): boolean {
+    return this.#readers.every(({ isWhole }) => isWhole);
+  }
+
+  get #missing(): Map<string, Refusal> {
+    return new Map(this.#readers.flatMap(({ shard, refusal }) => (refusal ? [[shard.name, refusal] as const] : [])));
+  }
+
+  async whole(): Promise<void> {
+    if (this.isWhole) return;
+    const isDone = (): boolean => this.#isStopped || this.isWhole;
+    this.#settling ??= pollUntil(
+      this.#router.everywhere.env,
+      () => isDone() || this.#missing.size > 0,
+      WAIT_MS,
+    ).finally(() => {
+      this.#settling = undefined;
+    });
+    await this.#settling;
+    if (isDone()) return;
+    if (this.#missing.size > 0) throw shardsMissing(this.#missing);
+    throw new Unavailable("catching-up", `this node is still reading bucket ${this.#bucket} from its home: try again`);
+  }
+
+  async meetReadLevel(): Promise<void> {
+    const [router, bucket] = [this.#router, this.#bucket];
+    if (["node", "session"].includes(levelName(usualLevel(router.everywhere, "r", bucket)))) return;
+    await Promise.all(
+      this.#readers.map((reader) =>
+        reader.atHolder((node) => router.one(reader.shard, MEET_LEVEL, OWN, { bucket }, { node })),
+      ),
+    );
+  }
+
+  async write(writer: Writer, all: readonly PlainChange[]): Promise<void> {
+    const router = this.#router;
+    const context = writer ? { ...OWN, caller: writer.caller, requestId: writer.id } : OWN;
+    const writeAt = async ([number, changes]: readonly [number, readonly PlainChange[]]): Promise<void> => {
+      const reader = this.#readers.find(({ shard }) => shard.number === number);
+      if (!reader) throw new Moved();
+      const input = { changes, isOfClient: writer !== null };
+      await reader.atHolder((node) => router.one(reader.shard, WRITE, context, input, { node, mayRepeat: true }));
+    };
+    const [first, ...others] = groupBy(all, (change) => router.shardOf(change).number);
+    if (first) await writeAt(first);
+    if (others.length === 0) return;
+    await new Promise<void>((resume) => void router.everywhere.env.timers.after(HEAD_START_MS, resume));
+    await Promise.all(others.map(writeAt));
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    for (const reader of this.#readers) reader.stop();
+  }
+}

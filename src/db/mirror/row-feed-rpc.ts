@@ -1,0 +1,68 @@
+import { z } from "zod";
+import { decodeRow, encodeRow } from "../../../crdt/index.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import { EMPTY_BYTES, fromUtf8, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
+import type { Channel, Message } from "../../runtime/transport/channels.ts";
+import { count, parseBody, text } from "../../runtime/transport/frames.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { ignoreTransient } from "../records/rows.ts";
+import type { Router } from "../router/router.ts";
+import { LocalRowFeed, type RowBatch, type RowFeed } from "./row-feed.ts";
+
+// Streaming RPC for a feed of rows: batches go from the holder to the reader, and barriers the other way. From feature level 4 on.
+
+const KIND = "row-feed";
+const askedSchema = z.object({ bucket: text });
+const batchHead = z.object({ passed: count.optional() });
+
+export function serveRowFeeds(router: Router): void {
+  router.everywhere.placement?.shardRpc.serve(KIND, async (held, channel, first) => {
+    const { bucket } = parseBody(askedSchema, first.head);
+    if (!held.isReady) return channel.refuse("not-ready");
+    const feed = new LocalRowFeed(router.localShard(held), bucket);
+    try {
+      channel.send({});
+      await Promise.race([sendBatches(feed, channel), takeBarriers(feed, channel)]);
+    } finally {
+      feed.end();
+      channel.close("the feed has ended");
+    }
+  });
+}
+
+async function sendBatches(feed: RowFeed, channel: Channel): Promise<void> {
+  for (let batch = await feed.next(); batch; batch = await feed.next()) {
+    const out = new Writer();
+    for (const { key, row } of batch.rows) out.bytes(utf8(key)).bytes(encodeRow(row));
+    channel.send({ head: { passed: batch.passed }, bytes: out.finish() });
+    await channel.room();
+  }
+}
+
+async function takeBarriers(feed: RowFeed, channel: Channel): Promise<never> {
+  for (;;) feed.raise(parseBody(count, (await channel.next()).head));
+}
+
+/** Rejects with a 503 if no holder is ready. */
+export async function openRowFeed(router: Router, shard: Shard, bucket: string): Promise<RowFeed> {
+  const reached = await router.placement.shardRpc.ask(shard, { kind: KIND, head: { bucket }, mayRepeat: true });
+  if (reached.here) {
+    const local = router.localShard(reached.here);
+    await mustBeReadable(local);
+    return new LocalRowFeed(local, bucket);
+  }
+  const { node, channel } = reached;
+  return {
+    node,
+    next: async () => (await channel.next().then(batchIn).catch(ignoreTransient)) ?? null,
+    raise: (barrier) => channel.send({ head: barrier }),
+    end: () => channel.close("the reader has left"),
+  };
+}
+
+function batchIn({ head, bytes = EMPTY_BYTES }: Message): RowBatch {
+  const rows: RowBatch["rows"][number][] = [];
+  for (const input = new Reader(bytes); input.left > 0; )
+    rows.push({ key: fromUtf8(input.bytes()), row: decodeRow(input.bytes()) });
+  return { ...parseBody(batchHead, head), rows };
+}

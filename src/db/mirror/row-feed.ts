@@ -1,0 +1,94 @@
+import type { Row } from "../../../crdt/index.ts";
+import { type LocalShard, onRelease } from "../local-shard.ts";
+import { ignoreTransient, Rows } from "../records/rows.ts";
+import { onLeaving } from "../router/bucket-home.ts";
+
+// The rows of one bucket in one shard: first all of them, then each that changes. A barrier tells the reader when it has caught up.
+
+/** A feed whose reader is further behind ends, and the reader begins anew. */
+const CHANGED_MAX = 100_000;
+/** Changed rows that are read and sent together. */
+const BATCH_ROWS = 16;
+
+export interface RowBatch {
+  /** The row of a deleted record is empty. */
+  readonly rows: readonly { readonly key: string; readonly row: Row }[];
+  /** The reader now has all changes from before this barrier. Barrier 0 is the beginning of the feed. */
+  readonly passed?: number | undefined;
+}
+
+export interface RowFeed {
+  /** The holder that tells the rows. */
+  readonly node: string;
+  /** Resolves with null once the feed has ended, for whatever reason. */
+  next(): Promise<RowBatch | null>;
+  /** @param barrier above all earlier ones */
+  raise(barrier: number): void;
+  end(): void;
+}
+
+/** The feed of a shard that this node holds. It ends when the node gives the shard away, or the bucket leaves it. */
+export class LocalRowFeed implements RowFeed {
+  readonly node: string;
+  readonly #batches: AsyncGenerator<RowBatch, undefined>;
+  readonly #changed = new Set<string>();
+  readonly #stops: (() => void)[] = [];
+  #barrier = 0;
+  #isEnded = false;
+  #wake = (): void => {};
+
+  constructor(local: LocalShard, bucket: string) {
+    const rows = new Rows(local);
+    const end = (): void => this.end();
+    this.node = local.replica.node;
+    this.#batches = this.#read(rows, bucket);
+    const unfollow = rows.follow((changed) => {
+      if (changed.bucket !== bucket) return;
+      if (this.#changed.add(changed.key).size > CHANGED_MAX) end();
+      this.#wake();
+    });
+    this.#stops.push(unfollow, onRelease(local, end), onLeaving(local, bucket, local.shard, end));
+  }
+
+  async next(): Promise<RowBatch | null> {
+    const read = this.#isEnded ? undefined : await this.#batches.next().catch(ignoreTransient);
+    // What was read after the end may show how the old home deletes its copy.
+    if (read?.value && !this.#isEnded) return read.value;
+    this.end();
+    return null;
+  }
+
+  raise(barrier: number): void {
+    this.#barrier = barrier;
+    this.#wake();
+  }
+
+  end(): void {
+    this.#isEnded = true;
+    for (const stop of this.#stops.splice(0)) stop();
+    this.#wake();
+  }
+
+  async *#read(rows: Rows, bucket: string): AsyncGenerator<RowBatch, undefined> {
+    let after: string | undefined;
+    do {
+      const page = await rows.page(bucket, "", after);
+      yield { rows: page.rows };
+      after = page.next?.key;
+    } while (after !== undefined);
+    for (let passed = -1; !this.#isEnded; ) {
+      const [barrier, keys] = [this.#barrier, [...this.#changed]];
+      this.#changed.clear();
+      for (let at = 0; at < keys.length; at += BATCH_ROWS) {
+        const some = keys.slice(at, at + BATCH_ROWS);
+        yield { rows: await Promise.all(some.map(async (key) => ({ key, row: await rows.read({ bucket, key }) }))) };
+      }
+      if (barrier !== passed) yield { rows: [], passed: barrier };
+      else if (keys.length === 0)
+        await new Promise<void>((wake) => {
+          this.#wake = wake;
+        });
+      passed = barrier;
+    }
+  }
+}

@@ -1,0 +1,116 @@
+import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
+import { Unavailable } from "../records/rows.ts";
+import { asRefusal, type Refusal } from "../router/fan-out.ts";
+import type { Router } from "../router/router.ts";
+import type { RowFeed } from "./row-feed.ts";
+import { openRowFeed } from "./row-feed-rpc.ts";
+import type { Pass, Sink } from "./source.ts";
+
+/** A feed is opened at most this often. */
+const REOPEN_MS = 500;
+
+interface Reading extends Pass {
+  readonly feed: RowFeed;
+  isWhole: boolean;
+  /** Who waits for each barrier, in their order. */
+  readonly waiting: Map<number, () => void>;
+}
+
+export interface ShardReaderOptions {
+  readonly router: Router;
+  readonly bucket: string;
+  readonly sink: Pick<Sink, "take">;
+  /** Called when the reader has become whole, or has found no holder. */
+  readonly onSettled: () => void;
+}
+
+/** Reads the feed of one shard, and fails over to another holder when it ends. */
+export class ShardReader {
+  readonly shard: Shard;
+  readonly #o: ShardReaderOptions;
+  #reading: Reading | null = null;
+  #barriers = 0;
+  #isStopped = false;
+  /** Why the last attempt has found no holder. */
+  refusal: Refusal | null = null;
+
+  constructor(shard: Shard, options: ShardReaderOptions) {
+    this.shard = shard;
+    this.#o = options;
+    void this.#run();
+  }
+
+  get isWhole(): boolean {
+    return this.#reading?.isWhole ?? false;
+  }
+
+  /** Lets the holder that feeds this reader do something, and waits until the sink has its effect. Rejects with Unavailable `no-holder`
+   *  if the feed ends before. */
+  async atHolder(ask: (node: string) => Promise<unknown>): Promise<void> {
+    const reading = this.#reading;
+    // A write that misses its level has an effect, too.
+    if (reading) await ask(reading.feed.node).finally(() => this.#barrier(reading));
+    if (!reading || reading.isOver)
+      throw new Unavailable("no-holder", `the holder of shard ${this.shard.name} has changed: try again`);
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#endReading();
+  }
+
+  async #barrier({ feed, waiting, isOver }: Reading): Promise<void> {
+    if (isOver) return;
+    await new Promise<void>((resume) => {
+      waiting.set(++this.#barriers, resume);
+      feed.raise(this.#barriers);
+    });
+  }
+
+  async #run(): Promise<void> {
+    const { router, bucket, onSettled } = this.#o;
+    while (!this.#isStopped) {
+      const pause = new Promise<void>((resume) => void router.everywhere.env.timers.after(REOPEN_MS, resume));
+      const feed = await openRowFeed(router, this.shard, bucket).catch(asRefusal);
+      this.refusal = feed instanceof Error && !(feed instanceof Moved) ? feed : null;
+      if (feed instanceof Error) onSettled();
+      else if (this.#isStopped) feed.end();
+      else await this.#read({ feed, isOver: false, isWhole: false, waiting: new Map() });
+      await pause;
+    }
+  }
+
+  async #read(reading: Reading): Promise<void> {
+    const { feed } = reading;
+    const { sink, router } = this.#o;
+    this.#reading = reading;
+    for (let batch = await feed.next(); batch && !reading.isOver; batch = await feed.next()) {
+      for (const { key, row } of batch.rows) sink.take(key, row, reading);
+      if (batch.passed !== undefined) this.#passed(reading, batch.passed);
+      // Batches that have piled up must not take one long turn.
+      else await new Promise<void>((resume) => router.everywhere.env.timers.soon(resume));
+    }
+    this.#endReading();
+  }
+
+  #passed(reading: Reading, passed: number): void {
+    for (const [barrier, resume] of reading.waiting) {
+      if (barrier > passed) break;
+      reading.waiting.delete(barrier);
+      resume();
+    }
+    if (reading.isWhole) return;
+    reading.isWhole = true;
+    this.#o.onSettled();
+  }
+
+  #endReading(): void {
+    const reading = this.#reading;
+    if (!reading) return;
+    this.#reading = null;
+    reading.isOver = true;
+    reading.feed.end();
+    for (const resume of reading.waiting.values()) resume();
+  }
+}

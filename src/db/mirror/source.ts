@@ -1,0 +1,29 @@
+import type { Row } from "../../../crdt/index.ts";
+import type { Semaphore } from "../../storage/mutex.ts";
+import type { PlainChange } from "../records/routed-rows.ts";
+import type { Writer } from "../records/rows.ts";
+
+// The seam between a mirror and the place where its bucket lives now.
+
+/** One reading of all rows of a replica, with the changes that follow. */
+export interface Pass {
+  isOver: boolean;
+}
+
+export interface Sink {
+  take(key: string, row: Row, pass: Pass): void;
+  /** The passes that go on have told all rows. So those that only earlier passes have told are gone. */
+  whole(): void;
+  /** No holder of some shard answers. */
+  lost(): void;
+}
+
+/** Feeds a sink for as long as the bucket has the same shards. The methods are those of `BucketMirror`. */
+export interface Source {
+  readonly isWhole: boolean;
+  /** Also resolves when the source is stopped. */
+  whole(): Promise<void>;
+  meetReadLevel(): Promise<void>;
+  write(writer: Writer, changes: readonly PlainChange[], slots: Semaphore): Promise<void>;
+  stop(): void;
+}
