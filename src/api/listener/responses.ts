@@ -51,10 +51,24 @@ export function problemAnswer(
 const REFUSED: ReadonlySet<number> = new Set([401, 403, 429]);
 
 const WITH_KEY = /^(\/v1\/\w+\/([^/]+))\//;
+/** Paths that name no bucket, and end with a part of a key. */
+const OF_GATEWAYS = [
+  ["locks", /^\/v1\/locks(?=\/)/],
+  ["services", /^\/v1\/(?:agent|catalog|health)\/[^/]+(?=\/)/],
+] as const;
+
+/** The part of a path before its key, and the key's bucket. Empty if the path has no key. */
+function beforeKey(path: string): readonly string[] {
+  for (const [bucket, pattern] of OF_GATEWAYS) {
+    const found = pattern.exec(path);
+    if (found) return [found[0], bucket];
+  }
+  return WITH_KEY.exec(path)?.slice(1) ?? [];
+}
 
 /** A call's path as logs may have it. Outside a home's regions no file has a key of that home. */
 function pathToKeep({ plane, replica }: Responder, { path }: HttpRequest): string {
-  const [, upToBucket, bucket = ""] = WITH_KEY.exec(path) ?? [];
+  const [upToBucket, bucket = ""] = beforeKey(path);
   if (upToBucket === undefined || !plane.state || plane.state.homes.size === 0) return path;
   const home = homeOf(plane.state, bucket);
   // A bucket's name needs no escape, but it may have one.
