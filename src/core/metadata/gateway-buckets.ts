@@ -12,16 +12,14 @@ export interface Gateway {
   readonly name: string;
   /** Empty if the client port serves it. While no member has one of these ports, an application may use the bucket's name. */
   readonly ports: readonly (typeof GATEWAY_PORTS)[number][];
-  /** True if its buckets may have a home from `GATEWAY_HOMES_LEVEL` on. */
-  readonly servesHomes: boolean;
 }
 
-const LOCKS: Gateway = { name: "advisory locks", ports: [], servesHomes: true };
-const KEY_SERVER: Gateway = { name: "the key server", ports: ["hkp.bind"], servesHomes: true };
-const SERVICES: Gateway = { name: "the registry of services", ports: ["consul.bind", "dns.bind"], servesHomes: false };
+const LOCKS: Gateway = { name: "advisory locks", ports: [] };
+const KEY_SERVER: Gateway = { name: "the key server", ports: ["hkp.bind"] };
+const SERVICES: Gateway = { name: "the registry of services", ports: ["consul.bind", "dns.bind"] };
 
-/** The buckets in which gateways keep their records, each with its gateway. A gateway that doesn't serve homes refuses all calls
- *  while one of its buckets has one. Buckets of the object store have no fixed names. */
+/** The buckets in which gateways keep their records, each with its gateway. Below `GATEWAY_HOMES_LEVEL`, a gateway refuses all
+ *  calls while one of its buckets has a home. Buckets of the object store have no fixed names. */
 export const GATEWAY_BUCKETS: ReadonlyMap<string, Gateway> = new Map([
   ["locks", LOCKS],
   ["pgp", KEY_SERVER],

@@ -11,7 +11,7 @@ export async function mustBeFreeOfGateways(api: Api, bucket: string, advice = ""
       status: 409,
     });
   const gateway = GATEWAY_BUCKETS.get(bucket);
-  const mayHaveHome = gateway?.servesHomes && (api.plane.state?.featureLevel ?? 0) >= GATEWAY_HOMES_LEVEL;
+  const mayHaveHome = (api.plane.state?.featureLevel ?? 0) >= GATEWAY_HOMES_LEVEL;
   if (gateway && !mayHaveHome && (await mayBeOn(api, gateway))) throw refusal("gateway-bucket", gateway.name);
   if ((api.plane.state?.featureLevel ?? 0) >= GATEWAY_HOMES_LEVEL) return;
   // Nodes of earlier releases would take the files of its objects for garbage.
