@@ -119,7 +119,7 @@ it("a question for a tag doesn't change the case of the other tags", () => {
 });
 
 it("instances for a starting node are encoded over several turns, and only while a link could carry them", async () => {
-  const directory = new CatalogSync({ env, replica: {}, config: { settings: {} } } as never, {} as never);
+  const directory = new CatalogSync({ env, db: {}, replica: {}, config: { settings: {} } } as never, {} as never);
   const large = instanceOf("web", "1", ["x".repeat(2 ** 19)]);
   const textOf = (count: number): Promise<string | null> => {
     const listed = listedOf(Array.from({ length: count }, () => large));

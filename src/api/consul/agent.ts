@@ -3,7 +3,8 @@ import { compareText } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { clientAddressOf } from "../../db/addresses.ts";
-import { type Change, REMOVE_ALL, type Writer } from "../../db/records/rows.ts";
+import type { PlainChange } from "../../db/records/routed-rows.ts";
+import { REMOVE_ALL, type Writer } from "../../db/records/rows.ts";
 import { Mutex, Semaphore } from "../../storage/mutex.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import type { CatalogSync } from "./catalog-sync.ts";
@@ -50,7 +51,7 @@ export interface RegisterOptions {
   readonly replacesChecks: boolean;
 }
 
-const removalOf = (instance: Instance, reason: string): Change => ({
+const removalOf = (instance: Instance, reason: string): PlainChange => ({
   bucket: BUCKET,
   key: keyOf(instance),
   ops: REMOVE_ALL,
@@ -97,14 +98,15 @@ export class Agent {
     this.#turns.set(id, line);
     line.users += 1;
     try {
-      return await line.turns.run(work);
+      // A catalog that has lost its feed may lack what the last turn has written.
+      return await line.turns.run(() => this.#directory.loaded().then(work));
     } finally {
       if (--line.users === 0) this.#turns.delete(id);
     }
   }
 
-  async #write(writer: Writer, changes: readonly Change[]): Promise<void> {
-    await this.#parts.db.rows.write(writer, changes, this.#commits);
+  async #write(writer: Writer, changes: readonly PlainChange[]): Promise<void> {
+    await this.#directory.mirror.write(writer, changes, this.#commits);
   }
 
   /** After a start, the stored status of a check holds for one time to live. */

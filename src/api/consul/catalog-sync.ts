@@ -1,6 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
+import { BucketMirror } from "../../db/mirror/bucket-mirror.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
@@ -37,6 +38,7 @@ const textOf = ({ datacenter, name }: CatalogFilter): string => `${datacenter ??
 export class CatalogSync {
   readonly catalog = new Catalog();
   readonly roster: NodeList;
+  readonly mirror: BucketMirror;
   readonly #parts: GatewayParts;
   readonly #elsewhere: GatewayRpc;
   readonly #pace: Pace;
@@ -44,15 +46,17 @@ export class CatalogSync {
   readonly #levelling = new SingleFlight<void>();
   readonly #asking = new SingleFlight<CatalogResult | null>();
   #watches: BlockingQueries | undefined;
-  #loading: Promise<void> | undefined;
   #timer: Timer | undefined;
-  #unfollow: (() => void) | undefined;
   #isStopped = false;
 
   constructor(parts: GatewayParts, elsewhere: GatewayRpc) {
     this.#parts = parts;
     this.#elsewhere = elsewhere;
-    this.roster = new NodeList(parts, elsewhere);
+    this.mirror = new BucketMirror(parts.db.router, BUCKET, {
+      take: (key, row) => this.#take(key, row),
+      lost: () => this.#watches?.end(),
+    });
+    this.roster = new NodeList(parts, elsewhere, this.mirror);
     this.#pace = new Pace(parts.env);
   }
 
@@ -61,45 +65,27 @@ export class CatalogSync {
     return this.#watches;
   }
 
-  /** Resolves when the catalog has all records of this node. Rejects if they can't be read; the next call tries again. */
-  loaded(): Promise<void> {
-    this.#parts.db.rows.mustLiveHere(BUCKET);
-    this.#loading ??= this.#load().catch((error: unknown) => {
-      this.#loading = undefined;
-      throw error;
-    });
-    return this.#loading;
-  }
-
-  async #load(): Promise<void> {
-    if (this.#isStopped) return;
-    const { rows } = this.#parts.db;
-    // A page of the scan may be older than a commit that came while it was read.
-    let changed: Set<string> | null = new Set();
-    this.#unfollow?.();
-    this.#unfollow = rows.follow(({ bucket, key }, row) => {
-      if (bucket !== BUCKET) return;
-      changed?.add(key);
-      this.#take(key, row);
-    });
-    for await (const { key, row } of rows.scan(BUCKET, "")) if (!changed.has(key)) this.#take(key, row);
-    changed = null;
-    if (!this.#isStopped) this.#look();
+  /** Resolves when the catalog has all records of this node, or of the bucket's home. Rejects if they can't be read; the next call tries
+   *  again. */
+  async loaded(): Promise<void> {
+    await this.mirror.whole();
+    if (!this.#timer && !this.#isStopped) this.#look();
   }
 
   stop(): void {
     this.#isStopped = true;
-    this.#unfollow?.();
+    this.mirror.stop();
     this.#timer?.cancel();
     this.#watches?.end();
   }
 
-  #take(key: string, row: Row): void {
+  #take(key: string, row: Row | null): boolean {
     const before = this.catalog.at(key);
-    const instance = sharingWith(before, instanceIn(key, row));
+    const instance = sharingWith(before, row && instanceIn(key, row));
     this.catalog.set(key, instance);
     if (!isSameInstance(before ?? null, instance))
       for (const one of [before, instance]) if (one) this.#changed(one.datacenter, one.name);
+    return instance !== null;
   }
 
   #changed(datacenter: string, name: string | null): void {
@@ -119,8 +105,8 @@ export class CatalogSync {
 
   /** Resolves when the catalog has what the level of the bucket's reads asks for. Throws 503 `level-not-met`. */
   async levelled(): Promise<void> {
-    await this.loaded();
-    await this.#levelling.run(BUCKET, () => this.#parts.db.rows.meetReadLevel(BUCKET)).catch(this.#failInTurn);
+    await this.loaded().catch(this.#failInTurn);
+    await this.#levelling.run(BUCKET, () => this.mirror.meetReadLevel()).catch(this.#failInTurn);
   }
 
   /** Thousands of clients may have waited for what failed. */
@@ -128,6 +114,8 @@ export class CatalogSync {
 
   /** Asks a node that is ready while this one is catching up. Throws 503 `catching-up`, and never answers with too few instances. */
   async find(subject: CatalogFilter): Promise<CatalogResult> {
+    // Another node would bring the instances to where their home refuses them.
+    this.mirror.mustBeServed();
     if (this.#parts.db.rows.isReadable()) return this.findHere(subject);
     const asking = this.#asking.run(textOf(subject), async () => {
       const answer = await this.#elsewhere.whileBehind(`find/${JSON.stringify(subject)}`);
@@ -139,6 +127,8 @@ export class CatalogSync {
   async findHere(subject: CatalogFilter): Promise<CatalogResult> {
     await this.levelled();
     return this.#pace.run(() => {
+      // The catalog is emptied when its home begins to refuse this node.
+      this.mirror.mustBeServed();
       const [{ datacenter }, text] = [subject, textOf(subject)];
       const listed = this.#lists.get(text) ?? this.#listOf(subject);
       // Changes are noted by datacenter.

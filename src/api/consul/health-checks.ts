@@ -1,3 +1,4 @@
+import { ignoreTransient } from "../../db/records/rows.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { Pace } from "../../runtime/env/pace.ts";
 import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
@@ -19,6 +20,8 @@ const LOG_EVERY_MS = 60_000;
 /** As long as Consul keeps the instances of a node that doesn't come back. */
 export const ORPHAN_MS = 72 * 3_600_000;
 const CONFIRM_MS = 3_000;
+/** After so long without the whole catalog, heartbeats may have failed for that reason. */
+const OUTAGE_MS = 1_000;
 
 const EXPIRED: Result = { status: "critical", output: "TTL expired" };
 /** Not critical: the instance may be well, and must not be removed for what others do. */
@@ -35,6 +38,7 @@ export class HealthChecks {
   /** Instances whose record is getting this node's address. */
   readonly #moving = new Set<Instance>();
   #timer: Timer | undefined;
+  #wholeAtMs = Number.NEGATIVE_INFINITY;
   #tidyAtMs = Number.NEGATIVE_INFINITY;
   #loggedMs = Number.NEGATIVE_INFINITY;
 
@@ -63,6 +67,11 @@ export class HealthChecks {
   }
 
   #tick(nowMs: number): void {
+    if (!this.#directory.mirror.isWhole) {
+      this.#pause(nowMs);
+      return;
+    }
+    this.#wholeAtMs = nowMs;
     const owned = this.#directory.catalog.ownedBy(this.#agent.node);
     this.#agent.keepOnly(owned);
     const jobs = this.#agent.misplaced(owned).flatMap((instance) => this.#moveOf(instance));
@@ -80,6 +89,13 @@ export class HealthChecks {
         this.#tidyAtMs = nowMs + TIDY_EVERY_MS;
       }),
     );
+  }
+
+  /** As after a start, each status then holds for one time to live. Otherwise all instances would fail when their home is back. */
+  #pause(nowMs: number): void {
+    this.#queue.offer([]);
+    if (nowMs - this.#wholeAtMs >= OUTAGE_MS) this.#agent.keepOnly([]);
+    void this.#directory.loaded().catch(ignoreTransient);
   }
 
   #run(work: Promise<void>): void {
@@ -113,7 +129,8 @@ export class HealthChecks {
     if (!isLate || check.status !== "passing") return [probe];
     if (nowMs - this.#loggedMs >= LOG_EVERY_MS) {
       this.#loggedMs = nowMs;
-      this.#parts.env.log.warn("services.checks-overdue", { check: check.id, probes: this.#probing.size });
+      const named = this.#directory.mirror.isOutside ? {} : { check: check.id };
+      this.#parts.env.log.warn("services.checks-overdue", { ...named, probes: this.#probing.size });
     }
     return [probe, write(() => agent.note(null, instance, check, () => NOT_RUN))];
   }

@@ -103,7 +103,7 @@ export class ConsulHttpApi implements Protocol {
   }
 
   async #register(call: HttpRequest, query: URLSearchParams): Promise<void> {
-    const { agent, probes, env } = this.#parts;
+    const { agent, probes, env, directory } = this.#parts;
     const body = await readBody(call, BODY);
     // Many bodies can arrive in one turn.
     const registration = await this.#writing.run(() => registrationOf(parseToStore(body)));
@@ -113,7 +113,8 @@ export class ConsulHttpApi implements Protocol {
     const replacesChecks = flagIn(query, "replace-existing-checks") ?? false;
     await agent.register(call, { ...registration, checks }, { host: hostOf(call, agent), replacesChecks });
     // Consul takes such names, too, and clients that don't use DNS rely on that.
-    if (!fitsDns(registration.name)) env.log.warn("services.not-in-dns", { service: registration.name });
+    if (!fitsDns(registration.name))
+      env.log.warn("services.not-in-dns", directory.mirror.isOutside ? {} : { service: registration.name });
   }
 }
 

@@ -1,6 +1,7 @@
 import { z } from "zod";
-import { compareHlc, type Op, type Row } from "../../../crdt/index.ts";
+import { compareHlc, type Row } from "../../../crdt/index.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
+import type { PlainOp } from "../../db/records/routed-rows.ts";
 import { storedIn } from "../../db/records/rows.ts";
 
 // An instance of a service is one register with all its checks. In a map, a changed check would outlive a concurrent deregistration.
@@ -122,7 +123,7 @@ export function identityOf(instance: Instance): string {
 }
 
 /** `status` is stored for SQL, and never read back. */
-export function opsToStore(instance: Instance): Op[] {
+export function opsToStore(instance: Instance): PlainOp[] {
   const bytes = utf8(JSON.stringify({ ...instance, status: statusOf(instance) }));
   return [{ path: [], slot: { op: "assign", contentType: "application/json", bytes } }];
 }

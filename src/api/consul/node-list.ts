@@ -1,5 +1,6 @@
 import { fromUtf8, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { splitHostPort } from "../../core/kernel/host-port.ts";
+import type { BucketMirror } from "../../db/mirror/bucket-mirror.ts";
 import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import type { GatewayRpc } from "../gateway/rpc.ts";
 import { type Liveness, NodeLiveness } from "./node-liveness.ts";
@@ -33,22 +34,25 @@ const COMPARED = ["region", "address", "standing", "isRemoved", "strangerSinceMs
 export class NodeList {
   readonly #parts: GatewayParts;
   readonly #elsewhere: GatewayRpc;
+  readonly #mirror: Pick<BucketMirror, "isServed">;
   readonly #standings: NodeLiveness;
   readonly #facts = new Map<string, NodeInfo>();
-  /** Nodes that have said that their port for Consul is off. Nobody runs the checks of their instances. */
+  /** Nodes that have said that their port for Consul is off, or that the bucket's home refuses them. Nobody runs the checks of
+   *  their instances. */
   readonly #withoutChecks = new Set<string>();
   #alive: ReadonlySet<string> = new Set();
   #addresses: ReadonlyMap<string, string | undefined> = new Map();
   #askedMs = Number.NEGATIVE_INFINITY;
 
-  constructor(parts: GatewayParts, elsewhere: GatewayRpc) {
+  constructor(parts: GatewayParts, elsewhere: GatewayRpc, mirror: Pick<BucketMirror, "isServed">) {
+    this.#mirror = mirror;
     this.#parts = parts;
     this.#elsewhere = elsewhere;
     this.#standings = new NodeLiveness(parts.replica.region);
   }
 
   get runsChecks(): boolean {
-    return Boolean(this.#parts.config.settings["consul.bind"]);
+    return Boolean(this.#parts.config.settings["consul.bind"]) && this.#mirror.isServed;
   }
 
   of(node: string): NodeInfo {

@@ -1,3 +1,5 @@
+import { homeOf } from "../../core/metadata/homes.ts";
+import { ignoreTransient } from "../../db/records/rows.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import { GatewayRpc, type RpcHandler } from "../gateway/rpc.ts";
@@ -9,7 +11,7 @@ import { type CatalogFilter, CatalogSync } from "./catalog-sync.ts";
 import { Dns } from "./dns.ts";
 import { HealthChecks } from "./health-checks.ts";
 import { ConsulHttpApi } from "./http-api.ts";
-import { addressOf, type Check, isMaintenance, statusOf } from "./instance.ts";
+import { addressOf, BUCKET, type Check, isMaintenance, statusOf } from "./instance.ts";
 import { RUNS_CHECKS } from "./node-list.ts";
 import { Probes } from "./probes.ts";
 
@@ -67,7 +69,7 @@ export class Services implements Gateway {
         return port.close();
       });
     }
-    if (consul || dns) inBackground(env, "services.not-loaded", (async () => directory.loaded())());
+    if (consul || dns) inBackground(env, "services.not-loaded", directory.loaded());
     // Before the port closes: it waits for open watches.
     closers.push(async () => directory.stop());
     return {};
@@ -77,7 +79,10 @@ export class Services implements Gateway {
     if (question === RUNS_CHECKS) return textAnswer(200, String(this.#directory.roster.runsChecks));
     const asked: unknown = JSON.parse(question.slice(question.indexOf("/") + 1));
     if (question.startsWith("find/")) {
-      const text = await this.#directory.textForOthers(asked as CatalogFilter);
+      // The other node may not know yet that the home refuses it.
+      const { state } = this.#parts.plane;
+      if (state && homeOf(state, BUCKET)?.outside === "refuse") return null;
+      const text = (await this.#directory.textForOthers(asked as CatalogFilter).catch(ignoreTransient)) ?? null;
       return text === null ? null : textAnswer(200, text);
     }
     return (await this.#orders?.take(asked as AgentCommand, headers)) ?? textAnswer(503, "this node runs no checks");

@@ -16,6 +16,7 @@ export function Services({ service }: { service: string | undefined }) {
   if (!data) return <Waiting problem={problem} />;
   return (
     <>
+      {problem && <Waiting problem={problem} />}
       {service === undefined ? (
         <All instances={data.instances} />
       ) : (

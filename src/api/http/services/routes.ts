@@ -64,6 +64,8 @@ export function serviceRoutes(api: Api): Route[] {
         const query = parseQuery(call.search);
         checkParameters(query, ["service"]);
         call.caller.must("read", "services");
+        // The call may come from a follower in another region.
+        api.db.router.mustBeAllowed(api.db.router.shardOf({ bucket: "services", key: "" }), call);
         const instances = (await api.services?.(query.get("service") ?? null)) ?? [];
         return linesResponse(api, call, slicesOf(api, instances), { "content-type": "application/json" });
       }),
