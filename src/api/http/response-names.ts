@@ -138,9 +138,9 @@ export interface ResponseNames {
   "PUT /cluster/routing": "placement.routing";
   "PUT /v1/buckets/{bucket}": "buckets.bucket";
   "PUT /v1/buckets/{bucket}/key": "config.bucketKey";
-  "PUT /v1/default-key": "config.defaultKey";
   "PUT /v1/config/autopilot": "config.autopilotSet";
   "PUT /v1/config/texts/{id}": "config.textSet";
+  "PUT /v1/default-key": "config.defaultKey";
   "PUT /v1/dev/network": "cluster.network";
   "PUT /v1/issuers/{id}": "security.issuerView";
   "PUT /v1/limits/{id}": "config.limitsSet";
