@@ -4,7 +4,7 @@ import { groupBy } from "../../core/kernel/group-by.ts";
 import { levelName } from "../../replica/api.ts";
 import { pollUntil } from "../../runtime/env/timeout.ts";
 import { usualLevel } from "../consistency/levels.ts";
-import { MEET_LEVEL, OWN, type PlainChange, WRITE } from "../records/routed-rows.ts";
+import { contextOf, MEET_LEVEL, OWN, type PlainChange, WRITE } from "../records/routed-rows.ts";
 import { Unavailable, type Writer } from "../records/rows.ts";
 import { type Refusal, shardsMissing } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
@@ -72,7 +72,7 @@ export class HomeSource implements Source {
 
   async write(writer: Writer, all: readonly PlainChange[]): Promise<void> {
     const router = this.#router;
-    const context = writer ? { ...OWN, caller: writer.caller, requestId: writer.id } : OWN;
+    const context = contextOf(writer);
     const writeAt = async ([number, changes]: readonly [number, readonly PlainChange[]]): Promise<void> => {
       const reader = this.#readers.find(({ shard }) => shard.number === number);
       if (!reader) throw new Moved();
