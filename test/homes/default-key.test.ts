@@ -72,9 +72,11 @@ it("no file has a value of a new bucket: in a cut, of S3, in homes, after a move
     const buckets = ["eu-new", "us-new", "moved", "own"];
     for (const bucket of buckets) await eu(`PUT /v1/kv/${bucket}/k`, [SECRET]);
     const s3 = new Client(c, "us1");
-    await s3.ask("PUT /box");
-    await s3.ask("PUT /box/small", SECRET);
-    await s3.ask("PUT /box/large", content(SECRET, 100_000));
+    for (const box of ["box", "us-box"]) {
+      await s3.ask(`PUT /${box}`);
+      await s3.ask(`PUT /${box}/small`, SECRET);
+      await s3.ask(`PUT /${box}/large`, content(SECRET, 100_000));
+    }
     files.delay = () => c.kernel.sleep(2_000);
     await startFollower(c, "edge");
     files.delay = async () => {};
@@ -88,8 +90,8 @@ it("no file has a value of a new bucket: in a cut, of S3, in homes, after a move
     await settled(c);
     for (const bucket of [...buckets, "cut"]) expect((await eu(`GET /v1/kv/${bucket}/k`)).json).toEqual([SECRET]);
     expect((await clientAt(c, "edge")("GET /v1/kv/cut/k")).json).toEqual([SECRET]);
-    for (const key of ["small", "large"])
-      expect((await new Client(c, "eu2").ask(`GET /box/${key}`)).text).toContain(SECRET);
+    for (const key of ["box/small", "box/large", "us-box/small", "us-box/large"])
+      expect((await new Client(c, "eu2").ask(`GET /${key}`)).text).toContain(SECRET);
     expect(await backUpNow(c, "eu1")).toMatchObject({ state: "done" });
     expect(placesWith(c, SECRET, [...c.names, "edge"])).toEqual([]);
     expect(placesWith(c, "plain words", ["edge"])).toContain("edge /data");

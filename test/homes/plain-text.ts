@@ -18,7 +18,7 @@ export function placesWith(c: SimCluster, text: string, nodes: readonly string[]
       .filter((folder) => hasText(c.member(node).node?.disk.snapshot(folder), text))
       .map((folder) => `${node} ${folder}`),
   );
-  const chunks = nodes.filter((node) => hasText(c.member(node).node?.disk.blobs.blobs, text));
+  const chunks = nodes.filter((node) => hasText(c.member(node).node?.disk.blobFolders, text));
   const files = [...c.kernel.places.values()].flatMap((place) => [...place]);
   return [
     ...stores,
