@@ -268,3 +268,15 @@ test("temporary files have no plain value, and a signal removes them", async () 
     cluster.signal("eu", "SIGCONT");
   }
 });
+
+// This can't be undone, so it comes last.
+test("commands say that all new buckets are encrypted, and name the plain ones", async () => {
+  await fill("older", 1, 1);
+  writeFileSync(keyFile, `* ${randomBytes(32).toString("base64")}\n`, { flag: "a" });
+  expect(await printed("bucket", "encrypt")).toMatch(/^2 .*either a bucket or --all-new/);
+  expect(await printed("bucket", "rewrap", "--all-new")).toMatch(/^1 .*not encrypted/);
+  const said = /^0 .*all new buckets are encrypted at rest; these stay plain: /s;
+  expect(await printed("bucket", "encrypt", "--all-new")).toMatch(said);
+  expect(await printed("security", "status")).toMatch(said);
+  expect(await printed("bucket", "ls")).toMatch(/older\tplain\n.*all others\)\tencrypted/s);
+});
