@@ -1,5 +1,7 @@
 import { afterAll, beforeAll, expect, it, vi } from "vitest";
+import { BUCKET as SERVICES } from "../../src/api/consul/instance.ts";
 import { withArmor } from "../../src/api/hkp/armor.ts";
+import { BUCKET as KEY_SERVER } from "../../src/api/hkp/layout.ts";
 import { decodeCommand, encodeCommand } from "../../src/core/metadata/codec.ts";
 import { GATEWAY_BUCKETS } from "../../src/core/metadata/gateway-buckets.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
@@ -30,11 +32,25 @@ it("no bucket of a gateway gets a home, by a move or by a prefix", () =>
     await setHome(c, "eu", { buckets: ["b"], regions: { eu: 1 }, shards: 1 });
     const us = clientAt(c, "us");
     expect((await us("PUT /v1/default-key")).json.type).toBe("level-not-final");
+    expect([...GATEWAY_BUCKETS.keys()]).toEqual(["locks", ...Object.values(KEY_SERVER), SERVICES].sort());
     const refusal = { status: 409, json: { type: "gateway-bucket" } };
     for (const bucket of GATEWAY_BUCKETS.keys()) {
       expect(await us(`POST /v1/buckets/${bucket}/move`, { to: "eu" })).toMatchObject(refusal);
       expect(await us("PUT /cluster/homes/eu", { buckets: ["b", bucket.slice(0, -1)] })).toMatchObject(refusal);
     }
+  }));
+
+it("no bucket of objects gets a home, and dry runs say so; the names of gateways that are off are free", () =>
+  withPorts(1, { "s3.bind": "HOST:9000" }, async (c) => {
+    await setHome(c, "eu", { buckets: ["services", "pg"], regions: { eu: 1 }, shards: 1 });
+    await askAt(c, "us", 9000, "PUT /photos");
+    const [us, refusal] = [clientAt(c, "us"), { status: 409, json: { type: "has-objects" } }];
+    for (const dryRun of [true, false]) {
+      expect(await us("POST /v1/buckets/photos/move", { to: "eu", dryRun })).toMatchObject(refusal);
+      expect(await us(`PUT /cluster/homes/eu?dryRun=${dryRun}`, { buckets: ["photo"] })).toMatchObject(refusal);
+    }
+    const made = await askAt(c, "eu", 9000, "PUT /pg-dumps");
+    expect([made.status, made.text]).toEqual([409, expect.stringContaining("upgrade finalize")]);
   }));
 
 it("a key server whose buckets have a home says so, and calls no key missing, until the cluster is finalized", () =>

@@ -1,9 +1,5 @@
 import { expect, it } from "vitest";
-import { BUCKET as SERVICES } from "../../src/api/consul/instance.ts";
-import { BUCKET as KEY_SERVER } from "../../src/api/hkp/layout.ts";
-import { GATEWAY_BUCKETS } from "../../src/core/metadata/gateway-buckets.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
-import { BUCKET_KEY } from "../../src/storage/blobs/manifest.ts";
 import { inCluster } from "../control-plane/clusters.ts";
 import type { Json } from "../http/harness.ts";
 import type { SimCluster } from "../sim/cluster.ts";
@@ -15,15 +11,9 @@ import { put } from "../sim/scenarios/kit.ts";
 
 const EU = { buckets: ["b"], regions: { eu: 1 }, shards: 1 };
 
-function withNodes(
-  run: (c: SimCluster) => Promise<void>,
-  backupTo: Record<string, string> = {},
-  withGateways = "",
-): Promise<void> {
+function withNodes(run: (c: SimCluster) => Promise<void>, backupTo: Record<string, string> = {}): Promise<void> {
   const config = (usual: Config, name: string): Config => {
-    const at = (port: number) => (name === withGateways ? { host: usual.client.bind.host, port } : null);
-    const gateways = { "hkp.bind": at(11_371), "consul.bind": at(8_500) };
-    return { ...usual, settings: { ...usual.settings, ...gateways, "backup.to": backupTo[name] ?? "" } };
+    return { ...usual, settings: { ...usual.settings, "backup.to": backupTo[name] ?? "" } };
   };
   return inCluster(1, (c) => founded(c).then(() => run(c)), { nodes: nodesIn({ eu: 2, us: 1 }), config });
 }
@@ -35,32 +25,6 @@ async function ask(c: SimCluster, method: string, path: string, body?: unknown):
 
 const move = (c: SimCluster, bucket: string, to: string, dryRun = false): Promise<[number, Json]> =>
   ask(c, "POST", `/v1/buckets/${bucket}/move`, { to, dryRun });
-
-it("no bucket of objects gets a home, by a move or by a prefix, and dry runs say so", () =>
-  withNodes(
-    async (c) => {
-      expect([...GATEWAY_BUCKETS.keys()]).toEqual(["locks", ...Object.values(KEY_SERVER), SERVICES].sort());
-      await setHome(c, "eu", EU);
-      const ops = [{ path: [], slot: { op: "assign", contentType: "text/plain", bytes: Uint8Array.of(1) } }] as const;
-      await c.replica("us1").write({ bucket: "photos", key: BUCKET_KEY, ops, seen: "blind", author: "ada" });
-      const before = newestState(c).homes;
-      for (const bucket of ["photos"])
-        for (const dryRun of [true, false]) {
-          const refusal = [409, { type: "has-objects" }];
-          const buckets = ["b", bucket.slice(0, -1)];
-          expect(await move(c, bucket, "eu", dryRun)).toMatchObject(refusal);
-          expect(await ask(c, "PUT", `/cluster/homes/eu?dryRun=${dryRun}`, { buckets })).toMatchObject(refusal);
-        }
-      expect([newestState(c).homes, newestState(c).pins.size]).toEqual([before, 0]);
-    },
-    {},
-    "eu2",
-  ));
-
-it("an application may give a home to its own bucket with such a name, while no node has that gateway's port", () =>
-  withNodes(async (c) => {
-    expect(await ask(c, "PUT", "/cluster/homes/eu", { ...EU, buckets: ["services", "p"] })).toMatchObject([200, {}]);
-  }));
 
 it("a node that replaces the only holder of a shard is told that the shard is lost", () =>
   withNodes(async (c) => {

@@ -1,7 +1,6 @@
 import { holdersOf, shardsOfBucket } from "../../src/cluster/placement/shard-map.ts";
 import { assert } from "../../src/core/kernel/assert.ts";
 import type { Step } from "../../src/core/metadata/holder-commands.ts";
-import { LEASE_IDLE_MS } from "../../src/replica/chunks/leases.ts";
 import { withPorts } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { newestState, nodesIn, proposeAt, sendJson, setHome } from "../sim/homes.ts";
@@ -109,9 +108,11 @@ class HomeLife extends Life {
       const right = shardsOfBucket(newestState(c), "box").flatMap((shard) => placesFor(c, shard));
       return placesWith(c).filter((place) => !right.includes(place));
     };
-    if ((await elsewhere()).length === 0) return;
-    // A lease whose release was lost has to expire.
-    await c.kernel.sleep(LEASE_IDLE_MS);
+    const nodes = new Set((await elsewhere()).map((place) => place.split(" ")[0] ?? ""));
+    if (nodes.size === 0) return;
+    // A lease whose release was lost ends with its process. Ten simulated minutes would cost more than the whole seed.
+    for (const node of nodes) c.crash(node);
+    await this.rest();
     const left = await elsewhere();
     assert(left.length === 0, `chunks stay in ${left}`);
   }

@@ -12,11 +12,8 @@ import { Site } from "./site.ts";
 /** Does what an operator would do. Returns the node at which users look afterwards. */
 type Event = (site: Site) => Promise<Site>;
 
-/** Returns the buckets that have moved. */
-async function moveAll(site: Site, buckets: readonly string[], to: string): Promise<string[]> {
-  const moved: string[] = [];
-  for (const bucket of buckets) if ((await site.tries("move", bucket, "--to", to)) === 0) moved.push(bucket);
-  return moved;
+async function moveAll(site: Site, to: string): Promise<void> {
+  for (const bucket of BUCKETS) await site.run("move", bucket, "--to", to);
 }
 
 /** Makes a backup, loses each bucket in this way, and restores it. */
@@ -48,11 +45,12 @@ export const RUN: Readonly<Record<EventName, Event>> = {
   },
   copy: (site) => joined(site, "eu3"),
   async move(site) {
-    await moveAll(site, BUCKETS, HOME);
+    await moveAll(site, HOME);
     return site;
   },
   async moveBack(site) {
-    await moveAll(site, await moveAll(site, BUCKETS, HOME), "everywhere");
+    await moveAll(site, HOME);
+    await moveAll(site, "everywhere");
     return site;
   },
   async restoreInto(site) {

@@ -1,15 +1,13 @@
 import { createHash } from "node:crypto";
 import { expect } from "vitest";
 import { Owner } from "../../gateways/owner.ts";
-import { type Cells, KEPT, leftOut, refused } from "../../kinds-and-events/cells.ts";
+import { KEPT, leftOut } from "../../kinds-and-events/cells.ts";
 import { DEFAULT_TTL, type Kind } from "./kind.ts";
 import type { Site } from "./site.ts";
 
 // The rows of what gateways keep in records.
 
 export const BOX = "box";
-const NO_HOME = refused("Gateways serve only buckets that every node holds.", /whose buckets live everywhere/);
-const OF_GATEWAY: Cells = { ...KEPT, move: NO_HOME, moveBack: NO_HOME };
 
 const md5 = (text: string): string => createHash("md5").update(text, "latin1").digest("hex");
 
@@ -35,7 +33,7 @@ const OWNER = new Owner("ada");
 export const GATEWAYS: readonly Kind[] = [
   {
     name: "a bucket of objects, and its versioning",
-    cells: OF_GATEWAY,
+    cells: KEPT,
     bucket: BOX,
     stage: "before",
     plant: async (site) => {
@@ -55,7 +53,7 @@ export const GATEWAYS: readonly Kind[] = [
   },
   {
     name: "objects with versions, delete markers and a TTL",
-    cells: OF_GATEWAY,
+    cells: KEPT,
     bucket: BOX,
     plant: async (site) => {
       for (const body of ["monday", "tuesday"]) await upload(site, "dump", body);
@@ -74,7 +72,7 @@ export const GATEWAYS: readonly Kind[] = [
   {
     name: "the bytes of objects above 4 KiB",
     cells: {
-      ...OF_GATEWAY,
+      ...KEPT,
       exportImport: leftOut("An export has the manifests of objects only.", /the bytes of objects above 4 KiB/),
     },
     bucket: BOX,
@@ -84,7 +82,7 @@ export const GATEWAYS: readonly Kind[] = [
   },
   {
     name: "OpenPGP certificates",
-    cells: OF_GATEWAY,
+    cells: KEPT,
     bucket: "pgp",
     plant: (site) => site.must("hkp POST /pks/v2/certs", OWNER.certificate(OWNER.name("Ada <ada@example.org>"))),
     observe: async (site) => {
@@ -99,7 +97,7 @@ export const GATEWAYS: readonly Kind[] = [
   },
   {
     name: "instances of services",
-    cells: OF_GATEWAY,
+    cells: KEPT,
     bucket: "services",
     plant: (site) =>
       site.must("consul PUT /v1/agent/service/register", {
