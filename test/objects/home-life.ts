@@ -6,7 +6,7 @@ import type { SimCluster } from "../sim/cluster.ts";
 import { newestState, nodesIn, proposeAt, sendJson, setHome } from "../sim/homes.ts";
 import { setApart } from "../sim/moves.ts";
 import { pick } from "../sim/workload.ts";
-import { type Client, md5, S3 } from "./client.ts";
+import { Client, content, md5, S3 } from "./client.ts";
 import { placesFor, placesWith, SMALL, shardOf, sweepAll } from "./homes-kit.ts";
 import { BUCKET, CONTENTS, Life } from "./life.ts";
 
@@ -17,9 +17,9 @@ const HOMES = {
   both: { buckets: ["other"], regions: { eu: 1, us: 1 }, shards: 1 },
 };
 const KINDS = [
-  "put put put put put copy copy parts delete sweep sweep sweep",
-  "cut apart heal heal heal full full crash lose lose",
-  "move move cancel holders holders holders wait wait",
+  "put put put put copy parts delete sweep sweep",
+  "cut apart heal heal heal crash lose",
+  "scarce scarce room move move cancel holders holders holders",
 ].flatMap((line) => line.split(" "));
 
 /** What happened in a campaign, so that its reader sees that it tried what it claims. */
@@ -28,17 +28,36 @@ export const tally = { switches: 0, erasedShards: 0, lostDisks: 0 };
 class HomeLife extends Life {
   protected override kinds = KINDS;
   readonly #orders: Promise<unknown>[] = [];
+  protected override steps = 24;
+  readonly #contents = [...CONTENTS];
   #home = "eu";
+
+  /** Half of the uploads have a key and a chunk of their own, so that no later upload hides a loss. */
+  protected override draw(): [string, Buffer<ArrayBuffer>] {
+    if (this.rng.below(2) === 0) return super.draw();
+    const key = `k${this.#contents.length}`;
+    this.#contents.push(content(key));
+    return [key, content(key)];
+  }
+
+  /** Only this node has room for chunks, so it has the only copy of its uploads. */
+  async #makeScarce(at: Client): Promise<void> {
+    for (const name of this.c.names) this.c.member(name).node?.disk.fillBlobs(name !== at.node);
+    for (let n = 0; n < 2; n++) await super.step("put", at);
+    await this.c.kernel.sleep(200);
+  }
 
   protected override async step(kind: string, at: Client): Promise<void> {
     const { c, rng } = this;
     if (kind === "move")
       this.#order(at, "POST", "/v1/buckets/box/move", { to: pick(["eu", "both", "everywhere"], rng) });
     else if (kind === "cancel") this.#order(at, "POST", "/v1/buckets/box/move/cancel", {});
-    else if (kind === "holders") this.#changeHolders(at);
+    else if (kind === "holders") await this.#changeHolders(at);
     else if (kind === "apart") setApart(c, at.node);
-    else if (kind === "wait") await c.kernel.sleep(2_000);
+    else if (kind === "scarce") await this.#makeScarce(at);
+    else if (kind === "room") for (const name of c.names) c.member(name).node?.disk.fillBlobs(false);
     else await super.step(kind, at);
+    if (kind === "move" || kind === "holders") await c.kernel.sleep(pick([0, 500, 3_000], rng));
     this.#noteHome();
   }
 
@@ -55,13 +74,14 @@ class HomeLife extends Life {
   }
 
   /** The balancer makes missing copies anew. */
-  #changeHolders(at: Client): void {
+  async #changeHolders(at: Client): Promise<void> {
     const { c, rng } = this;
     const state = newestState(c);
     const shard = pick(shardsOfBucket(state, "box"), rng);
     const holds = holdersOf(state, shard)?.holds ?? [];
     if (holds.length < 2) return;
     const [node, free] = [pick(holds, rng), c.names.find((name) => name.startsWith("eu") && !holds.includes(name))];
+    if (rng.below(2) === 0) await this.#makeScarce(new Client(c, node));
     const steps: Step[] = [
       free && rng.below(2) === 0
         ? { step: "come", shard: shard.number, node: free, instead: node }
@@ -90,7 +110,7 @@ class HomeLife extends Life {
     assert(new Set(listings.map((one) => JSON.stringify(one))).size === 1, "the nodes list different versions");
     const shown = new Set<string>();
     // Before any read, which would repair a holder.
-    const stored = new Map(CONTENTS.map(md5).map((sum) => [sum, placesWith(c, sum)]));
+    const stored = new Map(this.#contents.map(md5).map((sum) => [sum, placesWith(c, sum)]));
     for (const { key, id } of listings[0] ?? []) {
       const { status, bytes, text } = await pick(this.clients, this.rng).ask(`GET ${BUCKET}/${key}?versionId=${id}`);
       assert(status === 200, () => `the chunk of ${key} is lost: ${text}`);

@@ -33,6 +33,7 @@ interface Change {
 }
 
 export class Life {
+  protected steps = STEPS;
   protected kinds: readonly string[] = KINDS;
   protected readonly c: SimCluster;
   protected readonly rng: Rng;
@@ -52,7 +53,7 @@ export class Life {
     const first = this.clients[0] as Client;
     assert((await first.tries(`PUT ${BUCKET}`)) === "200", "the bucket is made");
     if (this.rng.below(4) === 0) await first.setVersioning(BUCKET, "Enabled");
-    for (let step = 0; step < STEPS; step++) {
+    for (let step = 0; step < this.steps; step++) {
       await this.step(pick(this.kinds, this.rng), pick(this.clients, this.rng));
       await this.c.kernel.sleep(pick([0, 1, 5, 20, 150], this.rng));
     }
@@ -61,9 +62,14 @@ export class Life {
     return this.#changes.filter(({ isAcknowledged }) => isAcknowledged).length;
   }
 
+  /** A key and what to write there. */
+  protected draw(): [string, Buffer<ArrayBuffer>] {
+    return [pick(KEYS, this.rng), pick(CONTENTS, this.rng)];
+  }
+
   protected async step(kind: string, at: Client): Promise<void> {
     const [c, rng] = [this.c, this.rng];
-    const [key, bytes] = [pick(KEYS, rng), pick(CONTENTS, rng)];
+    const [key, bytes] = this.draw();
     const path = `${BUCKET}/${key}`;
     const { node, running } = c.member(at.node);
     if (kind === "put") this.#send(key, md5(bytes), at.ask(`PUT ${path}`, bytes));
