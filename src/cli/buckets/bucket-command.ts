@@ -219,7 +219,7 @@ async function drop(context: Context, bucket: string, options: DropOptions): Pro
     said = text;
     await new Promise((resolve) => setTimeout(resolve, POLL_MS));
   }
-  const unreached = now.state === "done" ? await unreachedNodes(client) : [];
+  const unreached = now.state === "done" ? await unreachedNodes(context) : [];
   if (unreached.length > 0)
     out.note(`${unreached.join(", ")} may be cut off, and would serve the bucket until that ends`);
   out.result(now, () => {

@@ -1,4 +1,5 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
+import type { Context } from "./context.ts";
 import { CliError, EXIT } from "./exit.ts";
 import type { NodeClient } from "./http-client.ts";
 
@@ -38,9 +39,21 @@ export async function listOwners(client: NodeClient): Promise<ReachableNode[]> {
   return found.sort((a, b) => a.url.localeCompare(b.url, "en", { numeric: true }));
 }
 
-/** The members and followers that may not hear of a change now, as far as the asked node can tell. */
-export async function unreachedNodes(client: NodeClient): Promise<string[]> {
-  const { nodes, followers = [] } = await client.get("/cluster/status");
-  const members = nodes.filter(({ memberState, state }) => memberState && state !== "alive");
-  return [...members, ...followers.filter(({ linked }) => !linked)].map(({ id }) => id);
+/** An urgent change, such as a revocation, must not wait long for a remark about it. */
+const STATUS_PATIENCE_MS = 3_000;
+
+/** The members and followers that may not hear of a change now, as far as the asked node can tell. If it doesn't answer, this is
+ *  noted and the list is empty, because the change itself doesn't depend on it. */
+export async function unreachedNodes({ client, out }: Context): Promise<string[]> {
+  try {
+    const { nodes, followers = [] } = await client.json("GET", "/cluster/status", undefined, {
+      patienceMs: STATUS_PATIENCE_MS,
+    });
+    const members = nodes.filter(({ memberState, state }) => memberState && state !== "alive");
+    return [...members, ...followers.filter(({ linked }) => !linked)].map(({ id }) => id);
+  } catch (error) {
+    if (!(error instanceof CliError)) throw error;
+    out.note(`it is not known whether a node is cut off, and hears of this change only later: ${error.message}`);
+    return [];
+  }
 }

@@ -170,7 +170,7 @@ function revokeCommand(): Command {
       const answer = await client.request("DELETE", `/cluster/tokens/${id}`, { allow: [404] });
       await answer.arrayBuffer();
       // Before the revocation, because the token may be the caller's own.
-      const unreached = answer.status === 404 ? await unreachedNodes(client) : [];
+      const unreached = answer.status === 404 ? await unreachedNodes({ out, client }) : [];
       if (answer.status === 404) await client.send("DELETE", `/v1/tokens/${id}`);
       const but =
         unreached.length === 0
