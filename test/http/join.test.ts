@@ -1,4 +1,4 @@
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { type Json, makeNode, slugOf } from "./harness.ts";
 import { AP, agreed, join, refused, tokenOf } from "./life.ts";
@@ -34,6 +34,17 @@ describe("a node that joins", () => {
     });
     expect((await node.json("GET", "/cluster/nodes/eu-1")).joinedAt).toBeNull();
     expect(node.replica.owners.others.map(({ id }) => id)).toEqual(["us-1"]);
+  });
+
+  test("as a follower in the place of another one shows its token before any owner is asked", async () => {
+    const node = makeNode();
+    const survey = vi.spyOn(node.others.followers, "linkedNode").mockResolvedValue("us-1" as never);
+    const token = await tokenOf(node);
+    const ask = (token: string) =>
+      refused(node, "POST", "/cluster/join", { token, node: AP, follower: true, replace: AP.id });
+    for (const wrong of [`${token}x`, `x${token}`]) expect(await ask(wrong)).toEqual([403, "bad-token"]);
+    expect(survey).not.toHaveBeenCalled();
+    expect(await ask(token)).toEqual([409, "node-lives"]);
   });
 
   test("is told of the living only", async () => {

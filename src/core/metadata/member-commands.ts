@@ -129,7 +129,7 @@ export function removedSentence({ id, how, by }: Removed): string {
 /** The join tokens after one use of the token that is shown. The answer is the same for an unknown token and for a wrong secret. */
 export function redeemed(
   state: ControlState,
-  { token: id, tokenHash, atMs }: CommandOf<"join" | "add-follower">,
+  { token: id, tokenHash, atMs }: Pick<CommandOf<"join">, "token" | "tokenHash" | "atMs">,
   region: string,
 ): ControlState["joinTokens"] {
   const token = state.joinTokens.get(id);

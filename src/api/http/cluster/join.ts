@@ -3,13 +3,15 @@ import { upstreamsAmong } from "../../../cluster/followers/member-feed.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { redeemed } from "../../../core/metadata/member-commands.ts";
+import { Refusal } from "../../../core/metadata/refusals.ts";
 import { addressesSchema, type NewMember } from "../../../core/metadata/schemas.ts";
 import { type ControlState, LEVEL_KNOWN } from "../../../core/metadata/state.ts";
 import { clientAddressOf, urlOf } from "../../../db/addresses.ts";
 import { check } from "../../../db/values/validate.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
-import { agree, checkWrite, elsewhere, mustBeCluster, readSmallJson, stateOf } from "../handler/control.ts";
+import { agree, checkWrite, elsewhere, mustBeCluster, readSmallJson, stateOf, timeoutOf } from "../handler/control.ts";
 import { joinRequestSchema } from "../handler/schemas.ts";
 import { lastCopiesAt } from "./decommission-shards.ts";
 
@@ -33,6 +35,7 @@ export async function joinCluster(api: Api, call: HttpRequest): Promise<Response
   // This comes before anything is agreed, so that an invalid key changes nothing.
   const security = asked.certificate && (await securityFor(api, member.id, asked.certificate));
   if (asked.follower) {
+    if (replace) await mustHaveToken(api, call, { token, tokenHash }, member.region);
     const upstreams = await upstreamsFor(api, member, asked.replace);
     const follower = { id: member.id, region: member.region };
     const replaces = replace !== null;
@@ -48,6 +51,23 @@ export async function joinCluster(api: Api, call: HttpRequest): Promise<Response
     if (!(error instanceof ProblemError && isRepeated(api, { slug: error.slug, token, member }))) throw error;
     api.env.log.info("join.answered-again", { member: member.id });
     return welcome(api, call, { id: member.id, version, security }, 200);
+  }
+}
+
+/** Checks a token without using it up. Whoever has none must not make this node ask all owners, nor learn where a follower is linked. */
+async function mustHaveToken(
+  api: Api,
+  call: HttpRequest,
+  shown: { readonly token: string; readonly tokenHash: string },
+  region: string,
+): Promise<void> {
+  const known = stateOf(api);
+  // Another member may have made the token a moment ago.
+  const state = known.joinTokens.has(shown.token) ? known : await api.plane.read(timeoutOf(call));
+  try {
+    redeemed(state, { ...shown, atMs: api.env.clock.wallMs() }, region);
+  } catch (error) {
+    throw error instanceof Refusal ? new ProblemError(error.slug, error.message, { status: 403 }) : error;
   }
 }
 
