@@ -2,17 +2,36 @@
 # Runs nginx in front of $NODES. A container has another address after each start, and nginx looks addresses up only when it reads its
 # configuration.
 configured() { nginx -c /nginx.conf "$@"; }
+# server NAME BIND [DIRECTIVES [udp]]: prints nothing for a gateway that is off.
+server() {
+  [ -n "$2" ] || return 0
+  echo "upstream $1 {"
+  for address in $addresses; do echo "  server $address:${2##*:} max_fails=1 fail_timeout=5s;"; done
+  echo "}"
+  echo "server { listen ${2##*:} $4; proxy_pass $1; $3 }"
+}
 servers() {
-  for node in $NODES; do getent hosts "$node" | sed 's/^\([^ ]*\).*/server \1:7001 max_fails=1 fail_timeout=5s;/'; done
+  addresses=$(for node in $NODES; do getent hosts "$node" | sed 's/ .*//'; done)
+  [ -n "$addresses" ] || return 0
+  # These pass through as they are, so clients of TLS see the nodes' own certificates.
+  server api 7001
+  server postgres "$STARLING_POSTGRES_BIND"
+  server dns "$STARLING_DNS_BIND"
+  server dns_udp "$STARLING_DNS_BIND" "proxy_responses 1; proxy_timeout 5s;" udp
+  # These take plain HTTP, and nginx speaks TLS to the nodes once ./start has written their authority. A new one causes a reload.
+  [ -s /authority.crt ] || return 0
+  echo "# $(cksum /authority.crt)"
+  server s3 "$STARLING_S3_BIND" "proxy_ssl on;"
+  server hkp "$STARLING_HKP_BIND" "proxy_ssl on;"
+  server consul "$STARLING_CONSUL_BIND" "proxy_ssl on;"
 }
 trap 'configured -s quit; exit' TERM INT
 known=
 while :; do
   now=$(servers)
   if [ -n "$now" ] && [ "$now" != "$known" ]; then
-    echo "$now" > /tmp/nodes.conf
-    if [ -n "$known" ]; then configured -s reload; else configured; fi
-    known=$now
+    echo "$now" > /tmp/servers.conf
+    if [ -n "$known" ]; then configured -s reload; else configured; fi && known=$now
   fi
   sleep 1 & wait $!
 done

@@ -1,10 +1,27 @@
 # Two regions without alarms: COMPOSE_FILE=two-regions.yaml ./start
+# To switch a gateway on, remove the # from its line in both of these lists, and run ./start again.
+x-gateways: &gateways
+  STARLING_S3_BIND: 0.0.0.0:9000
+  # STARLING_HKP_BIND: 0.0.0.0:11371
+  # STARLING_CONSUL_BIND: 0.0.0.0:8500
+  # STARLING_DNS_BIND: 0.0.0.0:8600
+  # STARLING_POSTGRES_BIND: 0.0.0.0:5432
+# Keep the gateways on 127.0.0.1: the balancer takes plain HTTP there, DNS has no tokens, and anybody may read the key server.
+x-ports: &ports
+  - 127.0.0.1:7001:7001
+  - 127.0.0.1:9000:9000 # S3
+  # - 127.0.0.1:11371:11371 # HKP
+  # - 127.0.0.1:8500:8500 # Consul
+  # - 127.0.0.1:8600:8600 # DNS
+  # - 127.0.0.1:8600:8600/udp # DNS
+  # - 127.0.0.1:5432:5432 # Postgres
 x-node: &node
   image: starling
   restart: on-failure
   stop_grace_period: 30s
   secrets: [cluster]
   environment: &all
+    <<: *gateways
     STARLING_CLUSTER_NAME: birds
     STARLING_CLUSTER_SECRET_FILE: /run/secrets/cluster
     STARLING_CLUSTER_EXPECT: eu=eu:7001,us=us:7001
@@ -23,8 +40,8 @@ services:
     image: docker.io/library/nginx:1.28
     restart: unless-stopped
     entrypoint: ["/bin/sh", "/balancer.sh"]
-    environment: { NODES: eu us }
-    ports: ["127.0.0.1:7001:7001"]
-    volumes: ["./balancer.sh:/balancer.sh:ro", "./nginx.conf:/nginx.conf:ro"]
+    environment: { <<: *gateways, NODES: eu us }
+    ports: *ports
+    volumes: ["./balancer.sh:/balancer.sh:ro", "./nginx.conf:/nginx.conf:ro", "./authority.crt:/authority.crt:ro"]
 secrets: { cluster: { file: ./secret } }
 volumes: { eu: {}, us: {}, backups: {} }

@@ -1,6 +1,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import { parse } from "yaml";
 import { environmentName, SETTING_NAMES, SETTINGS, type SettingName } from "../../src/runtime/config/settings.ts";
 
 const FOLDERS = ["examples/containers", "examples/kubernetes/chart", "examples/systemd"];
@@ -8,7 +9,7 @@ const byVariable = new Map<string, SettingName>(SETTING_NAMES.map((name) => [env
 
 const files = FOLDERS.flatMap((folder) =>
   readdirSync(folder, { recursive: true, withFileTypes: true })
-    .filter((entry) => entry.isFile() && !/^(?:secret|token|authority\.crt)$|\.tgz$/.test(entry.name))
+    .filter((entry) => entry.isFile() && !/^(?:secret|token|s3-keys|authority\.crt)$|\.tgz$/.test(entry.name))
     .map((entry) => join(entry.parentPath, entry.name)),
 );
 
@@ -40,3 +41,23 @@ it("the unit lets a node list the addresses of its machine, and write backups wh
   const [, place] = /such as (\/mnt\/\w+)/.exec(readFileSync("docs/operate/backup.md", "utf8")) ?? [];
   expect(unit).toContain(`\nReadWritePaths=-${place}\n`);
 });
+
+it.each(["compose.yaml", "two-regions.yaml"])(
+  "%s serves S3, and each other gateway once its lines are uncommented",
+  (file) => {
+    const text = readFileSync(join("examples/containers", file), "utf8");
+    const script = readFileSync("examples/containers/balancer.sh", "utf8");
+    const gatewaysIn = (yaml: string): string[] => {
+      const { balancer, eu, us } = parse(yaml, { merge: true }).services;
+      const { NODES: _, ...binds }: Record<string, string> = balancer.environment;
+      for (const node of [eu, us]) expect(node.environment).toMatchObject(binds);
+      for (const [variable, bind] of Object.entries(binds)) {
+        expect(balancer.ports).toContain(bind.replace(/.*(:\d+)/, "127.0.0.1$1$1"));
+        expect(script).toContain(variable);
+      }
+      return Object.keys(binds);
+    };
+    expect(gatewaysIn(text)).toEqual(["STARLING_S3_BIND"]);
+    expect(gatewaysIn(text.replace(/# (?=STARLING_|- 127)/g, ""))).toHaveLength(5);
+  },
+);

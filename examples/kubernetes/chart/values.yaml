@@ -16,8 +16,17 @@ resources:
 # The name of a Secret whose key `secret` lets nodes into the cluster. Without a name, the chart makes a Secret, which stays when the
 # release is deleted.
 secretName: ""
+# Each gateway that is on gets its usual port in the pods and the services: 9000, 11371, 8500, 8600 and 5432.
+gateways: { s3: false, hkp: false, consul: false, dns: false, postgres: false }
+# A service RELEASE-public of the type LoadBalancer.
+loadBalancer:
+  # What it publishes: `client` for the HTTP API, and gateways that are on. Empty: there is no such service.
+  publish: []
+  # The networks that may connect. Required for whatever answers without a token, such as dns and hkp.
+  sourceRanges: []
+  annotations: {}
 # More settings, such as STARLING_BACKUP_TO: s3://backups/birds
-# The services get a port for each of S3, Consul, DNS, Postgres and HKP that is bound here, as by STARLING_S3_BIND: 0.0.0.0:9000
+# A gateway that is bound here is on, too, at the port that you name: STARLING_S3_BIND: 0.0.0.0:9443
 settings: {}
 # Secrets or ConfigMaps whose keys become environment variables, such as AWS_ACCESS_KEY_ID.
 settingsFrom: []

@@ -17,7 +17,16 @@
 {{- $inNamespace := printf "%s.%s" $host $namespace }}
 {{- $names = concat $names (list $host $inNamespace (printf "%s.svc" $inNamespace) (printf "%s.svc.%s" $inNamespace $domain)) }}
 {{- end }}
-{{- $settings := default dict .Values.settings }}
+{{- $settings := default dict .Values.settings | deepCopy }}
+{{- $usualPorts := dict "s3" 9000 "hkp" 11371 "consul" 8500 "dns" 8600 "postgres" 5432 }}
+{{- range $gateway, $isOn := .Values.gateways }}
+{{- if not (and (hasKey $usualPorts $gateway) (kindIs "bool" $isOn)) }}
+{{- fail (printf "gateways.%s: the gateways are s3, hkp, consul, dns and postgres, and each is true or false" $gateway) }}
+{{- end }}
+{{- if $isOn }}
+{{- $settings = merge $settings (dict (printf "STARLING_%s_BIND" (upper $gateway)) (printf "0.0.0.0:%d" (get $usualPorts $gateway))) }}
+{{- end }}
+{{- end }}
 {{- with get $settings "STARLING_CLIENT_NAMES" }}
 {{- $names = append $names . }}
 {{- end }}
@@ -27,6 +36,28 @@
 {{- $gateways = append $gateways (dict "name" $gateway "port" . "protocol" "TCP") }}
 {{- if eq $gateway "dns" }}
 {{- $gateways = append $gateways (dict "name" "dns-udp" "port" . "protocol" "UDP") }}
+{{- end }}
+{{- end }}
+{{- end }}
+{{- $balancer := default dict .Values.loadBalancer }}
+{{- $published := list }}
+{{- if $balancer.publish }}
+{{- /* Named among the variables, so that no entry of settingsFrom, which the chart can't read, opens the published ports. */}}
+{{- $settings = merge $settings (dict "STARLING_SECURITY_CLIENTS" "tokens") }}
+{{- range $wanted := uniq $balancer.publish }}
+{{- $before := len $published }}
+{{- range prepend $gateways (dict "name" "client" "port" 7001 "protocol" "TCP") }}
+{{- if eq (trimSuffix "-udp" .name) $wanted }}
+{{- $published = append $published . }}
+{{- end }}
+{{- end }}
+{{- if eq (len $published) $before }}
+{{- fail (printf "loadBalancer.publish: %s is neither client nor a gateway that is on (see gateways)" $wanted) }}
+{{- end }}
+{{- $isOpenKeyServer := and (eq $wanted "hkp") (ne (get $settings "STARLING_HKP_WITHOUT_TOKEN") "nothing") }}
+{{- $isOpen := or (eq $wanted "dns") $isOpenKeyServer (ne $settings.STARLING_SECURITY_CLIENTS "tokens") }}
+{{- if and $isOpen (not $balancer.sourceRanges) }}
+{{- fail (printf "loadBalancer.publish: %s answers without a token, so name who may connect in loadBalancer.sourceRanges (0.0.0.0/0 for everybody)" $wanted) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -57,6 +88,28 @@ spec:
     - { name: {{ .name }}, port: {{ .port }}, protocol: {{ .protocol }} }
     {{- end }}
 ---
+{{- if $published }}
+# For clients outside of Kubernetes.
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ $name }}-public
+  labels: {{ $labels }}
+  annotations: {{ default dict $balancer.annotations | toJson }}
+spec:
+  type: LoadBalancer
+  # Keeps the clients' addresses, by which dns.networks, limits and the audit log go.
+  externalTrafficPolicy: Local
+  {{- with $balancer.sourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  selector: {{ $labels }}
+  ports:
+    {{- range $published }}
+    - { name: {{ .name }}, port: {{ .port }}, protocol: {{ .protocol }} }
+    {{- end }}
+---
+{{- end }}
 # For the nodes: they look for each other before any of them is ready.
 apiVersion: v1
 kind: Service
