@@ -1,5 +1,5 @@
 import type { GossipConfig, MemberEvent } from "../../gossip/drivers/gossip-host.ts";
-import { contactTag, estimatedRttMs } from "../../gossip/index.ts";
+import { contactTag, encodeTags, estimatedRttMs } from "../../gossip/index.ts";
 import type { MemberChange, MemberEvents, MemberView, SeedSourceState } from "../api/http/deps.ts";
 import { type PeerTags, parseSuffrage, parseTag } from "../cluster/control-plane/gossip-tags.ts";
 import type { MemberList } from "../cluster/followers/relayed-members.ts";
@@ -8,6 +8,7 @@ import { toHex, utf8 } from "../core/kernel/bytes.ts";
 import type { Sha256 } from "../core/kernel/hashing.ts";
 import { type ActorId, NAME, type NodeId, type Region } from "../core/kernel/ids.ts";
 import { ELECTION_TAG, electionTag } from "../runtime/config/election.ts";
+import { LABELS_TAG, nodeLabels } from "../runtime/config/node-labels.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Address, Env, Listener } from "../runtime/env/env.ts";
 import { formatAddress, parseAddress } from "../runtime/env/env.ts";
@@ -22,6 +23,7 @@ export function metaOf(
   sha256: Sha256,
 ): Map<string, string> {
   const election = electionTag(config.settings);
+  const labels = nodeLabels.show(config.settings["node.labels"]);
   return new Map([
     ["id", config.node.id],
     ["actor", actor],
@@ -33,12 +35,30 @@ export function metaOf(
     // Enough to tell two clusters in one pool apart.
     ["cluster", toHex(sha256(utf8(config.cluster.id)).subarray(0, 4))],
     ...(election === "" ? [] : [[ELECTION_TAG, election] as const]),
+    ...(labels === "" ? [] : [[LABELS_TAG, labels] as const]),
     ...[...config.gossip.advertiseTo].map(([region, to]): Tag => [contactTag(region), formatAddress(to)]),
     ...[...config.peer.advertiseTo].map(([region, to]): Tag => [`peer.${region}`, formatAddress(to)]),
   ]);
 }
 
 type Tag = [string, string];
+
+/** Room for the tags that gossip and the control plane add while the node runs. */
+const LATER_TAGS_BYTES = 80;
+
+/** Throws InputError `bad-config` if labels take the room of later tags. The node would otherwise fail when it becomes the leader. */
+export function mustHaveRoomForLabels(meta: ReadonlyMap<string, string>): void {
+  if (!meta.has(LABELS_TAG)) return;
+  try {
+    encodeTags(new Map(meta).set("", " ".repeat(LATER_TAGS_BYTES)));
+  } catch (error) {
+    if (!(error instanceof InputError)) throw error;
+    throw new InputError(
+      "bad-config",
+      `node.labels don't fit into gossip beside this node's names and addresses: ${error.message}`,
+    );
+  }
+}
 
 /** The address at which others reach a listener: the configured one, with the actual port if none was configured. */
 function advertised({ advertise }: { readonly advertise: Address }, { local }: Pick<Listener, "local">): string {

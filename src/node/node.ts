@@ -34,6 +34,7 @@ import { ReadForwarder } from "../replica/status/read-forwarding.ts";
 import { ReplicaSet } from "../replica/types/replica-set.ts";
 import type { ReplicaOptions, Tuning } from "../replica/wiring.ts";
 import { electionTimes } from "../runtime/config/election.ts";
+import { nodeLabels } from "../runtime/config/node-labels.ts";
 import { takeOver } from "../runtime/config/reload.ts";
 import type { Values } from "../runtime/config/settings.ts";
 import type { Changed, Config, Reloaded } from "../runtime/config/types.ts";
@@ -50,7 +51,15 @@ import { type Closer, closeAll } from "../storage/close-all.ts";
 import { dispatchGossipEvents, hearsayOf } from "./gossip-events.ts";
 import { GossipState } from "./gossip-state.ts";
 import { publishTags, watchElectionTimes } from "./gossip-tags.ts";
-import { gossipConfig, Members, metaOf, neighboursOf, peerAddressOf, Regions } from "./member-meta.ts";
+import {
+  gossipConfig,
+  Members,
+  metaOf,
+  mustHaveRoomForLabels,
+  neighboursOf,
+  peerAddressOf,
+  Regions,
+} from "./member-meta.ts";
 
 // The composition root of a node, and the order of its startup and shutdown.
 
@@ -215,6 +224,7 @@ async function joinPool(
   closers: Closer[],
 ): Promise<GossipHost> {
   const { config, env, replica, placement, plane, rotation, members } = parts;
+  mustHaveRoomForLabels(meta);
   const memory = new GossipState(replica, env, config.gossip);
   closers.push(async () => memory.stop());
   const gossip = await startGossip({
@@ -325,7 +335,12 @@ function openApi(
   closers: Closer[],
 ): { readonly app: App; readonly healthReports: HealthReports; readonly gateways: Gateways } {
   const { env, replica, chunks } = parts;
-  const healthReports = new HealthReports(env, replica, () => conditionOf(deps, app.load));
+  // A follower doesn't gossip, so its reports carry its labels.
+  const labels = parts.upstream && nodeLabels.show(parts.config.settings["node.labels"]);
+  const healthReports = new HealthReports(env, replica, () => ({
+    ...conditionOf(deps, app.load),
+    ...(labels && { labels }),
+  }));
   const forwarding = new ReadForwarder(
     replica,
     (request) => gateways.answer(request) ?? chunks.answer(request) ?? app.read(request),

@@ -5,6 +5,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { type NodeView, roleText } from "../framework/node-discovery.ts";
 import { formatBytes, formatCount, formatEnd, shortId } from "../output/format.ts";
 import { type Output, stateText } from "../output/output.ts";
+import { labelColumn } from "./label-column.ts";
 import { repairCommand } from "./repair-command.ts";
 import { waitCommand } from "./wait-command.ts";
 
@@ -69,21 +70,24 @@ function knownCount(count: number | null): string | null {
 }
 
 function followerTable(out: Output, followers: NonNullable<StatusAnswer["followers"]>): void {
+  const column = labelColumn(followers);
   out.line();
   out.table(
-    ["follower", "region", "link", "last report", "failing checks", "certificate ends"],
-    followers.map(({ id, region, linked, condition, certificateExpiresAt }) => [
+    ["follower", "region", "link", "last report", "failing checks", "certificate ends", ...column.head],
+    followers.map(({ id, region, linked, condition, certificateExpiresAt, labels }) => [
       id,
       region,
       linked === null ? null : stateText(out, linked ? "up" : "down"),
       condition?.asOf ?? null,
       condition?.checks.map(({ name }) => name).join(", ") ?? null,
       certificateExpiresAt ? formatEnd(certificateExpiresAt, Date.now()) : null,
+      ...column.cell({ labels }),
     ]),
   );
 }
 
 function memberTable(out: Output, nodes: readonly NodeView[]): void {
+  const column = labelColumn(nodes);
   const isSecure = nodes.some(({ certificateExpiresAt }) => certificateExpiresAt !== undefined);
   out.table(
     [
@@ -99,6 +103,7 @@ function memberTable(out: Output, nodes: readonly NodeView[]): void {
       "to come",
       "rtt",
       ...(isSecure ? ["certificate ends"] : []),
+      ...column.head,
     ],
     nodes.map((node) => [
       node.self ? `${node.id} (asked)` : node.id,
@@ -113,6 +118,7 @@ function memberTable(out: Output, nodes: readonly NodeView[]): void {
       node.lag ? knownCount(node.lag.from) : "",
       node.rttMs === null ? "" : `${node.rttMs.toFixed(1)} ms`,
       ...(isSecure ? [node.certificateExpiresAt ? formatEnd(node.certificateExpiresAt, Date.now()) : "unknown"] : []),
+      ...column.cell(node),
     ]),
   );
 }

@@ -3,6 +3,7 @@ import { contextOf, withExamples } from "../framework/context.ts";
 import { type NodeView, nodeViews } from "../framework/node-discovery.ts";
 import { formatSpan } from "../output/format.ts";
 import { type Output, stateText } from "../output/output.ts";
+import { labelColumn } from "./label-column.ts";
 
 /** The commands that show what gossip knows. */
 export function memberCommands(): Command[] {
@@ -22,8 +23,9 @@ export function membersCommand(line: string): Command {
 }
 
 function memberTable(out: Output, nodes: readonly NodeView[]): void {
+  const column = labelColumn(nodes);
   out.table(
-    ["node", "region", "state", "since", "rtt", "phi", "incarnation", "client", "gossip", "remarks"],
+    ["node", "region", "state", "since", "rtt", "phi", "incarnation", "client", "gossip", "remarks", ...column.head],
     nodes.map((node) => [
       node.self ? `${node.id} (asked)` : node.id,
       node.region,
@@ -35,6 +37,7 @@ function memberTable(out: Output, nodes: readonly NodeView[]): void {
       node.addresses.client,
       node.addresses.gossip,
       remarks(node).map(out.color.yellow).join("; "),
+      ...column.cell(node),
     ]),
   );
 }

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { MAX_DEPTH } from "../../../crdt/index.ts";
 import { FOLLOWERS_MAX } from "../../core/metadata/followers.ts";
+import { LABELS_BYTES_MAX } from "../../runtime/config/node-labels.ts";
 import { bytes, count, MAX_PARTITIONS, text } from "../../runtime/transport/frames.ts";
 
 // The schemas of the replication protocol: bodies of requests and responses (src/runtime/transport/frames.ts).
@@ -130,6 +131,7 @@ export const conditionBody = z.object({
     .catch(undefined),
   digest: z.string().max(64).optional(),
   audit: z.object({ line: count, hash: z.string().max(64) }).optional(),
+  labels: z.string().max(LABELS_BYTES_MAX).optional().catch(undefined),
   detours: z
     .array(z.object({ from: short, via: short }))
     .max(DETOURS_MAX)

@@ -132,6 +132,8 @@ export interface HealthReport {
   readonly digest?: string | undefined;
   /** The last line of its audit log. Sent from feature level 2 on. */
   readonly audit?: { readonly line: number; readonly hash: string } | undefined;
+  /** Sent only by a follower that has labels. */
+  readonly labels?: string | undefined;
   /** Sent only while the node takes a detour. */
   readonly detours?: readonly Detour[] | undefined;
 }

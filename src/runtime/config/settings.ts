@@ -1,3 +1,4 @@
+import { nodeLabels } from "./node-labels.ts";
 import type { ValueParser } from "./value-parsers.ts";
 import {
   address,
@@ -74,6 +75,7 @@ export const SETTINGS = {
   "node.id": setting(nodeId, "n1", "this node's name, unique in its cluster"),
   "node.region": setting(region, "local", "the region that this node is in"),
   "node.zone": setting(text(32), "", "a part of the region that can fail as a whole, such as a data centre"),
+  "node.labels": setting(nodeLabels, "", "free labels for status, console and metrics: rack=r7,team=search"),
   "node.data_dir": setting(text(4096), ".starling/node", "the directory for this node's data"),
 
   "client.bind": setting(address, "127.0.0.1:7001", "address of the HTTP API (TCP)"),

@@ -1,5 +1,6 @@
 import { Ago, Table } from "../parts.tsx";
 import type { Status } from "../response-types.ts";
+import { Labels } from "./labels.tsx";
 
 /** Edge nodes, those without a link first. Nobody waits for one, so none is shown as a fault. */
 export function Followers({ status: { followers, node } }: { status: Status }) {
@@ -9,9 +10,12 @@ export function Followers({ status: { followers, node } }: { status: Status }) {
     <>
       <h2>{followers.length === 1 ? "1 follower" : `${followers.length} followers`}</h2>
       <Table heads={["follower", "region", `link, as ${node} sees it`, "last report", "says"]} label="Followers">
-        {sorted.map(({ id, region, linked, condition }) => (
+        {sorted.map(({ id, region, linked, condition, labels }) => (
           <tr key={id}>
-            <th scope="row">{id}</th>
+            <th scope="row">
+              {id}
+              <Labels labels={labels} />
+            </th>
             <td>{region}</td>
             <td class={linked ? "good" : "unsure"}>{linked === null ? "not known" : linked ? "up" : "down"}</td>
             <td>{condition ? <Ago at={condition.asOf} /> : "–"}</td>

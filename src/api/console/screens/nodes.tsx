@@ -5,6 +5,7 @@ import { type Cut, cutsOf, pairName } from "../region-cuts.ts";
 import type { NodeView, Status } from "../response-types.ts";
 import { Cuts } from "./cuts.tsx";
 import { Followers } from "./followers.tsx";
+import { Labels } from "./labels.tsx";
 import { LastHourOf } from "./last-hour.tsx";
 import { dataOf } from "./overview.tsx";
 
@@ -73,6 +74,7 @@ function Row({ node, again }: { node: NodeView; again: () => void }) {
       <th scope="row">
         {id}
         {node.self && <span class="quiet"> (this one)</span>}
+        <Labels labels={node.labels} />
       </th>
       <td>{region}</td>
       <td class={state === "alive" ? "good" : "bad"}>

@@ -11,6 +11,7 @@ import {
   type ReceivedHealthReport,
   type ReplicaStatus,
 } from "../../../replica/api.ts";
+import { LABELS_TAG, nodeLabels, toldLabels } from "../../../runtime/config/node-labels.ts";
 import { checksOf, stateOf } from "../../health/checks.ts";
 import { agreementOf, agreementView } from "../../health/convergence.ts";
 import { reachOf } from "../../health/reachability.ts";
@@ -79,6 +80,7 @@ export function nodeViews(api: Api, status: ReplicaStatus): { readonly [name: st
       id,
       region,
       zone: member?.meta.get("zone") ?? null,
+      labels: toldLabels(member?.meta.get(LABELS_TAG)),
       state: member?.state ?? "unknown",
       self: isSelf ? true : undefined,
       owner: owning.has(id),
@@ -109,15 +111,17 @@ export function nodeViews(api: Api, status: ReplicaStatus): { readonly [name: st
 }
 
 /** Undefined in a cluster without followers. */
-function followerViews({ plane, others, upstream, replica }: Api): View | undefined {
+function followerViews({ plane, others, upstream, replica, config }: Api): View | undefined {
   if (!plane.state?.followers.size) return undefined;
   const isLinked = (id: string): boolean | null => {
     if (!upstream) return others.followers.isLinkedHere(id);
     return id === replica.node ? upstream.node !== null : null;
   };
+  const ownLabels = nodeLabels.show(config.settings["node.labels"]);
   return sorted(plane.state.followers).map((follower) => ({
     id: follower.id,
     region: follower.region,
+    labels: toldLabels(follower.id === replica.node ? ownLabels : others.told.get(follower.id)?.labels),
     joinedAt: rfc3339(follower.joinedAtMs),
     certificateExpiresAt: certificateEndOf(follower),
     linked: isLinked(follower.id),
@@ -145,7 +149,7 @@ function addressViews(member: MemberView | undefined, peer: PeerSync | undefined
 /** What a node last said about itself; null if it never did. */
 function toldView(told: ReceivedHealthReport | undefined): View {
   if (!told) return null;
-  const { atMs, checks, load, detours: _, ...rest } = told;
+  const { atMs, checks, load, detours: _, labels: _labels, ...rest } = told;
   return { asOf: rfc3339(atMs), ...rest, load: load && { ...load }, checks: checks.map((check) => ({ ...check })) };
 }
 

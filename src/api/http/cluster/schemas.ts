@@ -63,11 +63,17 @@ const condition = z
     description: "What the node last reported about itself, with the health checks that fail there.",
   });
 
+const labels = z
+  .record(z.string(), z.string())
+  .optional()
+  .openapi({ description: "The node's setting `node.labels`." });
+
 export const node = z
   .object({
     id: z.string(),
     region: z.string().nullable(),
     zone: z.string().nullable(),
+    labels,
     state: z.enum(["alive", "suspect", "dead", "left", "unknown"]),
     self: z.boolean().optional(),
     owner: z.boolean(),
@@ -118,6 +124,7 @@ const follower = z
       description:
         "Whether it has a link to this node. A follower says whether it has an upstream, and null of other followers.",
     }),
+    labels,
     condition: condition.nullable(),
   })
   .openapi("Follower");

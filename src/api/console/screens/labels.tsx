@@ -1,0 +1,15 @@
+import type { NodeView } from "../response-types.ts";
+
+/** A node's free labels, below its name. */
+export function Labels({ labels }: { labels: NodeView["labels"] }) {
+  if (!labels) return null;
+  return (
+    <ul class="labels quiet" aria-label="Labels">
+      {Object.entries(labels).map(([name, value]) => (
+        <li key={name}>
+          {name}={value}
+        </li>
+      ))}
+    </ul>
+  );
+}
