@@ -1,9 +1,11 @@
 import type { GossipFigures } from "../../../gossip/drivers/gossip-host.ts";
 import type { PlaneApi } from "../../cluster/control-plane/api.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
+import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { PLANE_METRICS } from "./control-plane-metrics.ts";
 import { GOSSIP_METRICS } from "./gossip-metrics.ts";
+import { LABEL_METRICS } from "./label-metrics.ts";
 import { CONTENT_TYPE, textOf, withSeconds } from "./metric.ts";
 import { HEALTH_METRICS, NODE_METRICS, SHARD_METRICS, USER_METRICS } from "./node-metrics.ts";
 import type { OpenPorts } from "./open-ports.ts";
@@ -15,6 +17,7 @@ import { vectorSizesOf } from "./vector-sizes.ts";
 /** All that `/metrics` shows. Alarms and panels may name nothing else. */
 export const METRICS: Metrics = withSeconds({
   ...NODE_METRICS,
+  ...LABEL_METRICS,
   ...HEALTH_METRICS,
   ...SHARD_METRICS,
   ...GOSSIP_METRICS,
@@ -33,6 +36,7 @@ export interface MetricSources {
   readonly backups?: { view(): BackupFigures } | null;
   readonly chunks?: { figures(): Scrape["chunks"] };
   readonly version: string;
+  readonly config: Pick<Config, "settings">;
   readonly issuers?: Scrape["issuers"];
   readonly invitations?: Scrape["invitations"];
   readonly env: Pick<Env, "certificates" | "clock" | "process" | "spans">;
@@ -54,6 +58,7 @@ export async function scrape(
   const seen: Scrape = {
     node: replica.node,
     region: replica.region,
+    labels: sources.config.settings["node.labels"],
     version,
     nowMs: env.clock.wallMs(),
     ...data,

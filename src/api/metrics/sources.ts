@@ -48,6 +48,7 @@ export interface CheckFigures {
 export interface Scrape {
   readonly node: string;
   readonly region: string;
+  readonly labels: ReadonlyMap<string, string>;
   readonly version: string;
   readonly nowMs: number;
   /** Counts of records, writes and queues include the node's shards. */
