@@ -16,6 +16,10 @@ it("what nodes of level 1 can't read takes level 2", () => {
   expect(wishes.map((wish) => levelNeeded({ kind, ...wish }))).toEqual([1, 1, 2, 2]);
 });
 
+it("a drain that leaves fewer copies takes level 4", () => {
+  expect([levelNeeded({ kind: "drain" }), levelNeeded({ kind: "drain", fewerCopies: true })]).toEqual([1, 4]);
+});
+
 it("what nodes of level 2 can't read takes level 3", () => {
   const policy = { show: "max", r: "quorum" } as const;
   expect(levelNeeded({ kind: "set-policy", policy })).toBe(3);

@@ -192,6 +192,16 @@ describe("a member that leaves", () => {
     expect(node.plane.state?.removed.ids.get("ap-1")).toMatchObject({ how: "left" });
   });
 
+  test("may leave fewer copies if that is asked for, while all other owners are alive", async () => {
+    const node = makeNode();
+    const leaving = (id: string) => ({ node: id, cluster: "test", fewerCopies: true });
+    node.gossip.set("us-1", "dead");
+    expect(await refused(node, "POST", "/cluster/leave", leaving("eu-1"))).toEqual([409, "too-few-copies"]);
+    node.gossip.clear();
+    expect(await node.json("POST", "/cluster/leave", leaving("us-1"))).toMatchObject({ state: "running" });
+    expect(await refused(node, "POST", "/cluster/leave", leaving("eu-1"))).toEqual([409, "last-node"]);
+  });
+
   test("is kept back where copies would be missing", async () => {
     const node = makeNode();
     const asked = { node: "us-1", cluster: "test" };

@@ -14,6 +14,7 @@ import {
 } from "./homes.ts";
 import { issuerSchema } from "./issuers.ts";
 import { causeSchema, orderSchema } from "./rebalancing.ts";
+import { SHRINK_LEVEL } from "./removal-checks.ts";
 import {
   accessRoleSchema,
   addressesSchema,
@@ -118,7 +119,7 @@ const life = [
     instance,
   }),
   commandOf("leave", { member, cluster }),
-  commandOf("drain", { member }),
+  commandOf("drain", { member, fewerCopies: z.literal(true).exactOptional() }),
   /** Also cancels a decommission. */
   commandOf("drain-cancel", { member }),
   commandOf("maintenance", { member, on: z.boolean() }),
@@ -260,6 +261,7 @@ export const COMMAND_LEVEL = 1;
 export function levelNeeded(command: {
   readonly kind: Kind;
   readonly request?: string;
+  readonly fewerCopies?: true;
   readonly policy?: Policy | null;
   readonly prefix?: string;
   readonly settings?: object | null;
@@ -270,6 +272,7 @@ export function levelNeeded(command: {
   if (command.publicHash) return PUBLIC_HASH_LEVEL;
   if (kind === "add-follower" || kind === "remove-follower") return FOLLOWERS_LEVEL;
   if (kind === "set-default-key") return DEFAULT_KEY_LEVEL;
+  if (command.fewerCopies) return SHRINK_LEVEL;
   if (kind === "drop-bucket" || kind === "end-drop" || kind === "set-issuer") return 3;
   if (command.grants?.some((grant) => "keyPattern" in grant)) return 3;
   const isOfThree = policy?.r !== undefined || (settings && "removeAfterMs" in settings);

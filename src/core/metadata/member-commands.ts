@@ -191,8 +191,8 @@ function leave(state: ControlState, command: CommandOf<"leave">, version: number
   return without(state, member.id, member.afterDrain === "remove" ? "decommissioned" : "left", command, version);
 }
 
-function drain(state: ControlState, { member }: CommandOf<"drain">): ControlState {
-  return draining(state, "drain", member, "leave");
+function drain(state: ControlState, { member, fewerCopies }: CommandOf<"drain">): ControlState {
+  return draining(state, fewerCopies ? "shrink" : "drain", member, "leave");
 }
 
 function decommission(state: ControlState, { member, cluster }: CommandOf<"decommission">): ControlState {

@@ -12,8 +12,13 @@ export interface Obstacle {
 }
 
 /** `drain` and `decommission` begin a departure, and `leave` ends it. `remove` is by force: data that only that member has is
- *  lost, and the only check is whether a cluster is left. */
-export type Going = "drain" | "decommission" | "leave" | "remove";
+ *  lost, and the only check is whether a cluster is left. `shrink` is a drain after which fewer than the usual copies will do. */
+export type Going = "drain" | "shrink" | "decommission" | "leave" | "remove";
+
+/** A drain leaves this many copies, or all that the cluster has. */
+export const COPIES_USUAL = 3;
+/** The feature level from which a drain may leave fewer. */
+export const SHRINK_LEVEL = 4;
 
 /** Reasons why the member may not go, the most serious first; empty if it may. The checks of the state are repeated when the
  *  command is applied. Only the leader has `group`, so checks of the group are made only before the command is proposed. */
@@ -26,8 +31,8 @@ export function obstaclesTo(
   const found = [
     lastNode(state, id),
     going === "leave" || going === "remove" ? lastVoter(state, id) : null,
-    going === "remove" ? null : tooFewCopies(state, id),
-    going === "drain" || going === "decommission" ? tooFewHolders(state, id) : null,
+    going === "remove" ? null : tooFewCopies(state, id, going === "shrink" ? 1 : COPIES_USUAL),
+    going === "drain" || going === "shrink" || going === "decommission" ? tooFewHolders(state, id) : null,
     going === "leave" ? holdsShards(state, id) : null,
     evidence && quorumLost(evidence.group, id, evidence.nowMs, going === "leave" || going === "remove"),
   ];
@@ -47,10 +52,10 @@ function lastVoter(state: ControlState, id: string): Obstacle | null {
   return { slug: "last-voter", message: `${id} is the only voter: promote another member first` };
 }
 
-function tooFewCopies(state: ControlState, id: string): Obstacle | null {
+function tooFewCopies(state: ControlState, id: string, copies: number): Obstacle | null {
   const owners = ownersOf(state);
   if (!owners.includes(id)) return null;
-  const wanted = state.placement.minOwners ?? Math.min(3, owners.length);
+  const wanted = state.placement.minOwners ?? Math.min(copies, owners.length);
   const left = owners.length - 1;
   if (left >= wanted) return null;
   const message =

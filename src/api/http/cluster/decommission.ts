@@ -1,6 +1,7 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Going, Obstacle } from "../../../core/metadata/removal-checks.ts";
 import { name as nodeName } from "../../../core/metadata/schemas.ts";
+import { ownersOf } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
@@ -57,7 +58,26 @@ async function beginLeaving(
     const outcome = `${member} would take nothing new, hand over what only it has, and ${LAST_STEP[going]}`;
     return jsonResponse(api, call, dryView(member, obstaclesNow(api, call, ask, going), { outcome }));
   }
-  const version = await agreeToGo(api, call, ask, going);
+  return underWay(api, call, member, await agreeToGo(api, call, ask, going));
+}
+
+/** Begins a drain that leaves fewer copies than usual. Each of them must be there, because none is spare. */
+async function shrink(api: Api, call: HttpRequest, member: string): Promise<Response> {
+  const alive = new Set<string>(api.members().flatMap(({ id, state }) => (state === "alive" ? [id] : [])));
+  const away = ownersOf(stateOf(api)).filter((id) => id !== member && !alive.has(id));
+  if (away.length > 0)
+    throw refusedBy([
+      { slug: "too-few-copies", message: `${member} is needed while there is no answer from ${away.join(", ")}` },
+    ]);
+  return underWay(
+    api,
+    call,
+    member,
+    await agreeToGo(api, call, { kind: "drain", member, fewerCopies: true }, "shrink"),
+  );
+}
+
+function underWay(api: Api, call: HttpRequest, member: string, version: number): Response {
   const headers = { location: `/v1/operations/${PREFIX}${member}` };
   const view = operationOf(api, `${PREFIX}${member}`) ?? { node: member };
   return jsonResponse(api, call, { ...view, version }, { status: 202, headers });
@@ -81,14 +101,15 @@ export async function leaveCluster(api: Api, call: HttpRequest): Promise<Respons
   checkWrite(call);
   const other = elsewhere(api, call);
   if (other) return other;
-  const { node, cluster } = check(leaveSchema, await readSmallJson(call), "bad-leave");
+  const { node, cluster, fewerCopies } = check(leaveSchema, await readSmallJson(call), "bad-leave");
   mustBeCluster(api, cluster);
   const { members, followers, version: seen } = stateOf(api);
   if (followers.has(node)) {
     const version = await agree(api, call, { kind: "remove-follower", follower: node, cluster });
     return jsonResponse(api, call, { node, state: "left", version });
   }
-  if (members.get(node)?.state !== "joining") return beginLeaving(api, call, "drain", node, false);
+  if (members.get(node)?.state !== "joining")
+    return fewerCopies ? shrink(api, call, node) : beginLeaving(api, call, "drain", node, false);
   // The condition makes sure that the member still owns nothing when that is agreed.
   const ask: ProposedChange = { kind: "leave", member: node, cluster };
   const version = await agreeToGo(api, call, ask, "leave", seen);

@@ -220,7 +220,15 @@ export const rotateSchema = z
   .strictObject({ what: z.enum(["authority", "certificates", "gossip-key"]) })
   .openapi("Rotate");
 export const removeSchema = z.strictObject({ cluster }).openapi("Remove");
-export const leaveSchema = z.strictObject({ node: id, cluster }).openapi("Leave");
+export const leaveSchema = z
+  .strictObject({
+    node: id,
+    cluster,
+    fewerCopies: z.boolean().optional().openapi({
+      description: "True: fewer than three copies will do, if all other owners are alive. Needs feature level 4.",
+    }),
+  })
+  .openapi("Leave");
 export const finalizeSchema = z
   .strictObject({ cluster: cluster.optional(), level: featureLevel.optional() })
   .openapi("Finalize", { description: "By default, the highest level that all members know." });
