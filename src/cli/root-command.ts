@@ -38,6 +38,10 @@ export function rootCommand(version: string): Command {
       writeErr: (text) => printNotes(text.replace(/\n$/, "").split("\n")),
     })
     .addHelpText("after", EXIT_CODES)
+    .on("option:node", (value: string) => {
+      // `cluster leave` takes it twice: for the node to ask, and for the one that leaves.
+      program.setOptionValue("nodeArguments", [...(program.getOptionValue("nodeArguments") ?? []), value]);
+    })
     .hook("preAction", (_, command) => {
       useCertificates(command.optsWithGlobals());
     });

@@ -26,7 +26,7 @@ export async function waitAtStartup<T>({ config, env, wait, stopped }: WaitingOp
     return null;
   });
   const { requestTimeoutMs, headerBytes, connections } = config.limits;
-  const room = makeStartupApi(config, () => wait.why(), wait.open);
+  const room = makeStartupApi(config, () => wait.why(), wait);
   const listener = await env.network.serveHttp(config.client.bind, room, {
     requestTimeoutMs,
     headerBytes,

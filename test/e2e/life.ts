@@ -93,10 +93,10 @@ export class LifeCluster {
   // ---- processes
 
   /** Without waiting for anything. */
-  spawn(node: LifeNode, more: readonly string[] = []): ChildProcess {
+  spawn(node: LifeNode, more: readonly string[] = [], variables: Readonly<Record<string, string>> = {}): ChildProcess {
     // The channel closes when the tests are ended in any way, and a node whose channel closes stops (main.ts).
     const child = spawn(process.execPath, [this.main, "node", ...node.flags, ...more], {
-      env: { ...process.env, STARLING_LOG_LEVEL: "info" },
+      env: { ...process.env, STARLING_LOG_LEVEL: "info", ...variables },
       stdio: ["ignore", "pipe", "pipe", "ipc"],
     });
     node.process = child;

@@ -27,15 +27,16 @@ class Scene {
   readonly tokens: number[] = [];
   readonly search: ClusterDiscovery;
 
-  constructor(ways: Partial<BootstrapActions>) {
+  constructor(ways: Partial<BootstrapActions>, hasNames = true) {
     const none = (): void => {};
     const log = { debug: none, info: none, warn: none, error: none, child: () => log };
     const nowMs = (): number => 1_000 * this.second;
     const clock = { wallMs: nowMs, monotonicMs: nowMs };
     const env = { clock, log, sha256, aead: makeAead(() => randomBytes(12)), secretBytes: randomBytes };
     const secret = new SharedSecret(SECRET, env);
-    const ask: BootstrapActions["ask"] = async (_, bytes) => {
+    const ask: BootstrapActions["ask"] = async ({ host }, bytes) => {
       const question = present(secret.read(bytes), "both have the secret");
+      if (host === "a") return secret.seal(question, this.search.tell(question));
       if (question.wants === "news") return secret.seal(question, this.news);
       this.tokens.push(this.second);
       return secret.seal(question, { node: "b", state: "token", token: "t" });
@@ -47,7 +48,7 @@ class Scene {
       isAnew: false,
       env,
       secret: () => SECRET,
-      expected: ["a", "b"].map((name) => ({ name, address: { host: name, port: 1 } })),
+      expected: ["a", "b"].map((name) => ({ name: hasNames ? name : null, address: { host: name, port: 1 } })),
       ways: { ask, join: async () => {}, found: async () => {}, lookBack: async () => null, ...ways },
     });
   }
@@ -82,5 +83,15 @@ it("a node whose join keeps failing takes few tokens, and joins within a minute 
   expect(scene.tokens).toEqual(SPARING);
   isBroken = false;
   scene.second += 60;
+  expect(await scene.search.look()).toBe(true);
+});
+
+it("with a list of bare addresses, a node founds only once the other knows both names, and has an id of its own", async () => {
+  const scene = new Scene({}, false);
+  scene.news = { ...NONE, expects: ["b"] };
+  expect(await scene.search.look()).toBe(false);
+  scene.news = { ...NONE, node: "a" };
+  expect([await scene.search.look(), scene.search.why]).toEqual([false, expect.stringContaining("its own node.id")]);
+  scene.news = NONE;
   expect(await scene.search.look()).toBe(true);
 });

@@ -102,7 +102,7 @@ export class SelfJoining {
       look: async () => ((await search.look()) ? (this.own.get(name) ?? null) : null),
       open: {
         invitations: new Invitations(env, secret),
-        told: { node: name, state: "none", expects: [...this.#expected], before: null },
+        tell: (question) => search.tell(question),
       },
     };
   }

@@ -16,6 +16,8 @@ import { securityCommand } from "../security/security-command.ts";
 import { tokenCommand } from "../security/token-command.ts";
 import { upgradeCommand } from "../upgrade/upgrade-command.ts";
 import { statusCommand } from "./cluster-commands.ts";
+import { clusterJoinCommand } from "./cluster-join-command.ts";
+import { clusterLeaveCommand } from "./cluster-leave-command.ts";
 import { decommissionCommand, drainCommand, leaveCommand, removeCommand } from "./decommission-commands.ts";
 import { type Recover, recoverCommand } from "./recover-command.ts";
 
@@ -23,8 +25,8 @@ import { type Recover, recoverCommand } from "./recover-command.ts";
 export function controlCommands(recover: Recover, version: string): Command[] {
   return [
     initCommand(version),
-    joinCommand("join"),
-    leaveCommand("leave"),
+    joinCommand(),
+    leaveCommand(),
     drainCommand("drain"),
     decommissionCommand("decommission"),
     maintenanceCommand("maintenance"),
@@ -50,8 +52,8 @@ function clusterCommand(recover: Recover): Command {
     .addCommand(leaderCommand())
     .addCommand(consensusCommand())
     .addCommand(snapshotCommand())
-    .addCommand(joinCommand("cluster join"))
-    .addCommand(leaveCommand("cluster leave"))
+    .addCommand(clusterJoinCommand())
+    .addCommand(clusterLeaveCommand())
     .addCommand(drainCommand("cluster drain"))
     .addCommand(decommissionCommand("cluster decommission"))
     .addCommand(removeCommand("cluster remove"))

@@ -51,26 +51,29 @@ export function decommissionCommand(line: string): Command {
   return withExamples(command, ["and wait until it is gone", `${line} us-1 --cluster birds --wait`]);
 }
 
-export function leaveCommand(line: string): Command {
+export function leaveCommand(): Command {
   const command = new Command("leave")
     .description("let a member hand over its data and leave; a member without data leaves at once")
     .argument("<node>", "a member's id")
     .requiredOption("--cluster <name>", "the cluster's name, to make sure that you change the right cluster")
     .option("--reason <text>", "the reason for the change, which is stored with it")
-    .action(async (node: string, options: { cluster: string; reason?: string }, self: Command) => {
-      const { out, client } = contextOf(self);
-      const headers = writeHeaders(options);
-      const asked = { node, cluster: options.cluster };
-      const answer = await client.json("POST", "/cluster/leave", asked, { headers });
-      out.result(answer, () =>
-        out.line(
-          answer.state === "left"
-            ? `${node} left (version ${answer.version})`
-            : handsOver(node, answer.version, client.url),
-        ),
-      );
-    });
-  return withExamples(command, ["the node us-1", `${line} us-1 --cluster birds`]);
+    .action((node: string, options: LeaveOptions, self: Command) => beginToLeave(contextOf(self), node, options));
+  return withExamples(command, ["the node us-1", "leave us-1 --cluster birds"]);
+}
+
+type LeaveOptions = { readonly cluster: string; readonly reason?: string };
+
+export async function beginToLeave({ out, client }: Context, node: string, options: LeaveOptions): Promise<void> {
+  const headers = writeHeaders(options);
+  const asked = { node, cluster: options.cluster };
+  const answer = await client.json("POST", "/cluster/leave", asked, { headers });
+  out.result(answer, () =>
+    out.line(
+      answer.state === "left"
+        ? `${node} left (version ${answer.version})`
+        : handsOver(node, answer.version, client.url),
+    ),
+  );
 }
 
 export function removeCommand(line: string): Command {
@@ -152,7 +155,7 @@ function handsOver(node: string, version: number, url: string): string {
   return `${node} hands over its data, and then leaves (version ${version}): GET ${url}/v1/operations/drain-${node}`;
 }
 
-async function waitUntilGone(
+export async function waitUntilGone(
   { client }: Context,
   node: string,
   begun: Operation,

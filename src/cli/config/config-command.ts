@@ -3,7 +3,7 @@ import { READ_IF } from "../../runtime/config/aliases.ts";
 import { namesInUse, VARIABLES_ELSEWHERE } from "../../runtime/config/aliases-in-use.ts";
 import { outputOf, withExamples } from "../framework/context.ts";
 import { configGetCommand } from "./config-get.ts";
-import { effectiveSettings, environmentNow, withSettings } from "./config-sources.ts";
+import { environmentNow, startSettings, withSettings } from "./config-sources.ts";
 import { configTextCommand } from "./config-text.ts";
 
 // `starling config`: the settings of a node, and the configuration that the cluster shares.
@@ -13,7 +13,7 @@ export function configCommand(): Command {
     .description("check a node's settings, and print each value and where it comes from")
     .action((_options, command: Command) => {
       const out = outputOf(command);
-      const { settings } = effectiveSettings(command);
+      const { settings } = startSettings(command);
       out.result(
         settings.map(({ name, shown, from }) => ({ name, value: shown, from })),
         () =>

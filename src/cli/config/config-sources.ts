@@ -2,8 +2,16 @@ import { networkInterfaces } from "node:os";
 import type { Command } from "commander";
 import { Option } from "commander";
 import { addressesToTell, type MachineAddress } from "../../runtime/config/advertised-address.ts";
+import type { StartFacts } from "../../runtime/config/alias-guarantees.ts";
+import { brokenGuarantees, variableNotes } from "../../runtime/config/aliases-in-use.ts";
 import type { OwnCluster } from "../../runtime/config/config.ts";
-import { joinsByItself, mustSuitFollower, problemsOf } from "../../runtime/config/config.ts";
+import {
+  joinsByItself,
+  mayFoundAlone,
+  mustSuitFollower,
+  needsOwnCluster,
+  problemsOf,
+} from "../../runtime/config/config.ts";
 import { badConfig, type Effective, resolveSettings, type Sources } from "../../runtime/config/resolve.ts";
 import type { Setting, SettingName, Values } from "../../runtime/config/settings.ts";
 import { SETTING_NAMES, SETTINGS } from "../../runtime/config/settings.ts";
@@ -33,6 +41,34 @@ export function withSettings(command: Command): Command {
 /** Returns the settings from the command line, the environment, the file and the data directory, after checking them.
  *  @param willBeSecure true if the command will make keys, or get them from a member */
 export function effectiveSettings(command: Command, willBeSecure = false): Effective {
+  return checked(gather(command, (values) => willBeSecure || (joinsByItself(values) && willJoin(values))));
+}
+
+/** The same for a node that is about to start, which must also keep what the variables of other systems promise. `notes` name the
+ *  variables that have no effect. */
+export function startSettings(command: Command): Effective & { readonly notes: readonly string[] } {
+  const gathered = gather(command, willJoin);
+  const { values, settings } = gathered.effective;
+  const own = ownClusterIfReadable(values["node.data_dir"]);
+  const facts: StartFacts = {
+    environment: environmentNow(),
+    values,
+    hasTls: gathered.isSecure || values["security.tls_cert"] !== "",
+    members: own ? 1 + own.seeds.length : Number(hasData(values["node.data_dir"])),
+  };
+  const broken = brokenGuarantees(facts);
+  if (broken.length > 0) throw badConfig([...lostWith(values["node.data_dir"]), ...broken]);
+  const notes = variableNotes(facts, (name) => settings.find((one) => one.name === name)?.from ?? "default");
+  return { ...checked(gathered), notes };
+}
+
+interface Gathered {
+  readonly effective: Effective;
+  /** The node gets certificates before it serves. */
+  readonly isSecure: boolean;
+}
+
+function gather(command: Command, willBeSecure: (given: Values) => boolean): Gathered {
   const options = new Map<string, unknown>(Object.entries(command.opts()));
   const path = options.get("config");
   const sources: Sources = {
@@ -46,21 +82,24 @@ export function effectiveSettings(command: Command, willBeSecure = false): Effec
     ),
   };
   const given = resolveSettings(sources);
-  const isSecure = willBeSecure || willJoin(given.values);
-  const effective = withKept(sources, given, isSecure);
+  const isSecure = willBeSecure(given.values);
+  return { effective: withKept(sources, given, isSecure), isSecure };
+}
+
+function checked({ effective, isSecure }: Gathered): Effective {
   const problems = isSecure ? problemsOf(effective.values, true) : problemsOf(effective.values);
   if (problems.length > 0) throw badConfig([...lostWith(effective.values["node.data_dir"]), ...problems]);
-  if (isFollower(effective.values["node.data_dir"])) mustSuitFollower(effective.values);
+  if (ownClusterIfReadable(effective.values["node.data_dir"])?.role === "follower") mustSuitFollower(effective.values);
   return effective;
 }
 
 /** A damaged cluster.json is reported by the command that needs it. */
-function isFollower(dataDir: string): boolean {
+function ownClusterIfReadable(dataDir: string): OwnCluster | null {
   try {
-    return readOwnCluster(dataDir)?.role === "follower";
+    return readOwnCluster(dataDir);
   } catch (error) {
     if (!(error instanceof CliError)) throw error;
-    return false;
+    return null;
   }
 }
 
@@ -71,7 +110,8 @@ export function environmentNow(): ReadonlyMap<string, string> {
 /** True if the node has no cluster yet and gets one by the cluster's secret. Before it serves any data, it then has certificates. */
 export function willJoin(values: Values): boolean {
   const dataDir = values["node.data_dir"];
-  return joinsByItself(values) && readOwnCluster(dataDir) === null && !hasData(dataDir);
+  const waits = joinsByItself(values) || (needsOwnCluster(values) && !mayFoundAlone(values));
+  return waits && values["cluster.secret_file"] !== "" && readOwnCluster(dataDir) === null && !hasData(dataDir);
 }
 
 /** If the disk of a secured node is not mounted, its certificates seem to be missing. Somebody who then makes new ones would found a

@@ -14,10 +14,11 @@ export interface Context {
   readonly client: NodeClient;
 }
 
-/** Returns the context of a command. `--node` and `--json` can stand before or after the command's name. */
-export function contextOf(command: Command): Context {
+/** Returns the context of a command. `--node` and `--json` can stand before or after the command's name.
+ *  @param url the node to ask, if `--node` has another meaning */
+export function contextOf(command: Command, url?: string): Context {
   const { node, tokenFile } = command.optsWithGlobals<{ node?: string; tokenFile?: string }>();
-  return { out: outputOf(command), client: new NodeClient(node ?? DEFAULT_NODE, tokenOf(tokenFile)) };
+  return { out: outputOf(command), client: new NodeClient(url ?? node ?? DEFAULT_NODE, tokenOf(tokenFile)) };
 }
 
 /** Returns the access token; null if there is none. */

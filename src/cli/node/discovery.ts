@@ -8,9 +8,10 @@ import {
 import { Invitations } from "../../cluster/bootstrap/invitations.ts";
 import { ANSWER_BYTES_MAX } from "../../cluster/bootstrap/shared-secret.ts";
 import type { Wait } from "../../cluster/bootstrap/wait.ts";
-import { DEFAULT_NAME, type OwnCluster } from "../../runtime/config/config.ts";
+import { DEFAULT_NAME, isOpenToAll, type OwnCluster } from "../../runtime/config/config.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { address as addressKind } from "../../runtime/config/value-parsers.ts";
+import type { Address } from "../../runtime/env/env.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { readIfThere, readOwnCluster } from "./cluster-file.ts";
 import { enterCluster, foundCluster } from "./enrollment.ts";
@@ -19,10 +20,9 @@ import { pastOfEmpty } from "./last-run.ts";
 /** Lets a node with an empty data directory look for its cluster among the nodes that it expects.
  *  @param isAnew an operator wants a new cluster, whatever there was before */
 export function searchFor(values: Values, isAnew: boolean, env: ClusterDiscoveryOptions["env"]): Wait<OwnCluster> {
-  const { "node.id": self, "node.data_dir": dataDir, "cluster.expect": expect } = values;
-  const secret = secretIn(values["cluster.secret_file"]);
+  const { "node.id": self, "node.data_dir": dataDir, "cluster.expect": expected } = values;
+  const secret = secretOf(values);
   const before = pastOfEmpty(dataDir)?.cluster ?? null;
-  const expected = [...expect].map(([name, address]) => ({ name, address }));
   const cluster = values["cluster.name"];
   const ways = waysOf(values, env);
   const search = new ClusterDiscovery({ self, cluster, before, isAnew, expected, secret, ways, env });
@@ -35,14 +35,43 @@ export function searchFor(values: Values, isAnew: boolean, env: ClusterDiscovery
     },
     open: {
       invitations: new Invitations(env, secret),
-      told: { node: self, state: "none", expects: [...expect.keys()], before },
+      tell: (question) => search.tell(question),
     },
   };
 }
 
+/** Joins the cluster of one member, which must prove that it has this node's secret. Rejects with a CliError. */
+export async function joinBySecret(
+  values: Values,
+  address: Address,
+  env: ClusterDiscoveryOptions["env"],
+): Promise<void> {
+  const ways = waysOf(values, env);
+  const search = new ClusterDiscovery({
+    self: values["node.id"],
+    cluster: values["cluster.name"],
+    before: null,
+    isAnew: false,
+    expected: [{ name: null, address }],
+    secret: secretOf(values),
+    ways: {
+      ...ways,
+      // Anybody can make an offer, so it never takes another node's place, and never founds a cluster.
+      join: (member, token) => ways.join(member, token, null),
+      found: () => Promise.reject(new Error("no member answers there")),
+    },
+    env,
+  });
+  if (!(await search.look())) throw new CliError(EXIT.refused, search.why);
+}
+
+/** Nodes that are open to all speak the same protocol with a secret that everybody knows. */
+const PUBLIC_SECRET = "starling: a cluster that is open to all";
+
 /** Returns a function that reads the secret anew each time, so that a changed file counts at once. Null if there is no file. */
-export function secretIn(path: string): () => string | null {
-  return () => readIfThere(path)?.trim() || null;
+export function secretOf(values: Values): () => string | null {
+  if (isOpenToAll(values)) return () => PUBLIC_SECRET;
+  return () => readIfThere(values["cluster.secret_file"])?.trim() || null;
 }
 
 function waysOf(values: Values, { log }: ClusterDiscoveryOptions["env"]): BootstrapActions {
@@ -50,7 +79,7 @@ function waysOf(values: Values, { log }: ClusterDiscoveryOptions["env"]): Bootst
     ask,
     async join(member, token, replace) {
       const isSecure = token.split(".").length > 2;
-      if (!isSecure && !values["security.insecure"])
+      if (!isSecure && !values["security.insecure"] && !isOpenToAll(values))
         throw new CliError(
           EXIT.refused,
           "the cluster has no certificates: run `starling security enable` there, or set security.insecure here",
@@ -63,7 +92,9 @@ function waysOf(values: Values, { log }: ClusterDiscoveryOptions["env"]): Bootst
       if (entered.off !== null) log.warn("node.warning", { detail: entered.off });
     },
     async found() {
-      await foundCluster(values, true);
+      // Those who join store the label, so the founder must keep it, too, when its settings no longer imply it.
+      if (isOpenToAll(values)) await foundCluster(values, false, values["gossip.label"]);
+      else await foundCluster(values, true);
     },
     lookBack: () => backupIn(values),
   };

@@ -18,12 +18,13 @@ import { keepPast, readPast } from "./last-run.ts";
 export async function foundCluster(
   values: Values,
   isSecure: boolean,
+  label = "",
 ): Promise<{ readonly own: OwnCluster; readonly authority: string | null }> {
   const dataDir = values["node.data_dir"];
   const named = values["cluster.name"] ?? DEFAULT_NAME;
   const authority = isSecure ? await foundSecurity(dataDir, values, named) : null;
   if (isSecure) keepClients(dataDir, values);
-  return { own: keepOwnCluster(dataDir, makeOwnCluster(named)), authority };
+  return { own: keepOwnCluster(dataDir, { ...makeOwnCluster(named), label }), authority };
 }
 
 type Welcome = ResponseOf<"POST /cluster/join">;

@@ -47,7 +47,7 @@ export function initCommand(version: string): Command {
   );
 }
 
-interface JoinOptions {
+export interface JoinOptions {
   readonly token?: string;
   readonly tokenFile?: string;
   readonly replace?: string;
@@ -55,11 +55,21 @@ interface JoinOptions {
   readonly reason?: string;
 }
 
-/** @param line the command as it is typed after `starling` */
-export function joinCommand(line: string): Command {
-  const command = withSettings(new Command("join"))
+export function joinCommand(): Command {
+  const command = withJoinOptions(new Command("join"))
     .description("let the node with this data directory join a cluster. Accepts the same settings as `starling node`")
     .argument("<address>", "the client address of any member: host:port, or a URL")
+    .action(joinHere);
+  return withExamples(
+    command,
+    ["the token from a file", "join 10.0.0.1:7001 --token-file token --node.id us-1 --node.region us"],
+    ["an edge node behind NAT", "join 10.0.0.1:7001 --token-file token --node.id shop-7 --node.region af --follower"],
+    ["instead of one that is lost", "join 10.0.0.1:7001 --token-file token --node.id us-2 --replace us-1"],
+  );
+}
+
+export function withJoinOptions(command: Command): Command {
+  return withSettings(command)
     .addOption(
       new Option("--token <token>", "the join token that `starling token create --join` printed").env(
         "STARLING_JOIN_TOKEN",
@@ -74,43 +84,34 @@ export function joinCommand(line: string): Command {
       "--follower",
       "join as an edge node that only dials out: it reads locally, forwards writes, and nobody waits for it",
     )
-    .option("--reason <text>", "the reason for the change, which is stored with it")
-    .action(async (address: string, options: JoinOptions, self: Command) => {
-      const out = outputOf(self);
-      // The same option says elsewhere who asks, so it is the program's.
-      const token = tokenOf(self.optsWithGlobals<JoinOptions>(), self);
-      const [, , fingerprint] = token.split(".");
-      const effective = effectiveSettings(self, fingerprint !== undefined);
-      const { values } = effective;
-      const dataDir = values["node.data_dir"];
-      mustNameNoCluster(values, "the member that accepts the node sends this setting");
-      mustBeFresh(dataDir, "to join, take an empty data directory");
-      const { replace, follower } = options;
-      const entry = { address, token, replace, follower, headers: writeHeaders(options) };
-      const { own, node, version, lostShards, off } = await enterCluster(values, entry);
-      if (off !== null) out.note(off);
-      if (lostShards.length > 0)
-        out.note(
-          `${options.replace} had the only copy of ${lostShards.join(", ")}: these shards begin empty, and \`starling restore --bucket\` brings their records back`,
-        );
-      const { id, name, seeds } = own;
-      out.result({ cluster: { id, name }, seeds, dataDir, node, version }, () => {
-        out.line(
-          `${node} may ${follower ? "follow" : "join"} ${name} (version ${version}): this is stored in ${dataDir}`,
-        );
-        if (seeds.length === 0 && !follower) out.note("the member sent no gossip addresses: set cluster.seeds");
-        out.note(`start it with: ${lineOf("node", effective, self)}`);
-      });
-    });
-  return withExamples(
-    command,
-    ["the token from a file", `${line} 10.0.0.1:7001 --token-file token --node.id us-1 --node.region us`],
-    [
-      "an edge node behind NAT",
-      `${line} 10.0.0.1:7001 --token-file token --node.id shop-7 --node.region af --follower`,
-    ],
-    ["instead of one that is lost", `${line} 10.0.0.1:7001 --token-file token --node.id us-2 --replace us-1`],
-  );
+    .option("--reason <text>", "the reason for the change, which is stored with it");
+}
+
+/** Lets the node of this machine join through the member at `address`. */
+export async function joinHere(address: string, options: JoinOptions, self: Command): Promise<void> {
+  const out = outputOf(self);
+  // The same option says elsewhere who asks, so it is the program's.
+  const token = tokenOf(self.optsWithGlobals<JoinOptions>(), self);
+  const [, , fingerprint] = token.split(".");
+  const effective = effectiveSettings(self, fingerprint !== undefined);
+  const { values } = effective;
+  const dataDir = values["node.data_dir"];
+  mustNameNoCluster(values, "the member that accepts the node sends this setting");
+  mustBeFresh(dataDir, "to join, take an empty data directory");
+  const { replace, follower } = options;
+  const entry = { address, token, replace, follower, headers: writeHeaders(options) };
+  const { own, node, version, lostShards, off } = await enterCluster(values, entry);
+  if (off !== null) out.note(off);
+  if (lostShards.length > 0)
+    out.note(
+      `${options.replace} had the only copy of ${lostShards.join(", ")}: these shards begin empty, and \`starling restore --bucket\` brings their records back`,
+    );
+  const { id, name, seeds } = own;
+  out.result({ cluster: { id, name }, seeds, dataDir, node, version }, () => {
+    out.line(`${node} may ${follower ? "follow" : "join"} ${name} (version ${version}): this is stored in ${dataDir}`);
+    if (seeds.length === 0 && !follower) out.note("the member sent no gossip addresses: set cluster.seeds");
+    out.note(`start it with: ${lineOf("node", effective, self)}`);
+  });
 }
 
 /** Refuses settings that name a cluster, because they could contradict the file that names it. */

@@ -14,9 +14,10 @@ import { badConfig, type Effective } from "../../runtime/config/resolve.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { effectiveSettings, environmentNow, lineOf, withSettings } from "../config/config-sources.ts";
+import { effectiveSettings, environmentNow, lineOf, startSettings, withSettings } from "../config/config-sources.ts";
 import { withExamples } from "../framework/context.ts";
 import { CliError } from "../framework/exit.ts";
+import { printNotes } from "../output/output.ts";
 import { mustBeWhole } from "../restore/unfinished-marker.ts";
 import { clusterOfData, hasData, ownCluster, readOwnCluster } from "./cluster-file.ts";
 import { pastOfEmpty } from "./last-run.ts";
@@ -39,7 +40,9 @@ export function nodeCommand(runNode: RunNode, waitFor: WaitFor): Command {
     )
     .option("--anew", "with cluster.expect: found a cluster even if there was an earlier one, whose nodes are all lost")
     .action(async ({ anew = false }: { anew?: boolean }, self: Command) => {
-      const effective = effectiveSettings(self);
+      const effective = startSettings(self);
+      // Not in the log, whose level one of these variables may have raised.
+      printNotes(effective.notes.map((note) => `starling: ${note}`));
       const { values } = effective;
       mustBeWhole(values["node.data_dir"]);
       const unread = unreadWarning(environmentNow());
@@ -49,7 +52,7 @@ export function nodeCommand(runNode: RunNode, waitFor: WaitFor): Command {
       const own = await clusterIn(effective, self, waitFor, anew);
       if (!own) return;
       // What it keeps with its data, its certificate too, may have come while it waited for that.
-      const atStart = effectiveSettings(self);
+      const atStart = startSettings(self);
       await runNode(makeConfig(atStart.values, own), warnings, () => reread(self, atStart));
     });
   return withExamples(
@@ -104,7 +107,9 @@ async function clusterIn(
   }
   const why = whyNotToFound(effective, self);
   if (why === null) return ownCluster(dataDir);
-  return waitFor(() => ({ look: () => readOwnCluster(dataDir), why: () => why }), configOfNode(values));
+  const { waitForOperator } = await import("./offers.ts");
+  const secureValues = (): Values => effectiveSettings(self, true).values;
+  return waitFor((env) => waitForOperator(values, secureValues, why, env), configOfNode(values, "", true));
 }
 
 /** Returns why the node must not found a cluster, with the commands to continue; null if it may. */
@@ -131,11 +136,15 @@ function whyNotToFound(effective: Effective, self: Command): string | null {
   const seeds = values["cluster.seeds"].join(", ");
   const at = othersAddress(values);
   const cause = at === null ? `there are seeds (${seeds})` : `other machines reach this node at ${at}`;
+  const isListed = effective.settings.some(({ from }) => from === "CLUSTER_NODES" || from === "CLUSTER_SEEDS");
   return (
     `${cause}, and ${dataDir} belongs to no cluster yet. If it should, its disk may not be mounted. To join one: ${joinAt("ADDRESS")} ` +
-    `(with --replace ${values["node.id"]} if it was a member before). To found one: ${found}, or set cluster.bootstrap_expect = 1`
+    `(with --replace ${values["node.id"]} if it was a member before). To found one: ${found}, or set cluster.bootstrap_expect = 1${isListed ? LISTED : ""}`
   );
 }
+
+const LISTED =
+  ". Nodes form a cluster by themselves if CLUSTER_NODES lists all of them, and either cluster.secret_file is set or ENABLE_TLS=false allows plain text";
 
 const INSECURE =
   "security.insecure is set: everybody who can reach this node's ports can read, write and pretend to be a node; use it only in a network where every host is trusted";

@@ -88,7 +88,7 @@ function doubt(situation: Situation): Decision | null {
   const silent = [...answers].filter(([, answer]) => !answer).map(([name]) => name);
   if (silent.length > 0)
     return wait(
-      `no answer from ${silent.join(", ")}: start ${silent.length === 1 ? "it" : "them"}, and give all nodes the same secret in cluster.secret_file`,
+      `no answer from ${silent.join(", ")}: start ${silent.length === 1 ? "it" : "them"}, check the addresses in cluster.expect, and give all nodes the same secret in cluster.secret_file, if any`,
     );
   const other = saying(situation, "none").find(({ expects }) => expects.join() !== expected.join());
   if (!other) return null;

@@ -1,5 +1,5 @@
 import { toHex } from "../../core/kernel/bytes.ts";
-import type { Address, Clock, Env } from "../../runtime/env/env.ts";
+import { type Address, type Clock, type Env, formatAddress } from "../../runtime/env/env.ts";
 import { decide, type Situation } from "./decision.ts";
 import { type BootstrapRequest, type BootstrapResponse, NONCE_BYTES } from "./messages.ts";
 import { SharedSecret } from "./shared-secret.ts";
@@ -8,7 +8,8 @@ import { SharedSecret } from "./shared-secret.ts";
 // exponential backoff.
 
 export interface Expected {
-  readonly name: string;
+  /** Null: whoever answers at the address. */
+  readonly name: string | null;
   /** Its client address. */
   readonly address: Address;
 }
@@ -41,13 +42,25 @@ export class ClusterDiscovery {
   readonly #lookingBack: BootstrapBackoff;
   /** Each token takes an agreement of the cluster, and a member makes only a few in a minute for all nodes together. */
   readonly #joining: BootstrapBackoff;
+  /** The names of the expected nodes in the last round; null for one that has not told its name. */
+  #names: readonly (string | null)[];
+  /** The nonces of open questions that have not come back to this node. They tell it from another node with the same id. */
+  readonly #asking = new Set<string>();
   /** What the node waits for. */
   why = "asking the expected nodes whether they know of a cluster";
 
   constructor(options: ClusterDiscoveryOptions) {
     this.#o = options;
+    this.#names = options.expected.map(({ name }) => name);
     this.#lookingBack = new BootstrapBackoff(options.env.clock);
     this.#joining = new BootstrapBackoff(options.env.clock);
+  }
+
+  /** What this node tells one that looks for a cluster, too. Nobody founds one while a name is missing in `expects`. */
+  tell({ nonce }: BootstrapRequest): BootstrapResponse {
+    this.#asking.delete(nonce);
+    const { self: node, before } = this.#o;
+    return { node, state: "none", expects: this.#names.filter((name) => name !== null), before };
   }
 
   /** Asks everybody once, and does what follows from the answers. Returns true if the node has a cluster now. */
@@ -62,8 +75,9 @@ export class ClusterDiscovery {
   }
 
   async #look(): Promise<boolean> {
-    const { self, cluster, before, isAnew, expected, ways, env } = this.#o;
+    const { self, cluster, before, isAnew, ways, env } = this.#o;
     const answers = new Map<string, BootstrapResponse | null>();
+    const expected = await this.#identify(answers);
     let objection: string | null | undefined;
     const names = expected.map(({ name }) => name);
     for (;;) {
@@ -92,6 +106,25 @@ export class ClusterDiscovery {
     }
   }
 
+  /** Gives each expected node a name, by asking those that have none, and keeps their answers. A silent one goes by its address. */
+  async #identify(answers: Map<string, BootstrapResponse | null>): Promise<{ name: string; address: Address }[]> {
+    const { self, expected } = this.#o;
+    const told = await Promise.all(
+      expected.map(({ name, address }) => (name === null ? this.#ask(address, "news") : undefined)),
+    );
+    this.#names = expected.map(({ name }, i) => name ?? told[i]?.node ?? null);
+    const twice = this.#names.find((name, i, all) => name !== null && all.indexOf(name) !== i);
+    if (twice !== undefined)
+      throw new Error(
+        `${twice} answers at two addresses of cluster.expect: give each node its own node.id, and list it once`,
+      );
+    return expected.map(({ address }, i) => {
+      const [name, answer] = [this.#names[i] ?? formatAddress(address), told[i]];
+      if (answer !== undefined && name !== self) answers.set(name, answer);
+      return { name, address };
+    });
+  }
+
   async #lookBack(): Promise<string | null> {
     const objection = await this.#lookingBack.afterFailure(this.#o.ways.lookBack());
     if (objection !== null) this.#lookingBack.begin(objection);
@@ -105,7 +138,7 @@ export class ClusterDiscovery {
       this.why = reason;
       return false;
     }
-    const member = expected.find(({ name }) => name === through);
+    const member = expected[this.#names.indexOf(through)];
     const invited = member && (await this.#ask(member.address, "token"));
     if (member && invited?.state === "token") {
       env.log.info("joining.joins", { through, replaces: isReplacing });
@@ -123,8 +156,20 @@ export class ClusterDiscovery {
     const shared = new SharedSecret(text, env);
     const nonce = toHex(env.secretBytes(NONCE_BYTES));
     const question: BootstrapRequest = { node: self, nonce, atMs: Math.floor(env.clock.wallMs()), wants };
-    const sealed = await ways.ask(to, shared.sign(question), ASK_MS[wants]);
-    return sealed && shared.open(question, sealed);
+    this.#asking.add(nonce);
+    try {
+      const sealed = await ways.ask(to, shared.sign(question), ASK_MS[wants]);
+      const answer = sealed && shared.open(question, sealed);
+      if (answer?.node === self && this.#asking.has(nonce) && this.#isUnnamed(to))
+        throw new Error(`another node is called ${self}, too, at ${formatAddress(to)}: give each node its own node.id`);
+      return answer;
+    } finally {
+      this.#asking.delete(nonce);
+    }
+  }
+
+  #isUnnamed(at: Address): boolean {
+    return this.#o.expected.some(({ name, address }) => name === null && address === at);
   }
 }
 

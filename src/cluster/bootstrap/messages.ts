@@ -52,3 +52,18 @@ export const answerSchema = z.discriminatedUnion("state", [
   z.strictObject({ ...shared, state: z.literal("other-time"), atMs: z.int().min(0) }),
 ]);
 export type BootstrapResponse = z.infer<typeof answerSchema>;
+
+/** Only a node that waits for its cluster has this path. GET answers its terms, and POST makes an offer. */
+export const OFFER_PATH = "/cluster/offer";
+
+export const termsSchema = z.object({
+  node,
+  /** How the node gets in: with a token in the offer, or by the cluster's secret. Null: it takes no offer. */
+  takes: z.enum(["token", "secret"]).nullable(),
+  waitsFor: z.string(),
+});
+export type OfferTerms = z.infer<typeof termsSchema>;
+
+/** Asks a waiting node to join the cluster of the member at a client address. */
+export const offerSchema = z.strictObject({ member: z.string().max(300), token: z.string().max(512).optional() });
+export type JoinOffer = z.infer<typeof offerSchema>;

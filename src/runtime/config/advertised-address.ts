@@ -29,9 +29,18 @@ export function addressesToTell(
   return new Map(
     open.map((use) => {
       const { host, port } = values[`${use}.bind`];
-      return [`${use}.advertise`, formatAddress({ host: named ?? onlyAddress(use, host, machine()), port })];
+      return [
+        `${use}.advertise`,
+        formatAddress({ host: named ?? onlyAddress(use, host, preferListed(values, machine())), port }),
+      ];
     }),
   );
+}
+
+/** Of several addresses, the one at which the other founders expect this node. */
+function preferListed(values: Values, machine: readonly MachineAddress[]): readonly MachineAddress[] {
+  const listed = machine.filter(({ host }) => values["cluster.expect"].some(({ address }) => address.host === host));
+  return listed.length > 0 ? listed : machine;
 }
 
 /** Such an address is valid on one link only, so other machines can't use it. */

@@ -1,11 +1,11 @@
+import type { StartFacts } from "./alias-guarantees.ts";
 import { KEYS, READ_IF, STRANGE_VARIABLES, VARIABLES } from "./aliases.ts";
+import { type Environment, isOn } from "./listed-nodes.ts";
 import type { SettingName } from "./settings.ts";
 
 // The aliases from other systems that a configuration uses (aliases.ts): what they set, and what to tell whoever wrote them.
 
-type Environment = ReadonlyMap<string, string>;
-
-function areRead(environment: Environment): boolean {
+export function areRead(environment: Environment): boolean {
   return environment.get(READ_IF)?.toLowerCase() === "true";
 }
 
@@ -36,12 +36,18 @@ export const VARIABLES_ELSEWHERE: readonly Omit<NameInUse, "isRead">[] = [
   ...Object.entries(STRANGE_VARIABLES).map(([name, here]) => ({ name, here })),
 ];
 
+/** These decide how the others are read. */
+const SWITCHES = [READ_IF, "ENABLE_TLS"];
+
 /** The variables of other systems that are set. */
 export function namesInUse(environment: Environment): readonly NameInUse[] {
-  const isOn = areRead(environment);
+  const areMeant = areRead(environment);
   return VARIABLES_ELSEWHERE.filter(({ name }) => environment.has(name)).map((one) => {
     const variable = VARIABLES[one.name];
-    return { ...one, isRead: isOn && variable !== undefined && ("sets" in variable || one.name === READ_IF) };
+    return {
+      ...one,
+      isRead: areMeant && variable !== undefined && ("sets" in variable || SWITCHES.includes(one.name)),
+    };
   });
 }
 
@@ -54,7 +60,40 @@ export function unreadWarning(environment: Environment): string | null {
   return `not read from the environment: ${unread.join(", ")}${why}. \`starling config check\` says what to use instead`;
 }
 
+/** A line for each variable that doesn't do what its name says, with what to use instead. No line has a value: one may be a key.
+ *  @param sourceOf where the value of a setting comes from */
+export function variableNotes({ environment, hasTls }: StartFacts, sourceOf: (name: SettingName) => string): string[] {
+  const areMeant = areRead(environment);
+  if (!areMeant && unreadWarning(environment) === null) return [];
+  return namesInUse(environment).flatMap(({ name, here, isRead }) => {
+    const variable = VARIABLES[name];
+    if (variable && "sets" in variable) {
+      if (!areMeant) return [`${name} is not read without ${READ_IF}=true. Here it is: ${here}`];
+      const source = sourceOf(variable.sets);
+      return Object.hasOwn(VARIABLES, source) ? [] : [`${name} has no effect: ${here} comes from ${source}`];
+    }
+    const isOverruled = name === "ENABLE_TLS" && hasTls && !isOn(environment.get(name));
+    return isRead && !isOverruled ? [] : [`${name} sets nothing. Here: ${here}`];
+  });
+}
+
+/** A line for each variable that promises safety which this node would not give. */
+export function brokenGuarantees(facts: StartFacts): string[] {
+  const { environment, members, values } = facts;
+  const areMeant = areRead(environment);
+  // These may be another program's variables. That must not stop a member that has run with them, nor a trial.
+  if (!areMeant && (members > 0 || values["dev.enabled"])) return [];
+  return Object.entries(VARIABLES).flatMap(([name, { guarantee }]) => {
+    const value = environment.get(name);
+    const why = value && guarantee?.(value, facts);
+    const unless = areMeant ? "" : ". If it is meant for another program, unset it for this one";
+    return why ? [`${name} would not hold: ${why}${unless}`] : [];
+  });
+}
+
 /** What a key of a configuration file is here; null if no other system that we know has it. */
 export function whatKeyIs(name: string): string | null {
-  return KEYS[name.slice(name.lastIndexOf(".") + 1)] ?? null;
+  const parts = name.split(".");
+  const key = [2, 1].map((count) => parts.slice(-count).join(".")).find((end) => Object.hasOwn(KEYS, end));
+  return (key && KEYS[key]) ?? null;
 }

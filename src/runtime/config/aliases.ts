@@ -1,16 +1,33 @@
+import {
+  consistencyOf,
+  ENCRYPTION_STEPS,
+  encryption,
+  encryptionKey,
+  type Guarantee,
+  readLevel,
+  replicationFactor,
+  replicationStrategy,
+  tls,
+  writeLevel,
+} from "./alias-guarantees.ts";
+import { seedsOf } from "./listed-nodes.ts";
 import type { SettingName } from "./settings.ts";
 
 // The names that people know from similar systems, and what each is here: a line for each. docs/start/coming-from.md shows the same tables
 // (test/config/names.test.ts compares them).
 
 /** A variable that sets one of our settings, or a sentence that says what to use instead. */
-export type VariableName =
+export type VariableName = {
+  /** For a variable that promises safety: a node doesn't start unless this holds. */
+  readonly guarantee?: Guarantee;
+} & (
   | {
       readonly sets: SettingName;
       /** Writes the value as the setting takes it. */
       readonly as?: (value: string, environment: ReadonlyMap<string, string>) => string;
     }
-  | { readonly instead: string };
+  | { readonly instead: string }
+);
 
 /** These variables are only read if this one is `true`: many of them are so common that other programs may mean them. */
 export const READ_IF = "CLUSTER_ENABLED";
@@ -26,28 +43,36 @@ export const VARIABLES: Readonly<Record<string, VariableName>> = {
     instead: "cluster.seeds says how: host:port, dns://…, dns+srv://…, consul://… or kubernetes://…",
   },
   NODE_ID: { sets: "node.id" },
-  NODE_ROLE: { instead: "nothing to set: all nodes serve, and autopilot chooses those that vote" },
+  NODE_ROLE: { instead: "nothing to set: all nodes take writes, and autopilot chooses those that vote" },
   NODE_API_PORT: { sets: "client.bind", as: portOf },
   NODE_RPC_PORT: { sets: "peer.bind", as: portOf },
   NODE_ADMIN_PORT: { instead: "client.bind: its port also has the calls and the console for operators" },
   STORAGE_PATH: { sets: "node.data_dir" },
-  REPLICATION_FACTOR: { instead: "starling home set --regions; without a home, every node holds all data" },
-  REPLICATION_STRATEGY: {
-    instead: "nothing to set: every node takes reads and writes. For regions and copies: starling home set",
+  REPLICATION_FACTOR: {
+    instead:
+      "every node holds all data, so the cluster needs at least this many nodes. For fewer copies: starling home set --regions",
+    guarantee: replicationFactor,
   },
-  DEFAULT_WRITE_CONSISTENCY: { sets: "consistency.write", as: consistencyOf },
-  DEFAULT_READ_CONSISTENCY: { sets: "consistency.read", as: consistencyOf },
+  REPLICATION_STRATEGY: {
+    instead:
+      "consistency.write says whom a write waits for; every node takes writes. For regions and copies: starling home set",
+    guarantee: replicationStrategy,
+  },
+  DEFAULT_WRITE_CONSISTENCY: { sets: "consistency.write", as: consistencyOf, guarantee: writeLevel },
+  DEFAULT_READ_CONSISTENCY: { sets: "consistency.read", as: consistencyOf, guarantee: readLevel },
   SYNC_INTERVAL_MS: { sets: "replication.sync_interval", as: millisecondsOf },
   REQUEST_TIMEOUT_MS: { sets: "limits.request_timeout", as: millisecondsOf },
   CONNECTION_TIMEOUT_MS: {
     instead: "nothing to set: nodes try again after 0.2 to 1.5 s. For idle clients: limits.idle_timeout",
   },
   MAX_CONNECTIONS_PER_NODE: { sets: "limits.connections" },
-  ENABLE_TLS: { instead: "`starling init --secure`, or security.tls_cert, security.tls_key and security.tls_ca" },
-  ENABLE_ENCRYPTION: { instead: "`starling bucket encrypt`, for each bucket" },
-  ENCRYPTION_KEY: {
-    instead: "security.key_file or security.key_command, and `starling bucket encrypt` for each bucket",
+  ENABLE_TLS: {
+    instead:
+      "a node uses TLS if it has certificates: by cluster.secret_file, `starling init --secure` or security.tls_cert",
+    guarantee: tls,
   },
+  ENABLE_ENCRYPTION: { instead: `to encrypt, ${ENCRYPTION_STEPS}`, guarantee: encryption },
+  ENCRYPTION_KEY: { instead: `to encrypt, ${ENCRYPTION_STEPS}`, guarantee: encryptionKey },
   METRICS_ENABLED: { instead: "nothing to set: GET /metrics is always there" },
   METRICS_PORT: { instead: "client.bind: GET /metrics is at its port" },
   HEALTH_CHECK_INTERVAL_SECS: { instead: "gossip.profile, or gossip.probe_interval" },
@@ -64,25 +89,31 @@ export const STRANGE_VARIABLES: Readonly<Record<string, string>> = {
   KONSUL_RAFT_BOOTSTRAP: "`starling init`, or cluster.bootstrap_expect",
   KONSUL_RAFT_JOIN_ADDRESSES: "cluster.seeds, and `starling join`",
   KONSUL_RAFT_ELECTION_TIMEOUT: "raft.election_timeout",
-  KONSUL_RAFT_HEARTBEAT_TIMEOUT: "raft.heartbeat_interval",
+  KONSUL_RAFT_HEARTBEAT_TIMEOUT: "raft.election_timeout; raft.heartbeat_interval says how often a heartbeat is sent",
   KONSUL_RAFT_LEADER_LEASE_TIMEOUT: "nothing to set: no read relies on a lease",
   KONSUL_RAFT_SNAPSHOT_INTERVAL: "nothing to set. `starling cluster snapshot` takes one now",
   KONSUL_RAFT_SNAPSHOT_THRESHOLD: "nothing to set. `starling cluster snapshot` takes one now",
 };
 
-/** Keys of configuration files. A file that has one is refused with this sentence. */
+/** Keys of configuration files, in any table. A file that has one is refused with this sentence. */
 export const KEYS: Readonly<Record<string, string>> = {
-  enabled: "nothing to set: a node always has a cluster",
+  "cluster.enabled": "nothing to set: a node always has a cluster",
+  "replication.enabled": "nothing to set: nodes always replicate",
+  "tls.enabled": "cluster.secret_file, `starling init --secure` or security.tls_cert",
+  "encryption.enabled": ENCRYPTION_STEPS,
+  enabled:
+    "no such switch: cluster, discovery, Raft and metrics are always on, and a gateway is on if its `bind` is set",
   node_id: "node.id",
   NodeID: "node.id",
   bind_address: "client.bind, gossip.bind and peer.bind",
   NodeAddress: "gossip.bind",
   advertise_address: "client.advertise, gossip.advertise and peer.advertise",
   data_dir: "node.data_dir",
-  method: "cluster.seeds",
-  peers: "cluster.seeds",
+  method: "cluster.seeds says how: host:port, dns://…, dns+srv://…, consul://… or kubernetes://…",
+  peers: "cluster.expect for the nodes that found the cluster, or cluster.seeds to find one that runs",
   sync_interval: "replication.sync_interval",
-  heartbeat_timeout: "raft.heartbeat_interval",
+  heartbeat_timeout:
+    "raft.election_timeout for how long voters wait for a heartbeat, raft.heartbeat_interval for how often one is sent",
   HeartbeatInterval: "raft.heartbeat_interval",
   election_timeout: "raft.election_timeout",
   ElectionTimeout: "raft.election_timeout",
@@ -121,8 +152,8 @@ export const COMMANDS = {
 /** What commands of ours say to arguments as other systems take them. */
 export const ARGUMENTS: Readonly<Record<string, string>> = {
   "cluster join":
-    "a new node joins by itself: run `starling join MEMBER --token-file FILE --node.id ID` on the new node, with the address of any member",
-  "cluster leave": "`starling cluster leave ID --cluster NAME`; --node is the URL of the node that is asked",
+    "at a member: `starling cluster join ID ADDRESS` or `--address ADDRESS`, with the client address of a node that waits",
+  "cluster leave": "`starling cluster leave ID` or `--node ID` drains the node, and waits until it has left",
 };
 
 /** Metrics. */
@@ -144,7 +175,7 @@ export const METRICS: Readonly<Record<string, string>> = {
 
 // ---- values
 
-/** Other machines reach the node once the setting names another address. */
+/** The list of founders may widen this to other machines (listed-nodes.ts). */
 function portOf(port: string): string {
   return `127.0.0.1:${port}`;
 }
@@ -157,29 +188,4 @@ function millisecondsOf(text: string): string {
 function levelOf(text: string): string {
   const level = text.split(",").find((part) => !part.includes("=")) ?? "info";
   return { trace: "debug", off: "silent", "": "info" }[level] ?? level;
-}
-
-/** Other systems call a level strong if each read includes all confirmed writes. With quorums for both, that holds here. */
-function consistencyOf(level: string): string {
-  return level.toLowerCase() === "strong" ? "quorum" : level;
-}
-
-const GOSSIP_PORT = "7002";
-
-const SEED = /^(?:[^[\]]*[=@]|[^:[\]]+:(?=[^:]+:\d+$))?(.*?)(?::(\d+))?$/;
-
-/** Both variables list nodes, which may have a name before their address (`n2=10.0.0.2:7000`). There, nodes have one port for each other.
- *  Here, seeds are addresses of gossip, which has a port of its own. */
-function seedsOf(_: string, environment: ReadonlyMap<string, string>): string {
-  const gossipPort = environment.get("STARLING_GOSSIP_BIND")?.split(":").at(-1) ?? GOSSIP_PORT;
-  const nodePort = environment.get("NODE_RPC_PORT");
-  const listed = ["CLUSTER_SEEDS", "CLUSTER_NODES"].flatMap((name) => environment.get(name)?.split(/[\s,]+/) ?? []);
-  const seeds = listed
-    .filter((seed) => seed !== "")
-    .map((seed) => {
-      if (seed.includes("://")) return seed;
-      const [, host = seed, port = gossipPort] = SEED.exec(seed) ?? [];
-      return `${host}:${port === nodePort ? gossipPort : port}`;
-    });
-  return [...new Set(seeds)].join(",");
 }

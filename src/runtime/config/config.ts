@@ -52,7 +52,14 @@ export function mayFoundAlone(values: Values): boolean {
 
 /** Whether a node without a cluster looks for one among the nodes that it expects, and founds one with them. */
 export function joinsByItself(values: Values): boolean {
-  return values["cluster.expect"].size > 0;
+  return values["cluster.expect"].length > 0;
+}
+
+/** Whether everybody who reaches this node may do everything, such as making a join token. No secret could then keep a node out. */
+export function isOpenToAll(values: Values): boolean {
+  return (
+    values["security.clients"] === "open" && values["security.tls_cert"] === "" && values["cluster.secret_file"] === ""
+  );
 }
 
 /** An address at which nodes on other machines reach this one; null if they can't. */
@@ -366,15 +373,18 @@ function clusterProblems(values: Values): string[] {
 }
 
 function secretProblem(values: Values): string | null {
-  if (values["cluster.expect"].size === 0) return null;
+  if (!joinsByItself(values)) return null;
   const others = (["cluster.id", "cluster.owners", "cluster.bootstrap_expect"] as const).filter(
     (name) => values[name] !== null,
   );
   if (others.length > 0)
     return `cluster.expect and ${others.join(" and ")} both say who founds the cluster: leave ${others.join(" and ")} out`;
-  const [name] = [...values["cluster.expect"]].find(([, { port }]) => port === 0) ?? [];
-  if (name !== undefined) return `cluster.expect: ${name} needs the port at which its clients' API listens`;
-  return values["cluster.secret_file"] === ""
+  const expected = values["cluster.expect"];
+  const portless = expected.find(({ address }) => address.port === 0);
+  if (portless)
+    return `cluster.expect: ${portless.name ?? portless.address.host} needs the port at which its clients' API listens`;
+  const isTrusted = values["security.insecure"] || expected.every(({ address }) => isLoopbackHost(address.host));
+  return values["cluster.secret_file"] === "" && !(isTrusted && isOpenToAll(values))
     ? "cluster.expect is set: the nodes know each other by a common secret, so set cluster.secret_file, too"
     : null;
 }

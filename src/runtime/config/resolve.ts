@@ -1,6 +1,7 @@
 import { parse as parseToml, TomlError } from "smol-toml";
 import { InputError } from "../../core/kernel/assert.ts";
-import { settingsElsewhere, whatKeyIs } from "./aliases-in-use.ts";
+import { areRead, settingsElsewhere, whatKeyIs } from "./aliases-in-use.ts";
+import { foundersVariable, impliedSettings } from "./listed-nodes.ts";
 import type { Setting, SettingName, Values } from "./settings.ts";
 import { environmentName, SETTING_NAMES, SETTINGS, shownValue } from "./settings.ts";
 
@@ -42,12 +43,24 @@ export function resolveSettings(sources: Sources): Effective {
   const found = new Map<SettingName, Found>();
   readPlatform(sources.environment, found);
   for (const [name, raw] of sources.machine ?? []) found.set(name, { raw, from: "this machine" });
-  for (const [name, value] of settingsElsewhere(sources.environment)) found.set(name, value);
+  const elsewhere = settingsElsewhere(sources.environment);
+  for (const [name, value] of elsewhere) found.set(name, value);
   for (const [name, raw] of sources.kept ?? []) found.set(name, { raw, from: "data directory" });
   if (sources.file) readFile(sources.file, found, problems);
   readEnvironment(sources.environment, found, problems);
   for (const [name, raw] of sources.flags) found.set(name, { raw, from: `--${name}` });
+  const given = parseAll(found, problems);
+  if (!areRead(sources.environment)) return given;
+  const isOwn = (name: SettingName): boolean => found.get(name) !== elsewhere.get(name);
+  for (const [name, raw] of impliedSettings(sources.environment, given.values, isOwn)) {
+    const cause = name === "security.insecure" ? "ENABLE_TLS" : foundersVariable(sources.environment);
+    if (found.has(name) || raw !== SETTINGS[name].fallback)
+      found.set(name, { raw, from: found.get(name)?.from ?? cause });
+  }
+  return parseAll(found, problems);
+}
 
+function parseAll(found: ReadonlyMap<SettingName, Found>, problems: string[]): Effective {
   const settings: EffectiveSetting[] = [];
   for (const name of SETTING_NAMES) {
     const setting: Setting<unknown> = SETTINGS[name] as Setting<unknown>;
@@ -90,9 +103,16 @@ function readFile(file: { path: string; text: string }, found: Map<SettingName, 
     for (const [key, raw] of Object.entries(table)) {
       const name = `${section}.${key}`;
       if (isSetting(name)) found.set(name, { raw, from: file.path });
-      else problems.push(unknownName(file.path, name));
+      else problems.push(...keysIn(name, raw).map((one) => unknownName(file.path, one)));
     }
   }
+}
+
+/** The full names of the keys in a table such as `[cluster.consensus]`, or the name itself if it has none. */
+function keysIn(name: string, raw: unknown): string[] {
+  const isTable = typeof raw === "object" && raw !== null && !Array.isArray(raw) && whatKeyIs(name) === null;
+  const keys = isTable ? Object.entries(raw).flatMap(([key, value]) => keysIn(`${name}.${key}`, value)) : [];
+  return keys.length > 0 ? keys : [name];
 }
 
 function unknownName(where: string, name: string): string {

@@ -267,7 +267,7 @@ export const SETTINGS = {
   "cluster.expect": setting(
     nodeAddresses,
     "",
-    "the nodes that found the cluster, in the same order on all: name=host:port, where their clients' API is; needs cluster.secret_file",
+    "the nodes that found the cluster, in the same order on all: [name=]host:port, where their clients' API is; needs cluster.secret_file, loopback or security.insecure",
   ),
   "cluster.owners": optional(owners, "all nodes that hold the data, each as ID/REGION@PEER_ADDRESS", "this node alone"),
 

@@ -251,8 +251,25 @@ export const token: ValueParser<string> = {
 /** A list of `region=host:port`: the addresses that members of those regions are told. */
 export const regionAddresses: ValueParser<ReadonlyMap<Region, Address>> = addressesBy("region", region);
 
-/** A list of `node=host:port`, whose order counts. */
-export const nodeAddresses: ValueParser<ReadonlyMap<NodeId, Address>> = addressesBy("node", nodeId);
+/** A node at its address. Without a name, it is asked for it. */
+export interface NodeAddress {
+  readonly name: string | null;
+  readonly address: Address;
+}
+
+/** A list of `node=host:port` or `host:port`, whose order counts. */
+export const nodeAddresses: ValueParser<readonly NodeAddress[]> = {
+  parse(raw) {
+    const found = asList(raw, "addresses by node").map((item): NodeAddress => {
+      const [first = "", at] = asText(item, "node=host:port").split("=");
+      return { name: at === undefined ? null : nodeId.parse(first), address: parseAddress(at ?? first) };
+    });
+    if (new Set(found.map((one) => one.name ?? formatAddress(one.address))).size < found.length)
+      throw expected("each node once");
+    return found;
+  },
+  show: (value) => value.map((one) => (one.name === null ? "" : `${one.name}=`) + formatAddress(one.address)).join(","),
+};
 
 function addressesBy<N extends string>(what: string, kind: ValueParser<N>): ValueParser<ReadonlyMap<N, Address>> {
   return {

@@ -1,4 +1,5 @@
-import type { OpenQuestion } from "../../../cluster/bootstrap/wait.ts";
+import { OFFER_PATH } from "../../../cluster/bootstrap/messages.ts";
+import type { Wait } from "../../../cluster/bootstrap/wait.ts";
 import { INTERNAL, PROBLEM_TYPE, problemOf } from "../../../db/problems.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Config } from "../../../runtime/config/types.ts";
@@ -8,13 +9,13 @@ import { makeGuard } from "../../listener/host-guard.ts";
 import { wayOf } from "../../listener/proxies.ts";
 import { type HttpRequest, openCall } from "../../listener/request.ts";
 import { answerInvited } from "./invitation.ts";
+import { answerOffer } from "./offer.ts";
 
-/** The HTTP API of a node that belongs to no cluster yet: it says that it is alive, and what it waits for.
- *  @param open absent if the node has no secret that it shares with others */
+/** The HTTP API of a node that belongs to no cluster yet: it says that it is alive, and what it waits for. */
 export function makeStartupApi(
   { node, client }: Pick<Config, "node" | "client">,
   why: () => string,
-  open?: OpenQuestion,
+  { open, offers }: Pick<Wait<unknown>, "open" | "offers"> = {},
 ): HttpHandler {
   const origins = new Origins({ client });
   const guard = makeGuard({ client }, origins);
@@ -33,9 +34,10 @@ export function makeStartupApi(
       const preflight = origins.preflight(call);
       if (preflight) return send(preflight.status, null, preflight.headers);
       if (open && call.method === "POST" && call.path === "/cluster/invite") {
-        const sealed = await answerInvited(open.invitations, call, node.id, () => open.told);
+        const sealed = await answerInvited(open.invitations, call, node.id, (question) => open.tell(question));
         return new Response(sealed, { headers: { ...headers, "content-type": "application/octet-stream" } });
       }
+      if (call.path === OFFER_PATH) return json(200, await answerOffer(call, offers, node.id, why()));
       const { status, view, text } = answerTo(call, why());
       return text === undefined ? json(status, view) : send(status, text);
     } catch (error) {
