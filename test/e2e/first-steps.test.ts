@@ -32,7 +32,7 @@ test("two nodes with the 26 variables form one cluster, a third is added, and tw
     });
   start(us);
   await says(us, `no answer from ${addressOf(eu)}`);
-  expect(us.said).toContain("METRICS_PORT sets nothing. Here: client.bind");
+  expect(us.said).toContain("METRICS_PORT sets nothing (client.bind");
   start(eu);
   await Promise.all([cluster.isActive("us", eu), cluster.isActive("eu", us)]);
   await cluster.autopilot(eu, { deadAfterMs: 60_000 });

@@ -73,7 +73,7 @@ export function variableNotes({ environment, hasTls }: StartFacts, sourceOf: (na
       return Object.hasOwn(VARIABLES, source) ? [] : [`${name} has no effect: ${here} comes from ${source}`];
     }
     const isOverruled = name === "ENABLE_TLS" && hasTls && !isOn(environment.get(name));
-    return isRead && !isOverruled ? [] : [`${name} sets nothing. Here: ${here}`];
+    return isRead && !isOverruled ? [] : [`${name} sets nothing (${here})`];
   });
 }
 
