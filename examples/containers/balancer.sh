@@ -6,7 +6,12 @@ configured() { nginx -c /nginx.conf "$@"; }
 server() {
   [ -n "$2" ] || return 0
   echo "upstream $1 {"
-  for address in $addresses; do echo "  server $address:${2##*:} max_fails=1 fail_timeout=5s;"; done
+  spare=
+  for address in $addresses; do
+    echo "  server $address:${2##*:} max_fails=1 fail_timeout=5s $spare;"
+    # A service belongs to the node and the region at which it registered, so these clients stay with the first node while it runs.
+    case $1 in consul | dns*) spare=backup ;; esac
+  done
   echo "}"
   echo "server { listen ${2##*:} $4; proxy_pass $1; $3 }"
 }

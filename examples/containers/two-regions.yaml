@@ -25,6 +25,8 @@ x-node: &node
     STARLING_CLUSTER_NAME: birds
     STARLING_CLUSTER_SECRET_FILE: /run/secrets/cluster
     STARLING_CLUSTER_EXPECT: eu=eu:7001,us=us:7001
+    # After ./stop, all containers may get other addresses than those that the nodes remember.
+    STARLING_CLUSTER_SEEDS: eu:7002,us:7002
     STARLING_CLIENT_NAMES: localhost,eu,us
     STARLING_BACKUP_TO: /backups
 services:

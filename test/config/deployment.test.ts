@@ -50,6 +50,7 @@ it.each(["compose.yaml", "two-regions.yaml"])(
     const gatewaysIn = (yaml: string): string[] => {
       const { balancer, eu, us } = parse(yaml, { merge: true }).services;
       const { NODES: _, ...binds }: Record<string, string> = balancer.environment;
+      expect(eu.environment.STARLING_CLUSTER_SEEDS).toContain("us:7002");
       for (const node of [eu, us]) expect(node.environment).toMatchObject(binds);
       for (const [variable, bind] of Object.entries(binds)) {
         expect(balancer.ports).toContain(bind.replace(/.*(:\d+)/, "127.0.0.1$1$1"));

@@ -22,6 +22,7 @@ it.skipIf(!hasHelm)("the chart gives certificates all names of the service, and 
   expect(objects.filter(({ spec }) => spec?.type === "LoadBalancer")).toEqual([]);
   const specOf = (kind: string) => objects.find((one) => one.kind === kind && one.metadata.name === "birds").spec;
   const env: { name: string; value: string }[] = specOf("StatefulSet").template.spec.containers[0].env;
+  expect(env).toContainEqual({ name: "STARLING_CLUSTER_SEEDS", value: "birds-nodes:7002" });
   const forms = (host: string): string[] => ["", ".prod", ".prod.svc", ".prod.svc.k8s.test"].map((end) => host + end);
   expect(env.filter(({ name }) => name === "STARLING_CLIENT_NAMES").map(({ value }) => value.split(","))).toEqual([
     [...forms("birds"), ...forms("$(STARLING_NODE_ID).birds-nodes"), "db.example.com"],

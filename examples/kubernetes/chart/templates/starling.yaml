@@ -18,6 +18,8 @@
 {{- $names = concat $names (list $host $inNamespace (printf "%s.svc" $inNamespace) (printf "%s.svc.%s" $inNamespace $domain)) }}
 {{- end }}
 {{- $settings := default dict .Values.settings | deepCopy }}
+{{- /* If all pods start at once, none has the address that the others remember. */}}
+{{- $settings = merge $settings (dict "STARLING_CLUSTER_SEEDS" (printf "%s-nodes:7002" $name)) }}
 {{- $usualPorts := dict "s3" 9000 "hkp" 11371 "consul" 8500 "dns" 8600 "postgres" 5432 }}
 {{- range $gateway, $isOn := .Values.gateways }}
 {{- if not (and (hasKey $usualPorts $gateway) (kindIs "bool" $isOn)) }}
@@ -100,6 +102,10 @@ spec:
   type: LoadBalancer
   # Keeps the clients' addresses, by which dns.networks, limits and the audit log go.
   externalTrafficPolicy: Local
+  {{- if has "consul" $balancer.publish }}
+  # A service belongs to the node at which it registered.
+  sessionAffinity: ClientIP
+  {{- end }}
   {{- with $balancer.sourceRanges }}
   loadBalancerSourceRanges: {{ toJson . }}
   {{- end }}
