@@ -117,7 +117,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   yaml: {
     why: "Says whether a text is YAML, and where it isn't; the OpenAPI tools bring it along",
     insteadOf: "js-yaml (YAML 1.2 in part, no columns)",
-    where: ["src/api/http/cluster/text-syntax.ts", "test/e2e/chart.test.ts"],
+    where: ["src/api/http/cluster/text-syntax.ts", "test/e2e/chart.test.ts", "test/config/deployment.test.ts"],
   },
   yjs: {
     why: "Merges its clients' documents",
