@@ -1,5 +1,5 @@
 # Three regions that found a secured cluster by themselves, behind nginx, with backups and alarms. `./start` makes the secret first.
-# To switch a gateway on, remove the # from its line in both of these lists, and run ./start again.
+# To switch a gateway on, remove the # from its line in both of these lists, and run ./stop and ./start.
 x-gateways: &gateways
   STARLING_S3_BIND: 0.0.0.0:9000
   # STARLING_HKP_BIND: 0.0.0.0:11371
