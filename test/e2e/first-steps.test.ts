@@ -50,6 +50,16 @@ test("two nodes with the 26 variables form one cluster, a third is added, and tw
   expect(await cluster.printed(us, "cluster", "leave", "us")).toBe("us has left birds\n");
   expect(await cluster.printed(us, "--node", ap.url, "cluster", "leave", "--node", "eu")).toBe("eu has left birds\n");
   expect(await get(ap, "a")).toBe("1");
+  // The same variables open a new node to the network, and none that has served on loopback.
+  const remote = { CLUSTER_ENABLED: "true", CLUSTER_NODES: ALL.CLUSTER_NODES, ENABLE_TLS: "false" };
+  const advertised = ["client", "gossip", "peer"].flatMap((use, at) => [`--${use}.advertise`, `10.0.0.1:700${at + 1}`]);
+  for (const [STORAGE_PATH, bind] of [
+    [cluster.freshFolder(), "0.0.0.0:7001"],
+    [ap.dataDir, "127.0.0.1:7001"],
+  ] as const)
+    expect(
+      (await starlingWith({ ...remote, STORAGE_PATH }, ["config", "check", ...advertised], ANSWER_MS)).stdout,
+    ).toContain(bind);
   expect(await cluster.starling(ap, "cluster", "leave", "ap")).toMatchObject(refused(4, "last node"));
 }, 180_000);
 

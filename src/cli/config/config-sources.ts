@@ -74,6 +74,8 @@ function gather(command: Command, willBeSecure: (given: Values) => boolean): Gat
   const sources: Sources = {
     ...(typeof path === "string" ? { file: readConfigFile(path) } : {}),
     environment: environmentNow(),
+    // Nodes that such a list has formed keep its gossip label.
+    isFormedOtherwise: (dataDir) => hasData(dataDir) && !ownClusterIfReadable(dataDir)?.label,
     flags: new Map(
       SETTING_NAMES.flatMap((name): [SettingName, string][] => {
         const value = options.get(name);

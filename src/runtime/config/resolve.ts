@@ -17,6 +17,8 @@ export interface Sources {
   readonly file?: { readonly path: string; readonly text: string };
   readonly environment: ReadonlyMap<string, string>;
   readonly flags: ReadonlyMap<SettingName, string>;
+  /** True if the data directory has a cluster that no list of other machines has formed. */
+  readonly isFormedOtherwise?: (dataDir: string) => boolean;
 }
 
 /** `from`: "default", "this machine", the file's path, the variable's name, or the flag. */
@@ -52,7 +54,10 @@ export function resolveSettings(sources: Sources): Effective {
   const given = parseAll(found, problems);
   if (!areRead(sources.environment)) return given;
   const isOwn = (name: SettingName): boolean => found.get(name) !== elsewhere.get(name);
-  for (const [name, raw] of impliedSettings(sources.environment, given.values, isOwn)) {
+  const implied = impliedSettings(sources.environment, given.values, isOwn);
+  // With these variables, earlier releases listen on loopback. An upgrade must not open their data to the network.
+  if (implied.has("security.insecure") && sources.isFormedOtherwise?.(given.values["node.data_dir"])) return given;
+  for (const [name, raw] of implied) {
     const cause = name === "security.insecure" ? "ENABLE_TLS" : foundersVariable(sources.environment);
     if (found.has(name) || raw !== SETTINGS[name].fallback)
       found.set(name, { raw, from: found.get(name)?.from ?? cause });
