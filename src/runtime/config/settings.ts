@@ -221,6 +221,7 @@ export const SETTINGS = {
   "dns.networks": live(networks, PRIVATE_NETWORKS, "networks that may ask DNS, which has no tokens"),
 
   "s3.bind": optional(address, "address of the object store for S3's clients (TCP); its usual port is 9000", "off"),
+  "s3.domain": setting(hostNames, "", "domain under which a host names a bucket, as in photos.s3.example.com"),
   "s3.keep": live(duration(0), "24h", "how long a node keeps the files of a deleted object, for undo"),
   "s3.sweep_every": live(duration(1000), "24h", "how often a node looks for files that no object needs"),
 
