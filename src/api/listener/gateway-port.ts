@@ -13,12 +13,19 @@ import {
 import type { OpenPorts } from "../metrics/open-ports.ts";
 import type { RequestStats } from "../metrics/request-stats.ts";
 import { Origins } from "./cors.ts";
-import { makeGuard } from "./host-guard.ts";
+import { makeGuard, READS } from "./host-guard.ts";
 import { clientLimits } from "./limits.ts";
 import { wayOf } from "./proxies.ts";
 import { cutTarget, type HttpRequest, openCall } from "./request.ts";
 import type { Responder } from "./responses.ts";
 import { problemAnswer, toResponse } from "./responses.ts";
+
+/** What a protocol's own rules of CORS say about a request. */
+export interface CrossOrigin {
+  readonly isAllowed: boolean;
+  /** For the answer, whatever that is. */
+  readonly headers: Readonly<Record<string, string>>;
+}
 
 /** A protocol of another system that runs over HTTP. */
 export interface Protocol {
@@ -30,6 +37,10 @@ export interface Protocol {
   refusal(problem: Problem, call: HttpRequest): BufferedResponse;
   /** The headers that pages of other origins may read, if not those of the HTTP API. */
   readonly exposed?: RegExp;
+  /** Asked for each request with `Origin`. Null if `client.allowed_origins` decides. */
+  crossOrigin?(call: HttpRequest): Promise<CrossOrigin | null>;
+  /** True for names of this port beside those of the client port. */
+  readonly answersTo?: (host: string) => boolean;
   /** Changes the limits of the client port for this port. */
   readonly limits?: PropertyDescriptorMap & ThisType<HttpLimits>;
 }
@@ -47,20 +58,24 @@ export async function openPort(parts: PortParts, bind: Address, protocol: Protoc
   // Derived and not copied, because a reload changes settings in place.
   const client: Config["client"] = Object.create(config.client, { bind: { value: bind } });
   const origins = new Origins({ client, dev: config.dev }, protocol.exposed);
-  const guard = makeGuard({ client }, origins, { takesForms: true });
+  const guard = makeGuard({ client }, origins, { takesForms: true, answersTo: protocol.answersTo });
   const idPrefix = `${protocol.name}-${env.rng.u32().toString(16)}`;
   let calls = 0;
   const answer = async (
     call: HttpRequest,
     pieces?: AsyncIterable<Uint8Array>,
-  ): Promise<BufferedResponse | Response> => {
+  ): Promise<[BufferedResponse | Response, CrossOrigin | null]> => {
+    let cors: CrossOrigin | null = null;
     try {
-      guard(call);
-      return origins.preflight(call) ?? (await protocol.answer(call, pieces));
+      if (protocol.crossOrigin && call.headers.has("origin")) cors = await protocol.crossOrigin(call);
+      // A read that no rule allows is answered without the headers, so the browser keeps it from the page.
+      guard(call, undefined, cors !== null && (cors.isAllowed || READS.has(call.method)));
+      if (cors?.isAllowed && call.method === "OPTIONS") return [{ status: 200, headers: {}, body: null }, cors];
+      return [(cors ? null : origins.preflight(call)) ?? (await protocol.answer(call, pieces)), cors];
     } catch (error) {
       const { body, headers } = problemAnswer(parts, call, error);
       const own = protocol.refusal(JSON.parse(typeof body === "string" ? body : fromUtf8(body as Uint8Array)), call);
-      return { ...own, headers: { ...headers, ...own.headers } };
+      return [{ ...own, headers: { ...headers, ...own.headers } }, cors];
     }
   };
   const handle: HttpHandler = async (request, body, by, target, pieces) => {
@@ -68,12 +83,15 @@ export async function openPort(parts: PortParts, bind: Address, protocol: Protoc
     const way = wayOf(client.proxies, request.headers, by);
     const opened = openCall(request, `${idPrefix}-${(++calls).toString(36)}`, body, way);
     const call = target?.startsWith("/") ? Object.assign(opened, cutTarget(target, 0, target.length)) : opened;
-    const answered = await answer(call, pieces);
+    const [answered, cors] = await answer(call, pieces);
     // Then the server drops what is left of the body, and can keep the connection.
     void pieces?.return(undefined);
     const response = isWhole(answered) ? toResponse(answered) : answered;
     requests.note(protocol.name, call.method, response.status, (env.clock.monotonicMs() - startedMs) / 1000);
-    return origins.response(call, call.method === "HEAD" ? new Response(null, response) : response);
+    const sent = call.method === "HEAD" ? new Response(null, response) : response;
+    if (!cors) return origins.response(call, sent);
+    for (const [name, value] of Object.entries(cors.headers)) sent.headers.set(name, value);
+    return sent;
   };
   const limits: HttpLimits = Object.create(clientLimits(config), protocol.limits ?? {});
   const listener = await env.network.serveHttp(bind, handle, limits);

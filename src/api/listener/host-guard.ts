@@ -10,33 +10,44 @@ import type { HttpRequest } from "./request.ts";
 const FORM_TYPES = new Set(["application/x-www-form-urlencoded", "multipart/form-data", "text/plain"]);
 
 /** Methods that change nothing. */
-const READS = new Set(["GET", "HEAD", "OPTIONS"]);
+export const READS: ReadonlySet<string> = new Set(["GET", "HEAD", "OPTIONS"]);
 
 /** Checks where a request comes from.
- *  @param changes whether the call may change something, if its method doesn't say so */
-export type HostGuard = (call: HttpRequest, changes?: boolean) => void;
+ *  @param changes whether the call may change something, if its method doesn't say so
+ *  @param isInvited true if other rules than the node's let the page send this call */
+export type HostGuard = (call: HttpRequest, changes?: boolean, isInvited?: boolean) => void;
+
+interface GuardOptions {
+  readonly takesForms?: boolean;
+  /** True for further names of this port. */
+  readonly answersTo?: ((host: string) => boolean) | undefined;
+}
 
 /** Keeps foreign web pages away from this node. On a loopback listener every request must name this machine in `Host`; otherwise
  *  a page may have pointed its own name to 127.0.0.1 (DNS rebinding). On loopback, and wherever origins are listed, a page may
  *  send requests only if it is this node's own or one of `origins`. Everywhere, no other page may change anything, and a POST is
  *  refused if its content type is one that forms can send, unless another system's protocol needs that. Throws 403 `foreign-host`, `foreign-origin`, 415. */
-export function makeGuard(config: Pick<Config, "client">, origins: Origins, { takesForms = false } = {}): HostGuard {
+export function makeGuard(
+  config: Pick<Config, "client">,
+  origins: Origins,
+  { takesForms = false, answersTo }: GuardOptions = {},
+): HostGuard {
   const { client } = config;
   const { bind, advertise } = client;
   const isLoopback = isLoopbackHost(bind.host);
   const names = new Set(["localhost", bind.host, advertise.host].map((host) => host.toLowerCase()));
-  return (call, changes = !READS.has(call.method)) => {
+  return (call, changes = !READS.has(call.method), isInvited = false) => {
     if (isLoopback) {
       // Only `Host` counts, not other headers about the name: a page that uses DNS rebinding can send those, too.
       const name = hostName(call.headers.get("host") ?? call.authority);
-      if (!names.has(name) && !client.names.includes(name) && !isLoopbackHost(name))
+      if (!names.has(name) && !client.names.includes(name) && !isLoopbackHost(name) && !answersTo?.(name))
         throw new InputError(
           "foreign-host",
           "this node listens on loopback and answers to names of this machine only: use 127.0.0.1 or localhost, or tell it the name of the proxy before it (client.names)",
         );
     }
     const origin = call.headers.get("origin");
-    if (origin === null || !origins.allow(origin)) {
+    if (!isInvited && (origin === null || !origins.allow(origin))) {
       const isForeign = origin !== null && !isOwnPage(origin, call.authority, client.names);
       const isRefused = isForeign && (isLoopback || origins.areListed);
       if (isRefused || (changes && isFromElsewhere(call, isForeign))) {

@@ -149,6 +149,12 @@ export class Access {
     return principal;
   }
 
+  /** Counts the request of a caller who shows nothing, and stays without rights. Throws 429 over the limit of its address. */
+  admitStranger(call: Admitted): void {
+    const { plane, env } = this.#deps;
+    this.#meters.ofStranger(plane.state, call.from)?.admit(call, env.clock.monotonicMs());
+  }
+
   #anybody({ from }: Admitted): Principal {
     const { state } = this.#deps.plane;
     if (state === this.#unlimited) return EVERYBODY;

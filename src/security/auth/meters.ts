@@ -8,7 +8,7 @@ import { Meter } from "./rate-limiter.ts";
 const METERS_MAX = 4_096;
 /** The same for persons, who are many more. */
 const PERSONS_MAX = 65_536;
-/** Limits for an address whose requests have no token although one is needed. These requests are refused anyway, but each costs
+/** Limits for an address whose requests have no token although one is needed. Most of them are refused, but each costs
  *  the node as much as a read. */
 const STRANGERS: Limits = { reads: 100, writes: 100 };
 

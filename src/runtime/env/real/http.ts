@@ -494,6 +494,8 @@ const waiting = new WeakMap<object, ServerResponse>();
 
 /** Holds back `100 Continue` until `partsOf` is read. So a client that is refused has not sent its body in vain. */
 function continueLate(server: Server): void {
+  // S3 ignores other expectations, where Node would answer 417.
+  server.on("checkExpectation", (incoming, outgoing) => server.emit("request", incoming, outgoing));
   server.on("checkContinue", (incoming: IncomingMessage, outgoing: ServerResponse) => {
     // Nobody reads an empty body, and Node ends a connection that was not told to continue.
     if (incoming.headers["content-length"] === "0") outgoing.writeContinue();
