@@ -4,7 +4,7 @@ import { preview } from "../output/output.ts";
 import { CounterWrites, hasBounds, hasCounters } from "./counters.ts";
 import { type Difference, type ExportLine, hasExpired } from "./export-diff.ts";
 import type { RestoreOptions } from "./options.ts";
-import { additionsFor, opOf } from "./versions.ts";
+import { additionsFor, opsOf } from "./versions.ts";
 
 // Decides for each record what `restore --bucket` does with it, before anything is written.
 
@@ -107,7 +107,7 @@ export class RestorePlan implements Changes {
     const additions = was && now && !exact ? additionsFor(was, now, isReplacing(this.#options)) : null;
     if (!additions) return null;
     for (const version of additions.versions)
-      this.additions.add(JSON.stringify({ action: "ops", bucket, key, ops: [opOf(version)] }));
+      this.additions.add(JSON.stringify({ action: "ops", bucket, key, ops: opsOf(version) }));
     if (additions.step === "keep") this.kept.add(key);
     return additions.step === "none" ? "keep" : additions.step;
   }

@@ -1,6 +1,6 @@
 import { createHash } from "node:crypto";
 import { compareText } from "../../core/kernel/bytes.ts";
-import { MANIFEST_TYPE } from "../../storage/blobs/manifest.ts";
+import { annotatedBy, annotationField, MANIFEST_TYPE } from "../../storage/blobs/manifest.ts";
 import type { ExportLine } from "./export-diff.ts";
 
 // Pure: what a restore adds to an object that has versions. All versions of a key are fields of one record (docs/protocols/object-store.md, Records
@@ -20,6 +20,8 @@ interface Manifest {
 export interface Version {
   readonly field: string;
   readonly manifest: Manifest;
+  /** Its tags, as they are stored. A version that a restore adds is private, so its access list is left out. */
+  readonly tags?: string;
 }
 
 export interface Additions {
@@ -37,9 +39,9 @@ export function additionsFor(was: ExportLine, now: ExportLine, setsBack: boolean
   const [ids, fields] = [present.map(({ manifest }) => manifest.id), present.map(({ field }) => field)];
   const gone = earlier
     .filter(({ manifest }) => !manifest.isMarker && !ids.includes(manifest.id))
-    .map(({ field, manifest }, at, all) => {
+    .map(({ field, manifest, ...rest }, at, all) => {
       const isTaken = fields.includes(field) || all.findIndex((one) => one.field === field) < at;
-      return { field: isTaken ? manifest.id : field, manifest };
+      return { field: isTaken ? manifest.id : field, manifest, ...rest };
     });
   const [wanted, current] = [currentOf(earlier), currentOf([...present, ...gone])];
   const onlyGone = (otherwise: Additions["step"]): Additions => ({
@@ -51,13 +53,22 @@ export function additionsFor(was: ExportLine, now: ExportLine, setsBack: boolean
   // Two restores at the same time write the same version.
   const id = createHash("sha256").update(`${wanted.id} ${current.id}`).digest("hex").slice(0, ID_CHARS);
   const order = Math.max(...[...present, ...gone].map(({ manifest }) => manifest.order)) + 1;
-  const copy = { field: id, manifest: { ...wanted, id, order } };
+  const copy = {
+    ...earlier.find(({ manifest }) => manifest === wanted),
+    field: id,
+    manifest: { ...wanted, id, order },
+  };
   return { step: current.isMarker ? "bring back" : "set back", versions: [...gone, copy] };
 }
 
-/** The operation that adds a version to its record, and leaves all other fields alone. */
-export function opOf({ field, manifest }: Version): object {
-  const $b64 = Buffer.from(JSON.stringify(manifest)).toString("base64");
+/** The operations that add a version to its record, and leave all other fields alone. */
+export function opsOf({ field, manifest, tags }: Version): object[] {
+  const tagging = tags === undefined ? [] : [assignment(annotationField("tags", manifest.id), tags)];
+  return [assignment(field, JSON.stringify(manifest)), ...tagging];
+}
+
+function assignment(field: string, text: string): object {
+  const $b64 = Buffer.from(text).toString("base64");
   return { op: "update", field, ops: [{ op: "assign", $b64, contentType: MANIFEST_TYPE }] };
 }
 
@@ -82,14 +93,16 @@ interface Typed {
   readonly path?: readonly string[];
 }
 
-/** The values that show come first. Null unless the record has only manifests. */
+/** The values that show come first. Null unless the record has only manifests and their annotations. */
 function versionsIn({ type, text }: ExportLine): Version[] | null {
   if (type !== "map" || !text.includes(MANIFEST_TYPE)) return null;
   const { value, siblings = [] } = JSON.parse(text) as { value: Record<string, Typed | null>; siblings?: Typed[] };
-  const fields = [...Object.entries(value), ...siblings.map((one) => [one.path?.[0] ?? "", one] as const)];
+  const all = [...Object.entries(value), ...siblings.map((one) => [one.path?.[0] ?? "", one] as const)];
+  const fields = all.filter(([field]) => annotatedBy(field) === undefined);
   const versions = fields.flatMap(([field, typed]) => {
     const manifest = typed?.contentType === MANIFEST_TYPE ? manifestIn(typed.value?.text ?? "") : null;
-    return manifest ? [{ field, manifest }] : [];
+    const tags = manifest && value[annotationField("tags", manifest.id)]?.value?.text;
+    return manifest ? [{ field, manifest, ...(tags && { tags }) }] : [];
   });
   return versions.length > 0 && versions.length === fields.length ? versions : null;
 }

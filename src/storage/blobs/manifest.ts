@@ -18,6 +18,12 @@ const NAME_BYTES = 32;
 const SIZE_BYTES = 4;
 export const PIECE_BYTES: number = NAME_BYTES + SIZE_BYTES;
 
+/** The field of an object's record that has the tags or the access list of the version with this id. */
+export const annotationField = (kind: "tags" | "acl", id: string): string => `${kind}:${id}`;
+/** The id of the version that a field annotates; undefined for other fields. */
+export const annotatedBy = (field: string | undefined): string | undefined =>
+  /^(?:tags|acl):(.*)$/.exec(field ?? "")?.[1];
+
 /** A chunk of a body, and how many bytes of the body it holds. */
 export interface Piece {
   readonly name: string;
