@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { ExportLine } from "../../src/cli/restore/export-diff.ts";
-import { additionsFor } from "../../src/cli/restore/versions.ts";
+import { additionsFor, opsOf } from "../../src/cli/restore/versions.ts";
 import { MANIFEST_TYPE } from "../../src/storage/blobs/manifest.ts";
 
 /** `field:id` in the order of the uploads. The id is also the content, and one that begins with a dash is a delete marker. */
@@ -35,4 +35,14 @@ test("an object without versions, and a map that is no object, are judged as a w
   expect(additionsFor(lineOf("null:a1"), lineOf("null:b2"), true)).toBeNull();
   const other = { key: "k", type: "map", value: {}, text: JSON.stringify({ value: { a: MANIFEST_TYPE, b: null } }) };
   expect(additionsFor(other, lineOf("a1"), true)).toBeNull();
+});
+
+test("a version comes back beside later ones, with its tags and without its access list", () => {
+  const typed = (text: string) => ({ type: "register", contentType: MANIFEST_TYPE, value: { text } });
+  const value = { ...(lineOf("a1").value as object), "tags:a1": typed('{"tags":[]}'), "acl:a1": typed('{"acl":"x"}') };
+  const additions = additionsFor({ key: "k", type: "map", value, text: JSON.stringify({ value }) }, lineOf("b2"), true);
+  const copy = additions?.versions[1]?.field;
+  expect(additions?.versions.flatMap(opsOf)).toMatchObject(
+    ["a1", "tags:a1", copy, `tags:${copy}`].map((field) => ({ field })),
+  );
 });

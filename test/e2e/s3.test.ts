@@ -303,9 +303,9 @@ describe.skipIf(lacking)("S3 (skipped without the aws CLI, boto3, restic, rclone
     for (const node of NODES) expect(await textAt(node, "lock")).toBe(NODES[outcomes.indexOf("done")]);
     recordOf("JavaScript SDK").works("locks with `If-None-Match`");
     expect(
-      await outcomeOf(clientAt("eu1").putObject({ Bucket: "box", Key: "open", Body: "", ACL: "public-read" })),
+      await outcomeOf(clientAt("eu1").putObject({ Bucket: "box", Key: "open", Body: "", ACL: "public-read-write" })),
     ).toBe("NotImplemented");
-    recordOf("JavaScript SDK").lacks("access lists");
+    recordOf("JavaScript SDK").lacks("public writing");
   });
 
   test("both sides of a cut put one key: all nodes list both bodies, and the same one is current", async () => {

@@ -19,3 +19,12 @@ export function withBox(
   };
   return withPorts(seed, { ...S3, ...settings }, withClients, options);
 }
+
+/** Runs while `eu` is cut off, and waits until all nodes have heard of it. */
+export async function inCut(c: SimCluster, run: () => Promise<void>): Promise<void> {
+  await c.converged();
+  c.cutRegion("eu");
+  await run();
+  c.heal();
+  await c.converged();
+}

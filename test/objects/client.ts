@@ -1,4 +1,5 @@
 import { createHash } from "node:crypto";
+import { type Xml, xmlOf } from "../../src/api/s3/wire/xml.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { Chunker } from "../../src/db/objects/chunker.ts";
 import type { RunningNode } from "../../src/node/node.ts";
@@ -72,6 +73,21 @@ export class Client {
       `PUT ${bucket}?versioning`,
       `<VersioningConfiguration><Status>${status}</Status></VersioningConfiguration>`,
     );
+  }
+
+  setTags(path: string, tags: Readonly<Record<string, string>>): Promise<string> {
+    const Tag = Object.entries(tags).map(([Key, Value]) => ({ Key, Value }));
+    return this.tries(`PUT ${path}${path.includes("?") ? "&" : "?"}tagging`, xmlOf("Tagging", { TagSet: { Tag } }));
+  }
+
+  /** The values only. */
+  async tags(path: string): Promise<string[]> {
+    return textsOf(await this.ask(`GET ${path}${path.includes("?") ? "&" : "?"}tagging`), "Value");
+  }
+
+  setLifecycle(bucket: string, ...rules: Xml[]): Promise<string> {
+    const Rule = rules.map((rule) => ({ Status: "Enabled", ...rule }));
+    return this.tries(`PUT ${bucket}?lifecycle`, xmlOf("LifecycleConfiguration", { Rule }));
   }
 
   async begin(path: string): Promise<string> {

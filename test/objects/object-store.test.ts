@@ -289,9 +289,9 @@ it("bad requests get the code that names their cause, and change nothing", () =>
       ["400 InvalidBucketName", "PUT /No_Name"],
       ["409 BucketAlreadyExists", "PUT /plain"],
       ["404 NoSuchBucket", "PUT /plain/k", "a"],
-      ["501 NotImplemented", "PUT /box/k?tagging", "<Tagging/>"],
+      ["501 NotImplemented", "PUT /box/k?retention", "<Retention/>"],
       ["501 NotImplemented", "PUT /box/k", "a", { "x-amz-server-side-encryption": "AES256" }],
-      ["501 NotImplemented", "PUT /box/k", "a", { "x-amz-acl": "public-read" }],
+      ["501 NotImplemented", "PUT /box/k", "a", { "x-amz-acl": "public-read-write" }],
     ];
     for (const [expected, ...request] of table)
       expect([request[0], await eu.tries(...request)]).toEqual([request[0], expected]);

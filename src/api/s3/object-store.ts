@@ -1,24 +1,29 @@
 import type { BufferedResponse } from "../../runtime/env/env.ts";
+import { STRANGER } from "../../security/auth/principal.ts";
 import { BUCKET_KEY } from "../../storage/blobs/manifest.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import type { Gateway } from "../gateway/gateway.ts";
 import type { RpcHandler } from "../gateway/rpc.ts";
 import { openPort } from "../listener/gateway-port.ts";
 import type { HttpRequest } from "../listener/request.ts";
-import { admit } from "./operations/authentication.ts";
+import { admit, denied } from "./operations/authentication.ts";
+import { createBucket } from "./operations/bucket-settings.ts";
+import { crossOriginOf, refusedPreflight } from "./operations/cross-origin.ts";
 import { handlerOf, nameOfCall } from "./operations/dispatch.ts";
 import { isForm, postForm } from "./operations/forms.ts";
 import { mustBeOffered } from "./operations/metadata.ts";
 import { Payload } from "./operations/payload.ts";
-import { emptyAnswer, OWNER, type RequestContext, type S3Services } from "./operations/request-context.ts";
+import { mustBeOpen } from "./operations/public-access.ts";
+import type { RequestContext, S3Services } from "./operations/request-context.ts";
 import { Buckets } from "./records/buckets.ts";
 import { isoTime } from "./records/layout.ts";
 import { ObjectStorage, type S3Parts } from "./records/object-storage.ts";
 import { checkKey } from "./records/objects.ts";
 import { RoutedObjects } from "./records/routed-objects.ts";
 import { Uploads } from "./records/uploads.ts";
-import { refusalOf, s3Error } from "./wire/errors.ts";
-import { countOf, requestOf, type S3Request, withHoisted } from "./wire/request.ts";
+import { OWNER } from "./settings/access-lists.ts";
+import { notImplemented, refusalOf, s3Error } from "./wire/errors.ts";
+import { bucketInHost, countOf, requestOf, type S3Request, withHoisted } from "./wire/request.ts";
 import { claimOf } from "./wire/sigv4.ts";
 import { xmlAnswer } from "./wire/xml.ts";
 
@@ -43,11 +48,14 @@ export class ObjectStore implements Gateway {
     const { config } = this.#parts;
     const bind = config.settings["s3.bind"];
     if (!bind) return {};
+    const domains = config.settings["s3.domain"];
     const port = await openPort(this.#parts, bind, {
       name: "s3",
-      answer: async (call, parts) => withId(await this.#answer(requestOf(call, parts)), call),
+      answer: async (call, parts) => withId(await this.#answer(requestOf(call, parts, domains)), call),
       refusal: (problem, call) => refusalOf(problem, call.id),
       exposed: EXPOSED,
+      crossOrigin: (call) => crossOriginOf(this.#kit.buckets, requestOf(call, undefined, domains)),
+      answersTo: (host) => bucketInHost(host, domains) !== null,
       limits: { takesAnyPath: { value: true }, takesParts: { value: true } },
     });
     closers.push(() => port.close());
@@ -58,31 +66,36 @@ export class ObjectStore implements Gateway {
     const { call } = signed;
     const { cryptography } = this.#parts.env;
     const { storage, buckets } = this.#kit;
+    if (call.method === "OPTIONS") throw refusedPreflight(signed);
     if (isForm(signed)) return postForm(this.#kit, signed);
     const check = admit(this.#parts, call, claimOf(cryptography, signed));
     const request = withHoisted(signed);
     const { bucket, key } = request;
     const isRead = call.method === "GET" || call.method === "HEAD";
-    if (bucket !== "") call.caller.must(isRead ? "read" : "write", bucket);
-    else if (!isRead || key !== "")
-      throw s3Error("MethodNotAllowed", "name a bucket in the path: this server knows path style only");
+    const verb = isRead ? "read" : "write";
+    const isVisitor = bucket === "" ? call.caller === STRANGER : !call.caller.may(verb, bucket);
+    if (isVisitor && (!isRead || bucket === "")) throw denied(request, verb);
+    if (bucket === "" && (!isRead || key !== ""))
+      throw s3Error("MethodNotAllowed", "name a bucket in the path, or in a host under s3.domain");
     mustBeOffered(request.headers);
     await storage.mustBeReady();
     if (key !== "") checkKey(key, this.#parts.config.limits.keyBytes);
     const isOfOneObject = key !== "" && !request.query.has("uploadId");
     if (isRead) await storage.records.meetReadLevel(bucket, isOfOneObject ? [BUCKET_KEY, key] : null);
     if (bucket === "") return this.#listBuckets(request);
-    if (key === "" && nameOfCall(request) === "PUT") {
-      await buckets.create(call, bucket);
-      return emptyAnswer(200, { location: `/${bucket}` });
-    }
-    const found = await buckets.find(bucket);
     const payload: RequestContext["payload"] = (name) => new Payload(cryptography, request, check, name);
+    if (key === "" && nameOfCall(request) === "PUT")
+      return createBucket({ payload, isVisitor, ...this.#kit, ...request });
+    const found = await (isVisitor ? buckets.peek(bucket) : buckets.find(bucket));
+    if (!found) throw denied(request, verb);
     // Node 20 spreads several objects into one in 12 µs, and assigns them in 0.2.
-    return handlerOf(request)(Object.assign({ found, payload }, this.#kit, request));
+    const exchange: RequestContext = Object.assign({ found, payload, isVisitor }, this.#kit, request);
+    if (isVisitor) mustBeOpen(exchange, nameOfCall(request));
+    return handlerOf(request)(exchange);
   }
 
   async #listBuckets({ call, query }: S3Request): Promise<BufferedResponse> {
+    if (query.has("usage")) throw notImplemented("the call GET ?usage");
     const [prefix, after = ""] = [query.get("prefix"), query.get("continuation-token")];
     const most = countOf(query.get("max-buckets"), "max-buckets", BUCKETS_MAX);
     const all = (await this.#kit.buckets.list(call)).filter(

@@ -2,11 +2,13 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import type { S3Request } from "../wire/request.ts";
 import { malformed, xmlAnswer } from "../wire/xml.ts";
+import { SETTING_CALLS } from "./bucket-settings.ts";
 import { deleteObjects } from "./deletes.ts";
-import { findObject, getAttributes, getObject } from "./downloads.ts";
+import { getAttributes, getObject } from "./downloads.ts";
 import { listObjects, listUploads, listVersions } from "./listings.ts";
 import { abortUpload, completeUpload, copyPart, createUpload, listParts, putPart } from "./multipart.ts";
-import { emptyAnswer, type Handler, OWNER, type RequestContext } from "./request-context.ts";
+import { ANNOTATION_CALLS } from "./object-annotations.ts";
+import { emptyAnswer, type Handler, type RequestContext } from "./request-context.ts";
 import { copyObject, deleteObject, putObject } from "./writes.ts";
 
 /** The parameters that say which call of S3 is meant. A call that isn't offered must not be taken for a plain PUT or DELETE. */
@@ -50,14 +52,10 @@ const SUBJECTS: readonly string[] = [
   "metadataConfiguration",
   "metadataInventoryTable",
   "metadataJournalTable",
+  // Extensions of Ceph.
+  "allow-unordered",
+  "read-stats",
 ];
-
-const XSI = { "@xmlns:xsi": "http://www.w3.org/2001/XMLSchema-instance", "@xsi:type": "CanonicalUser" };
-const accessList = (): BufferedResponse =>
-  xmlAnswer("AccessControlPolicy", {
-    Owner: OWNER,
-    AccessControlList: { Grant: { Grantee: { ...XSI, ...OWNER }, Permission: "FULL_CONTROL" } },
-  });
 
 /** Clients ask for these settings by themselves, and expect this code if a bucket has none. */
 const notSet =
@@ -75,12 +73,6 @@ async function putVersioning(exchange: RequestContext): Promise<BufferedResponse
   return emptyAnswer(200);
 }
 
-/** Access lists other than `private` were refused before. */
-function putAccessList({ headers }: RequestContext): BufferedResponse {
-  if (!headers.has("x-amz-acl")) throw notImplemented("an access list");
-  return emptyAnswer(200);
-}
-
 const isCopy = ({ headers }: RequestContext): boolean => headers.has("x-amz-copy-source");
 
 const OF_BUCKET: Readonly<Record<string, Handler>> = {
@@ -93,19 +85,12 @@ const OF_BUCKET: Readonly<Record<string, Handler>> = {
   "GET location": () => xmlAnswer("LocationConstraint", {}),
   "GET versioning": ({ found }) => xmlAnswer("VersioningConfiguration", { Status: found.versioning }),
   "PUT versioning": putVersioning,
-  "GET acl": accessList,
-  "PUT acl": putAccessList,
+  ...SETTING_CALLS,
   "GET requestPayment": () => xmlAnswer("RequestPaymentConfiguration", { Payer: "BucketOwner" }),
-  "GET tagging": notSet("NoSuchTagSet"),
-  "GET policy": notSet("NoSuchBucketPolicy"),
-  "GET cors": notSet("NoSuchCORSConfiguration"),
-  "GET lifecycle": notSet("NoSuchLifecycleConfiguration"),
   "GET website": notSet("NoSuchWebsiteConfiguration"),
-  "GET publicAccessBlock": notSet("NoSuchPublicAccessBlockConfiguration"),
   "GET encryption": notSet("ServerSideEncryptionConfigurationNotFoundError"),
   "GET object-lock": notSet("ObjectLockConfigurationNotFoundError"),
   "GET replication": notSet("ReplicationConfigurationNotFoundError"),
-  "GET ownershipControls": notSet("OwnershipControlsNotFoundError"),
 };
 
 const OF_OBJECT: Readonly<Record<string, Handler>> = {
@@ -119,10 +104,7 @@ const OF_OBJECT: Readonly<Record<string, Handler>> = {
   "POST uploadId": completeUpload,
   "DELETE uploadId": abortUpload,
   "GET attributes": getAttributes,
-  "GET acl": (exchange) => findObject(exchange).then(accessList),
-  "PUT acl": (exchange) => findObject(exchange).then(() => putAccessList(exchange)),
-  // The aws CLI asks for tags before it copies a large object.
-  "GET tagging": (exchange) => findObject(exchange).then(() => xmlAnswer("Tagging", { TagSet: {} })),
+  ...ANNOTATION_CALLS,
 };
 
 /** Such as `GET` or `POST uploads`. */

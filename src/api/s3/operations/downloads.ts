@@ -1,12 +1,16 @@
 import { concatBytes } from "../../../core/kernel/bytes.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { CHUNK_BYTES } from "../../../storage/blobs/manifest.ts";
+import { factsOf } from "../lifecycle/due.ts";
+import { tagsOf } from "../records/annotations.ts";
 import { isWanted } from "../records/conditions.ts";
 import { NULL_VERSION, partSizesOf, quoted, type Version } from "../records/layout.ts";
 import { s3Error } from "../wire/errors.ts";
 import { asHeader, countOf } from "../wire/request.ts";
 import { xmlAnswer } from "../wire/xml.ts";
+import { expirationHeaders } from "./expiration.ts";
 import { checksumHeaders, checksumXml, STANDARD_HEADERS } from "./metadata.ts";
+import { findPublic } from "./public-access.ts";
 import { emptyAnswer, type RequestContext } from "./request-context.ts";
 
 export const PARTS_MAX = 10_000;
@@ -23,10 +27,11 @@ export function partNumberOf({ query }: RequestContext): number | undefined {
 
 export function findObject(exchange: RequestContext): Promise<Version> {
   const { objects, query, headers } = exchange;
-  return objects.find(exchange, query.get("versionId"), (version) => void isWanted(headers, version));
+  const check = (version: Version): void => void isWanted(headers, version);
+  return exchange.isVisitor ? findPublic(exchange, check) : objects.find(exchange, query.get("versionId"), check);
 }
 
-function versionHeaders({ found }: RequestContext, { version, atMs }: Version): Record<string, string> {
+export function versionHeaders({ found }: RequestContext, { version, atMs }: Version): Record<string, string> {
   const hasVersions = found.versioning !== undefined || version !== NULL_VERSION;
   return { "last-modified": new Date(atMs).toUTCString(), ...(hasVersions && { "x-amz-version-id": version }) };
 }
@@ -79,12 +84,25 @@ export async function getObject(exchange: RequestContext): Promise<BufferedRespo
     "content-length": String(to - from),
     ...(range && { "content-range": `bytes ${from}-${to - 1}/${size}` }),
     ...(!range && exchange.headers.get("x-amz-checksum-mode") === "ENABLED" && checksumHeaders(object.checksum)),
+    ...(query.has("partNumber") && checksumHeaders(object.checksum, partNumberOf(exchange))),
     ...(object.parts && query.has("partNumber") && { "x-amz-mp-parts-count": String(partSizesOf(object).length) }),
   };
+  addFromSettings(headers, exchange, object);
   const status = range ? 206 : 200;
   if (call.method === "HEAD") return emptyAnswer(status, headers);
   const body = await bytesOf(exchange, object, from, to);
   return body instanceof Uint8Array ? { status, headers, body } : new Response(body, { status, headers });
+}
+
+function addFromSettings(headers: Record<string, string>, exchange: RequestContext, object: Version): void {
+  const { cors, lifecycle } = exchange.found.settings;
+  // Otherwise a cache would give a script the answer that an <img> got, which lacks the headers of CORS.
+  if (cors) headers.vary = "origin";
+  if (exchange.isVisitor) return;
+  const { length } = tagsOf(object);
+  if (length > 0) headers["x-amz-tagging-count"] = String(length);
+  if (lifecycle && !exchange.query.has("versionId"))
+    Object.assign(headers, expirationHeaders(exchange, factsOf(object)));
 }
 
 /** The first chunk is read before the answer begins, so that most failures get a proper error. A later one cuts the connection: after a
@@ -128,7 +146,11 @@ export async function getAttributes(exchange: RequestContext): Promise<BufferedR
   const most = countOf(headers.get("x-amz-max-parts"), "x-amz-max-parts", 1_000);
   const after = countOf(headers.get("x-amz-part-number-marker"), "x-amz-part-number-marker", PARTS_MAX, 0);
   const sizes = partSizesOf(object);
-  const page = sizes.slice(after, after + most).map((Size, at) => ({ PartNumber: after + at + 1, Size }));
+  const page = sizes.slice(after, after + most).map((Size, at) => {
+    const { name, ofParts } = object.checksum ?? {};
+    const value = ofParts?.[after + at];
+    return { PartNumber: after + at + 1, Size, ...(name && value && checksumXml({ name, value }, false)) };
+  });
   const all = {
     ETag: object.etag,
     Checksum: object.checksum && checksumXml(object.checksum),

@@ -1,13 +1,15 @@
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { finishInTurns } from "../../../storage/mutex.ts";
 import { mediaType } from "../../listener/body.ts";
 import { checkKey } from "../records/objects.ts";
+import { OBJECT_TAGS_MAX, tagsIn } from "../settings/tags.ts";
 import { s3Error } from "../wire/errors.ts";
 import { readForm } from "../wire/form-data.ts";
 import { checkPolicy, type Sizes } from "../wire/form-policy.ts";
-import { asHeader, pathEncode, type S3Request } from "../wire/request.ts";
+import { asHeader, pathOf, type S3Request, uriEncode } from "../wire/request.ts";
 import { claimOfForm } from "../wire/sigv4.ts";
-import { xmlAnswer } from "../wire/xml.ts";
-import { admit } from "./authentication.ts";
+import { parseXml, xmlAnswer } from "../wire/xml.ts";
+import { admit, denied } from "./authentication.ts";
 import { mustBeOffered, STANDARD_HEADERS } from "./metadata.ts";
 import { Payload, rawBody } from "./payload.ts";
 import { emptyAnswer, type RequestContext, type S3Services } from "./request-context.ts";
@@ -35,21 +37,34 @@ export async function postForm(kit: S3Services, request: S3Request): Promise<Buf
   const key = (fields.get("key") ?? "").replace(/\$\{filename\}/g, () => fileName.split(/[/\\]/).at(-1) ?? "");
   checkKey(key, parts.config.limits.keyBytes);
   admit(parts, call, claimOfForm(cryptography, fields));
-  call.caller.must("write", bucket);
+  if (!call.caller.may("write", bucket)) throw denied(request, "write");
   const policy = fields.get("policy");
   const sizes =
     policy === undefined ? null : checkPolicy(policy, new Map([...fields, ["bucket", bucket], ["key", key]]), nowMs);
   const headers = new Map<string, string>();
   for (const [name, value] of fields) {
-    if (name === "acl" || name === "tagging") headers.set(`x-amz-${name}`, value);
+    if (name === "acl") headers.set("x-amz-acl", value);
+    else if (name === "tagging" && value !== "") headers.set("x-amz-tagging", await taggingHeader(kit, value));
     else if (HEADER.test(name) || STANDARD_HEADERS.includes(name)) headers.set(name, asHeader(value));
   }
   mustBeOffered(headers);
   await kit.storage.mustBeReady();
   const asPut = { ...request, key, headers };
   const payload = (): Payload => new Payload(cryptography, { ...asPut, file: sized(file, sizes) }, null);
-  const exchange: RequestContext = { ...kit, ...asPut, found: await kit.buckets.find(bucket), payload };
+  const exchange: RequestContext = {
+    ...kit,
+    ...asPut,
+    found: await kit.buckets.find(bucket),
+    payload,
+    isVisitor: false,
+  };
   return answerOf(exchange, fields, await store(exchange, payload()));
+}
+
+/** A form has its tags as XML. */
+async function taggingHeader({ storage }: S3Services, xml: string): Promise<string> {
+  const tags = tagsIn(await finishInTurns(parseXml(xml, "Tagging"), storage.pause), OBJECT_TAGS_MAX);
+  return tags.map(({ Key, Value }) => `${uriEncode(Key)}=${uriEncode(Value)}`).join("&");
 }
 
 async function* sized(file: AsyncIterable<Uint8Array>, sizes: Sizes | null): AsyncGenerator<Uint8Array> {
@@ -65,10 +80,11 @@ async function* sized(file: AsyncIterable<Uint8Array>, sizes: Sizes | null): Asy
 }
 
 function answerOf(
-  { call, bucket, key }: RequestContext,
+  exchange: RequestContext,
   fields: ReadonlyMap<string, string>,
   stored: Record<string, string>,
 ): BufferedResponse {
+  const { call, bucket, key } = exchange;
   const [next = "", status] = [fields.get("success_action_redirect"), fields.get("success_action_status")];
   const { etag = "" } = stored;
   if (/^https?:/.test(next) && URL.canParse(next)) {
@@ -76,7 +92,7 @@ function answerOf(
     for (const [name, value] of Object.entries({ bucket, key, etag })) url.searchParams.append(name, value);
     return emptyAnswer(303, { ...stored, location: url.href });
   }
-  const location = `${call.isSecure ? "https" : "http"}://${call.authority}/${bucket}/${pathEncode(key)}`;
+  const location = `${call.isSecure ? "https" : "http"}://${call.authority}${pathOf(exchange)}`;
   if (status !== "201") return emptyAnswer(status === "200" ? 200 : 204, { ...stored, location });
   return {
     ...xmlAnswer("PostResponse", { Location: location, Bucket: bucket, Key: key, ETag: etag }, { ...stored, location }),

@@ -5,10 +5,11 @@ import { compareUtf8 } from "../../../storage/key-order.ts";
 import { folderOf, type Scope, walk } from "../records/key-walk.ts";
 import { isoTime, quoted, type Version } from "../records/layout.ts";
 import type { Upload } from "../records/uploads.ts";
+import { OWNER } from "../settings/access-lists.ts";
 import { s3Error } from "../wire/errors.ts";
 import { countOf, pathEncode } from "../wire/request.ts";
 import { type Xml, xmlAnswer } from "../wire/xml.ts";
-import { OWNER, type RequestContext } from "./request-context.ts";
+import type { RequestContext } from "./request-context.ts";
 
 // S3's listings of objects, versions and multipart uploads: pages in the order of keys, with common prefixes for a delimiter.
 

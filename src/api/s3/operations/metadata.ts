@@ -1,4 +1,5 @@
 import type { Checksum, KeptHeaders } from "../records/layout.ts";
+import { OWNER } from "../settings/access-lists.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import type { Xml } from "../wire/xml.ts";
 
@@ -22,18 +23,17 @@ const REFUSED: readonly (readonly [RegExp, string])[] = [
     "encryption by headers (leave it out, such as OpenTofu's encrypt, and give the bucket a key instead)",
   ],
   [/^x-amz-object-lock-/, "object lock"],
-  [/^x-amz-grant-/, "an access list"],
-  [/^x-amz-tagging$/, "tagging"],
+  [/^x-amz-grant-(?!read$)/, "an access list that grants more than reading"],
   [/^x-amz-write-offset-bytes$/, "appending to an object"],
 ];
-const PRIVATE: readonly string[] = ["", "private", "bucket-owner-full-control"];
 
 export function mustBeOffered(headers: ReadonlyMap<string, string>): void {
   for (const [name, value] of headers) {
     const [, what] = (value !== "" && REFUSED.find(([pattern]) => pattern.test(name))) || [];
     if (what) throw notImplemented(what);
+    if (name.endsWith("-expected-bucket-owner") && value !== "" && value !== OWNER.ID)
+      throw notImplemented("a check of the bucket's owner");
   }
-  if (!PRIVATE.includes(headers.get("x-amz-acl") ?? "")) throw notImplemented("an access list");
   if (headers.get("x-amz-bucket-object-lock-enabled")?.toLowerCase() === "true") throw notImplemented("object lock");
 }
 
@@ -55,9 +55,10 @@ export function keptHeaders(headers: ReadonlyMap<string, string>): KeptHeaders {
 
 const typeOf = ({ value }: Checksum): string => (value.includes("-") ? "COMPOSITE" : "FULL_OBJECT");
 
-export function checksumHeaders(checksum: Checksum | undefined): Record<string, string> {
-  return checksum
-    ? { [`x-amz-checksum-${checksum.name}`]: checksum.value, "x-amz-checksum-type": typeOf(checksum) }
+export function checksumHeaders(checksum: Checksum | undefined, partNumber?: number): Record<string, string> {
+  const value = partNumber === undefined ? checksum?.value : checksum?.ofParts?.[partNumber - 1];
+  return checksum && value !== undefined
+    ? { [`x-amz-checksum-${checksum.name}`]: value, "x-amz-checksum-type": typeOf(checksum) }
     : {};
 }
 

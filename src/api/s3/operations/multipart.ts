@@ -3,22 +3,31 @@ import type { BodyLease, StoredBody } from "../../../db/objects/object-bodies.ts
 import { ignoreTransient } from "../../../db/records/rows.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { finishInTurns } from "../../../storage/mutex.ts";
+import { type Facts, factsOf } from "../lifecycle/due.ts";
 import { writeConditions } from "../records/conditions.ts";
-import { type Checksum, isoTime, type Manifest, NULL_VERSION, partsOf, quoted, UPLOADS } from "../records/layout.ts";
+import { type Checksum, isoTime, type Manifest, partsOf, quoted, UPLOADS } from "../records/layout.ts";
 import { keyOfPart, noSuchUpload, type Upload } from "../records/uploads.ts";
+import { OWNER } from "../settings/access-lists.ts";
+import { combiningCrcs, isCrc } from "../wire/crc-combine.ts";
 import { s3Error } from "../wire/errors.ts";
-import { countOf, pathEncode } from "../wire/request.ts";
+import { countOf, pathOf } from "../wire/request.ts";
 import { malformed, xmlAnswer } from "../wire/xml.ts";
 import { PARTS_MAX, partNumberOf } from "./downloads.ts";
+import { expirationHeaders, factsOfUpload } from "./expiration.ts";
+import { allKnowSettings } from "./feature-level.ts";
 import { withKeepAlive } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
+import { annotationsAsked } from "./object-annotations.ts";
 import { ChecksummedBody, checksumNamed, UPLOAD_BYTES_MAX } from "./payload.ts";
-import { emptyAnswer, OWNER, outcomeHeaders, type RequestContext } from "./request-context.ts";
+import { emptyAnswer, type RequestContext, uploadHeaders } from "./request-context.ts";
 import { change, sourceOf } from "./writes.ts";
 
 const PART_BYTES_MIN = 5 * 2 ** 20;
 /** A node has the list of an object's chunks in memory while it serves the object. */
 const OBJECT_BYTES_MAX = 2 ** 40;
+/** The checksums of parts stand in the manifest, which each download and listing reads. */
+const PART_CHECKSUMS_MAX = 100;
 
 async function uploadOf(exchange: RequestContext): Promise<Upload> {
   const id = exchange.query.get("uploadId") ?? "";
@@ -28,13 +37,24 @@ async function uploadOf(exchange: RequestContext): Promise<Upload> {
 }
 
 export async function createUpload(exchange: RequestContext): Promise<BufferedResponse> {
-  const { uploads, call, headers, bucket, key } = exchange;
+  const { storage, uploads, call, headers, bucket, key } = exchange;
   const asked = checksumNamed(headers.get("x-amz-checksum-algorithm"));
-  // The checksum of a whole object would need all its bytes read again. Its parts are checked all the same.
-  const checksum = asked === "crc64nvme" || headers.get("x-amz-checksum-type") === "FULL_OBJECT" ? undefined : asked;
-  const { id } = await uploads.create(call, exchange, { headers: keptHeaders(headers), checksum });
+  const isFullObject = asked === "crc64nvme" || headers.get("x-amz-checksum-type") === "FULL_OBJECT";
+  // A node of an earlier release would complete the upload with a composite checksum. The parts are checked all the same.
+  const checksum = !isFullObject || (isCrc(asked) && allKnowSettings(storage.parts)) ? asked : undefined;
+  const [id, kept] = [uploads.newId(exchange), keptHeaders(headers)];
+  await uploads.create(call, exchange, {
+    id,
+    headers: kept,
+    checksum,
+    isFullObject,
+    annotations: annotationsAsked(exchange, id),
+  });
   const told = checksum
-    ? { "x-amz-checksum-algorithm": checksum.toUpperCase(), "x-amz-checksum-type": "COMPOSITE" }
+    ? {
+        "x-amz-checksum-algorithm": checksum.toUpperCase(),
+        "x-amz-checksum-type": isFullObject ? "FULL_OBJECT" : "COMPOSITE",
+      }
     : {};
   return xmlAnswer("InitiateMultipartUploadResult", { Bucket: bucket, Key: key, UploadId: id }, told);
 }
@@ -129,7 +149,7 @@ export async function completeUpload(exchange: RequestContext): Promise<Buffered
   const upload = await uploads.find(exchange, id);
   const done = async () => (await objects.versions(exchange)).find((version) => version.id === id);
   const object = upload ? await done() : await storage.find("everywhere", exchange, done);
-  if (object) return completed(exchange, object, object.version === NULL_VERSION ? undefined : object.version);
+  if (object) return completed(exchange, object, object.version, factsOf(object));
   if (!upload) throw noSuchUpload(id);
   const asked = await exchange.payload(null).xml("CompleteMultipartUpload", storage.pause);
   const named: Named = asked.all("Part").map((part) => ({
@@ -165,6 +185,26 @@ async function chosen({ uploads, bucket }: RequestContext, upload: Upload, named
   return parts.length === named.length ? parts : null;
 }
 
+/** Throws 400 if the client expects another one. */
+async function checksumOf(
+  { storage, headers }: RequestContext,
+  upload: Upload,
+  parts: readonly Manifest[],
+): Promise<Checksum | undefined> {
+  const name = upload.checksum;
+  if (!name) return undefined;
+  const sums = parts.map(({ checksum, body }) => ({ crc: checksum?.value ?? "", size: body.size }));
+  const ofParts = sums.map(({ crc }) => crc);
+  const value =
+    upload.isFullObject && isCrc(name)
+      ? await finishInTurns(combiningCrcs(name, sums), storage.pause)
+      : `${toBase64(hashOf(storage.parts.env.cryptography, name, ...ofParts.map((sum) => fromBase64(sum))))}-${parts.length}`;
+  const sent = headers.get(`x-amz-checksum-${name}`);
+  if (sent !== undefined && sent.split("-")[0] !== value.split("-")[0])
+    throw s3Error("BadDigest", "the checksums of the parts don't fit that of the object");
+  return { name, value, ofParts: parts.length <= PART_CHECKSUMS_MAX ? ofParts : undefined };
+}
+
 async function join(
   exchange: RequestContext,
   lease: BodyLease,
@@ -174,15 +214,7 @@ async function join(
   const { storage, uploads, call, bucket, headers } = exchange;
   const { cryptography } = storage.parts.env;
   const conditions = writeConditions(headers);
-  const sums = parts.flatMap(({ checksum }) => (checksum ? [fromBase64(checksum.value)] : []));
-  const name = upload.checksum;
-  const checksum: Checksum | undefined = name && {
-    name,
-    value: `${toBase64(hashOf(cryptography, name, ...sums))}-${parts.length}`,
-  };
-  const sent = name && headers.get(`x-amz-checksum-${name}`);
-  if (sent !== undefined && sent.split("-")[0] !== checksum?.value.split("-")[0])
-    throw s3Error("BadDigest", "the checksums of the parts don't fit that of the object");
+  const checksum = await checksumOf(exchange, upload, parts);
   const runs: [number, number][] = [];
   for (const { body } of parts) {
     const last = runs.at(-1);
@@ -192,22 +224,28 @@ async function join(
   const body = await lease.concat(parts, upload.sealedBy);
   const etag = `${toHex(hashOf(cryptography, "md5", ...parts.map((part) => fromHex(part.etag))))}-${parts.length}`;
   const put = { id: upload.id, etag, body, headers: upload.headers, checksum, parts: runs };
-  const { version } = await change(exchange, { put, conditions, ends: UPLOADS + upload.id }, lease);
+  const { annotations } = upload;
+  const { version, atMs } = await change(exchange, { put, conditions, annotations, ends: UPLOADS + upload.id }, lease);
   await uploads.cleanUp(call, bucket, upload).catch(ignoreTransient);
-  return completed(exchange, put, version);
+  return completed(exchange, put, version, factsOfUpload(atMs, body.size, annotations));
 }
 
 function completed(
-  { bucket, key }: RequestContext,
+  exchange: RequestContext,
   object: Pick<Manifest, "etag" | "checksum">,
   version: string | undefined,
+  facts: Facts,
 ): BufferedResponse {
+  const { bucket, key } = exchange;
   const result = {
-    Location: `/${bucket}/${pathEncode(key)}`,
+    Location: pathOf(exchange),
     Bucket: bucket,
     Key: key,
     ETag: quoted(object),
     ...checksumXml(object.checksum),
   };
-  return xmlAnswer("CompleteMultipartUploadResult", result, outcomeHeaders({ version, isMarker: false }));
+  return xmlAnswer("CompleteMultipartUploadResult", result, {
+    ...uploadHeaders(version),
+    ...expirationHeaders(exchange, facts),
+  });
 }

@@ -13,6 +13,8 @@ import { type Element, parseXml } from "../wire/xml.ts";
 export const UPLOAD_BYTES_MAX: number = 5 * 2 ** 30;
 /** 10,000 parts with their checksums, or 1,000 long keys. */
 const XML_BYTES_MAX = 4 * 2 ** 20;
+/** A setting is checked in one turn of the event loop, and its concurrent values must fit into one record. */
+export const SETTING_BYTES_MAX: number = 256 * 2 ** 10;
 
 export function checksumNamed(text: string | undefined): ChecksumName | undefined {
   return CHECKSUMS.find((name) => name === text?.toLowerCase());
@@ -99,8 +101,8 @@ export class Payload extends ChecksummedBody {
     return concatBytes(parts);
   }
 
-  async xml(root: string, pause: () => Promise<void>): Promise<Element> {
-    return finishInTurns(parseXml(fromUtf8(await this.whole(XML_BYTES_MAX)), root), pause);
+  async xml(root: string, pause: () => Promise<void>, bytesMax: number = XML_BYTES_MAX): Promise<Element> {
+    return finishInTurns(parseXml(fromUtf8(await this.whole(bytesMax)), root), pause);
   }
 }
 

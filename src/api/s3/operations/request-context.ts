@@ -1,6 +1,7 @@
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import type { Bucket, Buckets } from "../records/buckets.ts";
-import type { ChecksumName } from "../records/layout.ts";
+import type { Bucket } from "../records/bucket-record.ts";
+import type { Buckets } from "../records/buckets.ts";
+import { type ChecksumName, NULL_VERSION } from "../records/layout.ts";
 import type { Outcome } from "../records/object-changes.ts";
 import type { ObjectStorage } from "../records/object-storage.ts";
 import type { RoutedObjects } from "../records/routed-objects.ts";
@@ -16,9 +17,11 @@ export interface S3Services {
   readonly uploads: Uploads;
 }
 
-/** A request whose caller has the right to it, in a bucket that exists. */
+/** A request in a bucket that exists. */
 export interface RequestContext extends S3Services, S3Request {
   readonly found: Bucket;
+  /** True if the caller lacks the right to read the bucket, and gets only what is public. */
+  readonly isVisitor: boolean;
   /** The request's body. @param checksum as in Payload */
   payload(checksum?: ChecksumName | null): Payload;
 }
@@ -36,5 +39,7 @@ export function outcomeHeaders({ version, isMarker }: Pick<Outcome, "version" | 
   };
 }
 
-/** Buckets have no owners here: roles say who may do what. */
-export const OWNER = { ID: "starling", DisplayName: "starling" } as const;
+/** An upload names its version only if that has an id. */
+export function uploadHeaders(version: string | undefined): Record<string, string> {
+  return version === undefined || version === NULL_VERSION ? {} : { "x-amz-version-id": version };
+}

@@ -4,16 +4,19 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { BUCKET_KEY } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { percentDecode } from "../../listener/request.ts";
+import { tagsOf } from "../records/annotations.ts";
 import { conditionsOf, failed, isWanted, writeConditions } from "../records/conditions.ts";
 import { isoTime, NULL_VERSION, quoted, type Version } from "../records/layout.ts";
 import type { ObjectChange, Outcome } from "../records/object-changes.ts";
 import { checkKey } from "../records/objects.ts";
 import { s3Error } from "../wire/errors.ts";
 import { xmlAnswer } from "../wire/xml.ts";
+import { expirationHeaders, factsOfUpload } from "./expiration.ts";
 import { withKeepAlive } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
+import { annotationsAsked } from "./object-annotations.ts";
 import { ChecksummedBody, checksumNamed } from "./payload.ts";
-import { emptyAnswer, outcomeHeaders, type RequestContext } from "./request-context.ts";
+import { emptyAnswer, outcomeHeaders, type RequestContext, uploadHeaders } from "./request-context.ts";
 
 // S3's PutObject, CopyObject and DeleteObject. Chunks are written first, and stay pinned until the record names them, so that garbage
 // collection can't take them.
@@ -31,11 +34,14 @@ export function change(exchange: RequestContext, wanted: Partial<ObjectChange>, 
 export function store(exchange: RequestContext, bytes: ChecksummedBody): Promise<Record<string, string>> {
   const { storage, bucket } = exchange;
   const [headers, conditions] = [keptHeaders(exchange.headers), writeConditions(exchange.headers)];
+  const id = storage.newId();
+  const annotations = annotationsAsked(exchange, id);
   return storage.bodies.withLease(exchange, async (lease) => {
     const body = await lease.write(bytes, { key: storage.newKey(bucket), mayInline: true });
-    const put = { id: storage.newId(), etag: toHex(bytes.md5), body, headers, checksum: bytes.checksum };
-    const outcome = await change(exchange, { put, conditions }, lease);
-    return { etag: quoted(put), ...checksumHeaders(put.checksum), ...outcomeHeaders(outcome) };
+    const put = { id, etag: toHex(bytes.md5), body, headers, checksum: bytes.checksum };
+    const outcome = await change(exchange, { put, conditions, annotations }, lease);
+    const expiration = expirationHeaders(exchange, factsOfUpload(outcome.atMs, body.size, annotations));
+    return { etag: quoted(put), ...checksumHeaders(put.checksum), ...uploadHeaders(outcome.version), ...expiration };
   });
 }
 
@@ -83,6 +89,11 @@ export async function copyObject(exchange: RequestContext): Promise<BufferedResp
     throw s3Error("InvalidRequest", "a copy of an object onto itself must replace its metadata");
   const headers = isReplaced ? keptHeaders(exchange.headers) : source.object.headers;
   const conditions = writeConditions(exchange.headers);
+  const id = storage.newId();
+  const keepsTags = exchange.headers.get("x-amz-tagging-directive") !== "REPLACE";
+  if (keepsTags && exchange.headers.get("x-amz-tagging"))
+    throw s3Error("InvalidRequest", "a copy gets the tags of its source, unless x-amz-tagging-directive is REPLACE");
+  const annotations = annotationsAsked(exchange, id, keepsTags ? tagsOf(source.object) : undefined);
   const copy = storage.bodies.withLease(exchange, async (lease) => {
     let { body, etag, checksum, parts } = source.object;
     const key = storage.newKey(bucket);
@@ -96,16 +107,15 @@ export async function copyObject(exchange: RequestContext): Promise<BufferedResp
       body = await lease.write(bytes, { key, mayInline: true });
       [etag, checksum, parts] = [toHex(bytes.md5), bytes.checksum, undefined];
     }
-    const outcome = await change(
-      exchange,
-      {
-        put: { id: storage.newId(), etag, body, headers, checksum, parts },
-        conditions,
-      },
-      lease,
-    );
+    const put = { id, etag, body, headers, checksum, parts };
+    const outcome = await change(exchange, { put, conditions, annotations }, lease);
+    const expiration = expirationHeaders(exchange, factsOfUpload(outcome.atMs, body.size, annotations));
     const result = { LastModified: isoTime(outcome.atMs), ETag: quoted({ etag }), ...checksumXml(checksum) };
-    return xmlAnswer("CopyObjectResult", result, { ...source.headers, ...outcomeHeaders(outcome) });
+    return xmlAnswer("CopyObjectResult", result, {
+      ...source.headers,
+      ...uploadHeaders(outcome.version),
+      ...expiration,
+    });
   });
   return withKeepAlive(exchange, copy);
 }

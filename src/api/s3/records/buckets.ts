@@ -1,27 +1,28 @@
 import { z } from "zod";
+import type { Row } from "../../../../crdt/index.ts";
 import { compareText } from "../../../core/kernel/bytes.ts";
+import { LruMap } from "../../../core/kernel/lru-map.ts";
 import type { PlainOp, RoutedRows } from "../../../db/records/routed-rows.ts";
-import { REMOVE_ALL, storedIn } from "../../../db/records/rows.ts";
+import { REMOVE_ALL, seenIn, storedIn } from "../../../db/records/rows.ts";
 import type { ShardOp } from "../../../db/router/shard-op.ts";
 import { BUCKET_KEY, OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { noteAct } from "../../listener/responses.ts";
+import type { BucketSettings } from "../settings/bucket-settings.ts";
 import { s3Error } from "../wire/errors.ts";
+import { type Bucket, bucketIn, opsToCreate, opsToSet, opToSetVersioning } from "./bucket-record.ts";
 import { codecOf, type Holder } from "./holder-ops.ts";
-import { assign, versionsIn } from "./layout.ts";
+import { hasOnlyAnnotations, versionsIn } from "./layout.ts";
 import type { Versioning } from "./object-changes.ts";
 import type { ObjectStorage } from "./object-storage.ts";
 
 const NAME = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/;
 const NO_NAME = /\.\.|\.-|-\.|^\d+\.\d+\.\d+\.\d+$/;
-const JSON_TYPE = "application/json";
+/** The records of buckets that are kept parsed, by their sizes, and what each takes besides. */
+const PARSED_BYTES_MAX = 8 * 2 ** 20;
+const BUCKET_BYTES = 512;
 
-export interface Bucket {
-  readonly name: string;
-  readonly createdMs: number;
-  /** Undefined if versioning was never switched on. */
-  readonly versioning: Versioning | undefined;
-}
+type Records = Pick<RoutedRows, "read" | "page">;
 
 const listedSchema = z.object({ name: z.string(), createdMs: z.number() });
 type Listed = z.infer<typeof listedSchema>;
@@ -30,14 +31,44 @@ type Listed = z.infer<typeof listedSchema>;
 export class Buckets {
   readonly #storage: ObjectStorage;
   readonly #list: ShardOp<null, Listed[]>;
+  readonly #parsed = new LruMap<string, { readonly dots: string; readonly bucket: Bucket | null }>(PARSED_BYTES_MAX);
 
   constructor(storage: ObjectStorage) {
     this.#storage = storage;
-    this.#list = storage.ops.define("buckets", "reads", codecOf(z.null(), z.array(listedSchema)), bucketsAt);
+    this.#list = storage.ops.define("buckets", "reads", codecOf(z.null(), z.array(listedSchema)), (holder) =>
+      this.#listAt(holder),
+    );
   }
 
-  #here(name: string): Promise<Bucket | null> {
-    return bucketIn(this.#storage.records, name);
+  async #here(name: string, records: Records = this.#storage.records): Promise<Bucket | null> {
+    const bucket = this.#parse(name, await records.read({ bucket: name, key: BUCKET_KEY }));
+    if (bucket) return bucket;
+    // An object may have been written while another region deleted the bucket.
+    const first = await firstRowIn(records, name);
+    const version = first && versionsIn(first)[0];
+    return version ? { name, createdMs: version.atMs, versioning: undefined, settings: {}, incarnations: null } : null;
+  }
+
+  /** Each request needs its bucket, so a record is parsed only when it has changed. */
+  #parse(name: string, row: Row): Bucket | null {
+    if (row.cells.size === 0) return null;
+    let dots = "";
+    // A dot is unique only in its partition, and a bucket can move.
+    for (const [dot, { stamp }] of row.cells) dots += `${dot}@${stamp.hlc.ms} `;
+    const known = this.#parsed.get(name);
+    if (known?.dots === dots) return known.bucket;
+    const bucket = bucketIn(name, row);
+    this.#parsed.set(
+      name,
+      { dots, bucket },
+      storedIn(row).reduce((sum, { bytes }) => sum + bytes.length, BUCKET_BYTES),
+    );
+    return bucket;
+  }
+
+  /** Like `find`, but a miss doesn't make all holders catch up. Callers without rights must not cause that. */
+  async peek(name: string): Promise<Bucket | null> {
+    return NAME.test(name) && !this.#storage.parts.replica.owners.destroyed.has(name) ? this.#here(name) : null;
   }
 
   async find(name: string): Promise<Bucket> {
@@ -58,39 +89,56 @@ export class Buckets {
     return found.filter(({ name }, at) => name !== found[at - 1]?.name);
   }
 
-  /** A bucket that exists is no error: rclone creates its bucket before each upload. */
-  async create(call: HttpRequest, name: string): Promise<void> {
+  async #listAt({ storage: { records } }: Holder): Promise<Listed[]> {
+    const found: Listed[] = [];
+    for (const name of await records.buckets()) {
+      const bucket = NAME.test(name) && (await this.#here(name, records));
+      if (bucket) found.push({ name, createdMs: bucket.createdMs });
+    }
+    return found;
+  }
+
+  /** A bucket that exists is no error: rclone creates its bucket before each upload. Returns that bucket, unchanged. */
+  async create(call: HttpRequest, name: string, settings: BucketSettings): Promise<Bucket | null> {
     if (!NAME.test(name) || NO_NAME.test(name))
       throw s3Error(
         "InvalidBucketName",
         "a bucket's name has 3 to 63 of a-z 0-9 . -, with a letter or digit at both ends and beside each dot, and is no IP address",
       );
-    if (await this.#here(name)) return;
-    const [first] = (await this.#storage.records.page(name, "", undefined, 1)).rows;
-    if (first && !first.key.startsWith(OWN_KEYS))
+    const existing = await this.#here(name);
+    if (existing) return existing;
+    if (await firstRowIn(this.#storage.records, name))
       throw s3Error("BucketAlreadyExists", `bucket ${name} has records that are no objects: choose another name`, {
         BucketName: name,
       });
-    await this.#change(call, name, "s3.create-bucket", [assign(["layout"], 1, JSON_TYPE)]);
+    await this.#change(call, name, "s3.create-bucket", opsToCreate(this.#storage.newId(), settings));
+    return null;
+  }
+
+  /** @param what names the change in the audit log */
+  configure(call: HttpRequest, { name, incarnations }: Bucket, what: string, settings: BucketSettings): Promise<void> {
+    const ops = incarnations ? opsToSet(incarnations, settings) : opsToCreate(this.#storage.newId(), settings);
+    return this.#change(call, name, what, ops);
   }
 
   setVersioning(call: HttpRequest, { name }: Bucket, versioning: Versioning): Promise<void> {
-    return this.#change(call, name, `s3.versioning-${versioning.toLowerCase()}`, [
-      assign(["versioning"], versioning, JSON_TYPE),
-    ]);
+    return this.#change(call, name, `s3.versioning-${versioning.toLowerCase()}`, [opToSetVersioning(versioning)]);
   }
 
   /** Also ends the uploads that are under way. */
   async remove(call: HttpRequest, { name }: Bucket): Promise<void> {
     const { records } = this.#storage;
     await Promise.all([records.meetReadLevel(name), this.#storage.catchUp("everywhere", { bucket: name, prefix: "" })]);
-    for await (const { key } of records.scan(name, "")) {
-      if (!key.startsWith(OWN_KEYS))
+    for await (const { key, row } of records.scan(name, "")) {
+      if (!key.startsWith(OWN_KEYS) && !hasOnlyAnnotations(row))
         throw s3Error("BucketNotEmpty", "delete the objects of the bucket first, with all their versions", {
           BucketName: name,
         });
       if (key !== BUCKET_KEY)
-        await this.#storage.write(call, { change: { bucket: name, key, ops: REMOVE_ALL }, reach: "node" });
+        await this.#storage.write(call, {
+          change: { bucket: name, key, ops: REMOVE_ALL, seen: seenIn(row) },
+          reach: "node",
+        });
     }
     await this.#change(call, name, "s3.delete-bucket", REMOVE_ALL);
   }
@@ -102,25 +150,16 @@ export class Buckets {
   }
 }
 
-async function bucketIn(records: Pick<RoutedRows, "read" | "page">, name: string): Promise<Bucket | null> {
-  const values = storedIn(await records.read({ bucket: name, key: BUCKET_KEY }));
-  if (values.length === 0) {
-    // An object may have been written while another region deleted the bucket.
-    const [first] = (await records.page(name, "", undefined, 1)).rows;
-    const version = first && !first.key.startsWith(OWN_KEYS) ? versionsIn(first.row)[0] : undefined;
-    return version ? { name, createdMs: version.atMs, versioning: undefined } : null;
+/** The first record that a client would miss. */
+async function firstRowIn(records: Records, bucket: string): Promise<Row | null> {
+  for (let after: string | undefined; ; ) {
+    const {
+      rows: [first],
+      next,
+    } = await records.page(bucket, "", after, 1);
+    if (first?.key.startsWith(OWN_KEYS)) return null;
+    if (first && !hasOnlyAnnotations(first.row)) return first.row;
+    if (!next) return null;
+    after = next.key;
   }
-  const said = values.map(({ bytes }) => new TextDecoder().decode(bytes));
-  // Of concurrent changes, the one that keeps more data counts.
-  const versioning = (["Enabled", "Suspended"] as const).find((one) => said.includes(JSON.stringify(one)));
-  return { name, versioning, createdMs: Math.min(...values.map(({ stamp }) => stamp.hlc.ms)) };
-}
-
-async function bucketsAt({ storage: { records } }: Holder): Promise<Listed[]> {
-  const found: Listed[] = [];
-  for (const name of await records.buckets()) {
-    const bucket = NAME.test(name) && (await bucketIn(records, name));
-    if (bucket) found.push({ name, createdMs: bucket.createdMs });
-  }
-  return found;
 }

@@ -5,6 +5,7 @@ import { compareText, utf8 } from "../../../core/kernel/bytes.ts";
 import { groupBy } from "../../../core/kernel/group-by.ts";
 import type { PlainOp } from "../../../db/records/plain-changes.ts";
 import {
+  annotatedBy,
   type Body,
   bodySchema,
   MANIFEST_TYPE,
@@ -26,8 +27,10 @@ export const CHECKSUMS = ["crc32", "crc32c", "crc64nvme", "sha1", "sha256"] as c
 export type ChecksumName = (typeof CHECKSUMS)[number];
 export interface Checksum {
   readonly name: ChecksumName;
-  /** Base64. For an object of parts, the checksum of the parts' checksums, a dash, and their number. */
+  /** Base64. A composite one is the checksum of the parts' checksums, a dash, and their number. */
   readonly value: string;
+  /** The checksum of each part, if there are few. */
+  readonly ofParts?: readonly string[] | undefined;
 }
 
 export type KeptHeaders = Readonly<Record<string, string>>;
@@ -75,7 +78,7 @@ const manifestFields = z.object({
   etag: word,
   body: bodySchema,
   headers: headersSchema,
-  checksum: z.object({ name: z.enum(CHECKSUMS), value: word }).optional(),
+  checksum: z.object({ name: z.enum(CHECKSUMS), value: word, ofParts: z.array(word).optional() }).optional(),
   parts: z
     .array(z.tuple([z.int().min(0), z.int().min(1).max(10_000)]))
     .max(10_000)
@@ -97,6 +100,8 @@ export interface Version extends Manifest {
   readonly version: string;
   /** Several, if a request was repeated at another node. */
   readonly cells: readonly Cell[];
+  /** The values that leave the record with this version (annotations.ts). */
+  readonly annotationCells?: readonly Cell[];
 }
 
 const MANIFESTS_AT_ONCE = 250;
@@ -108,8 +113,8 @@ const knownManifestIn = remembering(parsedManifestIn);
 export function versionsIn(row: Row): Version[] {
   const manifestOf = row.cells.size < MANY_CELLS ? parsedManifestIn : knownManifestIn;
   const found = [...row.cells.values()].flatMap((cell) => {
-    const manifest = cell.path.length <= 1 ? manifestOf(cell) : null;
-    return manifest && WORD.test(cell.path[0] ?? "") ? [{ cell, manifest }] : [];
+    const manifest = cell.path.length <= 1 && WORD.test(cell.path[0] ?? "") ? manifestOf(cell) : null;
+    return manifest ? [{ cell, manifest }] : [];
   });
   const fields = [...groupBy(found, ({ cell }) => cell.path[0] ?? "")].map(([field, all]) => {
     const siblings = groupBy(
@@ -122,7 +127,25 @@ export function versionsIn(row: Row): Version[] {
     });
     return { field, versions, order: Math.max(...versions.map(({ order }) => order)) };
   });
-  return fields.sort((a, b) => b.order - a.order || compareText(b.field, a.field)).flatMap(({ versions }) => versions);
+  const all = fields
+    .sort((a, b) => b.order - a.order || compareText(b.field, a.field))
+    .flatMap(({ versions }) => versions);
+  return found.length === row.cells.size ? all : withAnnotations(all, row);
+}
+
+export const isAnnotation = ({ path }: Cell): boolean => annotatedBy(path[0]) !== undefined;
+
+/** True if all that is left of an object was written while another node deleted it. */
+export const hasOnlyAnnotations = ({ cells }: Row): boolean => [...cells.values()].every(isAnnotation);
+
+/** Annotations whose version is gone leave the record with the oldest version. */
+function withAnnotations(versions: readonly Version[], row: Row): Version[] {
+  const ids = new Set<string | undefined>(versions.map(({ id }) => id));
+  const byId = groupBy([...row.cells.values()].filter(isAnnotation), ({ path }) => {
+    const id = annotatedBy(path[0]);
+    return ids.has(id) ? id : versions.at(-1)?.id;
+  });
+  return versions.map((version) => Object.assign(version, { annotationCells: byId.get(version.id) ?? [] }));
 }
 
 /** Like `versionsIn`, for a large record. It yields where other work may run. */

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { RowKey } from "../../../storage/store.ts";
+import { type Annotations, annotationsSchema } from "./annotations.ts";
 import { type Conditions, conditionsSchema } from "./conditions.ts";
 import { type NewVersion, newVersionSchema } from "./layout.ts";
 
@@ -26,6 +27,8 @@ export interface ObjectChange extends ChangedKey {
   readonly put?: NewVersion | undefined;
   /** The version that a delete removes for good. */
   readonly version?: string | undefined;
+  /** Of the new version. Without `put` the change is no delete: it annotates `version`, and does nothing else. */
+  readonly annotations?: Annotations | undefined;
   /** The key of a record that ends with this change, if it lies in the same shard. */
   readonly ends?: string | undefined;
   readonly conditions?: Conditions | undefined;
@@ -49,6 +52,7 @@ export const changeSchema: z.ZodType<ObjectChange> = z.strictObject({
   versioning: z.enum(["Enabled", "Suspended"]).optional(),
   put: newVersionSchema.optional(),
   version: text,
+  annotations: annotationsSchema.optional(),
   ends: text,
   conditions: conditionsSchema.optional(),
 });

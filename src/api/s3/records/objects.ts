@@ -5,12 +5,14 @@ import { type Change, REMOVE_ALL, type Writer } from "../../../db/records/rows.t
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
+import { opsToAnnotate, opsToForget } from "./annotations.ts";
 import { mustHold } from "./conditions.ts";
 import { KeyedSemaphore } from "./keyed-semaphore.ts";
 import {
   assign,
   finderIn,
   findVersion,
+  isAnnotation,
   type Manifest,
   NULL_VERSION,
   unexpired,
@@ -88,7 +90,7 @@ export class Objects {
     const ended: Change[] = isEnding ? [{ bucket, key: ends, ops: REMOVE_ALL }] : [];
     const done = await this.#lanes.run(`${bucket}/${key}`, async () => {
       const stored = await this.#stored(order);
-      if (!isHandedOver && mayBeLock(stored)) return null;
+      if (!isHandedOver && (put || !order.annotations) && mayBeLock(stored)) return null;
       const [change, outcome] = plan(stored);
       const commit = async () => change && this.#storage.commit(writer, [{ bucket, key, ...change }, ...ended], how);
       return { outcome, confirm: await (stored.length < MANY_VERSIONS ? commit() : this.#lanes.run("", commit)) };
@@ -122,10 +124,17 @@ export class Objects {
   }
 
   #plan(order: ObjectChange, stored: readonly Version[]): Planned<Outcome> {
-    const { put, version, versioning, conditions } = order;
+    const { put, version, versioning, conditions, annotations } = order;
     const { nowMs: atMs, records } = this.#storage;
     const versions = unexpired(stored, records.clocks.nowMs());
     const meant = version === undefined ? versions[0] : findVersion(versions, version);
+    if (annotations && !put) {
+      if (!meant) throw s3Error("NoSuchKey", "this version was deleted or replaced meanwhile", { Key: order.key });
+      return [
+        { ops: opsToAnnotate(meant.id, annotations), life: "kept" },
+        { version, isMarker: false, atMs },
+      ];
+    }
     // A put takes a delete marker for no object. A delete compares its conditions with the marker, and does nothing if there is no version.
     if (conditions && !put && !meant) return [null, { version, isMarker: false, atMs }];
     if (conditions) mustHold(conditions, put && meant?.isMarker ? undefined : meant);
@@ -147,8 +156,11 @@ export class Objects {
     const isConditional = put && conditions && true;
     const manifest: Manifest = { layout: 1, ...made, atMs, order: next, expiresMs, isConditional };
     const removals = removalsOf(stored, unexpired(stored, records.clocks.earliestNowMs()));
+    const isLeaving = (one: Version): boolean =>
+      fieldOf(one) === field || removals.some(({ path }) => path[0] === fieldOf(one));
+    const forgotten = opsToForget(stored.filter((one) => one.annotationCells?.length && isLeaving(one)));
     const change = {
-      ops: [...removals, assign([field], manifest)],
+      ops: [...removals, ...forgotten, assign([field], manifest), ...opsToAnnotate(made.id, annotations)],
       seen,
       // An operation on a map would keep the record's expiry time, which is that of an earlier upload.
       ...(put && { life: expiresMs === undefined ? null : { untilMs: expiresMs } }),
@@ -167,7 +179,9 @@ function mayBeLock(versions: readonly Version[]): boolean {
 }
 
 function dotsOf(versions: readonly Version[]): { readonly dots: readonly Dot[] } {
-  return { dots: versions.flatMap(({ cells }) => cells.map(({ dot }) => dot)) };
+  return {
+    dots: versions.flatMap(({ cells, annotationCells = [] }) => [...cells, ...annotationCells].map(({ dot }) => dot)),
+  };
 }
 
 /** Removes the fields in which all versions have expired. */
@@ -179,7 +193,7 @@ function removalsOf(stored: readonly Version[], lasting: readonly Version[]): Op
 }
 
 function mustHaveRoom({ cells }: Row): void {
-  if (cells.size >= VERSIONS_MAX)
+  if (cells.size >= VERSIONS_MAX && [...cells.values()].filter((cell) => !isAnnotation(cell)).length >= VERSIONS_MAX)
     throw s3Error("TooManyVersions", `a key has ${VERSIONS_MAX} versions at most: delete old ones`);
 }
 

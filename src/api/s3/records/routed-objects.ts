@@ -97,7 +97,8 @@ function shown(versions: readonly Version[], Key: string, wanted: string | undef
   const found = wanted === undefined ? versions[0] : findVersion(versions, wanted);
   if (!found && wanted !== undefined)
     throw s3Error("NoSuchVersion", "this key has no such version", { Key, VersionId: wanted });
-  if (!found) throw s3Error("NoSuchKey", "there is no object with this key", { Key });
+  if (!found)
+    throw s3Error("NoSuchKey", "there is no object with this key", { Key }, { "x-amz-delete-marker": "false" });
   if (!found.isMarker) return found;
   const headers = { "x-amz-delete-marker": "true", "x-amz-version-id": found.version };
   if (wanted === undefined) throw s3Error("NoSuchKey", "the object with this key was deleted", { Key }, headers);

@@ -6,6 +6,7 @@ import { REMOVE_ALL, type Writer } from "../../../db/records/rows.ts";
 import { keySchema, MANIFEST_TYPE, manifestIn } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
+import { type Annotations, annotationsSchema } from "./annotations.ts";
 import {
   assign,
   CHECKSUMS,
@@ -36,6 +37,9 @@ export interface Upload {
   /** Seals the chunks of all parts, in an encrypted bucket. */
   readonly sealedBy?: string | undefined;
   readonly checksum?: ChecksumName | undefined;
+  /** True if the object gets the checksum of its bytes, and not a composite one. */
+  readonly isFullObject?: boolean | undefined;
+  readonly annotations?: Annotations | undefined;
 }
 
 const uploadSchema: z.ZodType<Upload> = z.object({
@@ -46,11 +50,13 @@ const uploadSchema: z.ZodType<Upload> = z.object({
   headers: headersSchema,
   sealedBy: keySchema.optional(),
   checksum: z.enum(CHECKSUMS).optional(),
+  isFullObject: z.boolean().optional(),
+  annotations: annotationsSchema.optional(),
 });
 
 export const keyOfPart = (upload: string, number: number): string => partsOf(upload) + String(number).padStart(5, "0");
 
-function uploadIn(row: Row): Upload | undefined {
+export function uploadIn(row: Row): Upload | undefined {
   return [...row.cells.values()].flatMap((cell) => manifestIn(cell, uploadSchema) ?? [])[0];
 }
 
@@ -68,11 +74,18 @@ export class Uploads {
     this.#storage = storage;
   }
 
-  async create(writer: Writer, { bucket, key }: RowKey, more: Pick<Upload, "headers" | "checksum">): Promise<Upload> {
+  newId({ bucket, key }: RowKey): string {
+    return this.#storage.newId() + this.#storage.router.hashTagOf({ bucket, key });
+  }
+
+  async create(
+    writer: Writer,
+    { bucket, key }: RowKey,
+    more: Omit<Upload, "layout" | "key" | "atMs" | "sealedBy">,
+  ): Promise<Upload> {
     const storage = this.#storage;
     const upload: Upload = {
       layout: 1,
-      id: storage.newId() + storage.router.hashTagOf({ bucket, key }),
       key,
       atMs: storage.nowMs,
       sealedBy: storage.newKey(bucket),

@@ -8,6 +8,7 @@ import { type Xml, xmlAnswer } from "./xml.ts";
 /** The status of each code that is not a plain 400. */
 const STATUS: Readonly<Record<string, number>> = {
   AccessDenied: 403,
+  AccessForbidden: 403,
   InvalidAccessKeyId: 403,
   RequestTimeTooSkewed: 403,
   SignatureDoesNotMatch: 403,

@@ -23,8 +23,8 @@ const policySchema = z.object({
     .min(1),
 });
 
-/** The fields that a policy need not name. */
-const FREE = /^(?:policy|signature|awsaccesskeyid|x-amz-signature|x-ignore-.*)$/;
+/** The fields that a policy need not name. A checksum can only make an upload fail. */
+const FREE = /^(?:policy|signature|awsaccesskeyid|x-amz-signature|x-amz-checksum-(?:crc|sha)\w+|x-ignore-.*)$/;
 
 export interface Sizes {
   readonly leastBytes: number;

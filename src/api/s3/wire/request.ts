@@ -4,13 +4,15 @@ import { s3Error } from "./errors.ts";
 
 // Parses an HTTP request into S3's bucket, key, parameters and headers.
 
-/** A request in path style: `/bucket/key`. */
+/** A request for `/bucket/key`, or for `/key` at the host `bucket.domain`. */
 export interface S3Request {
   readonly call: HttpRequest;
   /** "" for a request about all buckets. */
   readonly bucket: string;
   /** "" for a request about the bucket. */
   readonly key: string;
+  /** True if the host names the bucket. */
+  readonly isHosted: boolean;
   /** The parameters in their order, decoded. */
   readonly pairs: readonly (readonly [string, string])[];
   readonly query: ReadonlyMap<string, string>;
@@ -22,21 +24,41 @@ export interface S3Request {
   readonly file?: AsyncIterable<Uint8Array>;
 }
 
-export function requestOf(call: HttpRequest, parts?: AsyncIterable<Uint8Array>): S3Request {
-  const path = percentDecode(call.path, "InvalidURI");
-  const slash = path.indexOf("/", 1);
-  const pairs = call.search
+/** The decoded parameters of a query. Throws InputError with `code`. */
+export function pairsOf(search: string, code: string): [string, string][] {
+  return search
     .split("&")
     .filter((pair) => pair !== "")
-    .map((pair): [string, string] => {
+    .map((pair) => {
       const [name = "", ...value] = pair.replaceAll("+", " ").split("=");
-      return [percentDecode(name, "InvalidURI"), percentDecode(value.join("="), "InvalidURI")];
+      return [percentDecode(name, code), percentDecode(value.join("="), code)];
     });
+}
+
+/** What stands before the longest of the domains under which a host lies; "" for a domain itself. Null for other hosts. */
+export function bucketInHost(host: string, domains: readonly string[]): string | null {
+  if (domains.length === 0) return null;
+  const name = host.toLowerCase().replace(/\.?(?::\d*)?$/, "");
+  const lengths = domains.filter((domain) => `.${name}`.endsWith(`.${domain}`)).map(({ length }) => length);
+  return lengths.length === 0 || name.includes("/") ? null : name.slice(0, -Math.max(...lengths) - 1);
+}
+
+/** @param domains `s3.domain` */
+export function requestOf(
+  call: HttpRequest,
+  parts?: AsyncIterable<Uint8Array>,
+  domains: readonly string[] = [],
+): S3Request {
+  const pairs = pairsOf(call.search, "InvalidURI");
   const headers = new Map<string, string>();
   call.source?.headers.forEach((value, name) => void headers.set(name, value));
   if (!headers.has("host")) headers.set("host", call.authority);
+  // Only `Host` is signed, so no header of a proxy may choose the bucket.
+  const hosted = bucketInHost(headers.get("host") ?? "", domains);
+  const path = (hosted ? `/${hosted}` : "") + percentDecode(call.path, "InvalidURI");
+  const slash = path.indexOf("/", 1);
   const [bucket, key] = slash < 0 ? [path.slice(1), ""] : [path.slice(1, slash), path.slice(slash + 1)];
-  return { call, bucket, key, pairs, query: new Map(pairs), headers, parts };
+  return { call, bucket, key, pairs, query: new Map(pairs), headers, parts, isHosted: Boolean(hosted) };
 }
 
 /** Presigned URLs carry headers of S3 as parameters. */
@@ -73,4 +95,9 @@ export function countOf(text: string | undefined, name: string, most: number, ot
   if (text === undefined || text === "") return otherwise;
   if (!/^\d{1,10}$/.test(text)) throw s3Error("InvalidArgument", `${name} is a whole number that is not negative`);
   return Math.min(Number(text), most);
+}
+
+/** The path at which the client finds the request's object. */
+export function pathOf({ bucket, key, isHosted }: S3Request): string {
+  return `${isHosted ? "" : `/${bucket}`}/${pathEncode(key)}`;
 }

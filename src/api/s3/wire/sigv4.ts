@@ -87,7 +87,7 @@ function signVersion2(hashing: Hashing, secret: string, text: Uint8Array): strin
 }
 
 function mustBeNow(signedMs: number, nowMs: number): void {
-  if (Number.isNaN(signedMs)) throw s3Error("AccessDenied", "a signed request needs a valid Date or X-Amz-Date");
+  if (!(signedMs >= 0)) throw s3Error("AccessDenied", "a signed request needs a valid Date or X-Amz-Date");
   if (Math.abs(nowMs - signedMs) > SKEW_MS)
     throw s3Error("RequestTimeTooSkewed", "the clocks of the client and this node differ by more than 15 minutes");
 }
@@ -169,6 +169,8 @@ function version2(hashing: Hashing, request: S3Request, header: string | null): 
       ? mustNotBeOver(1_000 * Number(date), nowMs)
       : mustBeNow(Date.parse(headers.get("x-amz-date") ?? date ?? ""), nowMs);
   const verify = (secret: string): null => {
+    if (call.method !== "GET" && (query.has("publicAccessBlock") || query.has("ownershipControls")))
+      throw s3Error("AccessDenied", "a signature of version 2 doesn't cover this call: sign with version 4");
     const own = (all: Iterable<readonly [string, string]>): (readonly [string, string])[] =>
       [...all].filter(([name]) => /^x-amz-/i.test(name)).map(([name, value]) => [name.toLowerCase(), value]);
     const inUrl = own(pairs).map(([name, value]) => [name, String.fromCharCode(...utf8(value))] as const);
@@ -182,7 +184,8 @@ function version2(hashing: Hashing, request: S3Request, header: string | null): 
     ];
     const parameters = pairs.filter(([name]) => SIGNED_PARAMETER.test(name)).sort(byName);
     const search = parameters.map(([name, value]) => (value === "" ? name : `${name}=${value}`)).join("&");
-    const path = request.key === "" && request.bucket !== "" ? `/${request.bucket}/` : call.path;
+    const whole = request.isHosted ? `/${request.bucket}${call.path}` : call.path;
+    const path = request.key === "" && request.bucket !== "" ? `/${request.bucket}/` : whole;
     const resource = utf8(search === "" ? path : `${path}?${search}`);
     mustMatch(
       signVersion2(hashing, secret, concatBytes([bytesOfHeader(`${lines.join("\n")}\n`), resource])),

@@ -1,0 +1,70 @@
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
+import { type Annotations, tagsOf } from "../records/annotations.ts";
+import type { Version } from "../records/layout.ts";
+import { accessListIn, accessListInHeaders, accessListXml } from "../settings/access-lists.ts";
+import { OBJECT_TAGS_MAX, type Tag, tagsIn, tagsInHeader } from "../settings/tags.ts";
+import { xmlAnswer } from "../wire/xml.ts";
+import { findObject, versionHeaders } from "./downloads.ts";
+import { allKnowSettings, mustBeKnownToAll } from "./feature-level.ts";
+import { SETTING_BYTES_MAX } from "./payload.ts";
+import { aclFor, hasPublicAcl } from "./public-access.ts";
+import { emptyAnswer, type Handler, type RequestContext } from "./request-context.ts";
+
+// S3's calls about the tags and the access list of an object.
+
+/** What the headers of an upload ask for; undefined if nothing. @param copied the tags of a copy's source, which replace the header */
+export function annotationsAsked(
+  exchange: RequestContext,
+  id: string,
+  copied?: readonly Tag[],
+): Annotations | undefined {
+  const { headers, storage, found } = exchange;
+  const header = headers.get("x-amz-tagging");
+  const tags = copied ?? (header ? tagsInHeader(header) : undefined);
+  if (tags?.length) mustBeKnownToAll(storage.parts, "tagging");
+  const acl = aclFor(exchange, found.settings, accessListInHeaders(headers), id) ?? undefined;
+  if (tags?.length) return { tags, acl };
+  return acl === undefined ? undefined : { acl };
+}
+
+/** The name of the canned access list that a PUT ?acl asks for. */
+export async function accessListAsked({ headers, payload, storage }: RequestContext): Promise<string> {
+  return (
+    accessListInHeaders(headers) ??
+    accessListIn(await payload().xml("AccessControlPolicy", storage.pause, SETTING_BYTES_MAX))
+  );
+}
+
+/** The version is named by its id, so that an upload which has replaced it meanwhile gets nothing. */
+async function annotate(exchange: RequestContext, { id }: Version, annotations: Annotations): Promise<void> {
+  const { objects, call, bucket, key, found } = exchange;
+  await objects.change(call, { bucket, key, versioning: found.versioning, version: id, annotations });
+}
+
+async function setTags(exchange: RequestContext, tags: readonly Tag[], status: number): Promise<BufferedResponse> {
+  mustBeKnownToAll(exchange.storage.parts, "tagging");
+  const object = await findObject(exchange);
+  await annotate(exchange, object, { tags });
+  return emptyAnswer(status, versionHeaders(exchange, object));
+}
+
+export const ANNOTATION_CALLS: Readonly<Record<string, Handler>> = {
+  "GET tagging": async (exchange) => {
+    const object = await findObject(exchange);
+    return xmlAnswer("Tagging", { TagSet: { Tag: tagsOf(object) } }, versionHeaders(exchange, object));
+  },
+  "PUT tagging": async (exchange) => {
+    const tagging = await exchange.payload().xml("Tagging", exchange.storage.pause, SETTING_BYTES_MAX);
+    return setTags(exchange, tagsIn(tagging, OBJECT_TAGS_MAX), 200);
+  },
+  "DELETE tagging": (exchange) => setTags(exchange, [], 204),
+  "GET acl": async (exchange) =>
+    xmlAnswer("AccessControlPolicy", accessListXml(hasPublicAcl(exchange, await findObject(exchange)))),
+  "PUT acl": async (exchange) => {
+    const [canned, object] = [await accessListAsked(exchange), await findObject(exchange)];
+    const acl = aclFor(exchange, exchange.found.settings, canned, object.id);
+    // Below that level each object is private.
+    if (allKnowSettings(exchange.storage.parts)) await annotate(exchange, object, { acl });
+    return emptyAnswer(200, versionHeaders(exchange, object));
+  },
+};
