@@ -6,6 +6,7 @@ import { decodeCommand, encodeCommand } from "../../src/core/metadata/codec.ts";
 import { GATEWAY_BUCKETS } from "../../src/core/metadata/gateway-buckets.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
 import { clientAt } from "../homes/records-kit.ts";
+import { withBox } from "../objects/box.ts";
 import { newestState, setHome, setHomeUnchecked } from "../sim/homes.ts";
 import { moved } from "../sim/moves.ts";
 import { Owner } from "./owner.ts";
@@ -79,4 +80,19 @@ it("the bucket of a gateway that has a home already can move back, and its home 
     await setHome(c, "eu", { buckets: ["lo", "b"] });
     await moved(c, "us", "everywhere", "locks");
     expect(await lock()).toBe(200);
+  }));
+
+it("S3 takes no setting, tag or public access list until the upgrade is finalized", () =>
+  withBox(9, async ([eu], c) => {
+    const tried = async (): Promise<string[]> => [
+      await eu.setLifecycle("/box", { Expiration: { Days: 1 } }),
+      await eu.setTags("/box/k", { a: "b" }),
+      await eu.tries("PUT /box/k", "a", { "x-amz-tagging": "a=b" }),
+      await eu.tries("PUT /box/k", "a", { "x-amz-acl": "public-read" }),
+    ];
+    for (const path of ["/box/k", "/box/k?acl", "/box?acl"])
+      expect(await eu.tries(`PUT ${path}`, undefined, { "x-amz-acl": "private" })).toBe("200");
+    expect(await tried()).toEqual(Array(4).fill("501 NotImplemented"));
+    await clientAt(c, "eu")("POST /cluster/upgrade/finalize", { level: 4 });
+    expect(await tried()).toEqual(Array(4).fill("200"));
   }));

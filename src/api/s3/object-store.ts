@@ -6,6 +6,7 @@ import type { Gateway } from "../gateway/gateway.ts";
 import type { RpcHandler } from "../gateway/rpc.ts";
 import { openPort } from "../listener/gateway-port.ts";
 import type { HttpRequest } from "../listener/request.ts";
+import { LifecycleWorker } from "./lifecycle/worker.ts";
 import { admit, denied } from "./operations/authentication.ts";
 import { createBucket } from "./operations/bucket-settings.ts";
 import { crossOriginOf, refusedPreflight } from "./operations/cross-origin.ts";
@@ -34,6 +35,7 @@ const EXPOSED = /^(?:x-amz-.*|etag|location|retry-after|accept-ranges|content-(?
 export class ObjectStore implements Gateway {
   readonly #parts: S3Parts;
   readonly #kit: S3Services;
+  readonly #lifecycle: LifecycleWorker;
   readonly answerOthers: RpcHandler;
 
   constructor(parts: S3Parts) {
@@ -41,11 +43,14 @@ export class ObjectStore implements Gateway {
     const storage = new ObjectStorage(parts);
     const objects = new RoutedObjects(storage);
     this.#kit = { storage, objects, buckets: new Buckets(storage), uploads: new Uploads(storage) };
+    this.#lifecycle = new LifecycleWorker(this.#kit);
     this.answerOthers = objects.answerOthers;
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
     const { config } = this.#parts;
+    this.#lifecycle.start();
+    closers.push(() => this.#lifecycle.stop());
     const bind = config.settings["s3.bind"];
     if (!bind) return {};
     const domains = config.settings["s3.domain"];

@@ -1,3 +1,4 @@
+import type { Cell } from "../../../../crdt/index.ts";
 import { undisputedTagsOf } from "../records/annotations.ts";
 import { NULL_VERSION, type Version } from "../records/layout.ts";
 import type { Versioning } from "../records/object-changes.ts";
@@ -26,8 +27,12 @@ export interface Due {
 }
 
 /** A version is no older than its write. So a restored one doesn't expire at once, nor one from a node whose clock is behind its peers'. */
+export function writtenMs(atMs: number, cells: readonly Cell[]): number {
+  return Math.max(atMs, ...cells.map(({ stamp }) => stamp.hlc.ms));
+}
+
 export function factsOf(version: Version): Facts {
-  const sinceMs = Math.max(version.atMs, ...version.cells.map(({ stamp }) => stamp.hlc.ms));
+  const sinceMs = writtenMs(version.atMs, version.cells);
   return { sinceMs, size: version.body.size, tags: undisputedTagsOf(version) };
 }
 

@@ -66,6 +66,13 @@ export class Buckets {
     return bucket;
   }
 
+  /** Reads one record, and no more. Null for a bucket without that record, which has no settings. */
+  async recorded(name: string): Promise<Bucket | null> {
+    return NAME.test(name)
+      ? this.#parse(name, await this.#storage.records.read({ bucket: name, key: BUCKET_KEY }))
+      : null;
+  }
+
   /** Like `find`, but a miss doesn't make all holders catch up. Callers without rights must not cause that. */
   async peek(name: string): Promise<Bucket | null> {
     return NAME.test(name) && !this.#storage.parts.replica.owners.destroyed.has(name) ? this.#here(name) : null;

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import type { RowKey } from "../../../storage/store.ts";
+import type { LifecycleRule } from "../settings/lifecycle-rules.ts";
 import { type Annotations, annotationsSchema } from "./annotations.ts";
 import { type Conditions, conditionsSchema } from "./conditions.ts";
 import { type NewVersion, newVersionSchema } from "./layout.ts";
@@ -32,6 +33,15 @@ export interface ObjectChange extends ChangedKey {
   /** The key of a record that ends with this change, if it lies in the same shard. */
   readonly ends?: string | undefined;
   readonly conditions?: Conditions | undefined;
+}
+
+/** Does to a key what lifecycle rules say. The worker runs at a holder, so this doesn't travel. */
+export interface Expiration extends RowKey {
+  /** Those for this key. */
+  readonly rules: readonly LifecycleRule[];
+  readonly versioning: Versioning | undefined;
+  /** This time has certainly come, and each holder was heard since (I15). */
+  readonly sureMs: number;
 }
 
 export interface Outcome {

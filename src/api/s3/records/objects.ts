@@ -1,9 +1,10 @@
-import type { Dot, Op, Row } from "../../../../crdt/index.ts";
-import { utf8Length } from "../../../core/kernel/bytes.ts";
+import { type Dot, dotKey, type Op, type Row } from "../../../../crdt/index.ts";
+import { toHex, utf8, utf8Length } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Change, REMOVE_ALL, type Writer } from "../../../db/records/rows.ts";
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
+import { dueIn } from "../lifecycle/due.ts";
 import { s3Error } from "../wire/errors.ts";
 import { opsToAnnotate, opsToForget } from "./annotations.ts";
 import { mustHold } from "./conditions.ts";
@@ -19,6 +20,7 @@ import {
   type Version,
   versionsIn,
 } from "./layout.ts";
+import type { Expiration } from "./object-changes.ts";
 import { NEEDS_BARRIER, type ObjectChange, type Outcome, type Removal } from "./object-changes.ts";
 import { QUORUM, type Quorum } from "./quorum.ts";
 import type { ShardStorage } from "./shard-storage.ts";
@@ -29,6 +31,7 @@ export const VERSIONS_MAX = 1_000;
  *  wait for the disk at a time: of one key, and of all keys with many versions. */
 const WRITES_AT_ONCE = 4;
 const MANY_VERSIONS = 100;
+const MARKER = { etag: "", body: { size: 0 }, headers: {}, isMarker: true } as const;
 
 /** What to write, if anything, and what to tell the client. */
 type Planned<T> = [Omit<Change, "bucket" | "key"> | null, T];
@@ -73,6 +76,31 @@ export class Objects {
       const outcomes = names.map((version, at) => ({ version, isMarker: meant[at]?.isMarker ?? false, atMs }));
       return [this.#removalOf(stored, meant), outcomes];
     });
+  }
+
+  /** False if nothing was due. */
+  expire({ bucket, key, rules, versioning, sureMs }: Expiration): Promise<boolean> {
+    return this.#write(null, { bucket, key }, (stored): Planned<boolean> => {
+      const lasting = unexpired(stored, sureMs);
+      const due = dueIn(rules, lasting, versioning, sureMs);
+      if (!due) return [null, false];
+      const { ops, seen } = this.#removalOf(stored, due.removed) ?? { ops: [], seen: dotsOf([]) };
+      // A delete that comes first may make an old version the current one, and new tags may save it.
+      const guard = (row: Row): void => {
+        if (textOfDots(versionsIn(row)) !== textOfDots(stored))
+          throw s3Error("SlowDown", "an object has changed meanwhile");
+      };
+      const all = due.needsMarker ? [...ops, this.#markerOver(stored)] : ops;
+      return [{ ops: all, ...(seen && { seen }), guard, life: "kept", reason: "a lifecycle rule" }, true];
+    });
+  }
+
+  /** Each node would write this marker under the same id. It ranks below any upload that its writer hasn't seen. */
+  #markerOver(stored: readonly Version[]): Op {
+    const { parts, records } = this.#storage;
+    const id = toHex(parts.env.sha256(utf8(`expired ${stored[0]?.id}`)).subarray(0, 16));
+    const [atMs, order] = [Math.floor(records.clocks.nowMs()), Math.max(...stored.map((one) => one.order)) + 0.5];
+    return assign([id], { layout: 1, id, ...MARKER, atMs, order } satisfies Manifest);
   }
 
   /** Writes what a plan makes of the stored versions. If that may end a lock, the next holder must find all that was written before,
@@ -148,7 +176,7 @@ export class Objects {
         { ops: REMOVE_ALL, seen },
         { version, isMarker: false, atMs },
       ];
-    const made = put ?? { id: this.#storage.newId(), etag: "", body: { size: 0 }, headers: {}, isMarker: true };
+    const made = put ?? { id: this.#storage.newId(), ...MARKER };
     const field = versioning === "Enabled" ? made.id : NULL_VERSION;
     const ttlMs = records.ttlMsOf(order.bucket);
     const expiresMs = ttlMs === undefined ? undefined : Math.floor(records.clocks.nowMs()) + ttlMs;
@@ -183,6 +211,8 @@ function dotsOf(versions: readonly Version[]): { readonly dots: readonly Dot[] }
     dots: versions.flatMap(({ cells, annotationCells = [] }) => [...cells, ...annotationCells].map(({ dot }) => dot)),
   };
 }
+
+const textOfDots = (versions: readonly Version[]): string => dotsOf(versions).dots.map(dotKey).sort().join();
 
 /** Removes the fields in which all versions have expired. */
 function removalsOf(stored: readonly Version[], lasting: readonly Version[]): Op[] {
