@@ -89,6 +89,7 @@ it.each([false, true])("an access list opens one version, or a bucket's listing 
   withTokens(
     2,
     async ({ c, eu, seen }) => {
+      expect(await seen("/box/poster")).toEqual([403]);
       await eu.ask("PUT /box/poster", "a", PUBLIC);
       await eu.ask("PUT /box/copy", undefined, { "x-amz-copy-source": "/box/poster" });
       const [upload = ""] = textsOf(await eu.ask("POST /box/parts?uploads", undefined, PUBLIC), "UploadId");

@@ -24,6 +24,8 @@ export interface HttpRequest extends Pick<ClientOrigin, "from" | "isSecure" | "c
   caller: Principal;
   /** Present if a follower has forwarded the request. */
   readonly followerRegion?: string;
+  /** Set by a protocol whose paths have keys in another place than those of the HTTP API. */
+  bucket?: string;
   /** Present if the request is traced. */
   span?: Span;
 }

@@ -67,8 +67,8 @@ function beforeKey(path: string): readonly string[] {
 }
 
 /** A call's path as logs may have it. Outside a home's regions no file has a key of that home. */
-function pathToKeep({ plane, replica }: Responder, { path }: HttpRequest): string {
-  const [upToBucket, bucket = ""] = beforeKey(path);
+function pathToKeep({ plane, replica }: Responder, { path, bucket: named }: HttpRequest): string {
+  const [upToBucket, bucket = ""] = named ? [`/${named}`, named] : beforeKey(path);
   if (upToBucket === undefined || !plane.state || plane.state.homes.size === 0) return path;
   const home = homeOf(plane.state, bucket);
   // A bucket's name needs no escape, but it may have one.

@@ -58,6 +58,7 @@ export function requestOf(
   const path = (hosted ? `/${hosted}` : "") + percentDecode(call.path, "InvalidURI");
   const slash = path.indexOf("/", 1);
   const [bucket, key] = slash < 0 ? [path.slice(1), ""] : [path.slice(1, slash), path.slice(slash + 1)];
+  call.bucket = bucket;
   return { call, bucket, key, pairs, query: new Map(pairs), headers, parts, isHosted: Boolean(hosted) };
 }
 
