@@ -1,3 +1,7 @@
+import { MERGES } from "../../src/api/s3/settings/bucket-settings.ts";
+import { corsRulesIn } from "../../src/api/s3/settings/cors.ts";
+import { lifecycleRulesIn } from "../../src/api/s3/settings/lifecycle-rules.ts";
+import { grantsIn } from "../../src/api/s3/settings/policy.ts";
 import { replyTo, type Zone } from "../../src/api/consul/dns-names.ts";
 import { datagramBytesOf, encodeName, encodeReply, readQuestion } from "../../src/api/consul/dns-wire.ts";
 import { type Instance, instanceIn, keyOf, opsToStore } from "../../src/api/consul/instance.ts";
@@ -123,6 +127,25 @@ function parseDocument(input: Uint8Array): boolean {
   return true;
 }
 
+const SETTINGS = [
+  "<S><Rule><ID>a</ID><Status>Enabled</Status><Filter><Prefix>logs/</Prefix></Filter><Expiration><Days>30</Days></Expiration></Rule></S>",
+  "<S><CORSRule><AllowedOrigin>https://*.example.com</AllowedOrigin><AllowedMethod>GET</AllowedMethod></CORSRule></S>",
+  '{"Statement":[{"Sid":"open","Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::box/open/*"}]}',
+];
+
+function parseSetting(input: Uint8Array): boolean {
+  try {
+    const text = fromUtf8(input);
+    if (text.startsWith("{")) return grantsIn(text, "box").length > 0;
+    const [read, merge] = text.includes("CORS") ? [corsRulesIn, MERGES.cors] : [lifecycleRulesIn, MERGES.lifecycle];
+    const stored = JSON.stringify(read(atOnce(parseXml(text, "S"))));
+    claim(JSON.stringify(merge([JSON.parse(stored)])) === stored, "has rules that change when they are stored");
+    return true;
+  } catch (error) {
+    return refused(error) ?? false;
+  }
+}
+
 async function* inSteps(input: Uint8Array, stepBytes: number): AsyncGenerator<Uint8Array> {
   for (let at = 0; at < input.length; at += stepBytes) yield input.subarray(at, at + stepBytes);
 }
@@ -205,6 +228,7 @@ export const GATEWAY_TARGETS: readonly Target[] = [
   },
   { name: "dns-question", seeds: () => QUESTIONS, parse: parseQuestion, isAsync: true },
   { name: "s3-xml", seeds: () => DOCUMENTS.map(utf8), parse: parseDocument, inputsInTest: 1_000 },
+  { name: "s3-setting", seeds: () => SETTINGS.map(utf8), parse: parseSetting, inputsInTest: 1_000 },
   { name: "s3-framing", seeds: () => FRAMED.map(utf8), parse: parseFramed, isAsync: true, inputsInTest: 500 },
   { name: "s3-form", seeds: () => [utf8(FORM)], parse: parseForm, isAsync: true, inputsInTest: 500 },
   { name: "s3-signature", seeds: () => SIGNED.map(utf8), parse: parseSigned, inputsInTest: 500 },

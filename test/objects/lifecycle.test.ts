@@ -1,4 +1,5 @@
-import { expect, it } from "vitest";
+import { ShardStorage } from "../../src/api/s3/records/shard-storage.ts";
+import { expect, it, vi } from "vitest";
 import { DAY_MS } from "../../src/api/s3/settings/lifecycle-rules.ts";
 import type { Xml } from "../../src/api/s3/wire/xml.ts";
 import type { SimCluster } from "../sim/cluster.ts";
@@ -95,6 +96,22 @@ it("nothing expires by a rule or a tag that was withdrawn behind a cut", () =>
     });
     await pass(c, 0);
     expect(await keysAt(us)).toEqual(["logs/1", "saved"]);
+  }));
+
+it("an old version that becomes the current one while it is being removed stays", () =>
+  withWorker(6, async ([eu], c) => {
+    await eu.setVersioning("/box", "Enabled");
+    await eu.ask("PUT /box/k", "old");
+    const newer = (await eu.ask("PUT /box/k", "new")).headers.get("x-amz-version-id");
+    await eu.setLifecycle("/box", { NoncurrentVersionExpiration: { NoncurrentDays: 1 } });
+    const { commit } = ShardStorage.prototype;
+    const spy = vi.spyOn(ShardStorage.prototype, "commit").mockImplementationOnce(async function (this: ShardStorage, ...all) {
+      await this.records.commit(null, [{ bucket: "box", key: "k", ops: [{ path: [newer ?? ""], removeAll: true }] }]);
+      return commit.apply(this, all);
+    });
+    await pass(c, 2);
+    spy.mockRestore();
+    expect((await eu.ask("GET /box/k")).text).toBe("old");
   }));
 
 it("one clock that is ahead expires nothing, and neither does an upload at a node whose clock is behind", () =>
