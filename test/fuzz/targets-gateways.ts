@@ -1,7 +1,3 @@
-import { MERGES } from "../../src/api/s3/settings/bucket-settings.ts";
-import { corsRulesIn } from "../../src/api/s3/settings/cors.ts";
-import { lifecycleRulesIn } from "../../src/api/s3/settings/lifecycle-rules.ts";
-import { grantsIn } from "../../src/api/s3/settings/policy.ts";
 import { replyTo, type Zone } from "../../src/api/consul/dns-names.ts";
 import { datagramBytesOf, encodeName, encodeReply, readQuestion } from "../../src/api/consul/dns-wire.ts";
 import { type Instance, instanceIn, keyOf, opsToStore } from "../../src/api/consul/instance.ts";
@@ -12,6 +8,10 @@ import { listingOf } from "../../src/api/hkp/lookups.ts";
 import { termsOf } from "../../src/api/hkp/search.ts";
 import { atOnce } from "../../src/api/hkp/throttle.ts";
 import { cutTarget } from "../../src/api/listener/request.ts";
+import { MERGES } from "../../src/api/s3/settings/bucket-settings.ts";
+import { corsRulesIn } from "../../src/api/s3/settings/cors.ts";
+import { lifecycleRulesIn } from "../../src/api/s3/settings/lifecycle-rules.ts";
+import { grantsIn } from "../../src/api/s3/settings/policy.ts";
 import { unframed } from "../../src/api/s3/wire/aws-chunked.ts";
 import { readForm } from "../../src/api/s3/wire/form-data.ts";
 import { requestOf } from "../../src/api/s3/wire/request.ts";

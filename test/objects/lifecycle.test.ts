@@ -1,5 +1,5 @@
-import { ShardStorage } from "../../src/api/s3/records/shard-storage.ts";
 import { expect, it, vi } from "vitest";
+import { ShardStorage } from "../../src/api/s3/records/shard-storage.ts";
 import { DAY_MS } from "../../src/api/s3/settings/lifecycle-rules.ts";
 import type { Xml } from "../../src/api/s3/wire/xml.ts";
 import type { SimCluster } from "../sim/cluster.ts";
@@ -105,7 +105,10 @@ it("an old version that becomes the current one while it is being removed stays"
     const newer = (await eu.ask("PUT /box/k", "new")).headers.get("x-amz-version-id");
     await eu.setLifecycle("/box", { NoncurrentVersionExpiration: { NoncurrentDays: 1 } });
     const { commit } = ShardStorage.prototype;
-    const spy = vi.spyOn(ShardStorage.prototype, "commit").mockImplementationOnce(async function (this: ShardStorage, ...all) {
+    const spy = vi.spyOn(ShardStorage.prototype, "commit").mockImplementationOnce(async function (
+      this: ShardStorage,
+      ...all
+    ) {
       await this.records.commit(null, [{ bucket: "box", key: "k", ops: [{ path: [newer ?? ""], removeAll: true }] }]);
       return commit.apply(this, all);
     });
