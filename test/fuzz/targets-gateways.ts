@@ -23,6 +23,7 @@ import { ProblemError } from "../../src/core/kernel/problem-error.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { problemOf } from "../../src/db/problems.ts";
 import { parseToStore } from "../../src/db/values/json.ts";
+import { finishInTurns } from "../../src/storage/mutex.ts";
 import { Owner, VERSION_6 } from "../gateways/owner.ts";
 import { vetted } from "../gateways/vetted.ts";
 import { cryptography } from "../sim/cryptography.ts";
@@ -133,12 +134,12 @@ const SETTINGS = [
   '{"Statement":[{"Sid":"open","Effect":"Allow","Principal":"*","Action":"s3:GetObject","Resource":"arn:aws:s3:::box/open/*"}]}',
 ];
 
-function parseSetting(input: Uint8Array): boolean {
+async function parseSetting(input: Uint8Array): Promise<boolean> {
   try {
     const text = fromUtf8(input);
     if (text.startsWith("{")) return grantsIn(text, "box").length > 0;
     const [read, merge] = text.includes("CORS") ? [corsRulesIn, MERGES.cors] : [lifecycleRulesIn, MERGES.lifecycle];
-    const stored = JSON.stringify(read(atOnce(parseXml(text, "S"))));
+    const stored = JSON.stringify(read(await finishInTurns(parseXml(text, "S"), async () => {})));
     claim(JSON.stringify(merge([JSON.parse(stored)])) === stored, "has rules that change when they are stored");
     return true;
   } catch (error) {
@@ -228,7 +229,7 @@ export const GATEWAY_TARGETS: readonly Target[] = [
   },
   { name: "dns-question", seeds: () => QUESTIONS, parse: parseQuestion, isAsync: true },
   { name: "s3-xml", seeds: () => DOCUMENTS.map(utf8), parse: parseDocument, inputsInTest: 1_000 },
-  { name: "s3-setting", seeds: () => SETTINGS.map(utf8), parse: parseSetting, inputsInTest: 1_000 },
+  { name: "s3-setting", seeds: () => SETTINGS.map(utf8), parse: parseSetting, isAsync: true, inputsInTest: 1_000 },
   { name: "s3-framing", seeds: () => FRAMED.map(utf8), parse: parseFramed, isAsync: true, inputsInTest: 500 },
   { name: "s3-form", seeds: () => [utf8(FORM)], parse: parseForm, isAsync: true, inputsInTest: 500 },
   { name: "s3-signature", seeds: () => SIGNED.map(utf8), parse: parseSigned, inputsInTest: 500 },
