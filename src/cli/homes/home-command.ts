@@ -5,6 +5,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { type ConfirmOptions, type Consequences, confirm, showConsequences, YES } from "./home-confirm.ts";
+import { reshardingText, untilResharded } from "./resharding.ts";
 
 type ShardView = HomeView["holders"][number];
 
@@ -16,6 +17,7 @@ interface SetOptions extends ConfirmOptions {
   readonly shards?: string;
   readonly outside?: string;
   readonly together?: string;
+  readonly wait?: boolean;
   readonly reason?: string;
 }
 
@@ -47,6 +49,7 @@ function listCommand(): Command {
         const view = await client.get(pathOf(home));
         out.result(view, () => {
           showShards(context, view);
+          showResharding(context, view);
           for (const line of view.advice ?? []) out.note(line);
         });
         return;
@@ -54,10 +57,16 @@ function listCommand(): Command {
       const answer = await client.get("/cluster/homes");
       out.result(answer, () => {
         showHomes(context, answer.homes);
+        for (const view of answer.homes) showResharding(context, view);
         for (const line of answer.advice) out.note(line);
       });
     });
   return withExamples(command, ["all of them", "home ls"], ["shard by shard", "home ls eu"]);
+}
+
+function showResharding({ out }: Context, view: HomeView): void {
+  const text = reshardingText(view);
+  if (text !== null) out.line(text);
 }
 
 function regionsText({ regions = {} }: HomeView): string {
@@ -74,7 +83,7 @@ function showHomes({ out }: Context, homes: readonly HomeView[]): void {
   out.table(
     ["home", "buckets", "copies", "shards", "outside", "records", "one copy", "state"],
     homes.map((home) => {
-      const states = new Set(home.holders.map(stateText));
+      const states = new Set([...(home.resharding ? ["resharding"] : []), ...home.holders.map(stateText)]);
       const state = states.size > 1 ? [...states].filter((one) => one !== "equal") : [...states];
       const figures = [formatCount(home.records), formatBytes(home.bytes)];
       return [home.home, bucketsText(home), regionsText(home), home.shards, home.outside, ...figures, state.join(", ")];
@@ -111,7 +120,7 @@ function setCommand(): Command {
     .option("--buckets <list>", "the beginnings of the names of its buckets: eu-,invoices")
     .option(
       "--shards <n>",
-      "a power of two, about twice the nodes that a region will ever have; 16 if left out. It can't change",
+      "a power of two, about twice the nodes that a region will ever have; 16 for a new home if left out. Another number reshards the home while clients use it",
     )
     .addOption(
       new Option("--outside <how>", "what nodes of other regions do with a request").choices(["send-on", "refuse"]),
@@ -119,12 +128,14 @@ function setCommand(): Command {
     .option("--together <text>", "keys that are equal up to this text share a shard, such as /. It can't change")
     .option(...DRY_RUN)
     .option(...YES)
+    .option("--no-wait", "return as soon as a resharding has begun")
     .option(...REASON)
     .action((home: string, options: SetOptions, self: Command) => setHome(contextOf(self), home, options));
   return withExamples(
     command,
     ["keep buckets in the EU", "home set eu --regions eu=3 --buckets eu- --outside refuse"],
     ["more data than one disk has", "home set large --regions eu=2,us=2 --buckets events --shards 64"],
+    ["more shards for a home that has grown", "home set eu --shards 64"],
     ["what another region would mean", "home set eu --regions eu=3,us=1 --dry-run"],
   );
 }
@@ -134,12 +145,19 @@ async function setHome(context: Context, home: string, options: SetOptions): Pro
   const [path, asked] = [`${pathOf(home)}?timeoutMs=${SET_MS}` as const, requestOf(options)];
   const more = { headers: writeHeaders(options), patienceMs: 2 * SET_MS };
   const trial = client.json("PUT", `${path}&dryRun`, asked, more);
-  if (options.dryRun) return showTrial(context, `home ${home} can be set so`, await trial);
+  if (options.dryRun) {
+    const tried = await trial;
+    const what = tried.fromShards ? `go from ${tried.fromShards} to ${options.shards} shards` : "be set so";
+    return showTrial(context, `home ${home} can ${what}`, tried);
+  }
   await confirm(context, trial, options);
-  const view = await client.json("PUT", path, asked, more);
+  const set = await client.json("PUT", path, asked, more);
+  const waits = set.resharding && options.shards !== undefined && options.wait;
+  const view = waits ? { ...(await untilResharded(context, set)), warnings: set.warnings, waitingFor: [] } : set;
   out.result(view, () => {
     out.line(
-      `home ${view.home} has the buckets ${bucketsText(view)}, in ${view.shards} shards with copies ${regionsText(view)}`,
+      reshardingText(view) ??
+        `home ${view.home} has the buckets ${bucketsText(view)}, in ${view.shards} shards with copies ${regionsText(view)}`,
     );
     if (view.waitingFor.length > 0) out.note(`not ready yet: ${view.waitingFor.join(", ")}`);
   });

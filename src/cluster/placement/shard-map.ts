@@ -10,7 +10,8 @@ import {
   homeOf,
   SHARDS_OF_HOME_MAX,
 } from "../../core/metadata/homes.ts";
-import { sorted } from "../../core/metadata/state.ts";
+import { homeNamed } from "../../core/metadata/resharding.ts";
+import { type ControlState, sorted } from "../../core/metadata/state.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { publicHashOf, publicSeedOf } from "./public-hash.ts";
 
@@ -18,6 +19,7 @@ import { publicHashOf, publicSeedOf } from "./public-hash.ts";
 
 /** One replica of the cluster: a shard of a home, or the data that every node holds. */
 export interface Shard {
+  /** The id of a generation of the home (core/metadata/generations.ts). */
   readonly home: string;
   /** Counts from 0 in each home. */
   readonly index: number;
@@ -83,6 +85,13 @@ export function shardNumbered({ homes }: HomeMap, number: number): Shard | undef
   if (number === EVERYWHERE.number) return EVERYWHERE;
   for (const home of homes.values()) if (home.holders[number - home.first]) return shardAt(home, number - home.first);
   return undefined;
+}
+
+/** `eu.7` also names `eu_1.7` once that is the home's only shard 7. */
+export function shardNamed(state: ControlState, name: string): Shard | undefined {
+  const [home = "", ...index] = name.split(".");
+  const [all, alias] = [allShards(state), [homeNamed(state, home)?.home ?? home, ...index].join(".")];
+  return all.find((one) => one.name === name) ?? all.find((one) => one.name === alias);
 }
 
 /** Undefined if the shard's home is not among these: it was removed, or is newer. */

@@ -9,6 +9,8 @@ import { endRuns, found, MEMBER_COMMANDS } from "./member-commands.ts";
 import { changeMove, moveBucket, reportMove } from "./move-commands.ts";
 import { rebalance } from "./rebalance-commands.ts";
 import { REFUSALS, Refusal, refuse, type Slug } from "./refusals.ts";
+import { reportResharding, reshard } from "./reshard-commands.ts";
+import { homeNamed } from "./resharding.ts";
 import { SETTING_COMMANDS } from "./setting-commands.ts";
 import { type ControlState, placeOfPolicy } from "./state.ts";
 import { presentText } from "./texts.ts";
@@ -78,6 +80,8 @@ const HANDLERS: { readonly [K in Exclude<Kind, "init">]: Handler<K> } = {
   "change-move": changeMove,
   "move-report": reportMove,
   rebalance,
+  reshard,
+  "reshard-report": reportResharding,
   ...ACCESS_COMMANDS,
 };
 
@@ -145,7 +149,7 @@ export function versionFor(state: ControlState, command: Command): number {
   if (command.kind === "set-role" && state.featureLevel >= ROLE_VERSIONS_LEVEL && command.ifVersion !== state.version)
     return versionOfRole(state.roles.get(command.role));
   if (command.kind === "set-issuer") return state.issuers.get(command.issuer)?.version ?? 0;
-  if (command.kind === "set-home") return state.homes.get(command.home)?.version ?? 0;
+  if (command.kind === "set-home" || command.kind === "reshard") return homeNamed(state, command.home)?.version ?? 0;
   return state.version;
 }
 

@@ -139,7 +139,11 @@ const stateSchema = z.strictObject({
   homes: z.array(homeSchema).min(1).max(HOMES_MAX).exactOptional(),
   sharding: shardingSchema.exactOptional(),
   pins: z.array(pinSchema).min(1).max(PINS_MAX).exactOptional(),
-  moves: z.array(moveSchema).min(1).max(MOVES_MAX).exactOptional(),
+  moves: z
+    .array(moveSchema)
+    .min(1)
+    .max(2 * MOVES_MAX)
+    .exactOptional(),
   endedMoves: z.array(endedMoveSchema).min(1).max(ENDED_MOVES_MAX).exactOptional(),
   buckets: z.array(bucketSchema).max(MANY_MAX),
   drops: z.array(dropSchema).min(1).max(DROPS_MAX).exactOptional(),

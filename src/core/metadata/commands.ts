@@ -9,10 +9,12 @@ import {
   nodesSchema,
   PUBLIC_HASH_LEVEL,
   READS_BY,
+  RESHARD_LEVEL,
   SHARDS_MAX,
   SHARDS_OF_HOME_MAX,
 } from "./homes.ts";
 import { issuerSchema } from "./issuers.ts";
+import { PINS_AT_ONCE } from "./moves.ts";
 import { causeSchema, orderSchema } from "./rebalancing.ts";
 import { SHRINK_LEVEL } from "./removal-checks.ts";
 import {
@@ -176,6 +178,8 @@ const settings = [
   commandOf("set-key", { key: name, reference: keyReferenceSchema.omit({ key: true }).nullable() }),
 ] as const;
 
+/** For a switch or a retirement: the members that were asked, and the version of the holders that were asked. */
+const checked = z.strictObject({ members: z.array(name).max(MAX.members), tableVersion: count }).nullable();
 const ofHolder = { shard: count, node: name, cause: causeSchema.exactOptional() };
 /** From feature level 3 on. */
 const homes = [
@@ -215,8 +219,20 @@ const homes = [
     attempt: count,
     phaseSince: count,
     step: z.enum(["take", "copy", "close", "reopen", "switch", "end"]),
-    /** For a switch: the members that were asked, and the version of the holders that were asked. */
-    checked: z.strictObject({ members: z.array(name).max(MAX.members), tableVersion: count }).nullable(),
+    checked,
+  }),
+  /** `holders` names the first holders of each new shard, and is empty on the way back. From feature level 4 on, like its reports. */
+  commandOf("reshard", {
+    home: homeName,
+    shards: homeSettingsSchema.shape.shards,
+    holders: z.array(nodesSchema).max(SHARDS_OF_HOME_MAX),
+  }),
+  /** `pin` and `move` are about `buckets`; `close`, `reopen` and `switch` are about the home's prefixes. */
+  commandOf("reshard-report", {
+    since: count,
+    step: z.enum(["pin", "move", "close", "reopen", "switch", "retire"]),
+    buckets: z.array(bucketName).max(PINS_AT_ONCE),
+    checked,
   }),
 ] as const;
 const OF_HOMES: ReadonlySet<string> = new Set(homes.map(({ shape }) => shape.kind.value));
@@ -270,6 +286,7 @@ export function levelNeeded(command: {
 }): number {
   const { kind, request, policy, prefix, settings } = command;
   if (command.publicHash) return PUBLIC_HASH_LEVEL;
+  if (kind === "reshard" || kind === "reshard-report") return RESHARD_LEVEL;
   if (kind === "add-follower" || kind === "remove-follower") return FOLLOWERS_LEVEL;
   if (kind === "set-default-key") return DEFAULT_KEY_LEVEL;
   if (command.fewerCopies) return SHRINK_LEVEL;

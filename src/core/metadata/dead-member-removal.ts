@@ -1,3 +1,4 @@
+import { nameOfHome } from "./generations.ts";
 import { mayLoseQuorumWrites } from "./quorum-overlap.ts";
 import { answers, type Decision, type Situation, silentMs } from "./raft-roles.ts";
 import type { Member } from "./schemas.ts";
@@ -50,7 +51,8 @@ function whyNotToRemove(situation: Situation, { id, role }: Readonly<Member>): s
   const atRisk = sorted(state.homes).find((home) =>
     home.holders.some(({ holds }) => holds.includes(id) && mayLoseQuorumWrites(home, holds.length, answering(holds))),
   );
-  if (atRisk) return `the other holders of home ${atRisk.home} may lack writes that were confirmed at w=quorum`;
+  if (atRisk)
+    return `the other holders of home ${nameOfHome(atRisk.home)} may lack writes that were confirmed at w=quorum`;
   const owners = ownersOf(state);
   const living = owners.filter((owner) => heard.some((one) => one.id === owner)).length;
   const wanted = Math.max(Math.min(COPIES, owners.length), state.placement.minOwners ?? 0);

@@ -1,3 +1,4 @@
+import { nameOfHome } from "./generations.ts";
 import { type HomeMap, homeOf } from "./homes.ts";
 
 // The buckets that gateways reserve, so that a change of homes can't take them from a gateway unnoticed.
@@ -39,6 +40,9 @@ export function gatewayBucketsTaken(before: HomeMap, after: HomeMap): string[] {
 export function gatewayBucketsOutside(homes: HomeMap, bucket: string, home: string | null): string[] {
   const gateway = GATEWAY_BUCKETS.get(bucket);
   return [...GATEWAY_BUCKETS]
-    .filter(([other, its]) => its === gateway && other !== bucket && (homeOf(homes, other)?.home ?? null) !== home)
+    .filter(
+      ([other, its]) =>
+        its === gateway && other !== bucket && nameOfHome(homeOf(homes, other)?.home ?? "") !== (home ?? ""),
+    )
     .map(([other]) => other);
 }

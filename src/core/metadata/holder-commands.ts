@@ -1,5 +1,6 @@
 import { compareText } from "../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
+import { nameOfHome } from "./generations.ts";
 import { type Holders, type Home, isInside, nodesOf, SHARDS_OF_NODE_MAX, shardsByNode } from "./homes.ts";
 import { withNewcomer, withoutAsked, withoutNewcomers } from "./rebalance-commands.ts";
 import { refuse } from "./refusals.ts";
@@ -42,7 +43,10 @@ function stepped(state: ControlState, home: Readonly<Home>, holders: Holders, st
   if (step.step === "come") {
     const member = state.members.get(node) ?? refuse("unknown-node", `${node} is no member, so it can hold no shard`);
     if (!isInside(home, member.region))
-      refuse("outside-home", `${node} is in region ${member.region}, which is no region of home ${home.home}`);
+      refuse(
+        "outside-home",
+        `${node} is in region ${member.region}, which is no region of home ${nameOfHome(home.home)}`,
+      );
     if (holders.awaitsRestore) refuse("wrong-state", `shard ${shard} waits for \`starling restore --shards\``);
     if (holders.holds.includes(node)) refuse("wrong-state", `${node} holds shard ${shard} already`);
   } else if (!holders.holds.includes(node)) refuse("wrong-state", `${node} doesn't hold shard ${shard}`);

@@ -1,5 +1,6 @@
 import { compareText } from "../kernel/bytes.ts";
 import type { CommandOf } from "./commands.ts";
+import { nameOfHome } from "./generations.ts";
 import { withHomes } from "./holder-commands.ts";
 import {
   EVERYWHERE_NAME,
@@ -13,6 +14,7 @@ import {
   SHARDS_MAX,
 } from "./homes.ts";
 import { refuse } from "./refusals.ts";
+import { generationsOf, homeNamed, reshardingOf } from "./resharding.ts";
 import type { BucketKey } from "./schemas.ts";
 import { type ControlState, sorted } from "./state.ts";
 
@@ -20,16 +22,44 @@ import { type ControlState, sorted } from "./state.ts";
 
 export function setHome(state: ControlState, command: CommandOf<"set-home">, version: number): ControlState {
   const { home: name, settings } = command;
-  const old = state.homes.get(name);
-  const homes = new Map(state.homes);
+  const old = homeNamed(state, name);
+  if (reshardingOf(state, name) && (settings === null || String(settings.buckets) !== String(old?.buckets)))
+    refuse("home-reshards", `home ${name} is being resharded: it keeps its buckets until that has ended`);
   if (settings === null) {
-    if (!homes.delete(name)) refuse("no-such-home", `there is no home ${name}: see \`starling home ls\``);
-    mustBeUnnamed(state, name);
-    return remapped(withHomes(state, homes, version), version);
+    if (!old) refuse("no-such-home", `there is no home ${name}: see \`starling home ls\``);
+    mustBeUnnamed(state, old.home);
+    const others = new Map([...state.homes].filter(([id]) => id !== old.home));
+    return remapped(withHomes(state, others, version), version);
   }
   mustBeSound(state, name, settings);
-  const home = old ? changed(old, settings, version) : made(state, command, settings, version);
-  return remapped(withHomes(state, homes.set(name, home), version), version);
+  if (old && (settings.shards !== old.shards || settings.together !== old.together))
+    refuse(
+      "home-fixed",
+      settings.together === old.together
+        ? `the shards of home ${name} can't change without a resharding`
+        : `together of home ${name} can't change, because it says where each key is: make another home, and move the buckets there`,
+    );
+  const homes = old
+    ? withSettings(state, name, settings, version)
+    : new Map(state.homes).set(name, newGeneration(state, command, settings, version));
+  return remapped(withHomes(state, homes, version), version);
+}
+
+/** The homes after a change of this one's settings. Both generations of a home that is resharded change alike. */
+export function withSettings(
+  state: ControlState,
+  name: string,
+  settings: HomeSettings,
+  version: number,
+): ControlState["homes"] {
+  const homes = new Map(state.homes);
+  for (const old of generationsOf(state, name)) {
+    const { buckets } = reshardingOf(state, name) ? old : settings;
+    // A node outside the new regions never makes a folder, so its copy would never end.
+    const holders = old.holders.map(withoutComing(old, settings));
+    homes.set(old.home, { ...old, ...settings, buckets, shards: old.shards, holders, version });
+  }
+  return homes;
 }
 
 export function setRouting(state: ControlState, { reads }: CommandOf<"set-routing">): ControlState {
@@ -40,29 +70,24 @@ export function setRouting(state: ControlState, { reads }: CommandOf<"set-routin
 
 function mustBeUnnamed({ pins, moves }: ControlState, name: string): void {
   const move = sorted(moves).find(({ from, to }) => from === name || to === name);
-  if (move) refuse("home-in-use", `bucket ${move.bucket} moves from ${move.from} to ${move.to}: wait, or cancel that`);
+  if (move)
+    refuse(
+      "home-in-use",
+      `bucket ${move.bucket} moves from ${nameOfHome(move.from)} to ${nameOfHome(move.to)}: wait, or cancel that`,
+    );
   const pin = sorted(pins).find(({ home }) => home === name);
-  if (pin) refuse("home-in-use", `bucket ${pin.bucket} was moved to home ${name}: move it to another home first`);
+  if (pin)
+    refuse("home-in-use", `bucket ${pin.bucket} was moved to home ${nameOfHome(name)}: move it to another home first`);
 }
 
 function mustBeSound(state: ControlState, name: string, { buckets, regions }: HomeSettings): void {
   if (new Set(regions.map(({ region }) => region)).size < regions.length)
     refuse("bad-home", "a region is named twice: name each region once");
   for (const other of sorted(state.homes)) {
-    const same = other.home === name ? undefined : other.buckets.find((prefix) => buckets.includes(prefix));
-    if (same !== undefined) refuse("prefix-taken", `home ${other.home} has the buckets that begin with ${same}`);
+    const same = nameOfHome(other.home) === name ? undefined : other.buckets.find((prefix) => buckets.includes(prefix));
+    if (same !== undefined)
+      refuse("prefix-taken", `home ${nameOfHome(other.home)} has the buckets that begin with ${same}`);
   }
-}
-
-function changed(old: Readonly<Home>, settings: HomeSettings, version: number): Home {
-  if (settings.shards !== old.shards || settings.together !== old.together)
-    refuse(
-      "home-fixed",
-      `shards and together of home ${old.home} can't change, because they say where each key is: make another home, and move the buckets there`,
-    );
-  // A node outside the new regions never makes a folder, so its copy would never end.
-  const holders = old.holders.map(withoutComing(old, settings));
-  return { ...old, ...settings, holders, version };
 }
 
 function withoutComing(old: HomeSettings, settings: HomeSettings): (holders: Holders) => Holders {
@@ -70,7 +95,12 @@ function withoutComing(old: HomeSettings, settings: HomeSettings): (holders: Hol
   return ({ change, ...rest }) => (change && !(isSmaller && change.kind === "coming") ? { ...rest, change } : rest);
 }
 
-function made(state: ControlState, command: CommandOf<"set-home">, settings: HomeSettings, version: number): Home {
+export function newGeneration(
+  state: ControlState,
+  command: Pick<CommandOf<"set-home">, "home" | "holders" | "publicHash">,
+  settings: HomeSettings,
+  version: number,
+): Home {
   const first = (state.sharding?.made ?? 0) + 1;
   const shards = [...state.homes.values()].reduce((sum, home) => sum + home.shards, settings.shards);
   if (state.homes.size >= HOMES_MAX) refuse("table-full", `there are at most ${HOMES_MAX} homes: remove one first`);

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { generationId } from "./generations.ts";
 import type { Pin } from "./moves.ts";
 import { causeSchema, rebalancingFields } from "./rebalancing.ts";
 import { count, MAX, name, text, timeMs } from "./schemas.ts";
@@ -22,6 +23,11 @@ export const HOMES_BYTES_MAX: number = 2 * 2 ** 20;
 
 /** The feature level from which a new home gets the public hash. */
 export const PUBLIC_HASH_LEVEL = 4;
+
+/** The feature level from which a home's number of shards can change. */
+export const RESHARD_LEVEL = 4;
+/** So many retired generations are remembered, for members whose disks go back. */
+export const RETIRED_MAX = 256;
 
 export const homeName = name.refine((value) => value !== EVERYWHERE_NAME, "is the name for buckets without a home");
 
@@ -72,7 +78,8 @@ const holdersSchema = z.strictObject({
 export type Holders = z.infer<typeof holdersSchema>;
 
 export const homeSchema = homeSettingsSchema.extend({
-  home: homeName,
+  /** The id of this generation of the home. `nameOfHome` gives the name for users. */
+  home: generationId.refine((value) => value !== EVERYWHERE_NAME, "is the name for buckets without a home"),
   /** The version in which the settings changed last. */
   version: count,
   /** The number of the home's first shard. The others follow. No number is ever used again. */
@@ -88,6 +95,17 @@ export type Home = z.infer<typeof homeSchema>;
  *  the less busy ones more often. */
 export const READS_BY = ["nearest", "by-load"] as const;
 
+const reshardingSchema = z.strictObject({
+  from: generationId,
+  to: generationId,
+  /** The version in which the resharding began or turned back. Reports about another one count for nothing. */
+  since: count,
+  startedAtMs: timeMs,
+  /** The prefixes are about to switch, so the old generation takes writes only to buckets with a pin. */
+  isClosed: z.literal(true).exactOptional(),
+});
+export type Resharding = z.infer<typeof reshardingSchema>;
+
 /** Facts about all homes. They exist from the first home on. */
 export const shardingSchema = z.strictObject({
   /** The highest number that a shard has got. */
@@ -99,6 +117,15 @@ export const shardingSchema = z.strictObject({
   /** Left out: `nearest`. */
   reads: z.enum(READS_BY).exactOptional(),
   ...rebalancingFields,
+  resharding: reshardingSchema.exactOptional(),
+  /** How many reshardings have begun. */
+  reshardings: count.exactOptional(),
+  /** The last generations that were retired, each by its first shard. */
+  retired: z
+    .array(z.strictObject({ first: count, atMs: timeMs }))
+    .min(1)
+    .max(RETIRED_MAX)
+    .exactOptional(),
 });
 export type Sharding = z.infer<typeof shardingSchema>;
 

@@ -1,9 +1,11 @@
 import type { CommandOf } from "./commands.ts";
 import { mustNotBeDropping } from "./drop-commands.ts";
+import { isWithinHome, nameOfHome } from "./generations.ts";
 import { remapped, withKeysFollowing } from "./home-commands.ts";
 import { EVERYWHERE_NAME, homeOf } from "./homes.ts";
 import { ENDED_MOVES_MAX, type EndedMove, MOVES_MAX, type Move, type Phase, PINS_MAX } from "./moves.ts";
 import { refuse } from "./refusals.ts";
+import { homeNamed, isDestroyed, moveGroup, reshardingOf } from "./resharding.ts";
 import type { ControlState } from "./state.ts";
 
 // Commands that move a bucket to another home. An operator begins a move, and its coordinator takes it from phase to phase.
@@ -12,16 +14,31 @@ type Report = CommandOf<"move-report">;
 
 export function moveBucket(state: ControlState, command: CommandOf<"move-bucket">, since: number): ControlState {
   const { bucket, to } = command;
-  const from = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
+  mustBeAtRest(state, bucket);
+  const home = homeNamed(state, to);
+  if (to !== EVERYWHERE_NAME && !home) refuse("no-such-home", `there is no home ${to}: see \`starling home ls\``);
+  const from = nameOfHome(homeOf(state, bucket)?.home ?? EVERYWHERE_NAME);
+  if (to === from) refuse("same-home", `bucket ${bucket} lives in ${to} already`);
+  return beginMove(state, bucket, home?.home ?? to, command.atMs, since);
+}
+
+function mustBeAtRest(state: ControlState, bucket: string): void {
   mustNotBeDropping(state, bucket);
   const running = state.moves.get(bucket);
-  if (running) refuse("bucket-moves", `bucket ${bucket} moves to ${running.to} already: wait, or cancel that`);
-  if (to !== EVERYWHERE_NAME && !state.homes.has(to))
-    refuse("no-such-home", `there is no home ${to}: see \`starling home ls\``);
-  if (to === from) refuse("same-home", `bucket ${bucket} lives in ${to} already`);
-  if (state.bucketKeys.get(bucket)?.wrapped === null)
+  if (!running) return;
+  if (isWithinHome(running))
+    refuse("bucket-moves", `bucket ${bucket} moves to other shards of its home just now: wait`);
+  refuse("bucket-moves", `bucket ${bucket} moves to ${nameOfHome(running.to)} already: wait, or cancel that`);
+}
+
+/** @param to a generation of a home, or `everywhere` */
+export function beginMove(state: ControlState, bucket: string, to: string, atMs: number, since: number): ControlState {
+  const from = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
+  mustBeAtRest(state, bucket);
+  if (isDestroyed(state, bucket))
     refuse("key-destroyed", `the key of bucket ${bucket} was destroyed, so nothing of the bucket can move`);
-  if (state.moves.size >= MOVES_MAX) refuse("table-full", `at most ${MOVES_MAX} buckets move at once: wait for one`);
+  const alike = [...state.moves.values()].filter((move) => isWithinHome(move) === isWithinHome({ from, to }));
+  if (alike.length >= MOVES_MAX) refuse("table-full", `at most ${MOVES_MAX} buckets move at once: wait for one`);
   if (!state.pins.has(bucket) && state.pins.size >= PINS_MAX)
     refuse("table-full", `at most ${PINS_MAX} buckets live in another home than their prefix says: move one back`);
   const move: Move = {
@@ -29,7 +46,7 @@ export function moveBucket(state: ControlState, command: CommandOf<"move-bucket"
     from,
     to,
     since,
-    startedAtMs: command.atMs,
+    startedAtMs: atMs,
     phase: "preparing",
     phaseSince: since,
     coordinator: null,
@@ -45,12 +62,24 @@ export function changeMove(state: ControlState, command: CommandOf<"change-move"
   const move = state.moves.get(bucket) ?? refuse("no-such-move", `bucket ${bucket} doesn't move now`);
   if (step !== "cancel") {
     const isPaused = step === "pause";
-    return move.isPaused === isPaused ? state : withMove(state, { ...reopened(move, version), isPaused });
+    return move.isPaused === isPaused ? state : reopened(state, { ...move, isPaused }, version);
   }
+  if (isWithinHome(move) && !isDestroyed(state, bucket))
+    refuse(
+      "home-reshards",
+      `bucket ${bucket} moves because home ${nameOfHome(move.to)} is resharded: to go back, give the home its old number of shards`,
+    );
   if (move.phase === "clearing")
-    refuse("wrong-state", `bucket ${bucket} lives in ${move.to} already: when the move has ended, move it back`);
-  if (move.phase === "preparing") return ended(state, move, "cancelled", command.atMs);
-  if (move.phase === "cancelling" && !move.isPaused) return state;
+    refuse(
+      "wrong-state",
+      `bucket ${bucket} lives in ${nameOfHome(move.to)} already: when the move has ended, move it back`,
+    );
+  return move.phase === "cancelling" && !move.isPaused ? state : cancelMove(state, move, command.atMs, version);
+}
+
+export function cancelMove(before: ControlState, move: Readonly<Move>, atMs: number, version: number): ControlState {
+  const state = reopened(before, move, version);
+  if (move.phase === "preparing") return ended(state, move, "cancelled", atMs);
   return withMove(state, { ...inPhase(move, "cancelling", version), isPaused: false });
 }
 
@@ -68,20 +97,36 @@ export function reportMove(state: ControlState, command: Report, version: number
   const move = state.moves.get(bucket) ?? refuse("no-such-move", `bucket ${bucket} doesn't move now`);
   if (command.attempt !== move.attempt || command.phaseSince !== move.phaseSince)
     refuse("wrong-state", `the move of bucket ${bucket} has gone on since this report was made`);
-  if (step === "take") return withMove(state, { ...reopened(move, version), coordinator: member, attempt: version });
+  if (step === "take") return reopened(state, { ...move, coordinator: member, attempt: version }, version);
   if (!TAKEN_IN[step].includes(move.phase) || move.isPaused)
     refuse("wrong-state", `the move of bucket ${bucket} is ${move.isPaused ? "paused" : move.phase}`);
   if (step === "end") return ended(state, move, move.phase === "clearing" ? "done" : "cancelled", command.atMs);
-  if (step === "switch") return switched(state, move, command, version);
-  return withMove(state, inPhase(move, step === "close" ? "closing" : "copying", version));
+  if (step === "copy") return withMove(state, inPhase(move, "copying", version));
+  if (step === "reopen") return reopened(state, move, version);
+  if (step === "switch") mustBeChecked(state, command.checked);
+  const others = othersOfGroup(state, move);
+  if (!others.every(({ isReady }) => isReady))
+    return move.isReady ? state : withMove(state, { ...move, isReady: true });
+  const group = [move, ...others];
+  if (step === "close") return group.map((one) => inPhase(one, "closing", version)).reduce(withMove, state);
+  // The others have checked the rules earlier in this closing.
+  if (others.length > 0 && (state.sharding?.version ?? 0) > move.phaseSince)
+    refuse("wrong-state", "holders have changed while the buckets were closed");
+  const switched = (next: ControlState, one: Move): ControlState =>
+    withMove(pinned(next, one.bucket, one.to), inPhase(one, "clearing", version));
+  return remapped(group.reduce(switched, state), version);
 }
 
 /** The coordinator has checked the rules with the members and holders that it knew. Any other node may have writes, or lack some. */
-function switched(state: ControlState, move: Readonly<Move>, { checked }: Report, version: number): ControlState {
+export function mustBeChecked(state: ControlState, checked: Report["checked"]): void {
   const isSame = [...state.members.keys()].every((id) => checked?.members.includes(id));
   if (!isSame || checked?.tableVersion !== state.sharding?.version)
-    refuse("wrong-state", "members or holders have changed while the bucket was closed");
-  return remapped(withMove(pinned(state, move.bucket, move.to), inPhase(move, "clearing", version)), version);
+    refuse("wrong-state", "members or holders have changed since the members were asked");
+}
+
+function othersOfGroup(state: ControlState, { bucket }: Readonly<Move>): Readonly<Move>[] {
+  const group = moveGroup(state);
+  return group.some((one) => one.bucket === bucket) ? group.filter((one) => one.bucket !== bucket) : [];
 }
 
 function ended(
@@ -92,17 +137,22 @@ function ended(
 ): ControlState {
   const [moves, pins] = [new Map(state.moves), new Map(state.pins)];
   moves.delete(bucket);
-  // A pin that says what the prefixes say would only hide a later prefix.
-  if (homeOf({ homes: state.homes }, bucket) === homeOf(state, bucket)) pins.delete(bucket);
+  // A pin that says what the prefixes say would only hide a later prefix. But a resharding keeps its pins to its end: they tell a
+  // restore which copies in the old shards are stale.
+  const home = homeOf(state, bucket);
+  if (homeOf({ homes: state.homes }, bucket) === home && !(home && reshardingOf(state, home.home))) pins.delete(bucket);
   const last: EndedMove = { bucket, from, to, since, startedAtMs, outcome, endedAtMs };
   return { ...state, moves, pins, endedMoves: [...(state.endedMoves ?? []), last].slice(-ENDED_MOVES_MAX) };
 }
 
-function reopened(move: Readonly<Move>, version: number): Move {
-  return move.phase === "closing" ? inPhase(move, "copying", version) : move;
+/** The state with this move, in which no move of its group is closed or ready. */
+function reopened(state: ControlState, move: Readonly<Move>, version: number): ControlState {
+  const open = (one: Readonly<Move>): Move =>
+    one.phase === "closing" ? inPhase(one, "copying", version) : inPhase(one, one.phase, one.phaseSince);
+  return [move, ...othersOfGroup(state, move)].map(open).reduce(withMove, state);
 }
 
-function inPhase(move: Readonly<Move>, phase: Phase, phaseSince: number): Move {
+function inPhase({ isReady: _, ...move }: Readonly<Move>, phase: Phase, phaseSince: number): Move {
   return { ...move, phase, phaseSince };
 }
 

@@ -1,17 +1,21 @@
 import { z } from "zod";
+import { generationId } from "./generations.ts";
 import { bucketName, count, name, timeMs } from "./schemas.ts";
 
 // Buckets that move to another home, or have moved. From feature level 3 on.
 
+/** Operators may run so many moves, and a resharding as many more. */
 export const MOVES_MAX = 8;
 /** So many moves are remembered after their end, for those who ask how they ended. */
 export const ENDED_MOVES_MAX = 32;
 export const PINS_MAX = 4_096;
+/** So many pins fit in one command. */
+export const PINS_AT_ONCE = 1_024;
 /** Room in the state for all pins and moves at their limits. */
 export const MOVES_BYTES_MAX: number = 2 ** 20;
 
 /** The home of one bucket by its exact name, whatever the prefixes of homes say. `home` may be `everywhere`. */
-export const pinSchema = z.strictObject({ bucket: bucketName, home: name });
+export const pinSchema = z.strictObject({ bucket: bucketName, home: generationId });
 export type Pin = z.infer<typeof pinSchema>;
 
 /** `preparing`: the new home gets ready. `copying`: clients still use the old home. `closing`: they read there, and nobody writes.
@@ -22,9 +26,9 @@ export type Phase = (typeof PHASES)[number];
 
 const begun = {
   bucket: bucketName,
-  from: name,
-  to: name,
-  /** The version in which the move began. It tells this move from any other. */
+  from: generationId,
+  to: generationId,
+  /** The version in which the move began. It tells this move from any other of its bucket. */
   since: count,
   startedAtMs: timeMs,
 };
@@ -39,6 +43,8 @@ export const moveSchema = z.strictObject({
   /** The version in which the coordinator took the work. Writes and reports of an earlier attempt count for nothing. */
   attempt: count,
   isPaused: z.boolean(),
+  /** A move of a resharding has done its part for the closing or the switch, and waits for its group. */
+  isReady: z.literal(true).exactOptional(),
 });
 export type Move = z.infer<typeof moveSchema>;
 

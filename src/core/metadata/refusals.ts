@@ -57,6 +57,7 @@ export const REFUSALS = {
   "prefix-taken": 409,
   "outside-home": 409,
   "holds-shards": 409,
+  "home-reshards": 409,
   "home-in-use": 409,
   "no-such-move": 404,
   "bucket-moves": 409,

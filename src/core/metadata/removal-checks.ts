@@ -1,3 +1,4 @@
+import { nameOfHome } from "./generations.ts";
 import { shardsByNode } from "./homes.ts";
 import { answers, type GroupView } from "./raft-roles.ts";
 import type { Slug } from "./refusals.ts";
@@ -74,7 +75,7 @@ function tooFewHolders(state: ControlState, id: string): Obstacle | null {
     const wanted = copies === "all" ? 1 : copies;
     if (left >= wanted) continue;
     const message =
-      `without ${id} region ${region} would have ${left} of the ${wanted} nodes that home ${home} needs there: ` +
+      `without ${id} region ${region} would have ${left} of the ${wanted} nodes that home ${nameOfHome(home)} needs there: ` +
       "let another node join there first, or change the home's regions";
     return { slug: "too-few-copies", message };
   }

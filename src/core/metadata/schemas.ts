@@ -4,6 +4,7 @@ import { POLICIES, POLICY_NAMES, type PolicyName } from "../conflicts/policy-nam
 import { isWellFormed } from "../kernel/bytes.ts";
 import { splitHostPort } from "../kernel/host-port.ts";
 import { NAME } from "../kernel/ids.ts";
+import { generationId } from "./generations.ts";
 import { isPattern, KEY_VERBS, PATTERN_CHARS_MAX } from "./key-patterns.ts";
 
 // Schemas for the fields of commands and of the state. Every text has a maximum length, so that the state has one too. The HTTP
@@ -312,7 +313,7 @@ export const bucketKeySchema = z.strictObject({
     .regex(/^[A-Za-z0-9+/]{80}$/, "must be 60 bytes of base64")
     .nullable(),
   /** The homes in which the bucket has lived since it got the key. Absent: only everywhere. From feature level 3 on. */
-  homes: z.array(name).min(1).max(64).exactOptional(),
+  homes: z.array(generationId).min(1).max(64).exactOptional(),
 });
 export type BucketKey = z.infer<typeof bucketKeySchema>;
 

@@ -196,7 +196,13 @@ export function validateHomes(state: ControlState): ControlState {
   return state;
 }
 
-function whyHomesUnsound({ homes, members }: Pick<ControlState, "homes" | "members">): string | null {
+function whyHomesUnsound({
+  homes,
+  members,
+  sharding,
+}: Pick<ControlState, "homes" | "members" | "sharding">): string | null {
+  const { from, to } = sharding?.resharding ?? {};
+  if (from && to && !(homes.has(from) && homes.has(to))) return `the resharding from ${from} to ${to} lacks a home`;
   let next = 1;
   for (const { home, first, shards, holders } of sorted(homes).sort((a, b) => a.first - b.first)) {
     if (holders.length !== shards) return `home ${home} has ${shards} shards, and holders for ${holders.length}`;

@@ -6,7 +6,8 @@ import { compareText } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Result } from "../../../core/metadata/apply.ts";
 import { gatewayBucketsTaken } from "../../../core/metadata/gateway-buckets.ts";
-import { withKeysFollowing } from "../../../core/metadata/home-commands.ts";
+import { nameOfHome } from "../../../core/metadata/generations.ts";
+import { withKeysFollowing, withSettings } from "../../../core/metadata/home-commands.ts";
 import {
   copiesSchema,
   EVERYWHERE_NAME,
@@ -19,6 +20,7 @@ import {
   PUBLIC_HASH_LEVEL,
   SHARDS_USUAL,
 } from "../../../core/metadata/homes.ts";
+import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/values/validate.ts";
@@ -37,6 +39,7 @@ import {
 import { mustHaveKeysFor } from "../security/bucket-keys.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
 import { homeIn, homeView } from "./homes.ts";
+import { checkedResharding } from "./resharding.ts";
 
 // The handlers that make, change and remove homes.
 
@@ -65,21 +68,28 @@ export async function putHome(api: Api, call: HttpRequest, id: string): Promise<
   const asked = requestIn(api, await readSmallJson(call, REQUEST_BYTES));
   needsLevel(stateOf(api), 3, "homes");
   const state = await api.plane.read(timeoutOf(call));
-  const settings = settingsOf(asked, state.homes.get(home));
-  const warningsBy = (census: Census): string[] =>
-    sharedBackupWarnings(state, settings, (node) => census.get(node)?.backupTo);
+  const old = homeNamed(state, home);
+  const settings = settingsOf(asked, old);
+  const isResharding = old !== undefined && settings.shards !== old.shards && settings.together === old.together;
+  const change = isResharding
+    ? { ...(await checkedResharding(api, call, state, old, settings)), next: state }
+    : { ...(await checked(api, call, state, home, settings)), warnings: [] };
+  const warningsBy = (census: Census): string[] => [
+    ...change.warnings,
+    ...sharedBackupWarnings(state, settings, (node) => census.get(node)?.backupTo),
+  ];
   if (dryRun) {
-    const { next } = await checked(api, call, state, home, settings);
-    const warnings = warningsBy(await censusOf(api, state, 0));
-    return jsonResponse(api, call, { dryRun, home, regionChanges: regionChangesOfHomes(state, next), warnings });
+    const [regionChanges, census] = [regionChangesOfHomes(state, change.next), await censusOf(api, state, 0)];
+    const fromShards = isResharding ? old.shards : undefined;
+    return jsonResponse(api, call, { dryRun, home, fromShards, regionChanges, warnings: warningsBy(census) });
   }
-  const version = await setHome(api, call, state, home, settings);
+  const version = await agree(api, call, change.ask, old?.version ?? 0);
   const members = await censusOf(api, stateOf(api), timeoutOf(call));
   const waitingFor = [...members].flatMap(([node, told]) =>
     told && told.version >= version && told.isReady ? [] : [node],
   );
   const now = stateOf(api);
-  const view = { ...homeView(api, now, homeIn(now, home)), waitingFor, warnings: warningsBy(members) };
+  const view = { ...(await homeView(api, now, homeIn(now, home))), waitingFor, warnings: warningsBy(members) };
   return jsonResponse(api, call, view, { headers: { etag: versionTag(version) } });
 }
 
@@ -117,18 +127,6 @@ function settingsOf(
   return check(homeSettingsSchema, { buckets, shards, outside, together, ...rest, regions: listed }, "bad-home");
 }
 
-/** @returns the version that the change has made */
-async function setHome(
-  api: Api,
-  call: HttpRequest,
-  state: ControlState,
-  home: string,
-  settings: HomeSettings,
-): Promise<number> {
-  const { ask } = await checked(api, call, state, home, settings);
-  return agree(api, call, ask, state.homes.get(home)?.version ?? 0);
-}
-
 /** Throws all refusals of a change. Returns its command, and the homes after it. */
 async function checked(
   api: Api,
@@ -137,7 +135,7 @@ async function checked(
   home: string,
   settings: HomeSettings,
 ): Promise<{ readonly ask: ProposedChange; readonly next: HomeMap }> {
-  const old = state.homes.get(home);
+  const old = homeNamed(state, home);
   mustHaveNodes(state, settings, old);
   // In a home of one shard, any keys may share a transaction. So clients must not spread them over the holders.
   const isPublic = !old && settings.shards > 1 && state.featureLevel >= PUBLIC_HASH_LEVEL;
@@ -149,8 +147,10 @@ async function checked(
     ...(isPublic && { publicHash: true }),
   };
   mustBeTaken(api.plane.preview(wishOf(api, call, ask, old?.version ?? 0)));
-  const after = { first: 0, holders: [], version: 0, ...old, home, ...settings };
-  const next = { ...state, homes: new Map(state.homes).set(home, after) };
+  const homes = old
+    ? withSettings(state, home, settings, old.version)
+    : new Map(state.homes).set(home, { first: 0, holders: [], version: 0, home, ...settings });
+  const next = { ...state, homes };
   for (const bucket of gatewayBucketsTaken(state, next)) await mustBeFreeOfGateways(api, bucket, OTHER_PREFIX);
   if (String(settings.buckets) !== String(old?.buckets ?? []))
     await mustStayWhereTheyAre(api, await bucketsOfAll(api, state), state, next);
@@ -196,7 +196,7 @@ async function bucketsOfAll(api: Api, state: ControlState): Promise<Buckets> {
 
 /** A change of prefixes moves no data. So records would stay where no request looks for them. */
 async function mustStayWhereTheyAre(api: Api, found: Buckets, before: HomeMap, after: HomeMap): Promise<void> {
-  const nameIn = (map: HomeMap, bucket: string): string => homeOf(map, bucket)?.home ?? EVERYWHERE_NAME;
+  const nameIn = (map: HomeMap, bucket: string): string => nameOfHome(homeOf(map, bucket)?.home ?? EVERYWHERE_NAME);
   const all = [...new Set(found.map(({ bucket }) => bucket))].sort();
   const taken = all.filter((bucket) => nameIn(before, bucket) !== nameIn(after, bucket));
   const [first] = taken;
@@ -218,15 +218,15 @@ export async function deleteHome(api: Api, call: HttpRequest, id: string): Promi
   if (other) return other;
   const state = await api.plane.read(timeoutOf(call));
   const old = homeIn(state, id);
-  const ask: ProposedChange = { kind: "set-home", home: old.home, settings: null, holders: [] };
+  const ask: ProposedChange = { kind: "set-home", home: id, settings: null, holders: [] };
   mustBeTaken(api.plane.preview(wishOf(api, call, ask)));
   mustBeEmpty(await bucketsOfAll(api, state), old);
-  const withoutBuckets = settingsOf({ buckets: [] }, old);
+  const withoutBuckets = await checked(api, call, state, id, settingsOf({ buckets: [] }, old));
   if (dryRun) {
-    const regionChanges = regionChangesOfHomes(state, (await checked(api, call, state, old.home, withoutBuckets)).next);
-    return jsonResponse(api, call, { dryRun, home: old.home, regionChanges, warnings: [] });
+    const regionChanges = regionChangesOfHomes(state, withoutBuckets.next);
+    return jsonResponse(api, call, { dryRun, home: id, regionChanges, warnings: [] });
   }
-  const closed = await setHome(api, call, state, old.home, withoutBuckets);
+  const closed = await agree(api, call, withoutBuckets.ask, old.version);
   mustBeEmpty(await bucketsOfAll(api, stateOf(api)), old);
   const wish = { ...wishOf(api, call, ask), ifVersion: closed };
   const version = mustBeTaken(await api.plane.propose(wish, timeoutOf(call)));
@@ -242,6 +242,6 @@ function mustBeTaken(result: Result): number {
 function mustBeEmpty(found: Buckets, { home }: Readonly<Home>): void {
   const left = [...new Set(found.filter((one) => one.home === home).map(({ bucket }) => bucket))].sort();
   if (left.length === 0) return;
-  const message = `home ${home} has records in ${left.slice(0, 5).join(", ")}: drop these buckets or move them first`;
+  const message = `home ${nameOfHome(home)} has records in ${left.slice(0, 5).join(", ")}: drop these buckets or move them first`;
   throw new ProblemError("bucket-has-records", message, { status: 409, members: { buckets: left.slice(0, 100) } });
 }

@@ -1,6 +1,8 @@
 import { type ShardHealth, shardHealthOf } from "../../../cluster/placement/load/shard-health.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { type Home, homeName } from "../../../core/metadata/homes.ts";
+import { nameOfHome, namesOfHomes } from "../../../core/metadata/generations.ts";
+import { type Home, homeName, homeOf } from "../../../core/metadata/homes.ts";
+import { generationsOf, homeNamed, reshardingOf } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
@@ -8,40 +10,47 @@ import { adviceAt, reportsAt } from "../../health/shards.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf, versionTag } from "../handler/control.ts";
+import { reshardingView } from "./resharding.ts";
 
 // The handlers that show homes, with the holders of their shards.
 
 /** `GET /cluster/homes`: who holds what. Sizes and digests are what the holders reported last, some seconds ago. */
-export function listHomes(api: Api, call: HttpRequest): Response {
+export async function listHomes(api: Api, call: HttpRequest): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
-  const homes = sorted(state.homes).map((home) => homeView(api, state, home));
+  const names = namesOfHomes(state.homes.keys()).sort();
+  const homes = await Promise.all(names.map((name) => homeView(api, state, homeIn(state, name))));
   return jsonResponse(api, call, { version: state.version, homes, advice: adviceAt(api) });
 }
 
 /** `GET /cluster/homes/{name}` */
-export function getHome(api: Api, call: HttpRequest, id: string): Response {
+export async function getHome(api: Api, call: HttpRequest, id: string): Promise<Response> {
   checkParameters(parseQuery(call.search), []);
   const state = stateOf(api);
   const home = homeIn(state, id);
-  const view = { ...homeView(api, state, home), advice: adviceAt(api, home.home) };
+  const view = { ...(await homeView(api, state, home)), advice: adviceAt(api, id) };
   return jsonResponse(api, call, view, { headers: { etag: versionTag(home.version) } });
 }
 
 /** Throws `bad-home`, `no-such-home`. */
-export function homeIn({ homes }: ControlState, id: string): Readonly<Home> {
-  const home = homes.get(check(homeName, id, "bad-home"));
+export function homeIn(state: ControlState, id: string): Readonly<Home> {
+  const home = homeNamed(state, check(homeName, id, "bad-home"));
   if (!home)
     throw new ProblemError("no-such-home", `there is no home ${id}: see \`starling home ls\``, { status: 404 });
   return home;
 }
 
-export function homeView(api: Api, state: ControlState, home: Readonly<Home>): { readonly [name: string]: View } {
+export async function homeView(
+  api: Api,
+  state: ControlState,
+  home: Readonly<Home>,
+): Promise<{ readonly [name: string]: View | undefined }> {
   const { buckets, shards, outside, together, version } = home;
-  const standings = shardHealthOf(state, home, reportsAt(api));
+  const name = nameOfHome(home.home);
+  const standings = generationsOf(state, name).flatMap((one) => shardHealthOf(state, one, reportsAt(api)));
   const sum = (of: "bytes" | "records" | "conflicts"): number => standings.reduce((all, one) => all + one[of], 0);
   return {
-    home: home.home,
+    home: name,
     version,
     buckets,
     shards,
@@ -49,12 +58,20 @@ export function homeView(api: Api, state: ControlState, home: Readonly<Home>): {
     together,
     publicHash: home.publicHash ?? false,
     regions: new Map(home.regions.map(({ region, copies }) => [region, copies])),
-    moved: sorted(state.pins).flatMap((pin) => (pin.home === home.home ? [pin.bucket] : [])),
+    moved: movedTo(state, name),
+    resharding: await reshardingView(api, state, name),
     bytes: sum("bytes"),
     records: sum("records"),
     conflicts: sum("conflicts"),
     holders: standings.map((standing) => shardView(api, standing)),
   };
+}
+
+/** A resharding pins all buckets of its home, also those that nobody has moved there. */
+function movedTo(state: ControlState, name: string): string[] {
+  const pinned = sorted(state.pins).flatMap(({ bucket, home }) => (nameOfHome(home) === name ? [bucket] : []));
+  if (!reshardingOf(state, name)) return pinned;
+  return pinned.filter((bucket) => nameOfHome(homeOf({ homes: state.homes }, bucket)?.home ?? "") !== name);
 }
 
 function shardView(api: Api, { shard, holders, ready, wanted, isSame, bytes, records }: ShardHealth): View {

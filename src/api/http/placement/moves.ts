@@ -2,8 +2,10 @@ import { z } from "@hono/zod-openapi";
 import { regionChangesOfMove } from "../../../cluster/placement/balancer/residency.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { GATEWAY_BUCKETS, gatewayBucketsOutside } from "../../../core/metadata/gateway-buckets.ts";
+import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { EVERYWHERE_NAME, homeOf, isInside } from "../../../core/metadata/homes.ts";
 import type { EndedMove, Move } from "../../../core/metadata/moves.ts";
+import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
 import { keptOf } from "../../../db/ranges/drops.ts";
@@ -98,7 +100,7 @@ async function startMove(api: Api, call: HttpRequest, named: string): Promise<Re
   if (left.length > 0)
     warnings.push(`${GATEWAY_BUCKETS.get(bucket)?.name} also keeps data in ${left.join(", ")}: move these, too`);
   // A node without the wrapping key stops when it is given the bucket's key, so this is found out first.
-  const home = state.homes.get(to);
+  const home = homeNamed(state, to);
   const mayHold = sorted(state.members).filter(({ region }) => !home || isInside(home, region));
   if (key)
     await api.bucketKeys.mustOpen(
@@ -108,8 +110,17 @@ async function startMove(api: Api, call: HttpRequest, named: string): Promise<Re
   if (dryRun) {
     const from = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
     const { records = null, unreachable = [] } = (await api.placement?.moves.survey(state, bucket, from)) ?? {};
-    const regionChanges = regionChangesOfMove(state, bucket, to);
-    return jsonResponse(api, call, { dryRun, bucket, from, to, records, unreachable, regionChanges, warnings });
+    const regionChanges = regionChangesOfMove(state, bucket, home?.home ?? to);
+    return jsonResponse(api, call, {
+      dryRun,
+      bucket,
+      from: nameOfHome(from),
+      to,
+      records,
+      unreachable,
+      regionChanges,
+      warnings,
+    });
   }
   await agree(api, call, ask);
   const headers = { location: PATH.replace("{bucket}", bucket) };
@@ -180,7 +191,10 @@ async function viewOfBucket(api: Api, bucket: string): Promise<View> {
 }
 
 function begunView({ since, bucket, from, to, startedAtMs }: Move | EndedMove): Record<string, View> {
-  return { id: `move-${since}`, kind: "move", bucket, from, to, started: rfc3339(startedAtMs) };
+  const begun = { kind: "move", bucket, started: rfc3339(startedAtMs) };
+  // A resharding begins several moves in one version, and only the generations tell their direction.
+  if (isWithinHome({ from, to })) return { id: `move-${since}-${bucket}`, ...begun, from, to };
+  return { id: `move-${since}`, ...begun, from: nameOfHome(from), to: nameOfHome(to) };
 }
 
 async function runningView(api: Api, move: Move): Promise<View> {

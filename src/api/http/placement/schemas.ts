@@ -28,6 +28,17 @@ const ofHome = {
   records: count,
   conflicts: count,
   moved: z.array(z.string()).openapi({ description: "Buckets that were moved here, whatever their names begin with." }),
+  resharding: z
+    .object({
+      fromShards: count,
+      started: z.string(),
+      progress: z.object({ done: count, total: count, unit: z.literal("buckets") }),
+      waitsFor: z.string().nullable(),
+    })
+    .optional()
+    .openapi({
+      description: "Only until the home has reached `shards`. Holders and figures then cover the old shards, too.",
+    }),
   holders: z.array(shard),
 };
 export const home = z.object({ ...ofHome, advice: z.array(z.string()).optional() }).openapi("Home");
@@ -38,7 +49,13 @@ export const regionChanges = z.array(z.string()).openapi({
 });
 export const warnings = z.array(z.string()).openapi({ description: "What may keep the change from its purpose." });
 export const homeTrial = z
-  .object({ dryRun: z.literal(true), home: z.string(), regionChanges, warnings })
+  .object({
+    dryRun: z.literal(true),
+    home: z.string(),
+    fromShards: count.optional().openapi({ description: "Only if the change would reshard the home." }),
+    regionChanges,
+    warnings,
+  })
   .openapi("HomeTrial");
 export const homeSet = z
   .object({

@@ -1,3 +1,4 @@
+import { nameOfHome } from "../../../core/metadata/generations.ts";
 import type { Home } from "../../../core/metadata/homes.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
@@ -28,7 +29,8 @@ type Wish = Home["regions"][number];
 /** Empty if every home has the nodes that it needs. */
 export function adviceFor(state: ControlState, reports: NodeReports): Advice[] {
   const members = sorted(state.members).filter(staysMember);
-  return sorted(state.homes).flatMap(({ home, regions }) =>
+  const homes = new Map(sorted(state.homes).map(({ home, regions }) => [nameOfHome(home), regions]));
+  return [...homes].flatMap(([home, regions]) =>
     regions.flatMap((wish) => {
       const nodes = members.filter(({ region }) => region === wish.region);
       const found = [...tooFew(home, wish, nodes), ...tooFull(home, wish, nodes, reports)];

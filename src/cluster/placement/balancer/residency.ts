@@ -1,3 +1,4 @@
+import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { type HomeMap, type HomeSettings, homeOf, isInside } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 
@@ -30,7 +31,7 @@ export function regionChangesOfMove(map: HomeMap, bucket: string, to: string): s
 export function regionChangesOfHomes({ homes: before }: HomeMap, { homes: after }: HomeMap): string[] {
   const ofHomes = [...before.values()].flatMap((old) => {
     const change = changeOf(old, after.get(old.home) ?? old);
-    return change === null ? [] : [`the records of home ${old.home} ${change}`];
+    return change === null ? [] : [`the records of home ${nameOfHome(old.home)} ${change}`];
   });
   const prefixes = new Set([...before.values(), ...after.values()].flatMap(({ buckets }) => buckets));
   const ofPrefixes = [...prefixes].sort().flatMap((prefix) => {
@@ -38,7 +39,7 @@ export function regionChangesOfHomes({ homes: before }: HomeMap, { homes: after 
     const change = from?.home === to?.home ? null : changeOf(from, to);
     return change === null ? [] : [`later writes to buckets that begin with ${prefix} ${change}`];
   });
-  return [...ofHomes, ...ofPrefixes];
+  return [...new Set(ofHomes), ...ofPrefixes];
 }
 
 /** Warns of each place for backups that nodes inside and outside the home's regions have in common.

@@ -42,7 +42,7 @@ export class AttemptOver extends Error {
 type Report = Extract<CommandRequest, { kind: "move-report" }>;
 
 /** Proposes a step of a move. Rejects with Unavailable if it isn't known to be agreed. */
-export async function report(
+export function report(
   { plane, self }: Pick<MigrationContext, "plane" | "self">,
   { bucket, attempt, phaseSince }: Move,
   step: Report["step"],
@@ -50,6 +50,11 @@ export async function report(
 ): Promise<number> {
   const said = { by: self, reason: null, ifVersion: null };
   const wish: Report = { kind: "move-report", bucket, member: self, attempt, phaseSince, step, checked, ...said };
+  return agreeOn({ plane }, wish);
+}
+
+/** Resolves with the state's version after the command. Rejects with Unavailable if it isn't known to be agreed. */
+export async function agreeOn({ plane }: Pick<MigrationContext, "plane">, wish: CommandRequest): Promise<number> {
   const result = await plane.propose(wish, AGREE_TIMEOUT_MS).catch((error: unknown) => {
     if (!isTransient(error) && !(error instanceof OutcomeUnknown)) throw error;
     throw new Unavailable("move-waits", `the cluster can't agree now: ${error.message}`);

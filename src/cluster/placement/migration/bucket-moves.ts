@@ -1,6 +1,7 @@
 import type { NodeId } from "../../../core/kernel/ids.ts";
+import type { Resharding } from "../../../core/metadata/homes.ts";
 import type { Move } from "../../../core/metadata/moves.ts";
-import type { ControlState } from "../../../core/metadata/state.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import type { Replica } from "../../../replica/replica.ts";
@@ -9,6 +10,8 @@ import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { ControlPlane } from "../../control-plane/control-plane.ts";
 import { PeriodicTask } from "../../control-plane/periodic-task.ts";
+import { Resharder } from "../resharding/resharder.ts";
+import { bucketsHere } from "../resharding/survey.ts";
 import type { ClientLinks } from "../rpc/client-links.ts";
 import type { Shards } from "../shards/shards.ts";
 import { Attempt, askAny, type MigrationContext, report } from "./attempt.ts";
@@ -58,6 +61,7 @@ export class BucketMoves {
   readonly #o: BucketMovesOptions;
   readonly #tools: MigrationContext;
   readonly replicas: Replicas;
+  readonly resharder: Resharder;
   readonly #strays: StrayRecords;
   readonly #looks: PeriodicTask;
   readonly #strayLooks: PeriodicTask;
@@ -83,6 +87,8 @@ export class BucketMoves {
       strays: (ask) => chunkTransfer.withChunksOf(ask, () => ofRecords.strays(ask)),
       chunk: (ask) => chunkTransfer.chunk(ask),
       "chunks-held": (ask) => chunkTransfer.mustHoldAll(ask),
+      buckets: (ask) => bucketsHere(this.replicas, options.shards, ask),
+      resharding: async () => this.resharder.waitsHere,
     };
     this.#tools = {
       env,
@@ -96,6 +102,8 @@ export class BucketMoves {
     for (const here of this.replicas.all) chunkTransfer.connect(here);
     options.shards.onOpen((held) => chunkTransfer.connect(held));
     this.#strays = new StrayRecords(this.#tools, this.replicas);
+    options.shards.salvage = (held) => this.#strays.carryLate(held);
+    this.resharder = new Resharder({ ...this.#tools, plane }, (error) => this.#fail(error));
     this.#looks = new PeriodicTask(env, async () => this.#look());
     this.#strayLooks = new PeriodicTask(env, async () => {
       await this.#strays.look().catch((error: unknown) => this.#fail(error));
@@ -111,6 +119,7 @@ export class BucketMoves {
     this.#looks.stop();
     this.#strayLooks.stop();
     this.#strays.stop();
+    this.resharder.stop();
     for (const attempt of this.#attempts.values()) attempt.stop();
   }
 
@@ -122,6 +131,17 @@ export class BucketMoves {
       if (!(error instanceof Unavailable)) throw error;
       return { ...unknown, waitsFor: error.message };
     });
+  }
+
+  /** Null if the resharding goes on. Never rejects. */
+  async reshardingWaitsFor(state: ControlState, { from }: Resharding): Promise<string | null> {
+    const ofMove = async (move: Move): Promise<string | null> => {
+      if (move.isPaused) return `the move of ${move.bucket} is paused`;
+      const waitsFor = move.coordinator && (await this.progressOf(move)).waitsFor;
+      return waitsFor && `bucket ${move.bucket}: ${waitsFor}`;
+    };
+    const moves = sorted(state.moves).filter((move) => move.from === from || move.to === from);
+    return (await Promise.all([this.resharder.waitsFor(), ...moves.map(ofMove)])).find((why) => why !== null) ?? null;
   }
 
   async survey(state: ControlState, bucket: string, from: string): Promise<MoveSurvey> {
@@ -146,6 +166,7 @@ export class BucketMoves {
 
   #follow(): void {
     const { state } = this.#o.plane;
+    this.resharder.follow();
     if (state === this.#followed) return;
     this.#followed = state;
     this.replicas.follow();

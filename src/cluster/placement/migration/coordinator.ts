@@ -51,6 +51,7 @@ export class Coordinator {
     const { state, move } = attempt.now;
     try {
       if (move.isPaused) await attempt.rest(AGAIN_MS);
+      else if (move.isReady) await this.#awaitGroup();
       else if (move.phase === "preparing") await this.#prepare(state, move);
       else if (move.phase === "copying") await this.#goOn(state, move);
       else if (move.phase === "closing") await this.#switch(state, move);
@@ -62,6 +63,14 @@ export class Coordinator {
       await attempt.rest(AGAIN_MS);
       await this.#lookForLosses();
     }
+  }
+
+  /** The copy follows the old home meanwhile, so that the last round stays short. */
+  async #awaitGroup(): Promise<void> {
+    await this.#attempt.rest(AGAIN_MS);
+    if (this.#attempt.now.move.phase !== "copying") return;
+    this.#copy?.mustHaveMovers();
+    await this.#copy?.follow();
   }
 
   /** What a step waits for may never come. Only all members together can tell. */

@@ -1,5 +1,6 @@
 import { EVERYWHERE_NAME, type HomeMap, nodesOf } from "../../../core/metadata/homes.ts";
 import type { Move } from "../../../core/metadata/moves.ts";
+import { moveGroup } from "../../../core/metadata/resharding.ts";
 import { type ControlState, ownersOf, sorted } from "../../../core/metadata/state.ts";
 import { EVERYWHERE, holdersOf, type Shard, shardsOf } from "../shard-map.ts";
 
@@ -34,7 +35,10 @@ export function candidatesFor(state: ControlState, { to, since }: Move): string[
   return [...nodes.slice(first), ...nodes.slice(0, first)];
 }
 
-/** Where buckets live once this one is in its new home. */
-export function afterMove({ homes, pins }: ControlState, { bucket, to }: Pick<Move, "bucket" | "to">): HomeMap {
-  return { homes, pins: new Map(pins).set(bucket, { bucket, home: to }) };
+/** Where buckets live once this one is in its new home, with those that switch at the same time. */
+export function afterMove(state: ControlState, move: Pick<Move, "bucket" | "to">): HomeMap {
+  const [group, pins] = [moveGroup(state), new Map(state.pins)];
+  const switching = group.some(({ bucket }) => bucket === move.bucket) ? group : [move];
+  for (const { bucket, to } of switching) pins.set(bucket, { bucket, home: to });
+  return { homes: state.homes, pins };
 }

@@ -72,6 +72,10 @@ export const QUESTIONS = {
     { bucket: text },
     z.object({ done: count, total: count.nullable(), lastRoundMs: count.nullable(), waitsFor: text.nullable() }),
   ),
+  /** The buckets that a member has in one generation of a home. From feature level 4 on, like `resharding`. */
+  buckets: question({ home: text, withReceipts: z.boolean() }, z.array(text)),
+  /** What the leader's resharding waits for. */
+  resharding: question({}, z.string().nullable()),
 };
 
 export type Kind = keyof typeof QUESTIONS;

@@ -47,7 +47,7 @@ export class MigrationRpcServer {
     this.#replicas = replicas;
   }
 
-  readonly handlers: Omit<MigrationRpcHandlers, "progress" | "chunk" | "chunks-held"> = {
+  readonly handlers: Omit<MigrationRpcHandlers, "progress" | "chunk" | "chunks-held" | "buckets" | "resharding"> = {
     stand: (ask) => this.#stand(ask),
     level: (ask) => this.#level(ask),
     begin: async ({ bucket, shard }) => {

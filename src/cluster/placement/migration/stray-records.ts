@@ -6,7 +6,8 @@ import type { ControlState } from "../../../core/metadata/state.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import { runsWithShares } from "../../../replica/types/share-owners.ts";
 import { ignoreTransient, isTransient } from "../../../replica/types/transient-errors.ts";
-import { type Shard, shardOfKey } from "../shard-map.ts";
+import { lateWritesIn } from "../resharding/late-writes.ts";
+import { type Shard, shardNumbered, shardOfKey } from "../shard-map.ts";
 import { askAny, type MigrationContext } from "./attempt.ts";
 import { bodiesOf } from "./chunk-transfer.ts";
 import type { LocalReplica, Replicas } from "./replicas.ts";
@@ -19,7 +20,8 @@ import { type Packed, packed } from "./rpc-messages.ts";
 const CONFIRM_MS = 2_000;
 const MAJORITY = { among: "owners", amount: "majority" } as const;
 
-function isStray(state: ControlState, { home }: Shard, bucket: string): boolean {
+function isStray(state: ControlState, { home, number }: Shard, bucket: string): boolean {
+  if (!shardNumbered(state, number)) return false;
   const move = state.moves.get(bucket);
   return (homeOf(state, bucket)?.home ?? EVERYWHERE_NAME) !== home && !(move && hiddenIn(move) === home);
 }
@@ -67,6 +69,23 @@ export class StrayRecords {
           if (!isTransient(error)) throw error;
           env.log.warn("strays.not-carried", { bucket, shard: here.shard.name, reason: error.message });
         }
+    }
+  }
+
+  /** Resolves with true once the right homes have what was written to this shard after its retirement. */
+  async carryLate(here: LocalReplica): Promise<boolean> {
+    const [{ log }, { state }, shard] = [this.#tools.env, this.#replicas, here.shard.name];
+    try {
+      for await (const { bucket, records } of lateWritesIn(state, here)) {
+        const ended = new Set(records.flatMap(({ body }) => runsWithShares(body)));
+        await this.#send(state, here.shard, bucket, records, [...ended]);
+        log.warn("strays.carried", { bucket, shard, records: records.length });
+      }
+      return true;
+    } catch (error) {
+      if (!isTransient(error)) throw error;
+      log.warn("strays.not-carried", { shard, reason: error.message });
+      return false;
     }
   }
 

@@ -43,6 +43,8 @@ export class Shards {
   #isStopped = false;
   /** What each shard waits for, by its name. */
   readonly waits = new Map<string, string>();
+  /** Takes out of a shard without a home what must outlive its folder. Resolves with false if that can't be done now. */
+  salvage: (held: HeldShard) => Promise<boolean> = async () => true;
 
   constructor(parts: ShardParts, memoryBudget: MemoryBudget) {
     this.#parts = parts;
@@ -222,7 +224,7 @@ export class Shards {
   async #dueOf(handoff: Handoff): Promise<HandoffStep> {
     const { state } = this.#parts.plane;
     const holders = state && holdersOf(state, handoff.held.shard);
-    // Without holders the home was removed, which the cluster agrees to only for an empty one.
+    // Without holders the home was removed or retired, which the cluster agrees to only for an empty one.
     return holders ? handoff.look(holders) : { kind: "erase" };
   }
 
@@ -258,6 +260,7 @@ export class Shards {
       const { held } = handoff;
       const isDue = (await this.#dueOf(handoff)).kind === "erase";
       if (!isDue || !plane.state || roleIn(holdersOf(plane.state, held.shard), config.node.id) !== "left") continue;
+      if (!holdersOf(plane.state, held.shard) && !(await this.salvage(held))) continue;
       await this.#close(held);
       await env.disk.removeStore(folderOf(config, held.shard.name));
       this.waits.delete(held.shard.name);

@@ -1,5 +1,7 @@
+import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { hiddenIn, type Move } from "../../../core/metadata/moves.ts";
+import { isClosed } from "../../../core/metadata/resharding.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { type CarriedWrite, Unavailable, type WriteRequest } from "../../../replica/api.ts";
 import { type Hashing, type Shard, shardOfKey } from "../shard-map.ts";
@@ -21,10 +23,13 @@ export function fenceOf(state: ControlState, hashing: Hashing, shard: Shard): ((
       if (!isRight && !(move && hiddenIn(move) === shard.home)) return;
       throw new Unavailable("moved", `the records of bucket ${bucket} in ${shard.name} are no strays`);
     }
-    if (isRight && move?.phase === "closing")
-      throw new Unavailable("bucket-closed", `bucket ${bucket} is moving to ${move.to} just now: try again`);
+    if (isRight && isClosed(state, bucket))
+      throw new Unavailable(
+        "bucket-closed",
+        `bucket ${bucket} is moving to ${move?.to ?? "other shards"} just now: try again`,
+      );
     if (isRight) return;
-    const where = homeOf(state, bucket) ? `in home ${right.home}` : "on every node";
+    const where = homeOf(state, bucket) ? `in home ${nameOfHome(right.home)}` : "on every node";
     throw new Unavailable("moved", `bucket ${bucket} lives ${where}, and this write came to ${shard.name}: try again`);
   };
 }

@@ -1,0 +1,50 @@
+import { isWithinHome, nameOfHome } from "./generations.ts";
+import { type Home, homeOf, type Resharding } from "./homes.ts";
+import type { Move } from "./moves.ts";
+import { type ControlState, sorted } from "./state.ts";
+
+// What the agreed state says about a home whose number of shards changes (docs/internals/design.md, Resharding).
+
+type Homes = Pick<ControlState, "homes" | "sharding">;
+
+/** @param home a home's name, or the id of one of its generations */
+export function reshardingOf({ sharding }: Homes, home: string): Readonly<Resharding> | undefined {
+  const { resharding } = sharding ?? {};
+  return resharding && nameOfHome(resharding.to) === nameOfHome(home) ? resharding : undefined;
+}
+
+/** The older one first. A home has two only while it is resharded. */
+export function generationsOf({ homes }: Pick<Homes, "homes">, name: string): Readonly<Home>[] {
+  return [...homes.values()].filter(({ home }) => nameOfHome(home) === name).sort((a, b) => a.first - b.first);
+}
+
+/** A home as users see it: the generation that stays, with the home's prefixes. */
+export function homeNamed(state: Homes, name: string): Readonly<Home> | undefined {
+  const all = generationsOf(state, name);
+  const staying = all.find(({ home }) => home === reshardingOf(state, name)?.to);
+  return staying ? { ...staying, buckets: all.flatMap(({ buckets }) => buckets) } : all[0];
+}
+
+/** Sorted. Nothing can move of a bucket whose key was destroyed, so those are left out. */
+export function bucketsPinnedTo(state: ControlState, generation: string): string[] {
+  const pins = sorted(state.pins).filter(({ bucket, home }) => home === generation && !isDestroyed(state, bucket));
+  return pins.map(({ bucket }) => bucket);
+}
+
+export function isDestroyed({ bucketKeys }: ControlState, bucket: string): boolean {
+  return bucketKeys.get(bucket)?.wrapped === null;
+}
+
+/** The moves of a resharding that have their switch ahead. They close and switch as one, so that their buckets can share transactions
+ *  all the time, and so that the switch of one doesn't void the last round of the others. */
+export function moveGroup({ moves }: ControlState): Readonly<Move>[] {
+  return sorted(moves).filter((move) => isWithinHome(move) && move.phase !== "clearing" && move.phase !== "cancelling");
+}
+
+/** True while nobody may write to the bucket, because it is about to get another home or another generation. */
+export function isClosed(state: ControlState | null, bucket: string): boolean {
+  if (!state) return false;
+  if (state.moves.get(bucket)?.phase === "closing") return true;
+  const resharding = state.sharding?.resharding;
+  return resharding?.isClosed === true && !state.pins.has(bucket) && homeOf(state, bucket)?.home === resharding.from;
+}
