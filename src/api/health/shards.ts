@@ -1,5 +1,6 @@
 import { type Advice, adviceFor } from "../../cluster/placement/balancer/capacity-advice.ts";
 import { allShardHealth, type ReportOf, type ShardHealth } from "../../cluster/placement/load/shard-health.ts";
+import { nameOfHome, namesOfHomes } from "../../core/metadata/generations.ts";
 import type { View } from "../../db/values/json.ts";
 import type { HttpDeps } from "../http/deps.ts";
 import type { HomeFigures } from "../metrics/sources.ts";
@@ -28,7 +29,7 @@ export function standingsAt(deps: Deps): ShardHealth[] {
 /** What the homes need from an operator soon.
  *  @param only one home; by default all */
 export function adviceAt(deps: Deps, only?: string): readonly string[] {
-  const isMeant = ({ home }: { home: string }): boolean => only === undefined || home === only;
+  const isMeant = ({ home }: { home: string }): boolean => only === undefined || nameOfHome(home) === only;
   const isShort = ({ shard, ready, wanted }: ShardHealth): boolean => isMeant(shard) && ready.length < wanted;
   const paused = isRebalancingPaused(deps) && standingsAt(deps).some(isShort) ? [REBALANCING_PAUSED] : [];
   const needed = neededAt(deps).filter(isMeant);
@@ -64,7 +65,7 @@ export function shardsSummary(deps: Deps): Summary | undefined {
   if (all.length === 0) return undefined;
   const counted = (isSo: (one: ShardHealth) => boolean): number => all.filter(isSo).length;
   return {
-    homes: deps.plane.state?.homes.size ?? 0,
+    homes: namesOfHomes(deps.plane.state?.homes.keys() ?? []).length,
     shards: all.length,
     records: all.reduce((sum, { records }) => sum + records, 0),
     changing: counted(({ holders }) => holders.change !== undefined),

@@ -1,3 +1,4 @@
+import { isWithinHome, nameOfHome } from "../../core/metadata/generations.ts";
 import type { Move } from "../../core/metadata/moves.ts";
 import { sorted } from "../../core/metadata/state.ts";
 import { within } from "../../runtime/env/timeout.ts";
@@ -35,20 +36,32 @@ export async function movesFinding(deps: HttpDeps): Promise<Finding | null> {
   const { state } = deps.plane;
   if (!state?.homes.size) return null;
   const moves = sorted(state.moves);
-  const halted = (await Promise.all(moves.map((move) => whyHalted(deps, move)))).filter((why) => why !== null);
+  const reasons = [whyReshardingWaits(deps), ...moves.map((move) => whyHalted(deps, move))];
+  const halted = (await Promise.all(reasons)).filter((why) => why !== null);
   if (halted.length > 0) return warning(halted.join("; "));
   return found(true, moves.length === 0 ? "no bucket moves" : `under way: ${named(moves.map(({ bucket }) => bucket))}`);
+}
+
+async function whyReshardingWaits({ placement, plane, env }: HttpDeps): Promise<string | null> {
+  const resharding = plane.state?.sharding?.resharding;
+  if (!resharding || !placement) return null;
+  let waitsFor: string | null = "the leader doesn't answer";
+  const asked = placement.moves.resharder.waitsFor().then((told) => {
+    waitsFor = told;
+  });
+  await within(env, COORDINATOR_MS, asked);
+  return waitsFor && `the resharding of home ${nameOfHome(resharding.to)} waits (${waitsFor}): remove the cause`;
 }
 
 /** Null if the move goes on. */
 async function whyHalted(deps: HttpDeps, move: Move): Promise<string | null> {
   const { bucket, to, phase, isPaused } = move;
-  const subject = `the move of ${bucket} to ${to}`;
+  const subject = `the move of ${bucket} to ${isWithinHome(move) ? "other shards" : nameOfHome(to)}`;
   if (isPaused) return `${subject} is paused: \`starling move resume ${bucket}\` lets it go on`;
   const waitsFor = await waitOf(deps, move);
   if (waitsFor === null) return null;
   // While a move deletes the copy that clients don't use, a cancel can't end it.
-  const mayCancel = phase !== "clearing" && phase !== "cancelling";
+  const mayCancel = phase !== "clearing" && phase !== "cancelling" && !isWithinHome(move);
   const otherwise = mayCancel ? `, or run \`starling move cancel ${bucket}\`` : "";
   return `${subject} waits (${waitsFor}): remove the cause${otherwise}`;
 }

@@ -184,7 +184,7 @@ function show(
   if (lackingObjects)
     out.line(`but no node gave the newest backup the bytes of ${formatCount(lackingObjects)} objects`);
   const living = shards.filter(({ isRemoved }) => !isRemoved);
-  const homeOf = ({ shard }: VerifiedShard): string => shard.replace(/\..*/, "");
+  const homeOf = ({ shard }: VerifiedShard): string => shard.replace(/[._].*/, "");
   for (const home of new Set(living.map(homeOf)))
     showHome(
       out,

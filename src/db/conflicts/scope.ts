@@ -1,5 +1,6 @@
 import { allShards, EVERYWHERE, type Shard, shardsOfBucket } from "../../cluster/placement/shard-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { nameOfHome } from "../../core/metadata/generations.ts";
 import { problemOf } from "../problems.ts";
 import { homesLeftOut } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
@@ -23,7 +24,7 @@ export function scopeOf(router: Router, bucket: string | undefined): Scope {
   if (bucket !== undefined) return { shards: shardsOfBucket(state, bucket), isWhole: true, elsewhere: [] };
   const elsewhere = homesLeftOut(router, state);
   return {
-    shards: [EVERYWHERE, ...allShards(state).filter(({ home }) => !elsewhere.includes(home))],
+    shards: [EVERYWHERE, ...allShards(state).filter(({ home }) => !elsewhere.includes(nameOfHome(home)))],
     isWhole: false,
     elsewhere,
   };

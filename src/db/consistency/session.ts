@@ -1,5 +1,6 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { isClosed } from "../../core/metadata/resharding.ts";
 import { levelName, type PartitionSeen, type ReadResult, Unavailable } from "../../replica/api.ts";
 import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, livesHere, vectorView } from "../local-shard.ts";
@@ -52,7 +53,8 @@ export async function meetSession(
   if (level === "node") return seen;
   const isAsked = level !== "session" || seen.length > 0;
   if (level === "session" && local.replica.followerSync) await mustHaveLeftOut(local, context, bucket, timeoutMs);
-  if (isAsked && local.plane.state?.moves.has(bucket)) await mustBeBeforeSwitch(local, bucket, timeoutMs);
+  if (isAsked && (local.plane.state?.moves.has(bucket) || isClosed(local.plane.state, bucket)))
+    await mustBeBeforeSwitch(local, bucket, timeoutMs);
   if (level !== "session") {
     const partitions = partition
       ? [partition()]
@@ -106,7 +108,7 @@ async function mustHaveLeftOut(
 
 /** A node for which the bucket is closed may have missed the switch, and with it writes in the new home. Throws Unavailable. */
 export async function mustBeBeforeSwitch(local: LocalShard, bucket: string, timeoutMs: number): Promise<void> {
-  if (local.plane.state?.moves.get(bucket)?.phase === "closing")
+  if (isClosed(local.plane.state, bucket))
     await local.plane.read(timeoutMs).catch((error: unknown) => {
       if (!(error instanceof InputError || error instanceof Unavailable)) throw error;
       throw new Unavailable("bucket-closed", `bucket ${bucket} is moving, and this node can't ask how far: try again`);

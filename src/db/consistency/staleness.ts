@@ -1,4 +1,5 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { isClosed } from "../../core/metadata/resharding.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
 import {
   type LateOwner,
@@ -42,7 +43,7 @@ export async function meetBound(local: LocalShard, context: Context, bucket: str
   if (!bound) return undefined;
   mustOfferBound(local, context);
   const late = await reachBound(local.replica, bound, timeoutMs);
-  if (local.plane.state?.moves.has(bucket) || !livesHere(local, bucket))
+  if (local.plane.state?.moves.has(bucket) || isClosed(local.plane.state, bucket) || !livesHere(local, bucket))
     await mustBeBeforeSwitch(local, bucket, timeoutMs);
   return late;
 }

@@ -3,7 +3,9 @@ import type { Placement } from "../../cluster/placement/placement.ts";
 import { allShards, EVERYWHERE, holdersOf, type Shard } from "../../cluster/placement/shard-map.ts";
 import { compareText } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
+import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { generationsOf } from "../../core/metadata/resharding.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
@@ -127,8 +129,10 @@ export async function countWholeBuckets(router: Router, context: Context): Promi
   return readUnmoved(router, async () => {
     const state = stateNow(router);
     const isWanted = (home: string): boolean => mayReadSome(state, home, caller);
-    const leftOut = homesLeftOut(router, state).filter(isWanted);
-    const shards = allShards(state).filter(({ home }) => isWanted(home) && !leftOut.includes(home));
+    const leftOut = homesLeftOut(router, state).filter((name) =>
+      generationsOf(state, name).some(({ home }) => isWanted(home)),
+    );
+    const shards = allShards(state).filter(({ home }) => isWanted(home) && !leftOut.includes(nameOfHome(home)));
     const counts = (bucket: string, { home }: Shard): boolean =>
       caller.may("read", bucket) && (homeOf(state, bucket) ?? EVERYWHERE).home === home;
     return { ...(await sumShards(router, [EVERYWHERE, ...shards], counts)), leftOut };
@@ -177,7 +181,8 @@ export async function countRecords(router: Router, context: Context): Promise<Bu
     const state = stateWithHomes(router.everywhere);
     const [records, missing, leftOut] = [new Map(whole.records), new Map(whole.missing), new Set(whole.leftOut)];
     for (const bucket of ruledBuckets) {
-      const closed = state && homesLeftOut(router, state).find((home) => home === homeOf(state, bucket)?.home);
+      const closed =
+        state && homesLeftOut(router, state).find((home) => home === nameOfHome(homeOf(state, bucket)?.home ?? ""));
       if (closed) {
         leftOut.add(closed);
         continue;

@@ -2,6 +2,7 @@ import { shardsOfBucket } from "../../cluster/placement/shard-map.ts";
 import { compareText } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { dropOf } from "../../core/metadata/drops.ts";
+import { nameOfHome } from "../../core/metadata/generations.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { Context } from "../context.ts";
@@ -59,7 +60,7 @@ export async function listBuckets(
   const quotaOf = (bucket: string): number | null => state.buckets.get(bucket)?.quotaBytes ?? null;
   const measured = names.filter((bucket) => withBytes || quotaOf(bucket) !== null);
   const bytes = await router.everywhere.placement?.buckets.quotas.bytesOf(state, measured, withBytes);
-  const homeNameOf = (bucket: string): string => homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
+  const homeNameOf = (bucket: string): string => nameOfHome(homeOf(state, bucket)?.home ?? EVERYWHERE_NAME);
   const isCounted = (bucket: string): boolean =>
     !leftOut.includes(homeNameOf(bucket)) &&
     !(missing.size > 0 && shardsOfBucket(state, bucket).some(({ name }) => missing.has(name)));

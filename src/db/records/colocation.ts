@@ -1,4 +1,8 @@
+import { shardIn } from "../../cluster/placement/shard-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { namesOfHomes } from "../../core/metadata/generations.ts";
+import { homeNamed } from "../../core/metadata/resharding.ts";
+import { Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { LocalShard } from "../local-shard.ts";
 
@@ -7,7 +11,11 @@ const NAMED_MAX = 8;
 
 /** Throws 400 `apart` unless all keys are in one replica: no transaction spans two.
  *  @param what the things that need one transaction */
-export function mustBeTogether({ placement, plane }: LocalShard, what: string, keys: readonly RowKey[]): void {
+export function mustBeTogether(
+  { placement, plane, env, config }: LocalShard,
+  what: string,
+  keys: readonly RowKey[],
+): void {
   if (!placement || !plane.state || plane.state.homes.size === 0) return;
   const firsts = new Map<string, RowKey & { readonly shard: string }>();
   const homes = new Set<string>();
@@ -19,8 +27,15 @@ export function mustBeTogether({ placement, plane }: LocalShard, what: string, k
   if (firsts.size < 2) return;
   const named = [...firsts.values()].slice(0, NAMED_MAX);
   const places = named.slice(0, 2).map(({ bucket, key, shard }) => `${bucket}/${key.slice(0, 80)} is in ${shard}`);
-  const [home = ""] = homes;
-  const together = homes.size === 1 ? (plane.state.homes.get(home)?.together ?? null) : null;
+  const [home = "", ...others] = namesOfHomes(homes);
+  const staying = others.length === 0 ? homeNamed(plane.state, home) : undefined;
+  const hashing = { sha256: env.sha256, salt: config.cluster.salt };
+  if (staying && homes.size > 1 && new Set(keys.map((key) => shardIn(staying, hashing, key).number)).size === 1)
+    throw new Unavailable(
+      "bucket-closed",
+      `${what} must be in one shard, but home ${home} is being resharded: ${places.join(", and ")}. Nothing was written: try again`,
+    );
+  const together = staying?.together ?? null;
   const advice =
     together === null
       ? 'Keep their buckets in one home that has one shard, or that has the setting `together`: with "together": "/", keys that are equal up to the first / share a shard'

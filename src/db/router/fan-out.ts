@@ -4,6 +4,7 @@ import { InputError, present } from "../../core/kernel/assert.ts";
 import { fromBase64Url, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
 import { mayHaveHashTags, taggedSlotOf } from "../../core/kernel/hash-tags.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { type PartitionSeen, Unavailable } from "../../replica/api.ts";
@@ -114,12 +115,12 @@ export function shardsOfPrefix(router: Router, bucket: string, prefix: string): 
   return isOne ? [router.shardOf({ bucket, key: prefix })] : shardsOfBucket(state, bucket);
 }
 
-/** The homes that this node must not serve, because it is outside their regions. */
+/** The names of the homes that this node must not serve, because it is outside their regions. */
 export function homesLeftOut({ everywhere: local }: Router, { homes }: ControlState): string[] {
   const refusing = [...homes.values()].filter(
     (home) => home.outside === "refuse" && !isInside(home, local.replica.region),
   );
-  return refusing.map(({ home }) => home).sort();
+  return [...new Set(refusing.map(({ home }) => nameOfHome(home)))].sort();
 }
 
 /** A prefix is a part of keys, so the audit log of a node outside the bucket's home doesn't get it. */

@@ -4,6 +4,7 @@ import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { nameOfHome } from "../../core/metadata/generations.ts";
 import { isInside } from "../../core/metadata/homes.ts";
 import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
@@ -152,8 +153,8 @@ export class Router {
     const [first] = addresses.sort();
     throw new ProblemError(
       "lives-elsewhere",
-      `this bucket lives in home ${home.home}, and only nodes in ${regions.join(", ")} serve it: ask one of those${first ? `, such as ${first}` : ""}`,
-      { status: 421, members: { home: home.home, regions, addresses } },
+      `this bucket lives in home ${nameOfHome(home.home)}, and only nodes in ${regions.join(", ")} serve it: ask one of those${first ? `, such as ${first}` : ""}`,
+      { status: 421, members: { home: nameOfHome(home.home), regions, addresses } },
     );
   }
 

@@ -66,6 +66,13 @@ function Home({ home, nodes, load }: { home: HomeView; nodes: Status["nodes"]; l
         Buckets: {buckets}. Copies: {copies.join(", ")}. {grouped(home.records)} records, {sizeText(home.bytes)} in one
         copy. Nodes of other regions {home.outside === "refuse" ? "refuse requests" : "send requests on"}.
       </p>
+      {home.resharding && (
+        <p>
+          Resharding from {home.resharding.fromShards} to {home.shards} shards: {home.resharding.progress.done} of{" "}
+          {home.resharding.progress.total} buckets.{" "}
+          {home.resharding.waitsFor && `It waits: ${home.resharding.waitsFor}.`}
+        </p>
+      )}
       <Table heads={["shard", ...columns, ...figures]} numbers={figures} label={`Shards of ${home.home}`}>
         {home.holders.map((shard) => {
           const busy = load.shards?.find((one) => one.shard === shard.shard);

@@ -1,4 +1,4 @@
-import { allShards, type Shard } from "../../../cluster/placement/shard-map.ts";
+import { type Shard, shardNamed } from "../../../cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { RouteOptions } from "../../../db/router/router.ts";
@@ -34,7 +34,7 @@ const ofShard: Rule = (proxy, asked, state) => {
   const query = parseQuery(asked.call.search);
   const name = query.get("shard");
   if (name === undefined) return null;
-  const shard = allShards(state).find((one) => one.name === name);
+  const shard = shardNamed(state, name);
   if (!shard)
     throw new ProblemError(
       "not-found",

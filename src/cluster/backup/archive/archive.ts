@@ -14,7 +14,7 @@ export const CHUNK_FOLDER_DIGITS = 4;
 const MANIFEST = /^(\d{8}T\d{6}\.\d{3}Z)-([a-z0-9-]+)-([0-9a-f]{32})$/;
 
 /** A shard's folder is named by its number, too: a home that is made again has shards with the same names. */
-const SHARD_FOLDER = /^([a-z0-9-]+\.\d+)-(\d+)$/;
+const SHARD_FOLDER = /^([a-z0-9_-]+\.\d+)-(\d+)$/;
 const EVERYWHERE = "everywhere";
 
 export interface ShardName {

@@ -1,4 +1,5 @@
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
+import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { rightsAfterRestore } from "./rights.ts";
@@ -93,11 +94,14 @@ export function restoredState(founded: ControlState, restored: Restored): Restor
 
 /** Work that an operator had begun, and that the members of the old cluster would have finished. */
 function unfinishedIn({ moves, drops = [], sharding }: ControlState): string[] {
-  const running = sorted(moves).filter(({ phase }) => phase !== "clearing" && phase !== "cancelling");
+  // A resharding goes on, and begins its moves again.
+  const running = sorted(moves)
+    .filter((move) => !isWithinHome(move))
+    .filter(({ phase }) => phase !== "clearing" && phase !== "cancelling");
   return [
     ...running.map(
       ({ bucket, from, to }) =>
-        `the move of bucket ${bucket} doesn't go on, so it stays in ${from}: \`starling move ${bucket} --to ${to}\` begins it again`,
+        `the move of bucket ${bucket} doesn't go on, so it stays in ${nameOfHome(from)}: \`starling move ${bucket} --to ${nameOfHome(to)}\` begins it again`,
     ),
     ...drops.map(
       ({ bucket }) =>

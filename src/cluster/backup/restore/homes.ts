@@ -1,6 +1,8 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { withKeysFollowing } from "../../../core/metadata/home-commands.ts";
 import { type Holders, homeOf, isInside, SHARDS_OF_NODE_MAX } from "../../../core/metadata/homes.ts";
+import { generationsOf } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { allShards, EVERYWHERE, type Shard, shardsOf } from "../../placement/shard-map.ts";
 import { shardsText } from "../archive/shards.ts";
@@ -74,7 +76,7 @@ function mustFit(
   if (first)
     throw new InputError(
       "outside-home",
-      `this node's region is ${region}, and the data of home ${first.home} stays in ${first.regions.map((one) => one.region).join(", ")}: ` +
+      `this node's region is ${region}, and the data of home ${nameOfHome(first.home)} stays in ${first.regions.map((one) => one.region).join(", ")}: ` +
         `restore on a node there (node.region), or ${wayOut(outside.map(({ home }) => home).join(","))}`,
     );
   if (shards.length > SHARDS_OF_NODE_MAX)
@@ -89,7 +91,9 @@ function mustFit(
 function shardsNamed({ homes }: ControlState, names: string): Shard[] {
   const named = (name: string): Shard[] => {
     const [, text = name, from, to = from] = /^(.+)\.(\d+)(?:-(\d+))?$/.exec(name) ?? [];
-    const home = homes.get(text);
+    const generations = generationsOf({ homes }, text);
+    if (from === undefined && generations.length > 0) return generations.flatMap(shardsOf);
+    const home = homes.get(text) ?? (generations.length === 1 ? generations[0] : undefined);
     const [first, last] = [Number(from ?? 0), Number(to ?? (home?.shards ?? 0) - 1)];
     if (home && first <= last && last < home.shards) return shardsOf(home).slice(first, last + 1);
     const known = sorted(homes).map((one) => shardsText(shardsOf(one)));
@@ -128,7 +132,11 @@ export function withHomesOf(founded: ControlState, plan: HomesPlan, node: string
     return [bucket, { ...key, ...(named && { homes: named }) }] as const;
   });
   const { halt: _halt, newcomers: _newcomers, asked: _asked, ...kept } = old.sharding;
-  const sharding = { ...kept, version, mapVersion: version };
+  const { resharding } = kept;
+  const goesOn = resharding && {
+    resharding: { from: resharding.from, to: resharding.to, startedAtMs: resharding.startedAtMs, since: version },
+  };
+  const sharding = { ...kept, ...goesOn, version, mapVersion: version };
   const tables = { homes: new Map(homes), pins: new Map(pins), bucketKeys: new Map(keys) };
   return withKeysFollowing({ ...founded, ...tables, sharding });
 }

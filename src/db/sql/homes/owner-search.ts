@@ -1,6 +1,7 @@
 import type { ReplicaSelector } from "../../../cluster/placement/rpc/replica-selector.ts";
 import { shardAt } from "../../../cluster/placement/shard-map.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { type Home, homeOf, isInside } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Env } from "../../../runtime/env/env.ts";
@@ -103,7 +104,9 @@ export class OwnerSearch {
     const all = homes.map(({ table, home }) => ({ table, home, keepers: tableOwnersOf(state.members, home) }));
     const common = all.map(({ keepers }) => keepers).reduce((a, b) => a.filter((node) => b.includes(node)));
     if (common.length > 0 || all.some(({ keepers }) => keepers.length === 0)) return common;
-    const where = all.map(({ table, home, keepers }) => `${table} of home ${home.home} is at ${keepers.join(", ")}`);
+    const where = all.map(
+      ({ table, home, keepers }) => `${table} of home ${nameOfHome(home.home)} is at ${keepers.join(", ")}`,
+    );
     throw new InputError(
       "apart",
       `no node keeps all tables of this statement: ${where.join("; ")}. Ask for them separately, or move their buckets into one home`,
@@ -129,7 +132,7 @@ export class OwnerSearch {
 function livesElsewhere(table: string, { home, regions }: Readonly<Home>): LivesElsewhere {
   const inside = regions.map(({ region }) => region).join(", ");
   return new LivesElsewhere(
-    `table ${table} lives in home ${home}, and only nodes in ${inside} serve it: ask one of those`,
-    home,
+    `table ${table} lives in home ${nameOfHome(home)}, and only nodes in ${inside} serve it: ask one of those`,
+    nameOfHome(home),
   );
 }

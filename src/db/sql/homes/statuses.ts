@@ -1,3 +1,4 @@
+import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { AgreedTable } from "../../../core/metadata/tables.ts";
@@ -38,7 +39,7 @@ export function statusesIn(
     const home = homeOf(state, table.declaration.bucket);
     const nodes = home ? tableOwnersOf(state.members, home) : [self];
     const keepers = await Promise.all(nodes.map((node) => stateAt(node, table)));
-    const kept = home && { kept: { home: home.home, keepers } };
+    const kept = home && { kept: { home: nameOfHome(home.home), keepers } };
     const rank = (keeper: TableOwnerState): number => FURTHEST_FIRST.indexOf(keeper.state);
     const [best] = [...keepers].sort((a, b) => rank(a) - rank(b) || b.done - a.done);
     if (!best || best.state === "unreachable")

@@ -1,5 +1,6 @@
 import { compareText, utf8 } from "../../../core/kernel/bytes.ts";
 import { fnv1a } from "../../../core/kernel/hashing.ts";
+import { nameOfHome } from "../../../core/metadata/generations.ts";
 import { type Home, homeOf } from "../../../core/metadata/homes.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
@@ -17,7 +18,7 @@ export function tableOwnersOf(
   home: Readonly<Held>,
 ): readonly string[] {
   const holders = new Set(home.holders.flatMap(({ holds }) => holds));
-  const lot = ({ id }: Candidate): number => fnv1a(utf8(`${id} ${home.home}`));
+  const lot = ({ id }: Candidate): number => fnv1a(utf8(`${id} ${nameOfHome(home.home)}`));
   // Only owners have the tables without a home, which statements may join.
   const ranked = [...members.values()]
     .filter(({ state }) => state === "active" || state === "maintenance")
