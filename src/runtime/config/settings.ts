@@ -305,6 +305,11 @@ export const SETTINGS = {
     "30m",
     "how long a holder may be silent before other nodes of its region take its shards; the leader's value counts",
   ),
+  "homes.balance_load": live(
+    boolean,
+    "false",
+    "move shards away from a node that stays much busier than the others of its region; needs feature level 4, and the leader's value counts",
+  ),
 
   // docs/concepts/consistency.md, Consistency levels.
   "consistency.write": live(

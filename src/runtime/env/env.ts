@@ -42,6 +42,8 @@ export interface Env {
   readonly heapBytes?: number;
   /** How this process does. Absent in a simulation. */
   readonly process?: () => Promise<ProcessFigures>;
+  /** For how long the event loop has had work since the process started. Absent in a simulation. */
+  readonly loopBusyMs?: () => number;
   readonly log: Log;
   /** Absent: nothing is compressed. */
   readonly packing?: Compression;

@@ -1,6 +1,6 @@
 import { constants, open, readdir, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { monitorEventLoopDelay } from "node:perf_hooks";
+import { monitorEventLoopDelay, performance } from "node:perf_hooks";
 import { Histogram } from "../../../core/kernel/histogram.ts";
 import type { ProcessFigures } from "../env.ts";
 
@@ -41,6 +41,10 @@ export function watchProcess(dataDir: string): () => Promise<ProcessFigures> {
       diskSyncSeconds,
     };
   };
+}
+
+export function loopBusyMs(): number {
+  return performance.eventLoopUtilization().active;
 }
 
 async function syncSeconds(path: string): Promise<number> {
