@@ -167,7 +167,7 @@ export const ALARMS: Readonly<Record<string, Alarm>> = {
     for: "30m",
     severity: "ticket",
     summary: "{{ $value }} homes need another node",
-    why: "A region or zone has too few nodes for a home's copies, or its disks have less than a quarter free. There is still time to let a node join.",
+    why: "A region or zone has too few nodes for a home's copies, its disks have less than a quarter free, or its holders are busy for three quarters of the time. There is still time to let a node join.",
   },
   StarlingBackupOld: {
     // A node that can't look into the archive may not know the newest one. `absent` would look at all clusters together.
