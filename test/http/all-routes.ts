@@ -125,6 +125,7 @@ export const ROUTES: readonly string[] = [
   "post /cluster/offer",
   "post /cluster/rebalance",
   "post /cluster/rebalance/cancel",
+  "post /cluster/rebalance/move",
   "post /cluster/rebalance/pause",
   "post /cluster/rebalance/resume",
   "post /cluster/repair",

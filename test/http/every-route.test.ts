@@ -61,6 +61,7 @@ const LINES: Readonly<Record<string, Line>> = {
   "PUT /cluster/routing": { ...CHANGE, body: { reads: "by-load" } },
   "POST /cluster/rebalance": { ...CHANGE, body: { dryRun: false } },
   "GET /cluster/rebalance/status": {},
+  "POST /cluster/rebalance/move": { ...CHANGE, body: { shard: "eu.0", to: "eu-1" } },
   "POST /cluster/rebalance/pause": CHANGE,
   "POST /cluster/rebalance/resume": CHANGE,
   "POST /cluster/rebalance/cancel": CHANGE,

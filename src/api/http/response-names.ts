@@ -99,6 +99,7 @@ export interface ResponseNames {
   "POST /cluster/offer": "backup.offered";
   "POST /cluster/rebalance": "placement.rebalance";
   "POST /cluster/rebalance/cancel": "placement.rebalance";
+  "POST /cluster/rebalance/move": "placement.rebalance";
   "POST /cluster/rebalance/pause": "placement.rebalance";
   "POST /cluster/rebalance/resume": "placement.rebalance";
   "POST /cluster/repair": "cluster.operation";

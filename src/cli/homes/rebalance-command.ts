@@ -49,11 +49,29 @@ export function rebalanceCommand(): Command {
       show(out, await client.get(`${PATH}/status`));
     });
   command.addCommand(withExamples(status, ["while a node joins or drains", "rebalance status"]));
+  command.addCommand(moveShardCommand());
   for (const order of ["pause", "resume", "cancel"] as const) {
     const [about, example] = ORDERS[order];
     command.addCommand(withExamples(orderCommand(order).description(about), [example, `rebalance ${order}`]));
   }
   return withExamples(command, ["what would move", "rebalance --dry-run"], ["move it", "rebalance"]);
+}
+
+function moveShardCommand(): Command {
+  const command = new Command("move")
+    .description("begin to move one copy of a shard to a node; it stays there until the next `starling rebalance`")
+    .argument("<shard>", "such as eu.7")
+    .requiredOption("--to <node>", "the new holder")
+    .option("--from <node>", "the holder that goes; by default one in the same zone, or else the busiest in the region")
+    .option("--dry-run", "only check the move, and print it")
+    .option("--reason <text>", REASON)
+    .action(async (shard: string, _options, self: Command) => {
+      const { out, client } = contextOf(self);
+      const options = self.optsWithGlobals<Options & { readonly to: string; readonly from?: string }>();
+      const asked = { shard, to: options.to, from: options.from, dryRun: options.dryRun === true };
+      show(out, await client.json("POST", `${PATH}/move`, asked, { headers: writeHeaders(options) }));
+    });
+  return withExamples(command, ["away from a busy node", "rebalance move eu.7 --from eu1 --to eu4"]);
 }
 
 function orderCommand(order: "pause" | "resume" | "cancel"): Command {

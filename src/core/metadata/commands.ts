@@ -15,7 +15,7 @@ import {
 } from "./homes.ts";
 import { issuerSchema } from "./issuers.ts";
 import { PINS_AT_ONCE } from "./moves.ts";
-import { causeSchema, orderSchema } from "./rebalancing.ts";
+import { causeSchema, isPlacing, orderSchema, PLACING_LEVEL } from "./rebalancing.ts";
 import { SHRINK_LEVEL } from "./removal-checks.ts";
 import {
   accessRoleSchema,
@@ -283,9 +283,11 @@ export function levelNeeded(command: {
   readonly settings?: object | null;
   readonly grants?: readonly object[] | null;
   readonly publicHash?: true;
+  readonly steps?: readonly { readonly cause?: string }[];
 }): number {
   const { kind, request, policy, prefix, settings } = command;
   if (command.publicHash) return PUBLIC_HASH_LEVEL;
+  if (command.steps?.some(({ cause }) => isPlacing(cause))) return PLACING_LEVEL;
   if (kind === "reshard" || kind === "reshard-report") return RESHARD_LEVEL;
   if (kind === "add-follower" || kind === "remove-follower") return FOLLOWERS_LEVEL;
   if (kind === "set-default-key") return DEFAULT_KEY_LEVEL;

@@ -3,6 +3,7 @@ import type { CommandOf } from "./commands.ts";
 import { nameOfHome } from "./generations.ts";
 import { type Holders, type Home, isInside, nodesOf, SHARDS_OF_NODE_MAX, shardsByNode } from "./homes.ts";
 import { withNewcomer, withoutAsked, withoutNewcomers } from "./rebalance-commands.ts";
+import { isPlacing } from "./rebalancing.ts";
 import { refuse } from "./refusals.ts";
 import type { ControlState } from "./state.ts";
 
@@ -85,13 +86,15 @@ function done(holders: Holders, node: string, since: number, version: number): H
   // The others may have been removed by force meanwhile.
   if (change.kind === "going") return settled.holds.length === 1 ? settled : withoutHolder(holders, node);
   const holds = [...settled.holds, node].sort(compareText);
-  const { instead, cause } = change;
-  if (instead === null || !settled.holds.includes(instead)) return { ...settled, holds };
-  return { ...settled, holds, change: { kind: "going", node: instead, since: version, ...(cause && { cause }) } };
+  const { instead, cause, atMs } = change;
+  const come = { ...settled, holds, ...(isPlacing(cause) && { placed: { node, cause, atMs } }) };
+  if (instead === null || !settled.holds.includes(instead)) return come;
+  return { ...come, change: { kind: "going", node: instead, since: version, ...(cause && { cause }) } };
 }
 
 function withoutHolder(holders: Holders, node: string): Holders {
-  const { change, ...rest } = opened(holders, node);
+  const { change, placed, ...others } = opened(holders, node);
+  const rest = placed && placed.node !== node ? { ...others, placed } : others;
   const holds = rest.holds.filter((one) => one !== node);
   // A holder that is going stays if another one is lost: the balancer decides anew.
   return change?.kind === "coming" && change.node !== node ? { ...rest, holds, change } : { ...rest, holds };

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { generationId } from "./generations.ts";
 import type { Pin } from "./moves.ts";
-import { causeSchema, rebalancingFields } from "./rebalancing.ts";
+import { causeSchema, PLACING_CAUSES, rebalancingFields } from "./rebalancing.ts";
 import { count, MAX, name, text, timeMs } from "./schemas.ts";
 
 // Homes: where buckets live, and which nodes hold each shard (docs/internals/design.md, Homes and shards). From feature level 3 on.
@@ -72,6 +72,8 @@ const holdersSchema = z.strictObject({
   unopened: nodesSchema.min(1).exactOptional(),
   /** The cluster was restored without this shard. No holder begins it empty: the node that gets its folder from a restore holds it. */
   awaitsRestore: z.literal(true).exactOptional(),
+  /** The last holder that came by an operator's wish or for load, and when it began to come. From feature level 4 on. */
+  placed: z.strictObject({ node: name, cause: z.enum(PLACING_CAUSES), atMs: timeMs }).exactOptional(),
   /** One change at a time, so that majorities before and after the change always share a node. */
   change: changeSchema.exactOptional(),
 });

@@ -13,7 +13,7 @@ export function rebalance(state: ControlState, { order }: CommandOf<"rebalance">
   const pause = sharding.halt?.kind === "paused" ? sharding.halt : null;
   switch (order.what) {
     case "begin":
-      return withRebalancing(state, { halt: pause, asked: order.asked });
+      return withRebalancing(withoutOperatorsWishes(state), { halt: pause, asked: order.asked });
     case "pause":
       return pause ? state : withRebalancing(state, { halt: { kind: "paused", since: version } });
     case "resume":
@@ -25,6 +25,13 @@ export function rebalance(state: ControlState, { order }: CommandOf<"rebalance">
     case "forget":
       return withoutAsked(withoutNewcomers(state, order.newcomers), order.asked);
   }
+}
+
+/** An operator who asks for even nodes takes back the earlier wishes for single shards. */
+function withoutOperatorsWishes(state: ControlState): ControlState {
+  const left = ({ placed, ...rest }: Holders): Holders => (placed?.cause === "load" ? { ...rest, placed } : rest);
+  const homes = [...state.homes].map(([name, home]) => [name, { ...home, holders: home.holders.map(left) }] as const);
+  return { ...state, homes: new Map(homes) };
 }
 
 /** No holder has gone for a node that is still coming, so each shard has the holders that it had before. */

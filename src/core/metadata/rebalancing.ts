@@ -6,8 +6,26 @@ import { count, MAX, name } from "./schemas.ts";
 /** The most transfers of one rebalance: they fit in one command. */
 export const ASKED_MAX = 512;
 
+/** Causes that a shard remembers after its transfer, so that the balancer doesn't undo it. */
+export const PLACING_CAUSES = ["operator", "load"] as const;
+export const PLACING_LEVEL = 4;
+
+export function isPlacing(cause: string | undefined): cause is (typeof PLACING_CAUSES)[number] {
+  return PLACING_CAUSES.some((one) => one === cause);
+}
+
 /** Why a holder comes or goes, the most urgent first. */
-export const CAUSES = ["missing", "drain", "outside", "surplus", "all", "newcomer", "disk", "uneven"] as const;
+export const CAUSES = [
+  "missing",
+  "drain",
+  "outside",
+  "surplus",
+  "all",
+  "newcomer",
+  "disk",
+  "uneven",
+  ...PLACING_CAUSES,
+] as const;
 export const causeSchema = z.enum(CAUSES);
 export type Cause = z.infer<typeof causeSchema>;
 

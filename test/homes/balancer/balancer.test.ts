@@ -16,6 +16,7 @@ class Bench {
   readonly t = new Table(specs("eu", 4));
   /** When each silent node was heard last (monotonic ms). */
   readonly silent = new Map<string, number>();
+  readonly settings = { ...settingsOf() };
   timers = 0;
   #role = "follower";
   #onChange = (): void => {};
@@ -32,7 +33,7 @@ class Bench {
       env: { ...this.node.env, timers: { ...timers, after } },
       config: {
         node: { id: parseNodeId("eu4"), region: parseRegion("eu"), zone: "", dataDir: "" },
-        settings: settingsOf(),
+        settings: this.settings,
       },
       plane: {
         get state() {
@@ -124,4 +125,18 @@ it.each([
   expect(bench.t.count("eu4")).toBe(0);
   await bench.minutes(1);
   expect(bench.t.count("eu4")).toBe(begun);
+});
+
+it("load moves a shard only with homes.balance_load, and only after five minutes", async () => {
+  const bench = new Bench();
+  const { holds } = bench.t.home("a", { eu: 1 }, 8);
+  bench.t.loadOf = ({ index }) => (holds[index]?.includes("eu1") ? 300 : 0);
+  const changes = (): unknown[] => bench.t.shards.flatMap(([, { change }]) => change ?? []);
+  bench.become("leader");
+  await bench.minutes(7);
+  bench.settings["homes.balance_load"] = true;
+  await bench.minutes(4);
+  expect(changes()).toEqual([]);
+  await bench.minutes(8);
+  expect(changes()).toMatchObject([{ kind: "coming", instead: "eu1", cause: "load" }]);
 });

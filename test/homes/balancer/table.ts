@@ -49,6 +49,7 @@ export class Table {
   /** Bytes of all copies that have begun. */
   moved = 0;
   mostComing = 0;
+  wallMs = 0;
 
   constructor(nodes: readonly Spec[]) {
     this.do("init", { ...FOUNDING, founders: foundersOf(...nodes.map(memberOf)) });
@@ -61,7 +62,15 @@ export class Table {
   /** Throws if the command is refused. */
   do<K extends Kind>(kind: K, fields: Fields<K>): this {
     const basis = this.#state?.version ?? 0;
-    const envelope = { id: `command-${basis}`, basis, level: 1, by: "ada", atMs: 0, reason: null, ifVersion: null };
+    const envelope = {
+      id: `command-${basis}`,
+      basis,
+      level: 1,
+      by: "ada",
+      atMs: this.wallMs,
+      reason: null,
+      ifVersion: null,
+    };
     const command = decodeCommand(encodeCommand({ kind, ...envelope, ...fields } as unknown as Command));
     const { control, result } = apply({ state: this.#state, recent: { entries: [], floor: 0 } }, basis + 1, command);
     if (!result.ok) throw new Error(result.message);
@@ -83,7 +92,7 @@ export class Table {
 
   join(spec: Spec): this {
     const [token, hash] = [`token-of-${spec.id}`, hashOfText(spec.id)];
-    this.do("token-create", { token, hash, uses: 1, region: null, expiresAtMs: MINUTE_MS });
+    this.do("token-create", { token, hash, uses: 1, region: null, expiresAtMs: this.wallMs + MINUTE_MS });
     this.do("join", { cluster: "birds", token, tokenHash: hash, member: memberOf(spec), replace: null });
     return this.do("activate", { member: spec.id });
   }
@@ -122,7 +131,7 @@ export class Table {
       const silentMs = this.silentMs.get(node);
       return silentMs === undefined ? PRESENT : { silentMs, absentMs: silentMs };
     };
-    return { state: this.state, reports: { of }, presenceOf, giveUpAfterMs: 30 * MINUTE_MS };
+    return { state: this.state, reports: { of }, presenceOf, giveUpAfterMs: 30 * MINUTE_MS, wallMs: this.wallMs };
   }
 
   plan(isAsked = false): Plan {

@@ -1,16 +1,38 @@
 import { z } from "@hono/zod-openapi";
+import type { PlannerInputs } from "../../../cluster/placement/balancer/inputs.ts";
+import { type NamedTransfer, namedTransfer } from "../../../cluster/placement/balancer/named-transfer.ts";
+import type { Transfer } from "../../../cluster/placement/balancer/planned-layout.ts";
 import { askedIn } from "../../../cluster/placement/balancer/planner.ts";
-import type { Order } from "../../../core/metadata/rebalancing.ts";
+import { progressOf } from "../../../cluster/placement/balancer/progress.ts";
+import { stepsOf } from "../../../cluster/placement/balancer/schedule.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import { type Order, PLACING_LEVEL } from "../../../core/metadata/rebalancing.ts";
+import { REFUSALS, Refusal } from "../../../core/metadata/refusals.ts";
+import { name } from "../../../core/metadata/schemas.ts";
+import { needsLevel } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/values/validate.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { outlook, type RebalanceForecast, transferView } from "../cluster/transfers.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
-import { agree, checkWrite, elsewhere, readSmallJsonIfAny, stateOf } from "../handler/control.ts";
+import {
+  agree,
+  checkWrite,
+  elsewhere,
+  readSmallJson,
+  readSmallJsonIfAny,
+  stateOf,
+  timeoutOf,
+} from "../handler/control.ts";
 import { change, get, type Route } from "../handler/route.ts";
 
 // The calls by which operators see and steer the moving of shards between nodes.
 
 const rebalanceRequest = z.strictObject({ dryRun: z.boolean().exactOptional() });
+const shardMoveRequest = rebalanceRequest.extend({
+  shard: z.string().regex(/^[a-z0-9_-]{1,38}\.\d{1,3}$/, "must name a shard, such as eu.7"),
+  to: name,
+  from: name.exactOptional(),
+});
 
 const ORDERS = {
   pause: "Lets no more shards begin to move; those under way go on",
@@ -27,6 +49,15 @@ export function rebalanceRoutes(api: Api): Route[] {
       right: "operate",
       response: "placement.rebalance",
       body: { "application/json": rebalanceRequest },
+    },
+    {
+      ...change("post", "/cluster/rebalance/move", "Begins to move one copy of a shard to a certain node", (call) =>
+        moveShard(api, call),
+      ),
+      id: "moveShard",
+      right: "operate",
+      response: "placement.rebalance",
+      body: { "application/json": shardMoveRequest },
     },
     {
       ...get("/cluster/rebalance/status", "Says which shards move, why, and for how long still", (call) => {
@@ -57,6 +88,37 @@ async function beginRebalance(api: Api, call: HttpRequest): Promise<Response> {
   if (dryRun) return jsonResponse(api, call, { ...statusView(api, seen), dryRun });
   const version = await agreeOn(api, call, { what: "begin", asked: askedIn(seen.plan) });
   return jsonResponse(api, call, { ...statusView(api, outlook(api, false)), dryRun, version });
+}
+
+async function moveShard(api: Api, call: HttpRequest): Promise<Response> {
+  checkWrite(call);
+  const other = elsewhere(api, call);
+  if (other) return other;
+  const { dryRun = false, ...asked } = check(shardMoveRequest, await readSmallJson(call), "bad-rebalance");
+  needsLevel(stateOf(api), PLACING_LEVEL, "moves of single shards");
+  if (!api.placement) throw new ProblemError("not-found", "this node holds no shards");
+  const facts = api.placement.balancer.facts(await api.plane.read(timeoutOf(call)));
+  const transfer = transferOrProblem(facts, asked);
+  if (transfer && dryRun) {
+    const plan = { ...outlook(api, false).plan, transfers: [transfer] };
+    return jsonResponse(api, call, { ...statusView(api, { plan, ...progressOf(facts, plan, facts.wallMs) }), dryRun });
+  }
+  if (transfer)
+    await agree(api, call, {
+      kind: "change-holders",
+      steps: stepsOf({ corrections: [] }, [{ ...transfer, waits: null }]),
+    });
+  return jsonResponse(api, call, { ...statusView(api, outlook(api, false)), dryRun });
+}
+
+function transferOrProblem(facts: PlannerInputs, asked: NamedTransfer): Transfer | null {
+  try {
+    return namedTransfer(facts, asked);
+  } catch (error) {
+    throw error instanceof Refusal
+      ? new ProblemError(error.slug, error.message, { status: REFUSALS[error.slug] })
+      : error;
+  }
 }
 
 async function steer(api: Api, call: HttpRequest, what: keyof typeof ORDERS): Promise<Response> {

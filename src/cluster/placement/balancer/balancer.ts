@@ -1,12 +1,14 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { Order } from "../../../core/metadata/rebalancing.ts";
+import { type Order, PLACING_LEVEL } from "../../../core/metadata/rebalancing.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { type CommandRequest, OutcomeUnknown, type PlaneApi } from "../../control-plane/api.ts";
 import { PeriodicTask } from "../../control-plane/periodic-task.ts";
 import type { Reports } from "../load/reports.ts";
+import { relieveHotNode } from "./hot-nodes.ts";
 import { type PlannerInputs, PRESENT, type Presence } from "./inputs.ts";
+import { LoadHistory } from "./load-history.ts";
 import { listed } from "./plan-warnings.ts";
 import { type Plan, plan } from "./planner.ts";
 import { type Scheduled, schedule, stepsOf } from "./schedule.ts";
@@ -39,6 +41,7 @@ interface Watch {
   /** Since when this node has listened without a break (monotonic ms). */
   sinceMs: number;
   lookedMs: number;
+  readonly loads: LoadHistory;
   /** When this leader first saw the cancel of that version. */
   rest: { readonly version: number; readonly sinceMs: number } | null;
 }
@@ -60,10 +63,16 @@ export class Balancer {
 
   /** What this node would plan from. Any node can ask, to show a plan. */
   facts(state: ControlState): PlannerInputs {
-    const { reports, config } = this.#o;
+    const { env, reports, config } = this.#o;
     const presences = new Map([...state.members.keys()].map((node) => [node, this.#presenceOf(node)]));
     const presenceOf = (node: string): Presence => presences.get(node) ?? PRESENT;
-    return { state, reports, presenceOf, giveUpAfterMs: config.settings["homes.give_up_after"] };
+    return {
+      state,
+      reports,
+      presenceOf,
+      giveUpAfterMs: config.settings["homes.give_up_after"],
+      wallMs: env.clock.wallMs(),
+    };
   }
 
   stop(): void {
@@ -96,6 +105,7 @@ export class Balancer {
       looks: new PeriodicTask(env, () => this.#lookOrFail()),
       sinceMs: nowMs,
       lookedMs: nowMs,
+      loads: new LoadHistory(),
       rest: null,
     };
     this.#watch.looks.within(SOON_MS);
@@ -130,12 +140,23 @@ export class Balancer {
       if (watch.rest?.version !== halt.since) watch.rest = { version: halt.since, sinceMs: nowMs };
       if (nowMs - watch.rest.sinceMs >= REST_MS) await this.#order(state, { what: "resume" }, "the rest is over");
     }
-    if (!halt) await this.#act(this.facts(state));
+    if (!halt) await this.#act(watch, this.facts(state));
   }
 
-  async #act(facts: PlannerInputs): Promise<void> {
+  /** Load moves a shard only while nothing else moves: copies and moves of buckets are load themselves. */
+  #withRelief({ loads }: Watch, facts: PlannerInputs, planned: Plan): Plan {
+    const { env, config } = this.#o;
+    const { featureLevel, moves, sharding } = facts.state;
+    if (!config.settings["homes.balance_load"] || featureLevel < PLACING_LEVEL) return planned;
+    if (moves.size + planned.transfers.length + planned.corrections.length > 0 || sharding?.resharding) return planned;
+    loads.note(facts, env.clock.monotonicMs());
+    const relief = relieveHotNode(facts, loads.periods);
+    return relief ? { ...planned, transfers: [relief] } : planned;
+  }
+
+  async #act(watch: Watch, facts: PlannerInputs): Promise<void> {
     const { state } = facts;
-    const planned = plan(facts);
+    const planned = this.#withRelief(watch, facts, plan(facts));
     const scheduled = schedule(facts, planned);
     const steps = stepsOf(planned, scheduled);
     const { served, obsolete } = planned;

@@ -1,7 +1,9 @@
-import { nameOfHome } from "../../../core/metadata/generations.ts";
+import { nameOfHome, namesOfHomes } from "../../../core/metadata/generations.ts";
 import type { Home } from "../../../core/metadata/homes.ts";
+import { homeNamed } from "../../../core/metadata/resharding.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { UTILIZATION_MS } from "../load/utilization.ts";
 import { byZone, fairShares, sum } from "./fair-shares.ts";
 import { type NodeReports, TAKES_ABOVE } from "./inputs.ts";
 import { staysMember } from "./planned-layout.ts";
@@ -10,6 +12,8 @@ import { staysMember } from "./planned-layout.ts";
 
 /** With less free disk than this share, an operator should add a node, so that the node is there before shards can't move any more. */
 const WARNS_BELOW = 0.25;
+/** Above this utilization, latencies grow, and the others can hardly take over from a node that fails. */
+const BUSY_ABOVE = 0.75;
 /** A zone is small if it must hold this many times the share that its weight asks for. */
 const SMALL_ZONE = 2;
 
@@ -18,7 +22,7 @@ export interface Advice {
   readonly region: string;
   /** The zone that needs the node; null if any zone will do. */
   readonly zone: string | null;
-  readonly kind: "too-few-nodes" | "disks-filling" | "zone-filling" | "zone-small";
+  readonly kind: "too-few-nodes" | "disks-filling" | "zone-filling" | "zone-small" | "nodes-busy";
   readonly message: string;
 }
 
@@ -29,11 +33,18 @@ type Wish = Home["regions"][number];
 /** Empty if every home has the nodes that it needs. */
 export function adviceFor(state: ControlState, reports: NodeReports): Advice[] {
   const members = sorted(state.members).filter(staysMember);
-  const homes = new Map(sorted(state.homes).map(({ home, regions }) => [nameOfHome(home), regions]));
-  return [...homes].flatMap(([home, regions]) =>
-    regions.flatMap((wish) => {
+  const homes = namesOfHomes(state.homes.keys())
+    .sort()
+    .flatMap((name) => homeNamed(state, name) ?? []);
+  return homes.flatMap((generation) =>
+    generation.regions.flatMap((wish) => {
+      const home = nameOfHome(generation.home);
       const nodes = members.filter(({ region }) => region === wish.region);
-      const found = [...tooFew(home, wish, nodes), ...tooFull(home, wish, nodes, reports)];
+      const found = [
+        ...tooFew(home, wish, nodes),
+        ...tooFull(home, wish, nodes, reports),
+        ...tooBusy(generation, wish, nodes, reports),
+      ];
       return found.map((one) => ({ home, region: wish.region, ...one }));
     }),
   );
@@ -69,6 +80,27 @@ function tooFull(home: string, { region, copies }: Wish, nodes: Nodes, reports: 
     const message = `${must}, which is ${times.toFixed(1)} times its share by weight: add a node there`;
     return times >= SMALL_ZONE ? [{ zone, kind: "zone-small", message }] : [];
   });
+}
+
+/** One busy holder among idle ones needs a rebalance and no other node, so the mean counts. */
+function tooBusy(
+  { home, shards, holders }: Readonly<Home>,
+  { region, copies }: Wish,
+  nodes: Nodes,
+  reports: NodeReports,
+): Found[] {
+  const meanOf = (some: Nodes): number =>
+    sum(some.map(({ id }) => reports.of(id)?.utilization ?? 0)) / Math.max(1, some.length);
+  const holding = new Set(holders.flatMap(({ holds }) => holds));
+  const busy = meanOf(nodes.filter(({ id }) => holding.has(id)));
+  if (busy < BUSY_ABOVE) return [];
+  const cures = [
+    copies === "all" && "give the home a number of copies",
+    copies !== "all" && shards * copies <= nodes.length && "give the home more shards",
+    meanOf(nodes) < BUSY_ABOVE ? "run `starling rebalance`" : "add a node there",
+  ];
+  const message = `the holders of home ${nameOfHome(home)} in region ${region} were busy for ${percent(busy)} of the last ${UTILIZATION_MS / 60_000} minutes: ${cures.filter(Boolean).join(", and ")}`;
+  return [{ zone: null, kind: "nodes-busy", message }];
 }
 
 /** 1 if no node has told the size of its disk. */

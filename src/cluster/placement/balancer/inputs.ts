@@ -13,7 +13,7 @@ const RESTART_MS_MAX = 5 * 60_000;
 
 export type ReportedShard = Pick<ShardReport, "bytes" | "reads" | "writes" | "isReady" | "waits">;
 
-export interface ReportedNode extends Pick<NodeReport, "freeBytes" | "totalBytes"> {
+export interface ReportedNode extends Pick<NodeReport, "freeBytes" | "totalBytes" | "utilization"> {
   readonly shards: ReadonlyMap<number, ReportedShard>;
 }
 
@@ -34,13 +34,14 @@ export interface PlannerInputs {
   readonly reports: NodeReports;
   readonly presenceOf: (node: string) => Presence;
   readonly giveUpAfterMs: number;
+  readonly wallMs: number;
 }
 
 export const PRESENT: Presence = { absentMs: 0, silentMs: 0 };
 
 /** The facts of a cluster in which all nodes live. */
 export function withAllPresent(state: ControlState, reports: NodeReports): PlannerInputs {
-  return { state, reports, presenceOf: () => PRESENT, giveUpAfterMs: Number.POSITIVE_INFINITY };
+  return { state, reports, presenceOf: () => PRESENT, giveUpAfterMs: Number.POSITIVE_INFINITY, wallMs: 0 };
 }
 
 export function isLiving({ presenceOf }: PlannerInputs, node: string): boolean {

@@ -45,7 +45,10 @@ function staying(layout: PlannedLayout, piece: PlannedShard): string[] {
       return [`${id} is outside the home's regions, but stays until those regions have their copies`];
     return staysMember(site) ? [] : [`${id} drains, but no other node of region ${region} lives and has room`];
   });
-  return [...lost, ...leaving];
+  const { placed } = piece.holders;
+  const wished =
+    placed?.cause === "operator" ? [`at ${placed.node} by an operator's move, until \`starling rebalance\``] : [];
+  return [...lost, ...leaving, ...wished];
 }
 
 /** Nodes without a zone have not said that they fail together. */

@@ -12,6 +12,7 @@ import {
   emptyDraining,
   emptyOutside,
   isMovable,
+  isPlacedByOperator,
   relieveDisk,
 } from "./required-transfers.ts";
 
@@ -62,7 +63,7 @@ export function plan(facts: PlannerInputs, isAsked = false): Plan {
 function addAsked(layout: PlannedLayout, asked: RequestedTransfer): boolean {
   const piece = layout.pieces.find(({ shard }) => shard.number === asked.shard);
   const [from, to] = [layout.sites.get(asked.from), layout.sites.get(asked.to)];
-  if (!piece || !from || !to || from.region !== to.region) return false;
+  if (!piece || !from || !to || from.region !== to.region || isPlacedByOperator(piece)) return false;
   if (!isMovable(piece, from) || !layout.fits(piece, to) || crowd(piece, to, from) > crowd(piece, from)) return false;
   layout.transfer(piece, from, to, "uneven");
   return true;

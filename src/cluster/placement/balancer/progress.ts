@@ -44,7 +44,7 @@ export function progressOf(facts: PlannerInputs, plan: Plan, wallMs: number): Re
       why: whyOf(one),
       bytesLeft: one.bytes,
       bytesPerMs: null,
-      waits: halt ?? one.waits,
+      waits: one.cause === "operator" ? one.waits : (halt ?? one.waits),
     }),
   );
   const moving = [...underWay, ...planned];
@@ -98,6 +98,10 @@ function whyOf({ from, to, cause }: Pick<TransferProgress, "from" | "to" | "caus
       return `the disk of ${from} has less than ${100 * SHEDS_BELOW} % free`;
     case "uneven":
       return `${from} has more than its share of bytes or load`;
+    case "operator":
+      return "an operator asked for it";
+    case "load":
+      return `${from} stays much busier than the other nodes of its region`;
     case null:
       return "the change was asked for by name";
   }

@@ -1,6 +1,6 @@
 import { ASKED_MAX } from "../../../core/metadata/rebalancing.ts";
 import { best, crowd, type PlannedLayout, type PlannedNode, type PlannedShard, pressure } from "./planned-layout.ts";
-import { isMovable } from "./required-transfers.ts";
+import { isMovable, isPlacedByOperator, restsAfterLoad } from "./required-transfers.ts";
 
 // Plans shard moves that balance bytes and load: automatically for new nodes, and for all nodes when an operator asks.
 
@@ -44,7 +44,7 @@ export function fillNewcomers(layout: PlannedLayout, newcomers: readonly Planned
 
 function* optionsFor(layout: PlannedLayout, to: PlannedNode, newcomers: readonly PlannedNode[]): Iterable<Option> {
   for (const piece of layout.pieces) {
-    if (to.over.size + piece.size > (BUDGET - 1) * to.share) continue;
+    if (isPlacedByOperator(piece) || to.over.size + piece.size > (BUDGET - 1) * to.share) continue;
     for (const from of piece.sites)
       if (from.region === to.region && isMovable(piece, from) && !newcomers.includes(from)) yield { piece, from, to };
   }
@@ -67,6 +67,6 @@ export function evenOut(layout: PlannedLayout): void {
 
 function* optionsFrom(layout: PlannedLayout, from: PlannedNode): Iterable<Option> {
   for (const piece of layout.pieces)
-    if (isMovable(piece, from))
+    if (isMovable(piece, from) && !restsAfterLoad(layout, piece))
       for (const to of layout.sitesIn(from.region)) if (to.isLiving) yield { piece, from, to };
 }

@@ -12,6 +12,9 @@ import {
 
 // Plans the transfers that restore the replication factor, drain nodes and relieve full disks. None of them moves a copy that could stay.
 
+/** A shard that has moved for load stays for this long, so that it doesn't follow the hours of the day. */
+const LOAD_REST_MS = 24 * 3_600_000;
+
 /** The member of the region to which the shard should come: in a zone without a copy if there is one, and furthest below its share. */
 export function takerOf(
   layout: PlannedLayout,
@@ -73,7 +76,8 @@ export function dropSurplus(layout: PlannedLayout, piece: PlannedShard): void {
   for (const { region, copies } of piece.home.regions) {
     if (copies === "all") continue;
     for (let there = sitesOf(layout, piece, region); there.length > copies; there = sitesOf(layout, piece, region)) {
-      const stays = (site: PlannedNode): number[] => [staysMember(site), site.isLiving].map(Number);
+      const stays = (site: PlannedNode): number[] =>
+        [staysMember(site), site.isLiving, site.id === piece.holders.placed?.node].map(Number);
       const from = best(there, (site) => [...stays(site), -crowd(piece, site), -pressure(piece, site)]);
       layout.transfer(piece, from, null, "surplus");
     }
@@ -105,4 +109,13 @@ export function isMovable(piece: PlannedShard, from: PlannedNode): boolean {
   const { sites, holders, home } = piece;
   if (!sites.has(from) || !holders.holds.includes(from.id)) return false;
   return isInside(home, from.region) && !wantsAll(piece, from.region);
+}
+
+/** True if an operator has chosen a holder of the shard. The balancer then moves it only if it must. */
+export function isPlacedByOperator({ holders: { placed, change } }: PlannedShard): boolean {
+  return placed?.cause === "operator" || change?.cause === "operator";
+}
+
+export function restsAfterLoad({ facts }: PlannedLayout, { holders: { placed } }: PlannedShard): boolean {
+  return placed?.cause === "load" && facts.wallMs - placed.atMs < LOAD_REST_MS;
 }

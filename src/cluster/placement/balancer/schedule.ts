@@ -1,6 +1,7 @@
 import { present } from "../../../core/kernel/assert.ts";
 import type { Step } from "../../../core/metadata/holder-commands.ts";
 import { SHARDS_MAX } from "../../../core/metadata/homes.ts";
+import type { Cause } from "../../../core/metadata/rebalancing.ts";
 import { holdersOf } from "../shard-map.ts";
 import { isLiving, type PlannerInputs } from "./inputs.ts";
 import type { Transfer } from "./planned-layout.ts";
@@ -12,13 +13,18 @@ import type { Plan } from "./planner.ts";
 export const COMING_MAX = 2;
 /** So many steps with the longest names fit in one command. */
 const STEPS_MAX = SHARDS_MAX / 2;
+/** Causes of transfers that no home needs for its copies. */
+const OPTIONAL: ReadonlySet<Cause> = new Set(["newcomer", "uneven", "operator", "load"]);
 
 export interface Scheduled extends Transfer {
   /** Null: the transfer can begin. */
   readonly waits: string | null;
 }
 
-export function schedule(facts: PlannerInputs, { corrections, transfers }: Plan): Scheduled[] {
+export function schedule(
+  facts: PlannerInputs,
+  { corrections, transfers }: Pick<Plan, "corrections" | "transfers">,
+): Scheduled[] {
   const { state } = facts;
   const coming = new Map<string, number>();
   // A copy that waits for silent holders may wait for ever, and must not keep other shards from its node.
@@ -37,7 +43,7 @@ export function schedule(facts: PlannerInputs, { corrections, transfers }: Plan)
     if (busy.has(shard.number) || holdersOf(state, shard)?.change) return "an earlier change of this shard has to end";
     busy.add(shard.number);
     if (silence !== null || to === null) return silence;
-    if ((cause === "newcomer" || cause === "uneven") && mending.has(region)) return "missing copies come first";
+    if (OPTIONAL.has(cause) && mending.has(region)) return "missing copies come first";
     if ((coming.get(to) ?? 0) >= COMING_MAX) return `${to} copies ${COMING_MAX} other shards`;
     coming.set(to, (coming.get(to) ?? 0) + 1);
     return null;
@@ -59,13 +65,13 @@ function whoIsMissed(facts: PlannerInputs, { shard, from, to, cause }: Transfer)
   if (silent.length === 0) return null;
   const names = silent.join(", ");
   // A new copy is worth making even while the old holder can't go yet, unless the transfer only evens out.
-  if (from !== null && (to === null || cause === "newcomer" || cause === "uneven"))
+  if (from !== null && (to === null || OPTIONAL.has(cause)))
     return `${names} must answer or be given up: a holder goes when all others have its writes`;
   return lacksMajority(facts, holds) ? `${names} must answer: a new holder copies from more than half` : null;
 }
 
 /** The steps that the balancer proposes now. */
-export function stepsOf({ corrections }: Plan, scheduled: readonly Scheduled[]): Step[] {
+export function stepsOf({ corrections }: Pick<Plan, "corrections">, scheduled: readonly Scheduled[]): Step[] {
   const begun = scheduled.flatMap(({ shard: { number: shard }, from, to, cause, waits }): Step[] => {
     if (waits !== null) return [];
     if (to !== null) return [{ step: "come", shard, node: to, instead: from, cause }];

@@ -7,6 +7,7 @@ import { count, parseBody } from "../../../runtime/transport/frames.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
 import type { HeldShard } from "../shards/held-shard.ts";
 import type { Shards } from "../shards/shards.ts";
+import { Utilization } from "./utilization.ts";
 
 // The exchange of load reports, which are the input of the balancer and of the shards' health.
 
@@ -42,6 +43,8 @@ export type ShardReport = z.infer<typeof shardReport>;
 const reportBody = z.object({
   freeBytes: count.nullable(),
   totalBytes: count.nullable(),
+  /** Of the event loop (utilization.ts). Absent in a node's first minutes, and from earlier versions. */
+  utilization: z.number().min(0).max(1).exactOptional(),
   shards: z.array(shardReport).max(SHARDS_MAX),
 });
 type ReportBody = z.infer<typeof reportBody>;
@@ -77,6 +80,7 @@ export class Reports {
   readonly #counted = new WeakMap<HeldShard, Counted>();
   readonly #stopFollowing: () => void;
   #own: ReportBody = { freeBytes: null, totalBytes: null, shards: [] };
+  readonly #utilization = new Utilization();
   #rounds = 0;
   #timer: Timer | null = null;
   #isStopped = false;
@@ -152,7 +156,7 @@ export class Reports {
   }
 
   async #measure(): Promise<void> {
-    const { shards, usage, everywhere } = this.#o;
+    const { env, shards, usage, everywhere } = this.#o;
     const countsConflicts = this.#rounds++ % COUNT_EVERY === 0;
     const told: ShardReport[] = [];
     for (const held of shards.all) {
@@ -164,7 +168,13 @@ export class Reports {
     if (this.#isStopped) return;
     const { freeBytes, totalBytes } = await usage();
     const known = (bytes: number): number | null => (Number.isFinite(bytes) ? Math.floor(bytes) : null);
-    this.#own = { freeBytes: known(freeBytes), totalBytes: known(totalBytes), shards: told };
+    const utilization = env.loopBusyMs ? this.#utilization.note(env.clock.monotonicMs(), env.loopBusyMs()) : null;
+    this.#own = {
+      freeBytes: known(freeBytes),
+      totalBytes: known(totalBytes),
+      ...(utilization !== null && { utilization }),
+      shards: told,
+    };
     this.#keep(everywhere.node, this.#own);
   }
 
