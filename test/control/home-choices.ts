@@ -55,6 +55,29 @@ const moveReport = fc.record({ bucket, member: node, step: fc.constantFrom(null,
   }),
 );
 
+const reshard = fc.constantFrom(1, 2, 2).map(
+  (shards): Choice => ({
+    kind: "reshard",
+    fields: { home: "eu", shards, holders: Array(shards).fill(["n1", "n3"]) },
+  }),
+);
+
+const reshardReport = fc
+  .record({
+    step: fc.constantFrom("pin", "move", "close", "reopen", "switch", "retire"),
+    buckets: fc.uniqueArray(bucket, { maxLength: 2 }),
+  })
+  .map(
+    (fields): Choice => ({
+      kind: "reshard-report",
+      fields,
+      fitted: ({ members, sharding }) => ({
+        since: sharding?.resharding?.since ?? 0,
+        checked: { members: [...members.keys()], tableVersion: sharding?.version ?? 0 },
+      }),
+    }),
+  );
+
 const holderStep = fc.oneof(
   fc.record({ step: fc.constant("come"), shard, node, instead: fc.option(node, { nil: null }) }),
   fc.record({ step: fc.constantFrom("go", "cancel", "give-up"), shard, node }),
@@ -71,6 +94,8 @@ export const homeChoice: fc.Arbitrary<Choice> = fc.oneof(
   { arbitrary: holderReport, weight: 3 },
   { arbitrary: of("move-bucket", { bucket, to: fc.constantFrom("eu", "west", "everywhere") }), weight: 2 },
   { arbitrary: moveReport, weight: 8 },
+  reshard,
+  { arbitrary: reshardReport, weight: 3 },
   of("change-move", { bucket, step: fc.constantFrom("pause", "resume", "resume", "cancel") }),
   of("set-routing", { reads: fc.constantFrom("nearest", "by-load") }),
   of("rebalance", { order }),

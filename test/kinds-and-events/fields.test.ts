@@ -65,7 +65,9 @@ const { defaultKey: _, ...WITHOUT_DEFAULT_KEY } = FULL_STATE;
 const RELEASED_STATE: ControlState = {
   ...WITHOUT_DEFAULT_KEY,
   followers: new Map(),
-  homes: new Map([...FULL_STATE.homes].map(([name, { publicHash: _, ...home }]) => [name, home])),
+  homes: new Map([...FULL_STATE.homes].slice(0, 1).map(([name, { publicHash: _, ...home }]) => [name, home])),
+  moves: new Map([...FULL_STATE.moves].map(([bucket, { isReady: _, ...move }]) => [bucket, move])),
+  sharding: { made: 3, version: 11, mapVersion: 10, reads: "by-load" },
 };
 
 /** The state after each event, and what its command prints. */
@@ -86,7 +88,8 @@ const AFTER: Record<EventName, () => [ControlState, string?]> = {
 function partsOf(state: ControlState, field: keyof ControlState): unknown[] {
   if (field === "version") return [state.version >= FULL_STATE.version];
   if (field === "homes") return [...state.homes.values()].map(({ holders: _, version: __, ...home }) => home);
-  if (field === "sharding") return [{ made: state.sharding?.made, reads: state.sharding?.reads }];
+  const { made, reads, resharding, reshardings, retired } = state.sharding ?? {};
+  if (field === "sharding") return [{ made, reads, reshardings, retired, from: resharding?.from, to: resharding?.to }];
   const value = state[field];
   if (value === undefined) return [];
   return value instanceof Map || Array.isArray(value) ? [...value] : [value];

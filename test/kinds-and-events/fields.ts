@@ -34,7 +34,7 @@ export const FIELDS: Readonly<Record<keyof ControlState, Field>> = {
   defaultKey: field("the encryption of all new buckets"),
   homes: field("homes"),
   pins: field("the homes of buckets that have moved"),
-  sharding: field("which holder answers reads, and the numbers of shards"),
+  sharding: field("which holder answers reads, the numbers of shards, and a resharding that is under way"),
   endedMoves: field("the list of finished moves"),
   endedDrops: field("the list of finished drops"),
   autopilot: field("settings of autopilot"),

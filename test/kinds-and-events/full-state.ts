@@ -1,3 +1,4 @@
+import type { Home } from "../../src/core/metadata/homes.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
 
 /** The same type without optional fields, at any depth. */
@@ -15,6 +16,26 @@ const policy = { show: "region-order" as const, regions: ["eu"], settle: true, w
 const grants = [{ verb: "write" as const, bucketPrefix: "shop", keyPattern: "cart/{sub}/" }];
 const begun = { since: 20, startedAtMs: 5 };
 const one = <V>(key: string, value: V): ReadonlyMap<string, V> => new Map([[key, value]]);
+const home: Full<Home> = {
+  home: "eu",
+  version: 10,
+  first: 3,
+  publicHash: true,
+  buckets: ["eu-"],
+  regions: [{ region: "eu", copies: 1 }],
+  shards: 1,
+  outside: "refuse",
+  together: "/",
+  holders: [
+    {
+      holds: ["eu1"],
+      unopened: ["eu1"],
+      awaitsRestore: true,
+      placed: { node: "eu1", cause: "operator", atMs: 5 },
+      change: { kind: "going", node: "eu1", since: 11, cause: "drain" },
+    },
+  ],
+};
 
 /** An agreed state in which every field has a value that a new cluster lacks. A new field, also in an entry of a table, doesn't compile
  *  until it stands here, and fields.test.ts then follows it through each event. */
@@ -48,27 +69,15 @@ export const FULL_STATE: Full<ControlState> = {
   }),
   removed: { ids: one("eu0", { id: "eu0", how: "left", by: "ada", atMs: 5, version: 3, region: "eu" }), floorMs: 2 },
   placement: { kind: "everywhere", minOwners: 2 },
-  homes: one("eu", {
-    home: "eu",
-    version: 10,
-    first: 3,
-    publicHash: true,
-    buckets: ["eu-"],
-    regions: [{ region: "eu", copies: 1 }],
-    shards: 1,
-    outside: "refuse",
-    together: "/",
-    holders: [
-      {
-        holds: ["eu1"],
-        unopened: ["eu1"],
-        awaitsRestore: true,
-        change: { kind: "going", node: "eu1", since: 11, cause: "drain" },
-      },
-    ],
-  }),
+  homes: new Map([
+    ["eu", home],
+    ["eu_2", { ...home, home: "eu_2", first: 4, buckets: [] }],
+  ]),
   sharding: {
-    made: 3,
+    made: 4,
+    resharding: { from: "eu", to: "eu_2", ...begun, isClosed: true },
+    reshardings: 2,
+    retired: [{ first: 1, atMs: 5 }],
     version: 11,
     mapVersion: 10,
     reads: "by-load",
@@ -87,6 +96,7 @@ export const FULL_STATE: Full<ControlState> = {
     coordinator: "eu1",
     attempt: 21,
     isPaused: true,
+    isReady: true,
   }),
   endedMoves: [{ bucket: "moved", from: "everywhere", to: "eu", ...begun, outcome: "done", endedAtMs: 6 }],
   buckets: one("shop", {

@@ -21,7 +21,7 @@ const HELP = `Simulates whole clusters under faults, and checks them.
       --secured yes|no                          with tokens and encrypted gossip, as every fifth seed is
       --promises a,b                            customers who rely on these, on all, or on none
       --homes yes|no                            with the clients' buckets in a home, as half of the seeds have them
-      --moves yes|no                            with a home and moves of the clients' bucket, as a quarter of the seeds
+      --moves yes|no|reshard                    with a home and moves of the clients' bucket, as a quarter of the seeds
       --small                                   some seconds instead of ten minutes
   npm run -s sim -- --seed 42 --trace FILE      writes every event as a line of JSON: {ms, node, kind, detail}`;
 
@@ -126,7 +126,9 @@ function parse(args: readonly string[]): Asked | string {
       ...(heartbeat !== undefined && { heartbeatMs: within("heartbeat-ms", heartbeat, 100, 60_000) }),
       ...(values.secured !== undefined && { secured: isYes("secured", values.secured) }),
       ...(values.homes !== undefined && { homes: isYes("homes", values.homes) }),
-      ...(values.moves !== undefined && { moves: isYes("moves", values.moves) }),
+      ...(values.moves !== undefined && {
+        moves: values.moves === "reshard" ? ("reshard" as const) : isYes("moves", values.moves),
+      }),
       ...(values.promises !== undefined && { promises: promisesOf(values.promises) }),
       ...(values.small && { small: true }),
     };

@@ -25,6 +25,8 @@ export class HomeWatch {
   readonly #observers = new Map<string, DiskObserver>();
   /** By node and shard: the one that was opened last. */
   readonly #held = new Map<string, HeldShard>();
+  /** The first shards of the generations that were retired. */
+  readonly #retired = new Set<number>();
 
   constructor(replicas: Replicas, violations: Violations, nowMs: () => number) {
     this.#replicas = replicas;
@@ -65,10 +67,19 @@ export class HomeWatch {
 
   #holderAt(node: string, shard: string): Holder | undefined {
     const held = this.#held.get(`${node} ${shard}`);
-    return held && { role: held.role, holders: held.replica.owners.all.map(({ id }) => id) };
+    return (
+      held && {
+        role: held.role,
+        holders: held.replica.owners.all.map(({ id }) => id),
+        isRetired: this.#retired.has(held.shard.number - held.shard.index),
+      }
+    );
   }
 
-  started(node: string, { placement: { shards, links } }: RunningNode): void {
+  started(node: string, { plane, placement: { shards, links } }: RunningNode): void {
+    plane.onChange(() => {
+      for (const { first } of plane.state?.sharding?.retired ?? []) this.#retired.add(first);
+    });
     shards.onOpen((held) => {
       const { shard, replica } = held;
       this.#held.set(`${node} ${shard.name}`, held);

@@ -10,6 +10,8 @@ import { BUCKET, pick } from "./workload.ts";
 
 /** A second home, in the regions of the first, with more shards. */
 export const WIDE = "wide";
+/** The second generation of the first home. In a run that reshards, it takes the place of the second home. */
+export const SUCCESSOR: string = `${HOME}_1`;
 
 /** With the usual tick, heartbeats of Raft are half of a quiet cluster's events. */
 export const CALM_RAFT = { tickMs: 400, electionTicks: 4 } as const;
@@ -67,11 +69,19 @@ export const AIMED: readonly Fault[] = [
 ];
 
 /** Null for half of the seeds with a home, unless told. */
-export function drawMoveOutline(seed: number, home: HomeOutline, hasMoves: boolean | undefined): MoveOutline | null {
+export function drawMoveOutline(
+  seed: number,
+  home: HomeOutline,
+  hasMoves: boolean | "reshard" | undefined,
+): MoveOutline | null {
   const rng = seededRng(seed + 0x30fe);
   const drawn = rng.below(2) === 0;
   if (!(hasMoves ?? drawn)) return null;
-  const among = pick(ROUTES, rng);
+  const route = pick(ROUTES, rng);
+  const ofShards = seededRng(seed + 0x5a2d);
+  const [isDrawn, isDown] = [ofShards.below(2) === 0, ofShards.below(3) === 0];
+  const reshards = hasMoves === "reshard" || (isDrawn && route[1] === WIDE);
+  const among = reshards ? [HOME, SUCCESSOR] : route;
   const settings = (["copies", "quota"] as const).filter(() => rng.below(4) === 0);
   const outline: MoveOutline = {
     among,
@@ -84,11 +94,14 @@ export function drawMoveOutline(seed: number, home: HomeOutline, hasMoves: boole
     hasTables: rng.below(4) === 0,
     hasCustomers: rng.below(8) === 0,
   };
+  // The checkers let only the clients' bucket move, so a home that is resharded has no other.
+  if (reshards) Object.assign(outline, { buckets: [BUCKET], shards: isDown ? 2 : 1 });
   const mayLoseMover = among.length === 2 && among[0] === EVERYWHERE_NAME && rng.below(3) === 0;
   if (mayLoseMover) return { ...outline, ...FOR_LOST_MOVER };
   return rng.below(5) === 0 ? { ...outline, strains: ["old-directory"] } : outline;
 }
 
 export function drawMoves({ among, hasTables }: MoveOutline, home: HomePlan): MovePlan {
+  if (among.includes(SUCCESSOR)) return { among, hasTables, wide: { ...home, shards: home.shards === 1 ? 2 : 1 } };
   return { among, hasTables, wide: among.includes(WIDE) ? { ...home, buckets: [], shards: 2, together: null } : null };
 }

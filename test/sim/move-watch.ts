@@ -1,5 +1,6 @@
 import type { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
 import { serving } from "../../src/cluster/placement/migration/homes.ts";
+import { homeOf } from "../../src/core/metadata/homes.ts";
 import type { Move } from "../../src/core/metadata/moves.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
 import type { RowKey } from "../../src/storage/store.ts";
@@ -16,6 +17,8 @@ export class MoveWatch {
   readonly stays: Stay[];
   /** The move under way. */
   move: Move | undefined;
+  /** The newest one that any node has had. */
+  state: ControlState | null = null;
   finished = 0;
   onMove: (move: Move) => void = () => {};
   readonly #replicas: Replicas;
@@ -50,6 +53,14 @@ export class MoveWatch {
     const [before, move] = [this.move, state.moves.get(BUCKET)];
     [this.#version, this.move] = [state.version, move];
     if (before?.phase === "clearing" && before.since !== move?.since) this.finished += 1;
+    this.state = state;
+    // A bucket that has no record yet follows the prefixes of a home that is resharded.
+    const to = homeOf(state, BUCKET)?.home;
+    if (!move && state.sharding?.resharding && to && to !== this.home) {
+      this.#lost.atBegin = new Set();
+      this.#noteClosing();
+      this.#switch(state, { from: this.home, to, phaseSince: state.version });
+    }
     if (!move) return;
     if (move.since !== before?.since) this.#lost.atBegin = this.#lostNow();
     if (move.phaseSince !== before?.phaseSince) {
@@ -69,7 +80,7 @@ export class MoveWatch {
     this.#setbacks = new Map(disks.map((disk) => [disk, disk.setbacks]));
   }
 
-  #switch(state: ControlState, { from, to, phaseSince }: Move): void {
+  #switch(state: ControlState, { from, to, phaseSince }: Pick<Move, "from" | "to" | "phaseSince">): void {
     this.#switchedAt = phaseSince;
     // Cells alone don't say that two nodes took one request of the tally. The tally's sum is judged in the end.
     for (const key of this.#replicas.keysOf(BUCKET).filter(({ key }) => key !== TALLY.key))

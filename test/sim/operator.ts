@@ -4,8 +4,9 @@ import type { Move, Phase } from "../../src/core/metadata/moves.ts";
 import type { SimCluster } from "./cluster.ts";
 import type { Trouble } from "./faults.ts";
 import { newestState, proposeAt } from "./homes.ts";
-import type { MovePlan } from "./move-plan.ts";
+import { type MovePlan, SUCCESSOR } from "./move-plan.ts";
 import type { MoveWatch } from "./move-watch.ts";
+import { nextResharding } from "./resharding-operator.ts";
 import { BUCKET, pick } from "./workload.ts";
 
 const SAID = { by: "tester", reason: null, ifVersion: null } as const;
@@ -45,7 +46,7 @@ export class Operator {
       this.#watch.onMove = this.#drawMishap(trouble);
       const afterMove = trouble.beforeMove();
       await this.#begin();
-      while (this.#watch.move && kernel.nowMs < untilMs) {
+      while (this.#isBusy && kernel.nowMs < untilMs) {
         await kernel.sleep(LOOK_MS);
         if (this.#watch.move?.isPaused && this.#rng.below(PAUSE_MS) < LOOK_MS) await this.#change("resume");
       }
@@ -73,12 +74,27 @@ export class Operator {
     };
   }
 
+  get #reshards(): boolean {
+    return this.#plan.among.includes(SUCCESSOR);
+  }
+
+  get #isBusy(): boolean {
+    return Boolean(this.#watch.move ?? this.#watch.state?.sharding?.resharding);
+  }
+
+  async #reshard(): Promise<void> {
+    const wish = this.#watch.state && nextResharding(this.#watch.state, this.#plan.wide?.shards ?? 0);
+    if (wish) await this.#propose(wish);
+  }
+
   #begin(): Promise<void> {
+    if (this.#reshards) return this.#reshard();
     const others = this.#plan.among.filter((home) => home !== this.#watch.home);
     return this.#propose({ kind: "move-bucket", bucket: BUCKET, to: pick(others, this.#rng), ...SAID });
   }
 
   #change(step: "pause" | "resume" | "cancel"): Promise<void> {
+    if (step === "cancel" && this.#reshards) return this.#reshard();
     return this.#propose({ kind: "change-move", bucket: BUCKET, step, ...SAID });
   }
 
@@ -90,13 +106,15 @@ export class Operator {
   async end(withinMs: number): Promise<void> {
     const { kernel, names } = this.#cluster;
     await this.#working;
-    for (const untilMs = kernel.nowMs + withinMs; this.#watch.move || this.#watch.finished === 0; ) {
+    const hasFinished = (): boolean =>
+      Boolean(this.#reshards ? this.#watch.state?.sharding?.retired : this.#watch.finished);
+    for (const untilMs = kernel.nowMs + withinMs; this.#isBusy || !hasFinished(); ) {
       if (kernel.nowMs >= untilMs) {
-        const shown = await this.#cluster.getJson(names[0] ?? "", "/cluster/moves");
+        const shown = await this.#cluster.getJson(names[0] ?? "", this.#reshards ? "/cluster/homes" : "/cluster/moves");
         throw new Error(`a move doesn't end: ${JSON.stringify([newestState(this.#cluster).moves.get(BUCKET), shown])}`);
       }
-      if (!this.#watch.move) await this.#begin();
-      else if (this.#watch.move.isPaused) await this.#change("resume");
+      if (!this.#isBusy) await this.#begin();
+      else if (this.#watch.move?.isPaused) await this.#change("resume");
       await kernel.sleep(LOOK_MS);
     }
   }

@@ -111,7 +111,7 @@ export interface PlanOptions {
   /** Half of the seeds have a home, unless told. */
   readonly homes?: boolean;
   /** In half of the seeds with a home the clients' bucket moves, unless told. True gives each seed a home. */
-  readonly moves?: boolean;
+  readonly moves?: boolean | "reshard";
   /** Ends the busy time early, all before being as without it: where a failure is cut short. */
   readonly untilMs?: number;
 }
@@ -152,7 +152,7 @@ const isAway = (fault: Fault): boolean => fault === "away";
 
 export function drawPlan(options: PlanOptions): Plan {
   const rng = seededRng(options.seed);
-  const ofHome = drawOutline(options.seed, options.moves || options.homes);
+  const ofHome = drawOutline(options.seed, Boolean(options.moves) || options.homes);
   const ofMoves = ofHome && drawMoveOutline(options.seed, ofHome, options.moves);
   const outline = ofMoves ?? ofHome;
   const nodes = drawNodes(rng, { ...outline, ...options });

@@ -9,8 +9,8 @@ import { keyId, type Seen, type Violations } from "./checkers/history.ts";
 import { Ledger } from "./checkers/ledger.ts";
 import type { SimCluster } from "./cluster.ts";
 import { HOME, type HomePlan } from "./home-plan.ts";
-import { heldAt } from "./homes.ts";
-import { type MovePlan, WIDE } from "./move-plan.ts";
+import { heldAt, newestState } from "./homes.ts";
+import { type MovePlan, SUCCESSOR, WIDE } from "./move-plan.ts";
 import { DATA_DIR, SHARDS_DIR } from "./observed.ts";
 import type { Plan } from "./plan.ts";
 import { BUCKET } from "./workload.ts";
@@ -81,7 +81,7 @@ export class Replicas {
     this.moves = moves;
     this.homes = new Map([
       ...(home ? [[HOME, home] as const] : []),
-      ...(moves?.wide ? [[WIDE, moves.wide] as const] : []),
+      ...(moves?.wide ? [[moves.among.includes(SUCCESSOR) ? SUCCESSOR : WIDE, moves.wide] as const] : []),
     ]);
     this.everywhere = new SimReplica(cluster, EVERYWHERE, new Ledger(violations, nowMs, layout));
     this.shards = [...this.homes].flatMap(([name, { shards }]) =>
@@ -93,6 +93,11 @@ export class Replicas {
     this.all = [this.everywhere, ...this.shards];
     for (const { ledger } of moves ? this.all : [])
       ledger.tagOf = (entry) => (this.mayMove(entry.bucket) ? this.origins.tagOf(entry) : (entry.stamp.reason ?? ""));
+  }
+
+  /** Without the shards of a generation that was retired. */
+  get living(): SimReplica[] {
+    return this.all.filter(({ isShard, shard }) => !isShard || newestState(this.#cluster()).homes.has(shard.home));
   }
 
   mayMove(bucket: string): boolean {

@@ -1,4 +1,5 @@
 import { assert } from "../../src/core/kernel/assert.ts";
+import { SUCCESSOR } from "./move-plan.ts";
 import type { Fault, PlanOptions } from "./plan.ts";
 import type { SimResult } from "./simulate.ts";
 
@@ -60,7 +61,7 @@ export function pin(
     secured: isSecured,
     promises,
     homes: home !== null,
-    moves: moves !== null,
+    moves: moves?.among.includes(SUCCESSOR) ? ("reshard" as const) : moves !== null,
   };
   return { ...options, ...drawn, untilMs };
 }
@@ -186,7 +187,7 @@ export function commandOf({ seed, small, ...options }: PlanOptions): string {
     secured: secured === undefined ? undefined : secured ? "yes" : "no",
     promises: promises && (promises.join(",") || "none"),
     homes: homes === undefined ? undefined : homes ? "yes" : "no",
-    moves: moves === undefined ? undefined : moves ? "yes" : "no",
+    moves: typeof moves !== "boolean" ? moves : moves ? "yes" : "no",
     "until-ms": untilMs,
   };
   const given = Object.entries(flags).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));

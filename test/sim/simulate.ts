@@ -16,7 +16,7 @@ import { Trouble } from "./faults.ts";
 import { HomeWatch, haveTheirCopies } from "./home-watch.ts";
 import { founded, newestState, setHome, whyNotSettled } from "./homes.ts";
 import { SEGMENT_MS_MAX } from "./links.ts";
-import { CALM_RAFT } from "./move-plan.ts";
+import { CALM_RAFT, SUCCESSOR } from "./move-plan.ts";
 import { MoveWatch } from "./move-watch.ts";
 import { Operator } from "./operator.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
@@ -176,7 +176,8 @@ class Run {
     };
     const { home } = this.#plan;
     await (home ? founded(this.#cluster) : this.#cluster.startAll());
-    for (const [name, settings] of this.#replicas.homes) await setHome(this.#cluster, name, settings);
+    for (const [name, settings] of this.#replicas.homes)
+      if (name !== SUCCESSOR) await setHome(this.#cluster, name, settings);
     this.#hasHome = home !== null;
     const token = this.#plan.isSecured ? await this.#makeToken() : null;
     await this.#customers.prepare(kernel.nowMs);
@@ -280,13 +281,13 @@ class Run {
       this.#violations.add("convergence", error instanceof Error ? error.message : String(error));
       return;
     }
-    for (const replica of this.#replicas.all) await this.#checkLogs(replica);
+    for (const replica of this.#replicas.living) await this.#checkLogs(replica);
     await kernel.sleep(this.#plan.moves ? 200 : 1_000);
     this.#observe();
     // Last: what was asked of the control plane may be agreed long after its client gave up.
     await this.#oneConfiguration();
     await this.#homeSettled();
-    for (const replica of this.#replicas.all) await this.#verdict.checkFinals(replica, this.#settleMs());
+    for (const replica of this.#replicas.living) await this.#verdict.checkFinals(replica, this.#settleMs());
     await this.#customers.check(this.#violations);
     this.#verdict.checkJournals();
     await this.#watch?.searchFiles(this.#cluster);

@@ -12,6 +12,8 @@ export interface Holder {
   readonly role: HeldShard["role"];
   /** The holders by this node's table. */
   readonly holders: readonly string[];
+  /** True if the shard's generation was retired. */
+  readonly isRetired?: boolean;
 }
 
 /** What each disk had when a node made its folder, and how often it had gone back by then. */
@@ -74,7 +76,14 @@ export class HoldersCheck implements DiskObserver {
 
   /** A folder goes only when each holder has had all of it. */
   erasing(node: string, image: StoreImage): void {
-    const holders = this.#holderAt(node)?.holders ?? [];
+    const { holders = [], isRetired } = this.#holderAt(node) ?? {};
+    if (isRetired) {
+      // These writes don't count as lost, so the final checks ask for each of them in the new generation.
+      const kept = [...this.#ledger.written.values()].filter(({ lost }) => !lost);
+      this.#ledger.emptied(node, image);
+      for (const write of kept) write.lost = false;
+      return;
+    }
     for (const write of this.#ledger.disk(node).applied) {
       const lacking = holders.filter((other) => !write.everAt.has(other));
       // A write that all disks had lost may come back with an old folder, too late for those who have cut their logs since.

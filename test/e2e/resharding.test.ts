@@ -1,0 +1,121 @@
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { type Counter, connect, type Register } from "../../src/client/index.ts";
+import { json, RealCluster, until } from "./cluster.ts";
+import { starlingWith } from "./command.ts";
+import { pause } from "./faults.ts";
+
+// A home goes from 4 to 16 shards while clients write at a fixed rate. In the end it has exactly what their ledger says.
+
+/** Writes a second. E2E_RESHARD_RATE=500 is the full run, with three nodes and three copies. */
+const RATE = Number(process.env.E2E_RESHARD_RATE ?? 40);
+const IS_FULL = process.env.E2E_RESHARD_RATE !== undefined;
+const NODES = ["eu1", "eu2", "eu3"].slice(0, IS_FULL ? 3 : 2);
+const [BEFORE_MS, AFTER_MS] = IS_FULL ? [20_000, 10_000] : [1_000, 500];
+const WITHIN_MS = 300_000;
+const BUCKETS = ["eu-orders", "eu-people"];
+const WRITERS = Math.ceil(RATE / 10);
+
+type Records = { readonly [key: `count/${string}`]: Counter; readonly [key: `item/${string}`]: Register<number> };
+
+let cluster: RealCluster;
+
+beforeAll(async () => {
+  cluster = await RealCluster.make(NODES, { secured: false, regionOf: () => "eu" });
+  await cluster.startAll();
+  await cluster.founded();
+});
+afterAll(() => cluster?.stopAll());
+
+const ask = (path: string, node = "eu1", init?: RequestInit): Promise<Response> =>
+  fetch(cluster.node(node).url + path, init);
+
+async function starling(line: string): Promise<string> {
+  const env = { STARLING_NODE: cluster.node("eu1").url };
+  const { code, stdout, stderr } = await starlingWith(env, line.split(" "), WITHIN_MS);
+  expect(code, stderr).toBe(0);
+  return stdout;
+}
+
+/** A write that fails, after the library's own repetitions, fails the test. So the ledger has no write in doubt. */
+class Load {
+  readonly ledger = new Map<string, number>();
+  readonly startedMs = performance.now();
+  isOver = false;
+  writes = 0;
+  longestMs = 0;
+
+  /** A writer that was held up catches up with its schedule. */
+  async write(id: number): Promise<void> {
+    const name = BUCKETS[id % BUCKETS.length] ?? "";
+    const bucket = connect({ nodes: cluster.nodes.map(({ url }) => url) }).bucket<Records>(name);
+    for (let n = 0; !this.isOver; n++) {
+      await pause(Math.max(0, this.startedMs + (1_000 * (n * WRITERS + id)) / RATE - performance.now()));
+      const [item, count] = [`item/${id}-${Math.floor(n / 3)}`, `count/${n % 50}`] as const;
+      const sentMs = performance.now();
+      if (n % 3 === 1) {
+        await bucket.at(count).edit((value) => value.increment());
+        this.ledger.set(`${name} ${count}`, (this.ledger.get(`${name} ${count}`) ?? 0) + 1);
+      } else if (n % 12 === 2) {
+        await bucket.at(item).delete();
+        this.ledger.delete(`${name} ${item}`);
+      } else {
+        await bucket.at(item).set(n);
+        this.ledger.set(`${name} ${item}`, n);
+      }
+      this.writes += 1;
+      this.longestMs = Math.max(this.longestMs, performance.now() - sentMs);
+    }
+  }
+
+  /** Says how long the work took, and at what rate clients wrote meanwhile. */
+  async during(work: Promise<unknown>): Promise<string> {
+    const [writes, fromMs] = [this.writes, performance.now()];
+    await work;
+    const seconds = (performance.now() - fromMs) / 1_000;
+    return `${Math.round((this.writes - writes) / seconds)} writes/s for ${seconds.toFixed(1)} s`;
+  }
+}
+
+async function stored(node: string): Promise<Record<string, unknown>> {
+  const lines = (await (await ask("/v1/export", node)).text()).trim().split("\n");
+  const records = lines.map((line) => JSON.parse(line)).filter(({ key }) => key !== undefined);
+  return Object.fromEntries(records.map(({ bucket, key, value, conflict }) => [`${bucket} ${key}`, conflict ?? value]));
+}
+
+test(`a home goes from 4 to 16 shards at ${RATE} writes a second`, { timeout: 2 * WITHIN_MS }, async () => {
+  await starling(`home set eu --buckets eu- --regions eu=${IS_FULL ? 3 : 1} --shards 4`);
+  const table = json("PUT", { bucket: "eu-people", columns: [{ name: "n", type: "integer", path: [] }] });
+  if (!IS_FULL) expect((await ask("/v1/tables/people", "eu1", table)).ok).toBe(true);
+  const load = new Load();
+  const writing = Promise.all(Array.from({ length: WRITERS }, (_, id) => load.write(id)));
+  const reshard = async (): Promise<string> => {
+    const before = await load.during(pause(BEFORE_MS));
+    const during = await load.during(expect(starling("home set eu --shards 16")).resolves.toContain("in 16 shards"));
+    return `before: ${before}; resharding: ${during}; after: ${await load.during(pause(AFTER_MS))}`;
+  };
+  const rates = await Promise.race([writing, reshard()]).finally(() => {
+    load.isOver = true;
+  });
+  await writing;
+  console.log(`${rates}; ${load.writes} writes in all, of which the longest took ${Math.round(load.longestMs)} ms`);
+
+  const holders = async (): Promise<string[]> => {
+    const home = (await (await ask("/cluster/homes/eu")).json()) as { holders: { holds: string[] }[] };
+    return home.holders.map(({ holds }) => holds.join());
+  };
+  expect(await holders()).toHaveLength(16);
+  if (!IS_FULL) {
+    const people = [...load.ledger].reduce((sum, [key, n]) => sum + (key.startsWith("eu-people") ? n : 0), 0);
+    const query = json("POST", { sql: "SELECT sum(n) FROM people" });
+    await expect
+      .poll(async () => (await ask("/v1/query", "eu1", query)).json(), { timeout: 30_000 })
+      .toMatchObject({ rows: [[people]] });
+    const index = (await holders()).indexOf("eu1");
+    await starling(`rebalance move eu.${index} --to eu2`);
+    await until("the shard has moved", async () => (await holders())[index] === "eu2", 30_000);
+  }
+  for (const node of NODES)
+    await expect
+      .poll(() => stored(node), { timeout: 30_000, interval: 1_000 })
+      .toEqual(Object.fromEntries(load.ledger));
+});
