@@ -55,15 +55,18 @@ export class ChunkTransfer {
     chunks.fetcher.sourceFor = (key) => {
       const phase = replica.owners.isListed(key) ? undefined : plane.state?.moves.get(key.bucket)?.phase;
       const isComing = phase === "copying" || phase === "closing";
-      return isComing ? this.#sourceAt(shardOfKey(this.#replicas.state, hashing, key)) : undefined;
+      return isComing ? this.#sourceAt(shardOfKey(this.#replicas.state, hashing, key).number) : undefined;
     };
   }
 
-  #sourceAt(shard: Shard): ChunkSource {
+  #sourceAt(number: number): ChunkSource {
     const tools = this.#tools;
     return async (name) => {
-      for (const node of inOrder(tools, holding(this.#replicas.state, shard))) {
-        const bytes = await tools.calls.ask(node, "chunk", { shard: shard.number, name }).catch(ignoreTransient);
+      const { state } = this.#replicas;
+      const shard = shardNumbered(state, number);
+      // No table says which member still has the folder of a retired shard.
+      for (const node of inOrder(tools, shard ? holding(state, shard) : [...state.members.keys()].sort())) {
+        const bytes = await tools.calls.ask(node, "chunk", { shard: number, name }).catch(ignoreTransient);
         if (bytes) return bytes;
       }
       return null;
@@ -92,11 +95,10 @@ export class ChunkTransfer {
   ): Promise<null> {
     if (chunksIn === undefined) return write();
     const { replica, chunks } = this.#replicas.open(shard);
-    const from = shardNumbered(this.#replicas.state, chunksIn);
     const objects = records.map(unpacked).filter((record) => bodiesOf(record).length > 0);
     chunks.begin();
     await chunks.chunkStore.pinning(async (pins) => {
-      for (const body of objects.flatMap(bodiesOf)) await chunks.fetcher.hold(pins, body, from && this.#sourceAt(from));
+      for (const body of objects.flatMap(bodiesOf)) await chunks.fetcher.hold(pins, body, this.#sourceAt(chunksIn));
       await write();
     });
     for (const { key } of objects) {
