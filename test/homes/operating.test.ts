@@ -51,7 +51,7 @@ describe("PUT /cluster/homes", () => {
         ["x", { regions: { eu: 1 }, buckets: ["b"] }, 409, /home eu has the buckets that begin with b/],
         ["x", { regions: { eu: 1 }, buckets: ["old-"] }, 409, /starling move old-orders --to x/],
         ["eu", { buckets: [] }, 409, /starling move b --to everywhere/],
-        ["eu", { shards: 4 }, 409, /can't change/],
+        ["eu", { together: "/" }, 409, /can't change/],
       ];
       for (const [home, body, status, detail] of refusals)
         expect(await ask(c, "PUT", `/cluster/homes/${home}`, body)).toMatchObject([

@@ -181,6 +181,8 @@ describe("a resharding", () => {
       expect(await said(await put(c, apart, "k", 1, "?w=node"))).toMatch(/^503.*bucket-closed/);
       c.heal();
       await ended(c);
+      c.crash(apart);
+      expect(await set(c, { shards: 1 })).toMatch(/^503.*member-away/);
     }));
 
   it("carries what a disk that went back takes in a retired shard, and none of its old records", () =>

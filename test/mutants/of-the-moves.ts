@@ -9,7 +9,7 @@ const coordinator = inFile("src/cluster/placement/migration/coordinator.ts");
 const fence = inFile("src/cluster/placement/shards/write-fence.ts");
 
 export const ofTheMoves: readonly Mutant[] = [
-  fence("move-without-closing", byRule(/rule 1/), ['if (isRight && move?.phase === "closing")', "if (move && !move)"]),
+  fence("move-without-closing", byRule(/rule 1/), ["if (isRight && isClosed(state, bucket))", "if (move && !move)"]),
   coordinator("mover-without-vectors", byRule(/rule 2/), ["attempt.level(olds, ", "attempt.level(olds.slice(0, 0), "]),
   coordinator("switch-before-all-holders-have-it", byRule(/rule 3/), [
     "nodes: serving(state, shard) })));",

@@ -61,7 +61,8 @@ describe("a node that is much busier than the others", () => {
     const t = hotAtFirst(() => 300);
     const moved = watch(t, 20).map(([, shard]) => shard);
     t.loadOf = () => 0;
-    t.bytesOf = ({ name }) => (moved.includes(name) ? 1.1 * GIB : GIB);
+    const stayed = t.shards.find(([, { holds }]) => holds.includes("eu1"))?.[0].name;
+    t.bytesOf = ({ name }) => (name === stayed ? 0 : moved.includes(name) ? 1.1 * GIB : GIB);
     const again = (): unknown[] => t.plan(true).transfers.filter(({ shard }) => moved.includes(shard.name));
     expect(again()).toEqual([]);
     t.wallMs += DAY_MS;
