@@ -47,7 +47,7 @@ class Load {
   /** A writer that was held up catches up with its schedule. */
   async write(id: number): Promise<void> {
     const name = BUCKETS[id % BUCKETS.length] ?? "";
-    const bucket = connect({ nodes: cluster.nodes.map(({ url }) => url) }).bucket<Records>(name);
+    const bucket = connect({ nodes: cluster.nodes.map(({ url }) => url), timeoutMs: 30_000 }).bucket<Records>(name);
     for (let n = 0; !this.isOver; n++) {
       await pause(Math.max(0, this.startedMs + (1_000 * (n * WRITERS + id)) / RATE - performance.now()));
       const [item, count] = [`item/${id}-${Math.floor(n / 3)}`, `count/${n % 50}`] as const;
