@@ -21,7 +21,8 @@ const ROUND_MS = 250;
 const AGAIN_MS = 2_000;
 /** While the first buckets are copied, the members are asked this often for new ones. */
 const SURVEY_EVERY_MS = 5_000;
-const SURVEY_MS = 5_000;
+/** A member's first survey counts the rows of its shards. While new buckets are closed, clients wait for the survey. */
+const SURVEY_MS = { open: 20_000, closed: 3_000 } as const;
 const IDLE_MS = 3_600_000;
 const SAID = { by: "steward", reason: null, ifVersion: null } as const;
 
@@ -69,8 +70,9 @@ export class Resharder {
   /** The buckets that any member has in a generation, sorted. Rejects with Unavailable unless all members answer.
    *  @param withReceipts false: only those with values */
   async survey(state: ControlState, home: string, withReceipts: boolean): Promise<string[]> {
+    const timeoutMs = state.sharding?.resharding?.isClosed ? SURVEY_MS.closed : SURVEY_MS.open;
     const ask = (node: string): Promise<string[]> =>
-      this.#tools.calls.ask(node, "buckets", { home, withReceipts }, SURVEY_MS);
+      this.#tools.calls.ask(node, "buckets", { home, withReceipts }, timeoutMs);
     return [...new Set((await allOf([...state.members.keys()].sort().map(ask))).flat())].sort();
   }
 

@@ -4,7 +4,8 @@ import { receiptBuckets } from "../../../replica/idempotency/receipts.ts";
 import { recordOfAuxRow } from "../../../replica/rows/aux-rows.ts";
 import type { Store } from "../../../storage/store.ts";
 import { shardsNamed } from "../migration/homes.ts";
-import type { Replicas } from "../migration/replicas.ts";
+import type { LocalReplica, Replicas } from "../migration/replicas.ts";
+import { allOf } from "../migration/rpc-client.ts";
 import type { MigrationRequest } from "../migration/rpc-messages.ts";
 import type { Shards } from "../shards/shards.ts";
 
@@ -22,7 +23,7 @@ export async function bucketsHere(
   replicas.raiseFences();
   await replicas.keepState();
   const found = new Set<string>();
-  for (const { shard, replica } of await replicas.among(shardsNamed(replicas.state, home))) {
+  const search = async ({ shard, replica }: LocalReplica): Promise<void> => {
     // Writes that were admitted by an earlier state are committed first.
     await replica.alone(async () => {});
     if (replica.status().partitions.some(({ damagedLeaves }) => damagedLeaves > 0))
@@ -33,19 +34,19 @@ export async function bucketsHere(
     }
     const held = shards.find(shard.number);
     if (!held) throw new Unavailable("move-waits", `it is closing shard ${shard.name}`);
-    if (withReceipts) for await (const bucket of bucketsWithReceipts(held.store)) found.add(bucket);
-  }
+    if (withReceipts) await allOf(receiptBuckets.map((among) => addBucketsOfReceipts(held.store, among, found)));
+  };
+  await allOf((await replicas.among(shardsNamed(replicas.state, home))).map(search));
   return [...found];
 }
 
 /** A bucket whose records are all deleted must move, too, or a repeated request would count again (I14). */
-async function* bucketsWithReceipts(store: Store): AsyncIterable<string> {
-  for (const among of receiptBuckets)
-    for (let after: string | undefined; ; ) {
-      const rows = await store.scanKeys({ bucket: among, prefix: "", ...PAGE, ...(after !== undefined && { after }) });
-      const buckets = rows.map((row) => recordOfAuxRow(row).record.bucket);
-      if (buckets.length === 0) break;
-      yield* new Set(buckets);
-      after = `${buckets.at(-1)}/${MAX_CHARACTER}`;
-    }
+async function addBucketsOfReceipts(store: Store, among: string, found: Set<string>): Promise<void> {
+  for (let after: string | undefined; ; ) {
+    const rows = await store.scanKeys({ bucket: among, prefix: "", ...PAGE, ...(after !== undefined && { after }) });
+    const buckets = rows.map((row) => recordOfAuxRow(row).record.bucket);
+    if (buckets.length === 0) return;
+    for (const bucket of buckets) found.add(bucket);
+    after = `${buckets.at(-1)}/${MAX_CHARACTER}`;
+  }
 }
