@@ -76,6 +76,21 @@ class Load {
   }
 }
 
+/** The full run says what it waits for: on a machine that can't take the rate, the last round of a move is too slow. */
+async function resharded(load: Load): Promise<void> {
+  if (!IS_FULL) return expect(starling("home set eu --shards 16")).resolves.toContain("in 16 shards");
+  await starling("home set eu --shards 16 --no-wait");
+  const hasEnded = async (): Promise<boolean> => {
+    const rate = await load.during(pause(2_000));
+    const { resharding } = (await (await ask("/cluster/homes/eu")).json()) as {
+      resharding?: { waitsFor: string | null };
+    };
+    if (resharding?.waitsFor) console.log(`${rate}; waits: ${resharding.waitsFor}`);
+    return !resharding;
+  };
+  await until("the resharding has ended", hasEnded, WITHIN_MS);
+}
+
 async function stored(node: string): Promise<Record<string, unknown>> {
   const lines = (await (await ask("/v1/export", node)).text()).trim().split("\n");
   const records = lines.map((line) => JSON.parse(line)).filter(({ key }) => key !== undefined);
@@ -90,7 +105,7 @@ test(`a home goes from 4 to 16 shards at ${RATE} writes a second`, { timeout: 2 
   const writing = Promise.all(Array.from({ length: WRITERS }, (_, id) => load.write(id)));
   const reshard = async (): Promise<string> => {
     const before = await load.during(pause(BEFORE_MS));
-    const during = await load.during(expect(starling("home set eu --shards 16")).resolves.toContain("in 16 shards"));
+    const during = await load.during(resharded(load));
     return `before: ${before}; resharding: ${during}; after: ${await load.during(pause(AFTER_MS))}`;
   };
   const rates = await Promise.race([writing, reshard()]).finally(() => {
