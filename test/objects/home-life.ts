@@ -10,7 +10,7 @@ import { Client, content, md5, S3 } from "./client.ts";
 import { placesFor, placesWith, SMALL, shardOf, sweepAll } from "./homes-kit.ts";
 import { BUCKET, CONTENTS, Life } from "./life.ts";
 
-// The life of life.ts, while the bucket moves between two homes and `everywhere`, and holders come, go and are given up.
+// The life of life.ts, while the bucket moves between two homes and `everywhere`, a home is resharded, and holders come, go and are given up.
 
 const HOMES = {
   eu: { buckets: ["box"], regions: { eu: 2 }, shards: 2 },
@@ -19,7 +19,7 @@ const HOMES = {
 const KINDS = [
   "put put put put copy parts delete sweep sweep",
   "cut apart heal heal heal crash lose",
-  "scarce scarce room move move cancel holders holders holders",
+  "scarce scarce room move move reshard cancel holders holders holders",
 ].flatMap((line) => line.split(" "));
 
 /** What happened in a campaign, so that its reader sees that it tried what it claims. */
@@ -51,6 +51,8 @@ class HomeLife extends Life {
     const { c, rng } = this;
     if (kind === "move")
       this.#order(at, "POST", "/v1/buckets/box/move", { to: pick(["eu", "both", "everywhere"], rng) });
+    else if (kind === "reshard" && rng.below(2) === 0)
+      this.#order(at, "PUT", "/cluster/homes/eu", { shards: pick([1, 1, 2], rng) });
     else if (kind === "cancel") this.#order(at, "POST", "/v1/buckets/box/move/cancel", {});
     else if (kind === "holders") await this.#changeHolders(at);
     else if (kind === "apart") setApart(c, at.node);
@@ -96,6 +98,7 @@ class HomeLife extends Life {
     c.heal();
     await Promise.all(this.#orders.splice(0));
     await super.rest();
+    await c.until(() => !newestState(c).sharding?.resharding, 120_000, "the resharding ends");
     const hasCopies = (): boolean =>
       [...newestState(c).homes.values()].every(({ holders }) => holders.every(({ holds }) => holds.length === 2));
     await c.until(hasCopies, 120_000, "each shard has two holders");
