@@ -360,3 +360,11 @@ describe.each([
     });
   });
 });
+
+test("a body that has come in two reads before its handler begins is handed over whole", async () => {
+  const body = "x".repeat(70_000);
+  const socket = connect(listener.local.port, listener.local.host);
+  sockets.push(socket);
+  socket.write(`PUT / HTTP/1.1\r\nHost: a\r\nExpect: 100-continue\r\nContent-Length: ${body.length}\r\n\r\n${body}`);
+  await expect.poll(() => bodies.map(({ length }) => length), { timeout: 10_000 }).toEqual([body.length]);
+});

@@ -296,7 +296,9 @@ const NO_BYTES = Buffer.alloc(0);
 /** Most bodies came with their headers: they need no watch, and the library's Request takes from `rawBody` what it would
  *  else wait for by way of four events. */
 function takeBody(incoming: IncomingMessage & { rawBody?: Buffer }): void {
-  if (incoming.headers["content-length"] !== undefined) incoming.rawBody = incoming.read() ?? NO_BYTES;
+  // Without a size, Node 26 returns only the first of the pieces that have come.
+  if (incoming.headers["content-length"] !== undefined)
+    incoming.rawBody = incoming.read(incoming.readableLength) ?? NO_BYTES;
 }
 
 /** What `takeBody` took. The parser gives each body memory of its own; what lies in a larger piece is copied, or it would
