@@ -74,9 +74,12 @@ async function smallObjects(): Promise<Figure[]> {
   return figures;
 }
 
-async function largeObject(node: BenchNode): Promise<Figure[]> {
-  const peakMb = (): number =>
-    Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, "utf8"))?.[1]) * 0.001024;
+/** The p99 of small writes alone and beside these parts, in turns, because a disk has moods. `up` is in MiB a second. */
+async function writesBeside(
+  node: BenchNode,
+  upload: string,
+  parts: number,
+): Promise<Record<"alone" | "beside" | "up", number>> {
   const session = new Session();
   const write = async (): Promise<IncomingMessage> => {
     const answer = await sender("PUT", `${node.url}/v1/kv/bench/${newKey()}`, session.writeHeaders())(newValue());
@@ -85,13 +88,22 @@ async function largeObject(node: BenchNode): Promise<Figure[]> {
   };
   progress(`small writes, alone and beside an upload of ${PARTS * PART_MIB} MiB`);
   await paced(1_000, (n) => n === 1_000 * SIZE.seconds, write);
-  const alone = percentile(await paced(200, (n) => n === 200 * SIZE.seconds, write), 0.99);
+  const [alone, beside, speeds]: [number[], number[], number[]] = [[], [], []];
+  const step = Math.ceil(parts / TURNS.turns);
+  for (let done = 0; done < parts; done += step) {
+    alone.push(...(await paced(200, (n) => n === 200 * SIZE.seconds, write)));
+    const turn = speeds.length;
+    const sending = sendPartsApart(upload, done + 1, Math.min(parts, done + step)).then((speed) => speeds.push(speed));
+    beside.push(...(await Promise.all([paced(200, () => speeds.length > turn, write), sending]))[0]);
+  }
+  return { alone: percentile(alone, 0.99), beside: percentile(beside, 0.99), up: median(speeds) };
+}
+
+async function largeObject(node: BenchNode): Promise<Figure[]> {
+  const peakMb = (): number =>
+    Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${node.pid}/status`, "utf8"))?.[1]) * 0.001024;
   const [upload, half] = [await beginUpload(`${OURS}/box/large`), PARTS >> 1];
-  let up = 0;
-  const sending = sendPartsApart(upload, 1, half).then((speed) => {
-    up = speed;
-  });
-  const [beside] = await Promise.all([paced(200, () => up > 0, write).then((ms) => percentile(ms, 0.99)), sending]);
+  const { alone, beside, up } = await writesBeside(node, upload, half);
   const broken = sendParts(upload, half + 1, half + 1).catch(() => {});
   await sleep(50);
   const before = peakMb();
