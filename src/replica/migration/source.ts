@@ -73,6 +73,8 @@ export interface MigrationSourceOptions {
 export const STEP = { limit: 500, maxBytes: 2 ** 20 } as const;
 /** Log entries that one question about changes reads. */
 const ENTRIES_MAX = 4_096;
+/** Ranges of the log that are read at once. */
+const READAHEAD_MAX = 64;
 
 /** Reads a bucket as it is stored, for another replica. Each method rejects with Unavailable while storage is damaged. */
 export class MigrationSource {
@@ -159,13 +161,27 @@ export class MigrationSource {
     const now = this.#o.partitions.map(({ state }) => state.vector.copy());
     const found = { records: [] as MigratedRecord[], holds: [] as HoldAt[], told };
     let [entries, bytes] = [0, 0];
-    for (const [partition, mine] of told.entries())
-      for (const { actor, to } of now[partition]?.missingFrom(mine) ?? [])
-        while (actor !== except && mine.seq(actor) < to) {
+    const gaps = told.flatMap((mine, partition) =>
+      (now[partition]?.missingFrom(mine) ?? []).flatMap(({ actor, to }) =>
+        actor === except ? [] : [{ partition, mine, actor, to }],
+      ),
+    );
+    const read = (
+      { partition, mine, actor }: (typeof gaps)[number],
+      maxBytes: number,
+    ): ReturnType<Store["readLogOf"]> =>
+      this.#o.store.readLogOf(partition, actor, mine.seq(actor) + 1, STEP.limit, maxBytes);
+    // Each read waits for a turn of a busy node, and a shard may have hundreds of short gaps. The readahead grows, so that little is read
+    // in vain where the first entries fill the answer.
+    for (let ahead = 2; gaps.length > 0; ahead = Math.min(2 * ahead, READAHEAD_MAX)) {
+      const some = gaps.splice(0, ahead);
+      const firstPages = await Promise.all(some.map((gap) => read(gap, STEP.maxBytes / ahead)));
+      for (const [i, gap] of some.entries())
+        for (let page = firstPages[i]; gap.mine.seq(gap.actor) < gap.to; page = undefined) {
           if (entries >= ENTRIES_MAX || bytes >= STEP.maxBytes) return { ...found, isEnd: false };
-          const next = mine.seq(actor) + 1;
-          const log = await this.#o.store.readLogOf(partition, actor, next, STEP.limit, STEP.maxBytes);
-          if ((log[0]?.first ?? Number.POSITIVE_INFINITY) > next) return null;
+          const { mine, actor, to } = gap;
+          const log = page ?? (await read(gap, STEP.maxBytes));
+          if (log.length === 0) return null;
           for (const { first, last, body } of log) {
             if (first > mine.seq(actor) + 1) return null;
             if (first > to) break;
@@ -175,6 +191,7 @@ export class MigrationSource {
           entries += log.length;
           bytes += log.reduce((sum, { body }) => sum + body.length, 0);
         }
+    }
     return { ...found, isEnd: true };
   }
 
