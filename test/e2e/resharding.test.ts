@@ -11,7 +11,7 @@ const RATE = Number(process.env.E2E_RESHARD_RATE ?? 40);
 const IS_FULL = process.env.E2E_RESHARD_RATE !== undefined;
 const NODES = ["eu1", "eu2", "eu3"].slice(0, IS_FULL ? 3 : 2);
 const [BEFORE_MS, AFTER_MS] = IS_FULL ? [20_000, 10_000] : [1_000, 500];
-const WITHIN_MS = 300_000;
+const WITHIN_MS = 100_000;
 const BUCKETS = ["eu-orders", "eu-people"];
 const WRITERS = Math.ceil(RATE / 10);
 
