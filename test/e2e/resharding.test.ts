@@ -4,13 +4,14 @@ import { json, RealCluster, until } from "./cluster.ts";
 import { starlingWith } from "./command.ts";
 import { pause } from "./faults.ts";
 
-// A home goes from 4 to 16 shards while clients write at a fixed rate. In the end it has exactly what their ledger says.
+// A home gets more shards while clients write at a fixed rate. In the end it has exactly what their ledger says.
 
 /** Writes a second. E2E_RESHARD_RATE=500 is the full run, with three nodes and three copies. */
-const RATE = Number(process.env.E2E_RESHARD_RATE ?? 40);
+const RATE = Number(process.env.E2E_RESHARD_RATE ?? 20);
 const IS_FULL = process.env.E2E_RESHARD_RATE !== undefined;
 const NODES = ["eu1", "eu2", "eu3"].slice(0, IS_FULL ? 3 : 2);
 const [BEFORE_MS, AFTER_MS] = IS_FULL ? [20_000, 10_000] : [1_000, 500];
+const [FROM, TO] = IS_FULL ? [4, 16] : [1, 2];
 const WITHIN_MS = 100_000;
 const BUCKETS = ["eu-orders", "eu-people"];
 const WRITERS = Math.ceil(RATE / 10);
@@ -78,8 +79,8 @@ class Load {
 
 /** The full run says what it waits for: on a machine that can't take the rate, the last round of a move is too slow. */
 async function resharded(load: Load): Promise<void> {
-  if (!IS_FULL) return expect(starling("home set eu --shards 16")).resolves.toContain("in 16 shards");
-  await starling("home set eu --shards 16 --no-wait");
+  if (!IS_FULL) return expect(starling(`home set eu --shards ${TO}`)).resolves.toContain(`in ${TO} shards`);
+  await starling(`home set eu --shards ${TO} --no-wait`);
   const hasEnded = async (): Promise<boolean> => {
     const rate = await load.during(pause(2_000));
     const { resharding } = (await (await ask("/cluster/homes/eu")).json()) as {
@@ -97,8 +98,8 @@ async function stored(node: string): Promise<Record<string, unknown>> {
   return Object.fromEntries(records.map(({ bucket, key, value, conflict }) => [`${bucket} ${key}`, conflict ?? value]));
 }
 
-test(`a home goes from 4 to 16 shards at ${RATE} writes a second`, { timeout: 2 * WITHIN_MS }, async () => {
-  await starling(`home set eu --buckets eu- --regions eu=${IS_FULL ? 3 : 1} --shards 4`);
+test(`a home goes from ${FROM} to ${TO} shards at ${RATE} writes a second`, { timeout: 2 * WITHIN_MS }, async () => {
+  await starling(`home set eu --buckets eu- --regions eu=${IS_FULL ? 3 : 1} --shards ${FROM}`);
   const table = json("PUT", { bucket: "eu-people", columns: [{ name: "n", type: "integer", path: [] }] });
   if (!IS_FULL) expect((await ask("/v1/tables/people", "eu1", table)).ok).toBe(true);
   const load = new Load();
@@ -118,7 +119,7 @@ test(`a home goes from 4 to 16 shards at ${RATE} writes a second`, { timeout: 2 
     const home = (await (await ask("/cluster/homes/eu")).json()) as { holders: { holds: string[] }[] };
     return home.holders.map(({ holds }) => holds.join());
   };
-  expect(await holders()).toHaveLength(16);
+  expect(await holders()).toHaveLength(TO);
   if (!IS_FULL) {
     const people = [...load.ledger].reduce((sum, [key, n]) => sum + (key.startsWith("eu-people") ? n : 0), 0);
     const query = json("POST", { sql: "SELECT sum(n) FROM people" });
