@@ -1,6 +1,7 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { dotsIn } from "../../src/replica/api.ts";
 import { StoredRecords } from "../../src/replica/read/stored-records.ts";
+import { withPorts } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { withBox } from "./box.ts";
 import { type Client, content, outcomeOf, textsOf } from "./client.ts";
@@ -111,4 +112,10 @@ it("a start looks at one record of an ordinary bucket, and at all records of a b
     await c.kernel.sleep(10_000);
     const limitsIn = (name: string) => scan.mock.calls.flatMap(([bucket, , limit]) => (bucket === name ? [limit] : []));
     expect([limitsIn("plain"), limitsIn("box")]).toEqual([[1], [1, 250, 250]]);
+  }));
+
+it("a cluster without objects begins no work on chunks when lifecycle rules are due", () =>
+  withPorts(1, { "s3.sweep_every": "1s" }, async (c) => {
+    await c.kernel.sleep(5_000);
+    expect(c.names.map((name) => c.member(name).running?.chunks.isBegun)).toEqual([false, false, false]);
   }));

@@ -41,9 +41,10 @@ export class ObjectRouter {
     return { ...op, run };
   }
 
-  /** The replicas at this node that serve requests. */
+  /** The replicas at this node that serve requests; none in a cluster without objects. */
   get localShards(): LocalShard[] {
     const router = this.#router;
+    if (router.placement.chunks.figures() === null) return [];
     const ready = router.placement.shards.all.filter(({ isReady }) => isReady);
     return [router.everywhere, ...ready.map((held) => router.localShard(held))];
   }
