@@ -124,3 +124,14 @@ test("so it is by HTTP/2", async () => {
   expect([a === b, b === last, a?.certificate?.name]).toEqual([true, true, "till"]);
   works("identifies itself by a certificate");
 });
+
+test("over HTTP/2, a client is told to continue however it spells that, as rclone needs", async () => {
+  const session = connect(`https://127.0.0.1:${listener.local.port}`, { rejectUnauthorized: false });
+  const statusFor = (expectation: string): Promise<unknown> =>
+    new Promise((resolve) => {
+      const stream = session.request({ ":method": "PUT", ":path": "/", expect: expectation });
+      stream.on("continue", () => stream.end("a")).on("response", (headers) => resolve(headers[":status"]));
+    });
+  expect([await statusFor("100-Continue"), await statusFor("more")]).toEqual([200, 417]);
+  session.destroy();
+});

@@ -71,6 +71,12 @@ export function makeHttp2({ limits, idleMs, stalledMs, add, isClosing, answer }:
     if (turn) turn.take(stream, begin);
     else begin();
   });
+  // Node knows this expectation only in lower case, and AWS's SDK for Go writes `100-Continue`.
+  server.on("checkExpectation", (incoming: Http2ServerRequest, outgoing: Http2ServerResponse) => {
+    if (incoming.headers.expect?.toLowerCase() !== "100-continue") return void outgoing.writeHead(417).end();
+    outgoing.writeContinue();
+    server.emit("request", incoming, outgoing);
+  });
   return (socket) => {
     const state = add(socket);
     server.once("session", (session) => {
