@@ -155,3 +155,37 @@ describe.skipIf(lacking)("objects in homes (skipped without restic, and root for
     expect(JSON.stringify(await spare.starling(null, "backup", "verify", ...from))).toContain("missing");
   });
 });
+
+test(
+  "a restore of a bucket sets tags and access lists back, names other settings, and revives no upload",
+  LONG,
+  async () => {
+    const cluster = new LifeCluster(false);
+    onTestFinished(() => cluster.stopAll());
+    const [[port], place] = [await freePorts(1), join(cluster.dir, "backups")];
+    const node = await cluster.found("eu1", "birds", "--s3.bind", `127.0.0.1:${port}`, "--backup.to", place);
+    const box = `http://127.0.0.1:${port}/box`;
+    const tag = (value: string) =>
+      put(`${box}/k?tagging`, `<Tagging><TagSet><Tag><Key>a</Key><Value>${value}</Value></Tag></TagSet></Tagging>`);
+    await put(box);
+    await put(`${box}?versioning`, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>");
+    await put(`${box}/k`, "v");
+    await tag("right");
+    const [, upload] = /<UploadId>(.*?)</.exec(await must(fetch(`${box}/open?uploads`, { method: "POST" }))) ?? [];
+    await cluster.printed(node, "backup", "now");
+    await tag("wrong");
+    for (const path of [box, `${box}/k`])
+      await must(fetch(`${path}?acl`, { method: "PUT", headers: { "x-amz-acl": "public-read" } }));
+    await must(fetch(`${box}/open?uploadId=${upload}`, { method: "DELETE" }));
+    const { stdout, stderr } = await cluster.starling(node, "restore", "--from", place, "--bucket", "box", "--changed");
+    expect(stdout, stderr).toContain("0 records are brought back, 1 are set back");
+    expect(stderr).toContain("stay as they are now: acl.");
+    expect(await must(fetch(`${box}/k?tagging`))).toContain("right");
+    expect(await must(fetch(`${box}/k?acl`))).not.toContain("AllUsers");
+    await cluster.printed(node, "backup", "now");
+    const at = new Date().toISOString();
+    await cluster.printed(node, "bucket", "drop", "box", "--confirm", "box");
+    await cluster.printed(node, "restore", "--from", place, "--bucket", "box", "--at", at);
+    expect(await must(fetch(`${box}?acl`))).toContain("AllUsers");
+  },
+);

@@ -182,7 +182,9 @@ function show(
   for (const gap of lost) out.line(`but not ${lostText(gap)}`);
   if (unheard) out.line(`but the backups may lack writes of ${nodesSinceText(unheard)}`);
   if (lackingObjects)
-    out.line(`but no node gave the newest backup the bytes of ${formatCount(lackingObjects)} objects`);
+    out.line(
+      `but no node gave the newest backup the bytes of ${formatCount(lackingObjects)} objects. If the health check \`objects\` passes, they were deleted before it, or the next backup gets them`,
+    );
   const living = shards.filter(({ isRemoved }) => !isRemoved);
   const homeOf = ({ shard }: VerifiedShard): string => shard.replace(/[._].*/, "");
   for (const home of new Set(living.map(homeOf)))

@@ -13,7 +13,8 @@ import { showDefaultKey } from "./default-key.ts";
 
 type KeyAnswer = ResponseOf<"GET /v1/buckets/{bucket}/key">;
 
-const PLAIN_IS_LEFT = "its log has older values in plain text: see docs/operate/security.md";
+const PLAIN_IS_LEFT =
+  "its log has older values in plain text, and older objects above 4 KiB stay plain: see docs/operate/security.md";
 
 interface ReasonOption {
   readonly reason?: string;

@@ -11,7 +11,6 @@ import { backUp } from "../backup/backup-now.ts";
 import { effectiveSettings } from "../config/config-sources.ts";
 import { type Context, contextOf } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import type { NodeClient } from "../framework/http-client.ts";
 import { Ended } from "../framework/signals.ts";
 import { inTemporaryDirectory } from "../framework/temporary.ts";
 import { formatCount } from "../output/format.ts";
@@ -31,6 +30,14 @@ import {
 } from "./options.ts";
 import { type Changes, isReplacing, Named, RestorePlan } from "./plan.ts";
 import { pastOf } from "./point-in-time.ts";
+import {
+  bucketRecordOf,
+  changedSettings,
+  changedSettingsText,
+  changedVersioning,
+  type Versioning,
+  versioningText,
+} from "./s3-settings.ts";
 import { type RestoredSettings, restoreSettings, settingsText, unsureText } from "./settings.ts";
 import { writeChanges } from "./writes.ts";
 
@@ -44,6 +51,7 @@ interface Compared {
   readonly changes: Changes;
   /** The records to write that name chunks. */
   readonly objects: readonly ObjectRecord[];
+  readonly s3Settings: readonly string[];
   readonly versioning: Versioning | null;
 }
 
@@ -132,7 +140,7 @@ async function bringBack(
   await catchUp(job);
   const wasEmpty = !(await hasRecords(past.lines(), options));
   if (wasEmpty) await mustAllowEmpty(job, asOf);
-  let { changes, objects, versioning } = await compare(job, past, join(dir, "lines"));
+  let { changes, objects, versioning, s3Settings } = await compare(job, past, join(dir, "lines"));
   await mustMeanCluster(job, changes);
   await mustMeanNewest(job, changes, asOf);
   const lacking = await restoring.chunks(dryRun ? [] : objects, askOf(client));
@@ -152,6 +160,7 @@ async function bringBack(
     suspects: past.suspects,
     ...(settings && { settings }),
     ...(versioning && { versioning }),
+    ...(s3Settings.length > 0 && { s3Settings }),
   });
   if (job.unsure && (settings || job.unsure.knownBy === "none")) job.out.note(unsureText(job.unsure));
   const isUnchanged = Object.values(changes.counts).every((count) => count === 0) && changes.kept.count === 0;
@@ -269,7 +278,7 @@ async function compare(
   const own = await bucketRecordOf(client, past);
   // Objects need the record of their bucket.
   if (own && !isWhole && plan.counts["bring back"] > 0) take(own);
-  return { changes: plan, objects, versioning: changedVersioning(own) };
+  return { changes: plan, objects, versioning: changedVersioning(own), s3Settings: changedSettings(own) };
 }
 
 function tell(
@@ -280,6 +289,7 @@ function tell(
     readonly suspects: readonly string[];
     readonly settings?: RestoredSettings;
     readonly versioning?: Versioning;
+    readonly s3Settings?: readonly string[];
   },
 ): void {
   const { suspects, settings, versioning } = more;
@@ -316,6 +326,7 @@ function tell(
         );
       if (settings) out.note(settingsText(settings, dryRun));
       if (versioning) out.note(versioningText(versioning));
+      if (more.s3Settings) out.note(changedSettingsText(more.s3Settings));
       if (kept.count > 0)
         out.note(
           `${formatCount(kept.count)} records were changed since, and stay as they are: ${kept}. --changed sets them back`,
@@ -342,39 +353,4 @@ function tell(
         );
     },
   );
-}
-
-// The record that makes a bucket one of objects says whether it has versioning. A restore only brings it back if it is gone: without
-// versioning, each later upload would destroy a version.
-
-/** Null if the bucket had no such record, or if it is as it was. A prefix doesn't cover that record, so it is read by itself. */
-async function bucketRecordOf(client: NodeClient, { bucketLine, settings }: Past): Promise<Difference | null> {
-  if (bucketLine === null) return null;
-  const was = (async function* () {
-    yield bucketLine;
-  })();
-  for await (const difference of differences(was, livingLines(client, settings.bucket, BUCKET_KEY)))
-    if (difference.key === BUCKET_KEY) return difference;
-  return null;
-}
-
-interface Versioning {
-  readonly now: string;
-  readonly was: string;
-}
-
-/** Null unless the bucket has another versioning now. */
-function changedVersioning(record: Difference | null): Versioning | null {
-  if (!record?.now || !record.was) return null;
-  const [now, was] = [versioningIn(record.now.value), versioningIn(record.was.value)];
-  return now === was ? null : { now, was };
-}
-
-function versioningIn(value: unknown): string {
-  const { versioning } = (value ?? {}) as { readonly versioning?: unknown };
-  return typeof versioning === "string" ? versioning.toLowerCase() : "off";
-}
-
-function versioningText({ now, was }: Versioning): string {
-  return `the bucket's versioning was ${was} then. It is ${now} now, and stays so: S3's PutBucketVersioning changes it`;
 }

@@ -94,6 +94,8 @@ export async function restoreInto(
         out.note(
           `these backups know of no right that was withdrawn after ${new Date(plan.newestMs).toISOString()}: withdraw such rights again`,
         );
+      if ([plan, ...plan.shards].some(({ hasChunks }) => hasChunks))
+        out.note("objects that were public at that time are public again: close those that were closed later");
       if (lacking.length > 0) out.note(lackingText(lacking, "can't be downloaded: delete them, or upload them again"));
       tellCounters(out, counters, options.reopen === true);
       if (authority !== null)

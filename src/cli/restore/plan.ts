@@ -1,10 +1,10 @@
-import { OWN_KEYS } from "../../storage/blobs/manifest.ts";
+import { BUCKET_KEY, OWN_KEYS } from "../../storage/blobs/manifest.ts";
 import { SealedLines } from "../framework/temporary.ts";
 import { preview } from "../output/output.ts";
 import { CounterWrites, hasBounds, hasCounters } from "./counters.ts";
 import { type Difference, type ExportLine, hasExpired } from "./export-diff.ts";
 import type { RestoreOptions } from "./options.ts";
-import { additionsFor, opsOf } from "./versions.ts";
+import { additionsFor, annotationResets, opsOf } from "./versions.ts";
 
 // Decides for each record what `restore --bucket` does with it, before anything is written.
 
@@ -91,7 +91,8 @@ export class RestorePlan implements Changes {
 
   add(difference: Difference): Step {
     // The object store's own records say how the bucket works now, and which uploads are under way.
-    if (difference.now !== null && difference.key.startsWith(OWN_KEYS)) return "keep";
+    const isNeeded = difference.now === null && [BUCKET_KEY, this.#options.record].includes(difference.key);
+    if (difference.key.startsWith(OWN_KEYS) && !isNeeded) return "keep";
     if (difference.was !== null && hasExpired(difference.was)) {
       (isHold(difference.was) ? this.expiredHolds : this.expired).add(difference.key);
       return "keep";
@@ -104,12 +105,16 @@ export class RestorePlan implements Changes {
   /** Null if the record is judged as a whole. */
   #addVersions({ key, now, was }: Difference): Step | null {
     const { exact, bucket } = this.#options;
-    const additions = was && now && !exact ? additionsFor(was, now, isReplacing(this.#options)) : null;
+    if (!was || !now || exact) return null;
+    const setsBack = isReplacing(this.#options);
+    const additions = additionsFor(was, now, setsBack);
     if (!additions) return null;
-    for (const version of additions.versions)
-      this.additions.add(JSON.stringify({ action: "ops", bucket, key, ops: opsOf(version) }));
-    if (additions.step === "keep") this.kept.add(key);
-    return additions.step === "none" ? "keep" : additions.step;
+    const resets = annotationResets(was, now);
+    for (const ops of [...additions.versions.map(opsOf), ...(setsBack ? resets : [])])
+      this.additions.add(JSON.stringify({ action: "ops", bucket, key, ops }));
+    if (additions.step === "keep" || (resets.length > 0 && !setsBack)) this.kept.add(key);
+    if (additions.step !== "none") return additions.step;
+    return resets.length > 0 && setsBack ? "set back" : "keep";
   }
 
   #addRecord(difference: Difference): Step {

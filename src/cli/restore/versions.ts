@@ -9,6 +9,8 @@ import type { ExportLine } from "./export-diff.ts";
 /** The field of a version that was written without versioning. */
 const NULL_VERSION = "null";
 const ID_CHARS = 32;
+const NO_TAGS = JSON.stringify({ tags: [] });
+const PRIVATE = JSON.stringify({ acl: null });
 
 interface Manifest {
   readonly id: string;
@@ -22,6 +24,7 @@ export interface Version {
   readonly manifest: Manifest;
   /** Its tags, as they are stored. A version that a restore adds is private, so its access list is left out. */
   readonly tags?: string;
+  readonly isPublic: boolean;
 }
 
 export interface Additions {
@@ -56,6 +59,7 @@ export function additionsFor(was: ExportLine, now: ExportLine, setsBack: boolean
   const copy = {
     ...earlier.find(({ manifest }) => manifest === wanted),
     field: id,
+    isPublic: false,
     manifest: { ...wanted, id, order },
   };
   return { step: current.isMarker ? "bring back" : "set back", versions: [...gone, copy] };
@@ -65,6 +69,19 @@ export function additionsFor(was: ExportLine, now: ExportLine, setsBack: boolean
 export function opsOf({ field, manifest, tags }: Version): object[] {
   const tagging = tags === undefined ? [] : [assignment(annotationField("tags", manifest.id), tags)];
   return [assignment(field, JSON.stringify(manifest)), ...tagging];
+}
+
+/** For each version that has other tags now, or has become public: the operations that undo this. What has become private stays so. */
+export function annotationResets(was: ExportLine, now: ExportLine): object[][] {
+  const earlier = new Map(versionsIn(was)?.map((version) => [version.manifest.id, version]));
+  return (versionsIn(now) ?? []).flatMap(({ manifest: { id }, tags = NO_TAGS, isPublic }) => {
+    const { tags: tagsThen = NO_TAGS, isPublic: wasPublic } = earlier.get(id) ?? { tags, isPublic };
+    const ops = [
+      ...(tags === tagsThen ? [] : [assignment(annotationField("tags", id), tagsThen)]),
+      ...(isPublic && !wasPublic ? [assignment(annotationField("acl", id), PRIVATE)] : []),
+    ];
+    return ops.length > 0 ? [ops] : [];
+  });
 }
 
 function assignment(field: string, text: string): object {
@@ -102,7 +119,8 @@ function versionsIn({ type, text }: ExportLine): Version[] | null {
   const versions = fields.flatMap(([field, typed]) => {
     const manifest = typed?.contentType === MANIFEST_TYPE ? manifestIn(typed.value?.text ?? "") : null;
     const tags = manifest && value[annotationField("tags", manifest.id)]?.value?.text;
-    return manifest ? [{ field, manifest, ...(tags && { tags }) }] : [];
+    const acl = manifest && value[annotationField("acl", manifest.id)]?.value?.text;
+    return manifest ? [{ field, manifest, isPublic: (acl ?? PRIVATE) !== PRIVATE, ...(tags && { tags }) }] : [];
   });
   return versions.length > 0 && versions.length === fields.length ? versions : null;
 }
