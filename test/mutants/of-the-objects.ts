@@ -60,6 +60,7 @@ const inHomes: readonly Mutant[] = [
     "await chunkStore.put(lease.pins, name, bytes);",
     "await chunkStore.pinning((pins) => chunkStore.put(pins, name, bytes));",
   ]),
+  inFile("src/db/objects/stall-barrier.ts")("stall-goes-unnoticed", IN_HOMES, ["STALL_MS = 1_000", "STALL_MS = 1e9"]),
   inFile("src/db/objects/object-router.ts")("lock-guards-one-shard", IN_HOMES, ["?? 1) > 1;", "?? 1) < 1;"]),
 ];
 

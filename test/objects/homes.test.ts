@@ -103,12 +103,29 @@ it("no listing is short while a shard is missing, and a home can refuse nodes ou
     expect([await us.tries("PUT /box/k", BYTES), placesWith(c)]).toEqual(["421 InvalidRequest", []]);
   }));
 
+it.each([2_500, 12_000])(
+  "a holder that has stalled for %i ms deletes and shows what was uploaded meanwhile",
+  (stallMs) =>
+    withHome({ shards: 1 }, async (us, c) => {
+      const [stalled, other] = nodesOf(c, "k").map((node) => new Client(c, node)) as [Client, Client];
+      await other.ask("PUT /box/read", "old");
+      c.stall(stalled.node, stallMs);
+      await c.kernel.sleep(stallMs - 1_500);
+      await Promise.all(["read", "gone"].map((key) => other.ask(`PUT /box/${key}`, "new")));
+      const [read, deleted] = await Promise.all([stalled.ask("GET /box/read"), stalled.tries("DELETE /box/gone")]);
+      await settled(c);
+      expect([read.text, deleted, await us.tries("GET /box/gone")]).toEqual(["new", "204", "404 NoSuchKey"]);
+    }),
+);
+
 it("a quota and the size of a shard count the chunks of a home", () =>
   withHome({}, async (us, c) => {
     await sendJson(c, "eu1", "PUT", "/v1/buckets/box", { quota: "1MiB" });
     for (const key of KEYS) await us.ask(`PUT /box/${key}`, content(key, 100_000));
     await c.kernel.sleep(20_000);
     expect(await us.tries("PUT /box/more", BYTES)).toMatch(/QuotaExceeded/);
+    for (const path of ["/box", `/box/${KEYS[0]}`])
+      expect(await us.tries(`PUT ${path}?acl`, "", { "x-amz-acl": "private" })).toBe("200");
     const reports = c.names.flatMap((name) => [
       ...(runningAt(c, "us1").placement.reports.of(name)?.shards.values() ?? []),
     ]);

@@ -1,3 +1,4 @@
+import { isLoopbackHost } from "../../core/kernel/host-port.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { STRANGER } from "../../security/auth/principal.ts";
 import { BUCKET_KEY } from "../../storage/blobs/manifest.ts";
@@ -48,11 +49,18 @@ export class ObjectStore implements Gateway {
   }
 
   async open(closers: Closer[]): Promise<Record<string, string>> {
-    const { config } = this.#parts;
+    const { config, access, env } = this.#parts;
     this.#lifecycle.start();
     closers.push(() => this.#lifecycle.stop());
+    const { stallBarrier } = this.#kit.storage.router;
+    closers.push(() => stallBarrier.stop());
     const bind = config.settings["s3.bind"];
     if (!bind) return {};
+    void stallBarrier.passed();
+    if (!isLoopbackHost(bind.host) && !access.asks && !config.settings["security.insecure"])
+      env.log.warn("node.warning", {
+        detail: "other machines can reach s3.bind, and it takes any keys: set security.clients = tokens",
+      });
     const domains = config.settings["s3.domain"];
     const port = await openPort(this.#parts, bind, {
       name: "s3",

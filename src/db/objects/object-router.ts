@@ -11,6 +11,7 @@ import { fromEach, homesLeftOut, shardsOfPrefix, whileUnmoved } from "../router/
 import { type RouteOptions, type Router, retryIfMoved } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import type { BodyLease } from "./object-bodies.ts";
+import { StallBarrier } from "./stall-barrier.ts";
 
 /** Refusals that changed nothing, and that end in a moment. A client of S3 would have to send its whole body again. */
 const PASSING = new Set(["bucket-closed", "moved", "not-serving"]);
@@ -25,18 +26,21 @@ export interface WriteOptions extends Pick<RouteOptions, "mayRepeat"> {
 
 /** Brings the operations of the object store to the holders of a record, of a bucket, or of all buckets. */
 export class ObjectRouter {
+  readonly stallBarrier: StallBarrier;
   readonly #router: Router;
 
   constructor(router: Router) {
     this.#router = router;
+    this.stallBarrier = new StallBarrier(router.everywhere.env, () => this.localShards);
   }
 
   /** Lets holders run the operation, once their copy has caught up. */
   serve<I, O>(op: ShardOp<I, O>): ShardOp<I, O> {
-    const run: typeof op.run = (local, context, input) =>
-      local.shard === EVERYWHERE
-        ? op.run(local, context, input)
-        : mustBeReadable(local).then(() => op.run(local, context, input));
+    const run: typeof op.run = async (local, context, input) => {
+      await this.stallBarrier.passed();
+      if (local.shard !== EVERYWHERE) await mustBeReadable(local);
+      return op.run(local, context, input);
+    };
     this.#router.serve({ ...op, run });
     return { ...op, run };
   }

@@ -152,7 +152,13 @@ export class Buckets {
 
   async #change(call: HttpRequest, bucket: string, what: string, ops: readonly PlainOp[]): Promise<void> {
     const life = ops === REMOVE_ALL ? {} : { life: null };
-    await this.#storage.write(call, { change: { bucket, key: BUCKET_KEY, ops, ...life }, reach: "everywhere" });
+    // A full bucket must take the rules that empty it, and the settings that close it.
+    const ignoresQuota = what !== "s3.create-bucket";
+    await this.#storage.write(call, {
+      change: { bucket, key: BUCKET_KEY, ops, ...life },
+      reach: "everywhere",
+      ignoresQuota,
+    });
     noteAct(this.#storage.parts, call, what, { bucket });
   }
 }

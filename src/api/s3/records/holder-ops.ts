@@ -36,6 +36,8 @@ export interface OwnWrite {
   readonly change: PlainChange;
   /** The body that the record names. */
   readonly body?: Body | undefined;
+  /** True if a full bucket takes it, too. */
+  readonly ignoresQuota?: boolean | undefined;
   /** The live holders for which the write waits a moment, beside its bucket's level. With `node` it waits for no other node at all. */
   readonly reach: LookupScope | "node";
 }
@@ -43,6 +45,7 @@ export interface OwnWrite {
 const writeSchema = z.object({
   change: plainChangeSchema,
   body: bodySchema.optional(),
+  ignoresQuota: z.boolean().optional(),
   reach: z.enum(["node", "region", "everywhere"]),
 });
 const WRITE: JsonForm<OwnWrite> = {
@@ -117,7 +120,7 @@ export class HolderOps {
   holderOf(local: LocalShard): Holder {
     const known = this.#holders.get(local);
     if (known) return known;
-    const storage = new ShardStorage(this.#parts, local);
+    const storage = new ShardStorage(this.#parts, this.#router, local);
     const majority = new Quorum(storage);
     const objects = new Objects(storage, majority);
     const holder = { storage, majority, objects, conditionalWrites: new ConditionalWrites(storage, objects, majority) };
@@ -126,10 +129,18 @@ export class HolderOps {
   }
 }
 
-function writeOwn({ storage }: Holder, { change, body, reach }: OwnWrite, writer: Writer): Promise<null> {
+function writeOwn(
+  { storage }: Holder,
+  { change, body, reach, ignoresQuota = false }: OwnWrite,
+  writer: Writer,
+): Promise<null> {
   return storage.bodies.holding(body, async () => {
     if (reach === "node") await storage.records.commit(writer, [change]);
-    else await storage.write(writer, [change], { reach, hasChunks: body?.pieces !== undefined });
+    else
+      await storage.write(writer, [{ ...change, settles: ignoresQuota }], {
+        reach,
+        hasChunks: body?.pieces !== undefined,
+      });
     return null;
   });
 }

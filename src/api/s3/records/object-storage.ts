@@ -1,4 +1,5 @@
 import type { BodyLease, ObjectBodies } from "../../../db/objects/object-bodies.ts";
+import { ObjectRouter } from "../../../db/objects/object-router.ts";
 import type { RoutedRows } from "../../../db/records/routed-rows.ts";
 import type { Writer } from "../../../db/records/rows.ts";
 import type { RowKey } from "../../../storage/store.ts";
@@ -18,15 +19,16 @@ export class ObjectStorage extends StorageBase {
   readonly ops: HolderOps;
 
   constructor(parts: S3Parts) {
-    super(parts);
+    super(parts, new ObjectRouter(parts.db.router));
     this.records = parts.db.routedRows;
     this.bodies = parts.bodies;
     this.ops = new HolderOps(parts, this.router);
   }
 
   /** Throws 503 while this node lacks records. */
-  mustBeReady(): Promise<void> {
-    return this.parts.db.rows.mustBeReadable();
+  async mustBeReady(): Promise<void> {
+    await this.router.stallBarrier.passed();
+    await this.parts.db.rows.mustBeReadable();
   }
 
   /** Lets the holders that answer this node fetch what other holders have. False if there is no other holder to ask. */

@@ -159,7 +159,8 @@ export class Objects {
     if (annotations && !put) {
       if (!meant) throw s3Error("NoSuchKey", "this version was deleted or replaced meanwhile", { Key: order.key });
       return [
-        { ops: opsToAnnotate(meant.id, annotations), life: "kept" },
+        // A full bucket lets an object become private.
+        { ops: opsToAnnotate(meant.id, annotations), life: "kept", settles: annotations.acl === null },
         { version, isMarker: false, atMs },
       ];
     }

@@ -3,6 +3,7 @@ import { joinSeen } from "../../../db/consistency/tokens.ts";
 import { wroteOf } from "../../../db/consistency/write-position.ts";
 import type { LocalShard } from "../../../db/local-shard.ts";
 import { LocalBodies } from "../../../db/objects/local-bodies.ts";
+import type { ObjectRouter } from "../../../db/objects/object-router.ts";
 import {
   type Change,
   type Level,
@@ -37,8 +38,8 @@ export class ShardStorage extends StorageBase {
   readonly #isEverywhere: boolean;
   readonly #lastUploads = new Set<LastUpload>();
 
-  constructor(parts: S3Parts, local: LocalShard) {
-    super(parts);
+  constructor(parts: S3Parts, router: ObjectRouter, local: LocalShard) {
+    super(parts, router);
     this.records = new Rows(local);
     this.bodies = new LocalBodies(local);
     this.#isEverywhere = local.shard.home === EVERYWHERE_NAME;

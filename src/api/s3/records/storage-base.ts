@@ -2,7 +2,7 @@ import type { Row } from "../../../../crdt/index.ts";
 import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import type { ObjectBodies } from "../../../db/objects/object-bodies.ts";
-import { ObjectRouter } from "../../../db/objects/object-router.ts";
+import type { ObjectRouter } from "../../../db/objects/object-router.ts";
 import { MANY_CELLS } from "../../../storage/blobs/manifest.ts";
 import { finishInTurns, Mutex } from "../../../storage/mutex.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
@@ -41,9 +41,9 @@ export class StorageBase {
   readonly pause = (): Promise<void> => new Promise((resume) => this.parts.env.timers.soon(resume));
   readonly versions: Versions = new Versions(this.pause);
 
-  constructor(parts: S3Parts) {
+  constructor(parts: S3Parts, router: ObjectRouter) {
     this.parts = parts;
-    this.router = new ObjectRouter(parts.db.router);
+    this.router = router;
   }
 
   get nowMs(): number {
