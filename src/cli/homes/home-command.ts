@@ -5,7 +5,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { formatBytes, formatCount } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { type ConfirmOptions, type Consequences, confirm, showConsequences, YES } from "./home-confirm.ts";
-import { reshardingText, untilResharded } from "./resharding.ts";
+import { isNewShard, mustHaveShards, reshardingText, untilResharded } from "./resharding.ts";
 
 type ShardView = HomeView["holders"][number];
 
@@ -83,7 +83,10 @@ function showHomes({ out }: Context, homes: readonly HomeView[]): void {
   out.table(
     ["home", "buckets", "copies", "shards", "outside", "records", "one copy", "state"],
     homes.map((home) => {
-      const states = new Set([...(home.resharding ? ["resharding"] : []), ...home.holders.map(stateText)]);
+      const states = new Set([
+        ...(home.resharding ? ["resharding"] : []),
+        ...home.holders.map((one) => stateText(home, one)),
+      ]);
       const state = states.size > 1 ? [...states].filter((one) => one !== "equal") : [...states];
       const figures = [formatCount(home.records), formatBytes(home.bytes)];
       return [home.home, bucketsText(home), regionsText(home), home.shards, home.outside, ...figures, state.join(", ")];
@@ -91,21 +94,23 @@ function showHomes({ out }: Context, homes: readonly HomeView[]): void {
   );
 }
 
-function stateText({ ready, wanted, converged, change }: ShardView): string {
+function stateText(home: HomeView, { shard, ready, wanted, converged, change }: ShardView): string {
+  if (ready.length < wanted && isNewShard(home, shard)) return "new shards are opening";
   if (ready.length === 0) return "no holder is ready";
   if (change) return "holders change";
   if (ready.length < wanted) return "short of copies";
   return converged ? "equal" : "changes are under way";
 }
 
-function showShards({ out }: Context, { holders }: HomeView): void {
+function showShards({ out }: Context, home: HomeView): void {
+  const { holders } = home;
   out.table(
     ["shard", "holders", "records", "size", "state"],
     holders.map((one) => {
       const { shard, holds, ready, records, bytes, change } = one;
       const nodes = holds.map((node) => (ready.includes(node) ? node : `(${node})`)).join(" ");
       const changing = change && `${change.node} is ${change.kind}${change.waits ? `: ${change.waits}` : ""}`;
-      return [shard, nodes, formatCount(records), formatBytes(bytes), changing ?? stateText(one)];
+      return [shard, nodes, formatCount(records), formatBytes(bytes), changing ?? stateText(home, one)];
     }),
   );
   if (holders.some(({ holds, ready }) => ready.length < holds.length))
@@ -152,6 +157,7 @@ async function setHome(context: Context, home: string, options: SetOptions): Pro
   }
   await confirm(context, trial, options);
   const set = await client.json("PUT", path, asked, more);
+  if (options.shards !== undefined) mustHaveShards(set, Number(options.shards));
   const waits = set.resharding && options.shards !== undefined && options.wait;
   const view = waits ? { ...(await untilResharded(context, set)), warnings: set.warnings, waitingFor: [] } : set;
   out.result(view, () => {

@@ -31,7 +31,19 @@ export async function untilResharded({ out, client }: Context, begun: HomeView):
     const now = await client.get(`/cluster/homes/${begun.home}` as const);
     // Behind a load balancer, a node may answer that hasn't heard of the resharding yet.
     if (now.version >= begun.version) view = now;
-    if (view.shards !== begun.shards)
-      throw new CliError(EXIT.failed, `home ${view.home} was set to ${view.shards} shards meanwhile`);
+    mustHaveShards(view, begun.shards);
   }
+}
+
+/** Even the answer to a change can show a later one, because the node waits for all members before it answers. */
+export function mustHaveShards({ home, shards }: HomeView, asked: number | undefined): void {
+  if (shards !== asked) throw new CliError(EXIT.failed, `home ${home} was set to ${shards} shards meanwhile`);
+}
+
+/** True for a shard that a resharding has made, while no bucket has moved there. */
+export function isNewShard({ shards, holders, resharding }: HomeView, name: string): boolean {
+  if (resharding?.progress.done !== 0) return false;
+  const generationOf = (shard: string): number => Number(/_(\d+)\./.exec(shard)?.[1] ?? 0);
+  const [own, all] = [generationOf(name), holders.map(({ shard }) => generationOf(shard))];
+  return own === Math.max(...all) && all.filter((one) => one === own).length === shards;
 }
