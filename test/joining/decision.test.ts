@@ -80,6 +80,12 @@ describe("a node without a cluster", () => {
       doneBy("a", [none("b"), none("c", { expects: ["c", "a", "b"] })]),
       /c expects c, a, b, and this node a, b, c/,
     ],
+    [
+      "one has not heard all names",
+      doneBy("a", [none("b"), none("c", { expects: ["a", "c"] })]),
+      /for c to hear from b/,
+    ],
+    ["a running member is silent", doneBy("a", [none("b")], { whySilent: "another secret" }), /^another secret$/],
     ["it isn't on the list", doneBy("d", [none("a"), none("b"), none("c")]), /d isn't one of them/],
     ["a backup speaks against it", doneBy("a", [none("b"), none("c")], { objection: "restore" }), /^restore$/],
     ["it was in a cluster", doneBy("a", [none("b"), none("c")], { before: "birds" }), /a was a member of birds/],

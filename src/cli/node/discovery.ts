@@ -53,6 +53,9 @@ export async function joinBySecret(
     before: null,
     isAnew: false,
     expected: [{ name: null, address }],
+    whySilent:
+      "it has a cluster.secret_file, and the member has not proved that secret. The cluster has no secret or another one, " +
+      "only one of the two uses TLS, or the node can't reach the member. Start the node with the members' settings for the secret and for TLS",
     secret: secretOf(values),
     ways: {
       ...ways,

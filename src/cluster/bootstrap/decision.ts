@@ -17,6 +17,8 @@ export interface Situation {
   readonly isAnew: boolean;
   /** What else speaks against founding a cluster, such as a backup of an earlier one. Null: nothing; undefined: not looked for yet. */
   readonly objection: string | null | undefined;
+  /** What to say about a missing answer, if the other node is known to run. */
+  readonly whySilent?: string | undefined;
 }
 
 export type Decision =
@@ -88,10 +90,17 @@ function doubt(situation: Situation): Decision | null {
   const silent = [...answers].filter(([, answer]) => !answer).map(([name]) => name);
   if (silent.length > 0)
     return wait(
-      `no answer from ${silent.join(", ")}: start ${silent.length === 1 ? "it" : "them"}, check the addresses in cluster.expect, and give all nodes the same secret in cluster.secret_file, if any`,
+      situation.whySilent ??
+        `no answer from ${silent.join(", ")}: start ${silent.length === 1 ? "it" : "them"}, check the addresses in cluster.expect, and give all nodes the same secret in cluster.secret_file, if any`,
     );
   const other = saying(situation, "none").find(({ expects }) => expects.join() !== expected.join());
   if (!other) return null;
+  // A node names only those of its list that have told it their names.
+  const unheard = expected.filter((name) => !other.expects.includes(name));
+  if (expected.filter((name) => !unheard.includes(name)).join() === other.expects.join())
+    return wait(
+      `waiting for ${other.node} to hear from ${unheard.join(", ")}. If this lasts, check cluster.expect at ${other.node}`,
+    );
   return wait(
     `${other.node} expects ${other.expects.join(", ") || "nobody"}, and this node ${expected.join(", ")}: cluster.expect must have the same order on all nodes that found a cluster`,
   );

@@ -28,7 +28,8 @@ export interface BootstrapActions {
   lookBack(): Promise<string | null>;
 }
 
-export interface ClusterDiscoveryOptions extends Pick<Situation, "self" | "cluster" | "before" | "isAnew"> {
+export interface ClusterDiscoveryOptions
+  extends Pick<Situation, "self" | "cluster" | "before" | "isAnew" | "whySilent"> {
   readonly env: Pick<Env, "clock" | "sha256" | "aead" | "secretBytes" | "log">;
   readonly secret: () => string | null;
   readonly expected: readonly Expected[];
@@ -75,13 +76,13 @@ export class ClusterDiscovery {
   }
 
   async #look(): Promise<boolean> {
-    const { self, cluster, before, isAnew, ways, env } = this.#o;
+    const { self, cluster, before, isAnew, whySilent, ways, env } = this.#o;
     const answers = new Map<string, BootstrapResponse | null>();
     const expected = await this.#identify(answers);
     let objection: string | null | undefined;
     const names = expected.map(({ name }) => name);
     for (;;) {
-      const decision = decide({ self, cluster, before, isAnew, expected: names, answers, objection });
+      const decision = decide({ self, cluster, before, isAnew, whySilent, expected: names, answers, objection });
       switch (decision.kind) {
         case "ask": {
           const asked = expected.filter(({ name }) => decision.whom.includes(name));

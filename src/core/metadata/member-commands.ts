@@ -352,7 +352,7 @@ function mayHaveAddresses({ members }: ControlState, { id, addresses }: NewMembe
       if (other.id !== id && addresses[use] !== null && other.addresses[use] === addresses[use])
         refuse(
           "address-taken",
-          `${other.id} has the ${use} address ${addresses[use]}: advertise one of its own for ${id}`,
+          `${other.id} has the ${use} address ${addresses[use]}: give ${id} one of its own, with ${use}.bind or ${use}.advertise`,
         );
 }
 
