@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { InputError } from "../../core/kernel/assert.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
 import type { VersionEvent, WatchFeed } from "../../core/metadata/watch-feed.ts";
 import type { ConflictChange, HealthReport, ReplicaApi } from "../../replica/api.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
@@ -7,6 +8,7 @@ import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { type AuditEvent, type Head, timeText } from "./line.ts";
 import { type AuditLog, WITNESSED } from "./log.ts";
+import { begunIn } from "./placement-details.ts";
 import { RepeatLimiter } from "./repeat-limiter.ts";
 import { LOST_END } from "./verify.ts";
 
@@ -28,6 +30,7 @@ const headsBody = z.object({
 export interface ClusterEventSources {
   /** The agreed configuration, and a call after each change. */
   readonly plane: {
+    readonly state?: ControlState | null;
     readonly feed: Pick<WatchFeed, "version" | "since" | "after">;
     onChange(listener: () => void): () => void;
   };
@@ -77,8 +80,8 @@ export function listen(log: AuditLog, heard: ClusterEventSources): () => Promise
     void compare(log, peer, env.log).then((isDone) => isDone || compared.delete(peer.node));
   });
   const endOfShards = heard.placement?.shards.onConflict((change) => noteSettled(settled, replica.node, change));
-  const end = plane.onChange(() => noteVersions(log, plane.feed));
-  noteVersions(log, plane.feed);
+  const end = plane.onChange(() => noteVersions(log, plane));
+  noteVersions(log, plane);
   let timer: Timer;
   const writeOften = (): void => {
     timer = env.timers.after(WITNESS_MS, () => {
@@ -132,19 +135,19 @@ function noteSettled(
   settled.take(event, JSON.stringify([by.author, bucket]));
 }
 
-function noteVersions(log: AuditLog, feed: ClusterEventSources["plane"]["feed"]): void {
+function noteVersions(log: AuditLog, { feed, state = null }: ClusterEventSources["plane"]): void {
   const { version } = log;
   if (feed.version <= version) return;
   const news = feed.since(version);
   if (news.kind === "events") {
-    for (const event of news.events) log.note(eventOf(event));
+    for (const event of news.events) log.note(eventOf(event, state));
     return;
   }
   // A recovery gives up versions that this node may have seen: what follows is known all the same.
   const known = version === 0 ? [] : feed.after(version).filter((event) => event.version > version);
   const next = known[0]?.previous ?? news.version;
   if (next > version) log.note({ what: "config.unheard", by: null, after: version, version: next });
-  for (const event of known) log.note(eventOf(event));
+  for (const event of known) log.note(eventOf(event, state));
 }
 
 /** Gives events that can't be undone a name of their own. */
@@ -154,7 +157,7 @@ function nameOf({ kind, changes }: VersionEvent): string {
   return isDestroyed ? "destroy-bucket-key" : kind;
 }
 
-function eventOf(event: VersionEvent): AuditEvent {
+function eventOf(event: VersionEvent, state: ControlState | null): AuditEvent {
   const { kind, by, version, previous, reason, request, atMs, changes } = event;
   const places = [...new Set(changes.map(({ path }) => path.slice(0, 2).join("/")))];
   return {
@@ -167,6 +170,7 @@ function eventOf(event: VersionEvent): AuditEvent {
     ...(reason !== null && { reason }),
     agreed: timeText(atMs),
     changed: places.slice(0, PLACES_MAX),
+    ...(state && (kind === "reshard" || kind === "change-holders") && begunIn(state, version)),
   };
 }
 
