@@ -1,14 +1,18 @@
 import { describe, expect, it } from "vitest";
+import { spansOf } from "../../src/cli/backup/home-spans.ts";
+import { mergeTargets } from "../../src/cluster/backup/archive/merged-targets.ts";
+import { verifyCluster } from "../../src/cluster/backup/archive/verify-all.ts";
 import { startPrivately } from "../../src/cluster/backup/restore/private-node.ts";
 import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
 import { parseRegion } from "../../src/core/kernel/ids.ts";
 import { startNode } from "../../src/node/node.ts";
+import type { Target } from "../../src/runtime/env/backup-target.ts";
 import { inCluster, startOne } from "../control-plane/clusters.ts";
 import type { SimCluster, SimClusterOptions } from "../sim/cluster.ts";
 import { foldersAt, founded, newestState, nodesIn, runningAt, sendJson, setHome, settled } from "../sim/homes.ts";
 import { changeMove, moved, phaseOf, setApart } from "../sim/moves.ts";
 import { del, get, json, ops, put, said } from "../sim/scenarios/kit.ts";
-import { archiveIn, backUpNow, digestsOf, Restorer, withBackups } from "./backups-kit.ts";
+import { archiveIn, backUpNow, digestsOf, placesOf, Restorer, withBackups } from "./backups-kit.ts";
 
 /** RESHARD_BUCKETS=1000 is the large run. */
 const BUCKETS = Number(process.env.RESHARD_BUCKETS ?? 10);
@@ -30,6 +34,7 @@ const send = async (c: SimCluster, method: string, path: string, body: unknown =
   said(await sendJson(c, node, method, path, body));
 const set = (c: SimCluster, body: object, query = ""): Promise<string> =>
   send(c, "PUT", `/cluster/homes/eu${query}`, body);
+const auditOf = async (c: SimCluster) => (await c.request("eu1", { method: "GET", path: "/v1/audit" })).text();
 const reshardingIn = (c: SimCluster) => newestState(c).sharding?.resharding;
 const leaderOf = (c: SimCluster): string => runningAt(c, "eu1").plane.status().leader ?? "";
 
@@ -61,6 +66,16 @@ async function counters(c: SimCluster, count = 9): Promise<string[]> {
 async function expectCounters(c: SimCluster, buckets: readonly string[]): Promise<void> {
   for (const bucket of buckets) expect([bucket, await c.getJson("eu1", `/v1/kv/${bucket}/n`)]).toEqual([bucket, 7]);
 }
+
+it("the audit log names shard, source and target of a transfer", () =>
+  inHome(2, async (c) => {
+    await setHome(c, "one", { buckets: ["c"], regions: { eu: 1 }, shards: 1 });
+    const from = newestState(c).homes.get("one")?.holders[0]?.holds[0];
+    const transfer = { shard: "one.0", from, to: from === "eu1" ? "eu2" : "eu1" };
+    expect(await send(c, "POST", "/cluster/rebalance/move", transfer)).toMatch(/^20/);
+    await settled(c);
+    expect(await auditOf(c)).toContain(JSON.stringify(transfer));
+  }));
 
 describe("a resharding", () => {
   it("keeps the home's name, its buckets and its pins, up and down", { timeout: 60_000 + 1_000 * BUCKETS }, () =>
@@ -95,6 +110,7 @@ describe("a resharding", () => {
       const resharding = { fromShards: 1, progress: { done: 8, total: 9 }, waitsFor: "the move of b8 is paused" };
       const homes = [{ home: "eu", shards: 2, buckets: ["b"], moved: [], resharding }];
       expect(await c.getJson("eu1", "/cluster/homes")).toMatchObject({ homes });
+      expect(await auditOf(c)).toMatch(/config.reshard".*"home":"eu","fromShards":1,"shards":2/);
       for (const again of [{ shards: 2 }, { outside: "refuse" }]) expect(await set(c, again)).toMatch(/^200/);
       for (const refusal of [
         await set(c, { shards: 4 }),
@@ -208,6 +224,54 @@ describe("a resharding", () => {
       expect(await Promise.all(["deleted", "late", "count"].map((key) => get(c, "eu1", key)))).toEqual([404, 3, 115]);
     }));
 
+  it("needs no backup of new shards until a bucket lives there, and then names a time that works", () =>
+    withBackups(
+      1,
+      { eu: 1 },
+      async (c) => {
+        const restorer = new Restorer(c);
+        await setHome(c, "eu", EU);
+        await counters(c, 1);
+        await backUpNow(c, "eu1");
+        const beforeMs = restorer.nowMs;
+        await pausedAt(c, "b0");
+        await backUpNow(c, "eu1");
+        const whole = mergeTargets([...placesOf(c, "eu").values()]);
+        const pausedMs = restorer.nowMs;
+        const lostAfter = (atMs: number): Target => ({
+          ...whole,
+          async *list(folder) {
+            for await (const file of whole.list(folder))
+              if (!file.name.includes("eu_1.1") || file.changedMs <= atMs) yield file;
+          },
+        });
+        const [lacking, stale] = [lostAfter(-1), lostAfter(pausedMs)];
+        const planAt = (place: Target, atMs: number) =>
+          restorer.restoring.plan(archiveIn(c, "eu").in(place), atMs, { region: "eu" });
+        const verified = await verifyCluster(archiveIn(c, "eu"), new Map([["/eu", lacking]]), null);
+        expect(verified).toMatchObject({ findings: [], shards: [{ shard: "eu.0" }, { shard: "eu_1.0" }] });
+        await planAt(lacking, beforeMs);
+        const plan = await planAt(lacking, Infinity);
+        const given = configFor(restorer.freshFolder(), plan);
+        const config = { ...given, node: { ...given.node, region: parseRegion("eu") } };
+        await restorer.restoring.directory(plan, config, {});
+        const node = await startPrivately(config, restorer.env, startNode);
+        await c.kernel.sleep(30_000);
+        const holders = [{ shard: "eu_1.0" }, { shard: "eu_1.1" }];
+        expect(await (await node.ask("/cluster/homes/eu")).json()).toMatchObject({ holders });
+        expect(await (await node.ask("/v1/kv/b0/n")).json()).toBe(7);
+        await node.stop();
+        await changeMove(c, "eu1", "resume", "b0");
+        await ended(c);
+        for (const place of [lacking, stale]) {
+          const [, time = ""] = /--at (\S+Z)/.exec(await planAt(place, Infinity).then(() => "", String)) ?? [];
+          expect(time).not.toBe("");
+          expect((await planAt(place, Date.parse(time))).shards.map(({ shard }) => shard.name)).toEqual(["eu.0"]);
+        }
+      },
+      { everyMs: 3_600_000, tuning: () => ({}) },
+    ));
+
   it("can be restored as of before, during and after, and goes on in the restored cluster", () =>
     withBackups(
       1,
@@ -229,6 +293,10 @@ describe("a resharding", () => {
         await ended(c);
         const after = await moment();
         const archive = archiveIn(c, "eu");
+        const { shards = [] } = await verifyCluster(archive, placesOf(c, "eu"), null);
+        expect(spansOf(shards).map(({ fromMs, toMs }) => [fromMs < before.atMs, toMs >= after.atMs])).toEqual([
+          [true, true],
+        ]);
         for (const { atMs, digests } of [before, after]) {
           const plans = await restorer.restoring.planBucket(archive, atMs, "b0");
           expect(await Promise.all(plans.map((plan) => restorer.digestOf(plan)))).toEqual(digests);

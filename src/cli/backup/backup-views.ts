@@ -14,6 +14,7 @@ import { formatBytes, formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import type { OpenRestoring } from "../restore/options.ts";
 import { openArchive, readingArchive } from "./archive-options.ts";
+import { spansOf } from "./home-spans.ts";
 
 // Lists and verifies the backups in an archive.
 
@@ -191,20 +192,19 @@ function show(
     showHome(
       out,
       home,
-      living.filter((shard) => homeOf(shard) === home),
+      shards.filter((shard) => homeOf(shard) === home),
     );
   if (shards.length > 0)
     out.note("a restore refuses the moments between two backups in which a bucket got another home");
 }
 
 function showHome(out: Output, home: string, shards: readonly VerifiedShard[]): void {
-  const fromMs = Math.max(...shards.flatMap((shard) => shard.fromMs ?? []));
-  const toMs = Math.min(...shards.flatMap((shard) => shard.toMs ?? []));
-  out.line(
-    fromMs < toMs
-      ? `home ${home} can be restored as of any time from ${timeText(fromMs)} to ${timeText(toMs)} UTC`
-      : `home ${home} can be restored without --at; its oldest part is of ${timeText(toMs)} UTC`,
-  );
+  for (const { fromMs, toMs } of spansOf(shards))
+    out.line(
+      fromMs < toMs
+        ? `home ${home} can be restored as of any time from ${timeText(fromMs)} to ${timeText(toMs)} UTC`
+        : `home ${home} can be restored without --at; its oldest part is of ${timeText(toMs)} UTC`,
+    );
   for (const { shard, lost } of shards) for (const gap of lost) out.line(`but ${shard} not ${lostText(gap)}`);
 }
 

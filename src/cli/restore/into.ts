@@ -130,18 +130,18 @@ function homeFacts(plan: ClusterPlan, made: readonly RestoredShard[]): object {
 
 function tellHomes(
   out: Output,
-  { shards, atMs, newestMs }: ClusterPlan,
+  { shards, atMs, newestMs, ...plan }: ClusterPlan,
   { later, without }: RestoreOptions,
   folder: string,
 ): void {
   if (shards.length > 0) out.note(`this node holds ${formatCount(shards.length)} shards alone, until other nodes join`);
   if (shards.length > 0 && !Number.isFinite(atMs))
     out.note(`each shard is as of its own newest backup; the oldest part is of ${new Date(newestMs).toISOString()}`);
-  if (without)
+  if (plan.without.length > 0)
     out.note(
       `the records of ${without} are left out, and these shards begin empty once a node of their regions has joined`,
     );
-  if (!later) return;
+  if (plan.later.length === 0) return;
   const at = Number.isFinite(atMs) ? ` --at ${new Date(atMs).toISOString()}` : "";
   out.note(
     `calls about ${later} are refused for now. Let a node in their regions join, run there ` +

@@ -22,7 +22,15 @@ export interface Manifest {
   /** Which state of the configuration the backup has. Versions of different foundings can't be compared. Absent in older backups. */
   readonly configuration?: { readonly founding: string; readonly version: number } | undefined;
   /** The homes in that configuration, each with the number of its first shard. Absent if there are none. */
-  readonly homes?: readonly { readonly home: string; readonly first: number; readonly shards: number }[] | undefined;
+  readonly homes?:
+    | readonly {
+        readonly home: string;
+        readonly first: number;
+        readonly shards: number;
+        /** A generation of a resharding in which no bucket lives. */
+        readonly isVacant?: boolean | undefined;
+      }[]
+    | undefined;
   readonly layout: { readonly partitionBits: number; readonly leafBits: number };
   /** By partition. */
   readonly partitions: readonly BackedUpPartition[];
@@ -98,7 +106,7 @@ const schema = z.object({
   featureLevel: count,
   configuration: z.object({ founding: text, version: count }).optional(),
   homes: z
-    .array(z.object({ home: text, first: count, shards: count.max(2 ** 12) }))
+    .array(z.object({ home: text, first: count, shards: count.max(2 ** 12), isVacant: z.boolean().optional() }))
     .max(2 ** 10)
     .optional(),
   layout: z.object({ partitionBits: count.max(16), leafBits: count.max(16) }),

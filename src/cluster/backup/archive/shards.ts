@@ -11,12 +11,14 @@ export interface FoundShard extends ShardBackups {
   readonly newest: StoredManifest | null;
   /** True if the cluster has removed the shard's home since. */
   readonly isRemoved: boolean;
+  /** Set if its home is being resharded, and no bucket lives in its generation. */
+  readonly isVacant?: true;
 }
 
 /** Which shards of a cluster some places have. */
 export interface Coverage {
   readonly found: readonly FoundShard[];
-  /** Shards of the newest configuration that have no backup there. */
+  /** Shards of the newest configuration that need a backup and have none there. */
   readonly lacking: readonly ShardName[];
 }
 
@@ -39,9 +41,15 @@ export async function coverageOf(archive: Archive, manifests: readonly StoredMan
     Array.from({ length: count }, (_, index) => ({ name: `${home}.${index}`, number: number + index })),
   );
   const [needed, there] = [wanted, shards].map((all) => new Set(all.map(({ number }) => number)));
+  const isVacant = (number: number): boolean =>
+    homes.some((home) => home.isVacant && number >= home.first && number < home.first + home.shards);
   return {
-    found: shards.map((shard) => ({ ...shard, isRemoved: !needed?.has(shard.number) })),
-    lacking: wanted.filter(({ number }) => !there?.has(number)),
+    found: shards.map((shard) => ({
+      ...shard,
+      isRemoved: !needed?.has(shard.number),
+      ...(isVacant(shard.number) && { isVacant: true as const }),
+    })),
+    lacking: wanted.filter(({ number }) => !there?.has(number) && !isVacant(number)),
   };
 }
 

@@ -2,12 +2,14 @@ import type { Target } from "../../../runtime/env/backup-target.ts";
 import type { Archive } from "./archive.ts";
 import { mergeTargets } from "./merged-targets.ts";
 import { readAll } from "./read-manifests.ts";
-import { coverageOf, lackingText } from "./shards.ts";
+import { coverageOf, type FoundShard, lackingText } from "./shards.ts";
 import { type DigestsOf, type Verified, verifyArchive } from "./verify.ts";
 
 // Verifies the backups of a whole cluster, over all its shards and targets.
 
-export interface VerifiedShard extends Pick<Verified, "backups" | "fromMs" | "toMs" | "lost"> {
+export interface VerifiedShard
+  extends Pick<Verified, "backups" | "fromMs" | "toMs" | "lost">,
+    Pick<FoundShard, "isVacant"> {
   readonly shard: string;
   readonly number: number;
   /** True if the cluster has removed the shard's home since. */
@@ -47,7 +49,8 @@ export async function verifyCluster(
     const verified = await inAll((root) => root.ofShard(shard));
     const { backups, fromMs, toMs, lost } = verified;
     parts.push(verified);
-    shards.push({ shard: shard.name, number: shard.number, isRemoved: shard.isRemoved, backups, fromMs, toMs, lost });
+    const { name, number, isRemoved, isVacant } = shard;
+    shards.push({ shard: name, number, isRemoved, ...(isVacant && { isVacant }), backups, fromMs, toMs, lost });
   }
   const { backups, files, sizeBytes, findings } = joined(parts);
   const missing = lacking.length === 0 ? [] : [{ kind: "missing", file: null, detail: lackingText(lacking) } as const];

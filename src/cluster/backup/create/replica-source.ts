@@ -1,4 +1,5 @@
 import { toHex } from "../../../core/kernel/bytes.ts";
+import { isVacant } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
@@ -88,7 +89,13 @@ function controlOf({ config, plane, bucketKeys }: ReplicaParts): NamedControl {
     throw new Unavailable("no-cluster", "this node has heard of no configuration yet: ask another one, or ask again");
   const { salt } = config.cluster;
   const configuration = { founding: plane.state.founding, version: plane.state.version };
-  const homes = sorted(plane.state.homes).map(({ home, first, shards }) => ({ home, first, shards }));
+  const { state } = plane;
+  const homes = sorted(state.homes).map(({ home, first, shards }) => ({
+    home,
+    first,
+    shards,
+    ...(isVacant(state, home) && { isVacant: true }),
+  }));
   return {
     state: configurationOf(plane.state),
     salt: toHex(salt),

@@ -1,4 +1,5 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import { isVacant } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { Closer } from "../../../storage/close-all.ts";
 import { Semaphore } from "../../../storage/mutex.ts";
@@ -62,8 +63,10 @@ export class ShardBackups {
       },
     });
     this.#open.set(held, backups);
-    const pinned = ({ pins }: ControlState): string =>
-      String(sorted(pins).flatMap(({ bucket, home }) => (home === shard.home ? [bucket] : [])));
+    const pinned = (state: ControlState): string =>
+      isVacant(state, shard.home)
+        ? "(vacant)"
+        : String(sorted(state.pins).flatMap(({ bucket, home }) => (home === shard.home ? [bucket] : [])));
     // A bucket that has moved here is in no backup once its old home has deleted its copy.
     held.closers.push(onOtherText(plane, pinned, () => backups.hurry()));
     held.closers.push(() => {

@@ -35,7 +35,7 @@ export async function offer(archive: Archive, ask: SendRequest): Promise<Offered
     return offered;
   };
   let { taken, waiting } = await offerTo(EVERYWHERE);
-  const shards = allShards(survey.newest);
+  const shards = survey.needed(allShards(survey.newest));
   if (shards.length === 0) return { taken, waiting, ...objects };
   const missing = survey.lacking(shards);
   const leftOut = missing.length === 0 ? [] : [lackingText(missing)];

@@ -1,6 +1,7 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
 import { homesOfKey } from "../../../core/metadata/home-commands.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
+import { isVacant } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { EVERYWHERE, type Shard, shardsOfBucket } from "../../placement/shard-map.ts";
 import { defaultKeyOf } from "../../placement/shards/bucket-keys.ts";
@@ -12,6 +13,7 @@ import { type Shortfall, shortfallOf } from "../archive/coverage.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { mapConcurrently } from "../archive/map-concurrently.ts";
 import { isNewer, lackingText } from "../archive/shards.ts";
+import { RefusedMoment, withWorkingTime } from "./other-moments.ts";
 import { type DatedPlan, planRestore, type RestoreSource, stateIn } from "./plan.ts";
 import { chainBefore, firstReturn } from "./returned-buckets.ts";
 import { type ConfigInterval, type UncertainSettings, unsureSettings } from "./uncertain-config.ts";
@@ -101,6 +103,22 @@ export class BucketLocations {
     this.newest = newest.state;
   }
 
+  /** Makes a plan for this moment. If that is refused in a cluster that has resharded, the error names a time that isn't. */
+  async planned<T>(plan: (survey: BucketLocations) => Promise<T>): Promise<T> {
+    try {
+      return await plan(this);
+    } catch (error) {
+      if (!this.newest.sharding?.reshardings) throw error;
+      const earlier = this.#manifests.filter(({ atMs }) => atMs < this.atMs);
+      throw await withWorkingTime(error, earlier, async (atMs) => plan(await BucketLocations.of(this.#archive, atMs)));
+    }
+  }
+
+  /** These shards, but for those of a vacant generation, which begin empty. */
+  needed(shards: readonly Shard[]): Shard[] {
+    return shards.filter(({ home }) => !isVacant(this.state, home));
+  }
+
   /** Those of these shards that have no backup. */
   lacking(shards: readonly Shard[]): Shard[] {
     const there = new Set([EVERYWHERE, ...this.#found].map(({ number }) => number));
@@ -168,10 +186,11 @@ export class BucketLocations {
     );
     const areSame = prefixesOf(state, isMeant) === prefixesOf(next.state, isMeant);
     if (moved === undefined && (bucket !== null || areSame)) return;
-    throw new InputError(
-      "backup-gap",
+    throw new RefusedMoment(
       `${moved === undefined ? "the homes have changed" : `bucket ${moved} got another home`} between the backups of ` +
-        `${timeText(this.#stateMs)} and ${timeText(next.atMs)}, and no backup says when: name one of these two times with --at. If backups between them are in another place, add it with --from`,
+        `${timeText(this.#stateMs)} and ${timeText(next.atMs)}, and no backup says when`,
+      "name one of these two times with --at. If backups between them are in another place, add it with --from",
+      [this.#stateMs, next.atMs],
     );
   }
 
@@ -190,11 +209,12 @@ export class BucketLocations {
     const come = (isOlder ? movedBetween(plan.newest, state, bucket) : []).find(
       (one) => firstOf(state, one) === shard.number - shard.index,
     );
-    if (come !== undefined)
-      throw new InputError(
-        "backup-gap",
-        `bucket ${come} has moved to ${shard.home} after the last backup of ${shard.name}, which may lack its records: ` +
-          `--at ${timeText(plan.newestMs)} gives the data from before the move`,
+    // The pins of a resharding go at its end, and its moves are forgotten some time later.
+    if (come !== undefined || (isOlder && isVacant(plan.newest, shard.home)))
+      throw new RefusedMoment(
+        `${come === undefined ? "a bucket" : `bucket ${come}`} has moved to ${shard.home} after the last backup of ${shard.name}, which may lack its records`,
+        `--at ${timeText(plan.newestMs)} gives the data from before the move`,
+        [plan.newestMs],
       );
     const layout = isShard ? layoutOfShard(plan.layout) : plan.layout;
     const moved = [plan.newest, state, this.next?.state ?? state].flatMap(movedIn);
@@ -261,9 +281,10 @@ function movedBetween(a: ControlState, b: ControlState, only: string | null): st
 }
 
 /** The prefixes that decide which buckets these homes have: their own, and those of other homes that begin with one of them. */
-function prefixesOf({ homes }: ControlState, isMeant: (first: number) => boolean): string {
-  const own = sorted(homes).flatMap(({ first, buckets }) => (isMeant(first) ? buckets : []));
-  const deciding = sorted(homes).flatMap(({ first, buckets }) => {
+function prefixesOf(state: ControlState, isMeant: (first: number) => boolean): string {
+  const homes = sorted(state.homes).filter(({ home }) => !isVacant(state, home));
+  const own = homes.flatMap(({ first, buckets }) => (isMeant(first) ? buckets : []));
+  const deciding = homes.flatMap(({ first, buckets }) => {
     const prefixes = buckets.filter((prefix) => own.some((one) => prefix.startsWith(one)));
     return isMeant(first) || prefixes.length > 0 ? [[first, prefixes.toSorted()]] : [];
   });

@@ -34,10 +34,10 @@ export interface ClusterPlan extends ShardPlan {
 /** Throws InputError unless the new cluster gets all data, but for the shards that the choice names. */
 export async function planCluster(survey: BucketLocations, choice: Choice): Promise<ClusterPlan> {
   const { state } = survey;
-  const without = shardsNamed(state, choice.without ?? "");
+  const without = survey.needed(shardsNamed(state, choice.without ?? ""));
   const isIn = (some: readonly Shard[], { number }: Shard): boolean => some.some((one) => one.number === number);
-  const later = shardsNamed(state, choice.later ?? "").filter((shard) => !isIn(without, shard));
-  const held = allShards(state).filter((shard) => !isIn(without, shard) && !isIn(later, shard));
+  const later = survey.needed(shardsNamed(state, choice.later ?? "")).filter((shard) => !isIn(without, shard));
+  const held = survey.needed(allShards(state)).filter((shard) => !isIn(without, shard) && !isIn(later, shard));
   const wayOut = (names: string): string =>
     `add --later ${names}, and bring these shards to another node with \`starling restore --shards\``;
   mustFit(state, held, choice.region, wayOut);
@@ -59,8 +59,14 @@ export async function planCluster(survey: BucketLocations, choice: Choice): Prom
 export function planShards(survey: BucketLocations, names: string, region: string): Promise<ShardPlan[]> {
   const shards = shardsNamed(survey.state, names);
   if (shards.length === 0) throw new InputError("bad-shards", "name a home or shards, such as eu, eu.3 or eu.0-7");
-  mustFit(survey.state, shards, region, (some) => `bring ${some} to another node`);
-  return survey.plans(shards);
+  const needed = survey.needed(shards);
+  if (needed.length === 0)
+    throw new InputError(
+      "bad-shards",
+      `no bucket lived in ${shardsText(shards)} at that time, so these shards need no restore`,
+    );
+  mustFit(survey.state, needed, region, (some) => `bring ${some} to another node`);
+  return survey.plans(needed);
 }
 
 function mustFit(

@@ -72,14 +72,14 @@ export class BackupRestorer {
 
   /** The plan for a whole cluster. */
   async plan(archive: Archive, atMs: number, choice: Choice = { region: "" }): Promise<ClusterPlan> {
-    return planCluster(await BucketLocations.of(archive, atMs), choice);
+    return (await BucketLocations.of(archive, atMs)).planned((survey) => planCluster(survey, choice));
   }
 
   /** Why the newest data can't be restored, though all files are whole; null if it can. */
   async whyNotRestorable(archive: Archive): Promise<string | null> {
     try {
       const survey = await BucketLocations.of(archive, Number.POSITIVE_INFINITY);
-      await survey.plans([EVERYWHERE, ...allShards(survey.state)]);
+      await survey.planned((then) => then.plans([EVERYWHERE, ...then.needed(allShards(then.state))]));
       return null;
     } catch (error) {
       if (error instanceof InputError) return error.message;
@@ -89,7 +89,7 @@ export class BackupRestorer {
 
   /** One plan for each replica in which the bucket lived at that time. */
   async planBucket(archive: Archive, atMs: number, bucket: string): Promise<ShardPlan[]> {
-    return (await BucketLocations.of(archive, atMs)).plansOfBucket(bucket);
+    return (await BucketLocations.of(archive, atMs)).planned((survey) => survey.plansOfBucket(bucket));
   }
 
   /** The replicas of the bucket whose backups may lack writes from before that time. */

@@ -1,0 +1,28 @@
+import type { VerifiedShard } from "../../cluster/backup/archive/verify-all.ts";
+
+// Pure: the times as of which a home can be restored, through any of its generations.
+
+export interface Span {
+  readonly fromMs: number;
+  readonly toMs: number;
+}
+
+/** The oldest span comes first. The last one is empty if the present shards have no time in common.
+ *  @param shards those of one home, with the retired ones */
+export function spansOf(shards: readonly VerifiedShard[]): Span[] {
+  const firstOf = ({ shard, number }: VerifiedShard): number => number - Number(shard.split(".")[1]);
+  const inUse = shards.filter(({ isRemoved, isVacant }) => !isRemoved && !isVacant).map(firstOf);
+  // A later generation has got no bucket yet, or its resharding was turned back.
+  const firsts = [...new Set(shards.map(firstOf))].filter((first) => first <= Math.max(...inUse));
+  const spans: Span[] = [];
+  for (const first of firsts.sort((a, b) => a - b)) {
+    const generation = shards.filter((shard) => firstOf(shard) === first);
+    const fromMs = Math.max(...generation.flatMap((shard) => shard.fromMs ?? []));
+    const toMs = Math.min(...generation.flatMap((shard) => shard.toMs ?? []));
+    const last = spans.at(-1);
+    if (!(Number.isFinite(fromMs) && fromMs < toMs) && first !== firsts.at(-1)) continue;
+    if (!last || last.toMs < fromMs) spans.push({ fromMs, toMs });
+    else spans.splice(-1, 1, { fromMs: last.fromMs, toMs: inUse.includes(first) ? toMs : Math.max(last.toMs, toMs) });
+  }
+  return spans;
+}
