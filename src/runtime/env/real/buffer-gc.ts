@@ -17,6 +17,8 @@ export function noteShortLived(sizeBytes: number): void {
   if (sinceBytes < SCAVENGE_BYTES) return;
   sinceBytes = 0;
   if (!collect) {
+    // Buffers count towards the heap's limit. V8 may set that so near that those in flight reach it again and again.
+    setFlagsFromString("--heap-growing-percent=100");
     setFlagsFromString("--expose-gc");
     collect = runInNewContext("globalThis.gc ?? (() => {})") as Collect;
   }
