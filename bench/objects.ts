@@ -36,7 +36,7 @@ const SIZE = PLAN.sizes;
 const PARTS = Math.ceil((SIZE.uploadMb * 1e6) / (PART_MIB * 2 ** 20));
 const FOLDERS = 100;
 const OURS = `http://127.0.0.1:${somePort(24_000)}`;
-const TURNS = { turns: Math.min(5, SIZE.seconds), smallObjects: 500 * SIZE.seconds, parts: Math.min(PARTS, 32) };
+const TURNS = { turns: Math.min(5, SIZE.seconds), smallObjects: 1_000 * SIZE.seconds, parts: Math.min(PARTS, 32) };
 const ONLY = PLAN.texts("only").map((text) => oneOf("only", text, ["small", "listing", "minio", "large"]));
 const isWanted = (part: string): boolean => ONLY.every((one) => one === part);
 

@@ -19,7 +19,6 @@ import type { RaftSettings } from "../cluster/raft-driver/settings.ts";
 import { Policies } from "../core/conflicts/policy.ts";
 import type { NodeId } from "../core/kernel/ids.ts";
 import type { Member } from "../core/metadata/schemas.ts";
-import { ObjectBodies } from "../db/objects/object-bodies.ts";
 import type { QueryBackend } from "../db/sql/backend.ts";
 import { ClusterQueries } from "../db/sql/homes/cluster-queries.ts";
 import { Chunks } from "../replica/chunks/chunks.ts";
@@ -351,7 +350,7 @@ function openApi(
   closers.push(async () => issuers.stop());
   const deps: HttpDeps = { ...depsOf({ ...parts, others }), issuers, services: (name) => gateways.services.list(name) };
   const app: App = makeApp(deps);
-  const gateways: Gateways = new Gateways({ ...app.api, env }, new ObjectBodies(app.api.db.router, env));
+  const gateways: Gateways = new Gateways({ ...app.api, env });
   closers.push(async () => healthReports.stop());
   return { app, healthReports, gateways };
 }

@@ -6,9 +6,10 @@ import { pause } from "./faults.ts";
 
 // A home gets more shards while clients write at a fixed rate. In the end it has exactly what their ledger says.
 
-/** Writes a second. E2E_RESHARD_RATE=500 is the full run, with three nodes and three copies. */
+/** Writes a second. E2E_RESHARD_RATE=500 is the full run, with three nodes and E2E_RESHARD_COPIES copies. */
 const RATE = Number(process.env.E2E_RESHARD_RATE ?? 20);
 const IS_FULL = process.env.E2E_RESHARD_RATE !== undefined;
+const COPIES = Number(process.env.E2E_RESHARD_COPIES ?? (IS_FULL ? 2 : 1));
 const NODES = ["eu1", "eu2", "eu3"].slice(0, IS_FULL ? 3 : 2);
 const [BEFORE_MS, AFTER_MS] = IS_FULL ? [20_000, 10_000] : [1_000, 500];
 const [FROM, TO] = IS_FULL ? [4, 16] : [1, 2];
@@ -99,7 +100,7 @@ async function stored(node: string): Promise<Record<string, unknown>> {
 }
 
 test(`a home goes from ${FROM} to ${TO} shards at ${RATE} writes a second`, { timeout: 2 * WITHIN_MS }, async () => {
-  await starling(`home set eu --buckets eu- --regions eu=${IS_FULL ? 3 : 1} --shards ${FROM}`);
+  await starling(`home set eu --buckets eu- --regions eu=${COPIES} --shards ${FROM}`);
   const table = json("PUT", { bucket: "eu-people", columns: [{ name: "n", type: "integer", path: [] }] });
   if (!IS_FULL) expect((await ask("/v1/tables/people", "eu1", table)).ok).toBe(true);
   const load = new Load();

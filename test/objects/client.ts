@@ -53,11 +53,14 @@ export class Client {
   bodyOf(pins: Pins, pieces: readonly Piece[]): Promise<Body> {
     const { chunkStore, fetcher } = this.chunks;
     const { env } = present(this.#cluster.member(this.node).node, "the node runs");
-    return new Chunker(env, {
-      put: (bytes) => chunkStore.put(pins, chunkStore.nameOf(bytes), bytes).then(() => chunkStore.nameOf(bytes)),
-      get: (name) => fetcher.read(pins, name),
-      pin: async () => {},
-    }).of(pieces, undefined);
+    return new Chunker(
+      { ...env, isBusy: () => false },
+      {
+        put: (bytes) => chunkStore.put(pins, chunkStore.nameOf(bytes), bytes).then(() => chunkStore.nameOf(bytes)),
+        get: (name) => fetcher.read(pins, name),
+        pin: async () => {},
+      },
+    ).of(pieces, undefined);
   }
 
   ask(request: string, body?: Sent["body"], headers: Sent["headers"] = {}): Promise<Reply> {

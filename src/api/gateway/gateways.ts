@@ -1,9 +1,10 @@
-import type { ObjectBodies } from "../../db/objects/object-bodies.ts";
+import { ObjectBodies } from "../../db/objects/object-bodies.ts";
 import type { ReadRequest } from "../../replica/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import { Services } from "../consul/services.ts";
 import { KeyServer } from "../hkp/key-server.ts";
+import { watchRequestRate } from "../listener/request-rate.ts";
 import { ObjectStore } from "../s3/object-store.ts";
 import type { Gateway, GatewayParts } from "./gateway.ts";
 import { answerOthers, type RpcHandler } from "./rpc.ts";
@@ -14,7 +15,9 @@ export class Gateways {
   readonly #all: ReadonlyMap<string, Gateway>;
   readonly #answerers: ReadonlyMap<string, RpcHandler>;
 
-  constructor(parts: GatewayParts, bodies: ObjectBodies) {
+  constructor(parts: GatewayParts) {
+    const { db, env, requests } = parts;
+    const bodies = new ObjectBodies(db.router, { ...env, isBusy: watchRequestRate(requests, env.clock) });
     this.services = new Services(parts);
     this.#all = new Map<string, Gateway>([
       ["hkp", new KeyServer(parts)],

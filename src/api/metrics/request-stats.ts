@@ -19,9 +19,12 @@ export class RequestStats {
     string,
     { readonly labels: { readonly request: string; readonly level: string }; n: number }
   >();
+  /** On all ports. */
+  answered = 0;
 
   /** @param route one of our patterns, never a path, so that there are few series */
   note(route: string, method: string, status: number, seconds: number): void {
+    this.answered += 1;
     const series = this.#series(route, METHODS.has(method) ? method : "other");
     series.statuses.set(status, (series.statuses.get(status) ?? 0) + 1);
     series.seconds.note(seconds);

@@ -13,11 +13,17 @@ const LIST_BYTES_MAX = 16 * 2 ** 10;
 /** An upload lets the event loop turn after so many bytes. Otherwise it would hash 2 MiB in each turn, and a small write needs several. */
 const TURN_BYTES = 64 * 2 ** 10;
 
-/** Chunks of one upload that are on their way to a disk. A disk syncs several as fast as one. */
+/** Chunks of one upload that are on their way to a disk. A disk syncs several as fast as one, but the commits of other
+ *  requests wait behind them. So at a busy node an upload waits for each chunk. */
 const PUTS_AT_ONCE = 6;
 /** The memory of chunks is used again: it lives until a disk has the bytes, so only full collections would free it. */
 const spareChunks: Uint8Array[] = [];
 const SPARE_CHUNKS_MAX = 16;
+
+export interface ChunkerEnv extends Pick<Env, "aead" | "timers"> {
+  /** True while uploads should give way to other requests. */
+  isBusy(): boolean;
+}
 
 export interface BodyWriteOptions {
   /** Seals the chunks. */
@@ -37,10 +43,10 @@ export interface ChunkAccess {
 
 /** Cuts streams of bytes into chunks, and puts them together again, with a few chunks in memory. */
 export class Chunker {
-  readonly #env: Pick<Env, "aead" | "timers">;
+  readonly #env: ChunkerEnv;
   readonly #chunks: ChunkAccess;
 
-  constructor(env: Pick<Env, "aead" | "timers">, chunks: ChunkAccess) {
+  constructor(env: ChunkerEnv, chunks: ChunkAccess) {
     this.#env = env;
     this.#chunks = chunks;
   }
@@ -56,7 +62,7 @@ export class Chunker {
         return { name, size };
       });
       pieces.push(awaitedLater(piece));
-      await pieces.at(-PUTS_AT_ONCE);
+      await (this.#env.isBusy() ? Promise.all(pieces.slice(-PUTS_AT_ONCE)) : pieces.at(-PUTS_AT_ONCE));
     }
     return this.of(await Promise.all(pieces), key);
   }

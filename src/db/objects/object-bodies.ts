@@ -1,10 +1,9 @@
-import type { Env } from "../../runtime/env/env.ts";
 import { type Body, chunksOf, type Piece, piecesOf } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { contextOf } from "../records/routed-rows.ts";
 import type { Router } from "../router/router.ts";
 import { GET_CHUNK, PIN_CHUNKS, PUT_CHUNK, RELEASE_CHUNKS } from "./chunk-ops.ts";
-import { type BodyWriteOptions, Chunker } from "./chunker.ts";
+import { type BodyWriteOptions, Chunker, type ChunkerEnv } from "./chunker.ts";
 import { RoutedChunks } from "./routed-chunks.ts";
 
 // The bodies of objects, which lie in chunks at the holders of their records.
@@ -20,7 +19,7 @@ export class BodyLease {
   readonly #chunks: RoutedChunks;
   readonly #chunker: Chunker;
 
-  constructor(env: Pick<Env, "aead" | "timers">, chunks: RoutedChunks) {
+  constructor(env: ChunkerEnv, chunks: RoutedChunks) {
     this.#chunks = chunks;
     this.#chunker = new Chunker(env, chunks);
   }
@@ -67,10 +66,10 @@ export class BodyLease {
 
 export class ObjectBodies {
   readonly #router: Router;
-  readonly #env: Pick<Env, "aead" | "timers">;
+  readonly #env: ChunkerEnv;
   #leases = 0;
 
-  constructor(router: Router, env: Pick<Env, "aead" | "timers">) {
+  constructor(router: Router, env: ChunkerEnv) {
     this.#router = router;
     this.#env = env;
     router.serve(PUT_CHUNK);

@@ -5,7 +5,7 @@ import { runInNewContext } from "node:vm";
 // them by a full collection every 30 MB instead. That costs more than all other work of an upload, and delays all other requests.
 
 /** A buffer that outlives two scavenges needs a full collection, so this is more than one request has in flight. */
-const SCAVENGE_BYTES = 8 * 2 ** 20;
+const SCAVENGE_BYTES = 16 * 2 ** 20;
 
 type Collect = (options: { readonly type: "minor" }) => void;
 let collect: Collect | undefined;
