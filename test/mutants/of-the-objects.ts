@@ -31,7 +31,7 @@ const notWrittenAgain = shelf("", STORIES, [
 ]);
 const spreads = chunks("chunk-deletes-spread", STORIES, ...SPREADS);
 
-const IN_HOMES: Finder = { tests: "test/objects/homes.test.ts", named: /./ };
+const story = (named: RegExp): Finder => ({ tests: "test/objects/homes.test.ts", named });
 const SEEDS: Finder = { tests: "test/objects/home-seeds.test.ts", named: /chunk/ };
 const inPlacement = (file: string) => inFile(`src/cluster/placement/${file}.ts`);
 
@@ -44,24 +44,27 @@ const inHomes: readonly Mutant[] = [
     "if (stands.mayHaveChunks)",
     "if (startedMs < 0)",
   ]),
-  inFile("src/replica/chunks/reference-scan.ts")("sweep-overlooks-moving-copy", IN_HOMES, [
+  inFile("src/replica/chunks/reference-scan.ts")("sweep-overlooks-moving-copy", story(/a move waits/), [
     "owners.destroyed.has(bucket)",
     "owners.destroyed.has(bucket) || !owners.isListed({ bucket })",
   ]),
-  inPlacement("shards/handoff")("holder-comes-without-chunks", IN_HOMES, [
+  inPlacement("shards/handoff")("holder-comes-without-chunks", story(/a new holder/), [
     "if (!chunks.isCaughtUp())",
     "if (since < 0)",
   ]),
-  inPlacement("migration/stray-records")("strays-go-without-chunks", IN_HOMES, [
+  inPlacement("migration/stray-records")("strays-go-without-chunks", story(/was cut off/), [
     "{ chunksIn: from.number }",
     "{ from: from.number }",
   ]),
-  inFile("src/replica/chunks/leases.ts")("lease-pins-nothing", IN_HOMES, [
+  inFile("src/replica/chunks/leases.ts")("lease-pins-nothing", story(/sweeps at the holders/), [
     "await chunkStore.put(lease.pins, name, bytes);",
     "await chunkStore.pinning((pins) => chunkStore.put(pins, name, bytes));",
   ]),
-  inFile("src/db/objects/stall-barrier.ts")("stall-goes-unnoticed", IN_HOMES, ["STALL_MS = 1_000", "STALL_MS = 1e9"]),
-  inFile("src/db/objects/object-router.ts")("lock-guards-one-shard", IN_HOMES, ["?? 1) > 1;", "?? 1) < 1;"]),
+  inFile("src/db/objects/stall-barrier.ts")("stall-goes-unnoticed", story(/has stalled/), [
+    "STALL_MS = 1_000",
+    "STALL_MS = 1e9",
+  ]),
+  inFile("src/db/objects/object-router.ts")("lock-guards-one-shard", story(/of a lock/), ["?? 1) > 1;", "?? 1) < 1;"]),
 ];
 
 export const ofTheObjects: readonly Mutant[] = [

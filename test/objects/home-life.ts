@@ -109,6 +109,14 @@ class HomeLife extends Life {
     const { c } = this;
     this.#noteHome();
     await this.#mustHaveNoChunkElsewhere();
+    // The links of a node that holds no shard may still be down, when the data has converged.
+    const isLinked = (name: string): boolean =>
+      c
+        .replica(name)
+        .readiness.peers()
+        .every(({ isUp }) => isUp);
+    await c.until(() => c.names.every(isLinked), 60_000, "all links are up");
+    await c.kernel.sleep(500);
     const listings = await Promise.all(this.clients.map((client) => client.versions(BUCKET)));
     assert(new Set(listings.map((one) => JSON.stringify(one))).size === 1, "the nodes list different versions");
     const shown = new Set<string>();
