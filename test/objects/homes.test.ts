@@ -217,21 +217,28 @@ it("an object of a member that was cut off when the home was made comes there wi
     ]);
   }));
 
-it("the next holder of a lock reads what the last one wrote in other shards, in a region to which there is no link", () =>
+it("the holder of a lock can give it up only when a majority has its writes in other shards", () =>
   withHome({ regions: { eu: 2, us: 1 } }, async (us, c) => {
-    const lock = (at: Client): Promise<string> => at.tries("PUT /box/lock", at.node, { "if-none-match": "*" });
+    const isAtEu3 = (key: string): boolean => holdersNow(c, shardOf(c, key)).holds.includes("eu3");
+    const [path, state] = [true, false].map(
+      (is) =>
+        `/box/${present(
+          KEYS.find((key) => isAtEu3(key) === is),
+          "both exist",
+        )}`,
+    );
+    const lock = (at: Client): Promise<string> => at.tries(`PUT ${path}`, at.node, { "if-none-match": "*" });
     const eu = new Client(c, "eu1");
-    c.kernel.cut("us1", "eu1");
-    await c.kernel.sleep(10_000);
+    await eu.ask(`PUT ${state}`, "old");
     expect([await lock(us), await lock(eu)]).toEqual(["200", "412 PreconditionFailed"]);
-    for (const [from, to] of [
-      [us, eu],
-      [eu, us],
-      [us, eu],
-    ] as const) {
-      await Promise.all(KEYS.map((key) => from.ask(`PUT /box/${key}`, from.node)));
-      expect([await from.tries("DELETE /box/lock"), await lock(to)]).toEqual(["204", "200"]);
-      const read = await Promise.all(KEYS.map(async (key) => (await to.ask(`GET /box/${key}`)).text));
-      expect(new Set(read)).toEqual(new Set([from.node]));
-    }
+    // The lock's shard keeps a majority, and the other one doesn't.
+    for (const node of ["eu1", "eu2"]) c.kernel.cut("us1", node);
+    expect([await us.tries(`PUT ${state}`, "new"), await us.tries(`DELETE ${path}`)]).toEqual(["200", "503 SlowDown"]);
+    c.heal();
+    await c.kernel.sleep(10_000);
+    expect([await us.tries(`DELETE ${path}`), await lock(eu), (await eu.ask(`GET ${state}`)).text]).toEqual([
+      "204",
+      "200",
+      "new",
+    ]);
   }));
