@@ -75,7 +75,7 @@ test("a secured cluster adds a node by its secret or on loopback, and none that 
   const us = await cluster.add("us", ["--cluster.seeds", eu.gossip, "--cluster.secret_file", other]);
   cluster.spawn(us);
   await says(us, "node.waiting");
-  expect(await add(us)).toMatchObject(refused(4, "the same secret"));
+  expect(await add(us)).toMatchObject(refused(4, "has not proved that secret"));
   writeFileSync(other, "s".repeat(32));
   expect(await add(us)).toMatchObject({ code: 0 });
 

@@ -15,6 +15,8 @@ const NOT_CARRIED = [
   "host",
   // A call that was sent on is never passed on again.
   "starling-forward",
+  // `Starling-Record` only chooses the shard. Its constant is imported, so the search finds the constant's name.
+  "RECORD_HEADER",
 ];
 
 /** The names in `headers.get(…)` and `headers.has(…)`, also where a constant of the same file has the name. */
