@@ -39,16 +39,21 @@ export function hasWalFrames(path: string): boolean {
 export function tearWal(path: string, rng: Rng): string {
   return withFile(path, (file) => {
     const end = walEnd(file);
-    return tearEnd(file, Math.max(WAL_HEADER_BYTES, end - 2 * FRAME_BYTES), end, rng);
+    const from = Math.max(WAL_HEADER_BYTES, end - 2 * FRAME_BYTES);
+    return tearEnd(file, { from, end }, rng, (at) => ftruncateSync(file, at));
   });
 }
 
 /** Tears the last frame or two of a node's commit log in the same way. A segment's first frame stays whole: the node has removed
- *  older segments in trust of it, and would refuse to start. If it is the only one, the tear comes after it. */
+ *  older segments in trust of it, and would refuse to start. If it is the only one, the tear comes after it. A segment is
+ *  preallocated, so bytes that were never written are zeros. A shorter file would be damage. */
 export function tearCommitLog(dataDir: string, rng: Rng): string {
   const { path, bounds } = newestSegment(dataDir, 1);
   const from = bounds[Math.max(1, bounds.length - 3)] ?? 0;
-  return withFile(path, (file) => tearEnd(file, from, Math.max(bounds.at(-1) ?? 0, from + COMMIT_HEAD_BYTES), rng));
+  const end = Math.max(bounds.at(-1) ?? 0, from + COMMIT_HEAD_BYTES);
+  return withFile(path, (file) =>
+    tearEnd(file, { from, end }, rng, (at) => writeSync(file, Buffer.alloc(end - at), 0, end - at, at)),
+  );
 }
 
 /** Changes a byte in a frame of a node's commit log that other frames follow. */
@@ -76,12 +81,18 @@ function newestSegment(dataDir: string, framesMin: number): { path: string; boun
   throw new Error(`no segment in ${folder} has ${framesMin} frames`);
 }
 
-/** Spoils a file from some byte at or after `from` up to `end`. */
-function tearEnd(file: number, from: number, end: number, rng: Rng): string {
+/** Spoils a file from some byte at or after `from` up to `end`.
+ *  @param loseFrom leaves the file as if nothing had been written from this byte on */
+function tearEnd(
+  file: number,
+  { from, end }: { from: number; end: number },
+  rng: Rng,
+  loseFrom: (at: number) => void,
+): string {
   const back = 1 + rng.below(end - from);
   switch (rng.below(3)) {
     case 0:
-      ftruncateSync(file, end - back);
+      loseFrom(end - back);
       return `${end - back} of ${end} bytes left`;
     case 1: {
       const zeros = Buffer.alloc(Math.min(2_048, end - from));
