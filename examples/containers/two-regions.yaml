@@ -1,4 +1,4 @@
-# Two regions without alarms: COMPOSE_FILE=two-regions.yaml ./start
+# Two regions without alarms: export COMPOSE_FILE=two-regions.yaml, then ./start
 # To switch a gateway on, remove the # from its line in both of these lists, and run ./stop and ./start.
 x-gateways: &gateways
   STARLING_S3_BIND: 0.0.0.0:9000
