@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { startOne } from "../control-plane/clusters.ts";
 import { withPorts } from "../gateways/ports.ts";
-import { Client, content, md5, outcomeOf, S3 } from "../objects/client.ts";
+import { Client, content, md5, outcomeOf, S3, textsOf } from "../objects/client.ts";
 import { SMALL } from "../objects/homes-kit.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { newestState, nodesIn, setHome, settled } from "../sim/homes.ts";
@@ -32,6 +32,20 @@ async function reshardObjects(c: SimCluster): Promise<void> {
   for (const key of ["early", "parts", "late"])
     expect([key, md5((await outside.ask(`GET /box/${key}`)).bytes)]).toEqual([key, md5(content(key))]);
 }
+
+it("a node outside a resharded home that refuses it still lists the other buckets", () =>
+  withPorts(
+    1,
+    S3,
+    async (c) => {
+      await setHome(c, "eu", { buckets: ["box"], regions: { eu: 1 }, shards: 1, outside: "refuse" });
+      for (const bucket of ["box", "other"]) await new Client(c, "eu1").ask(`PUT /${bucket}`);
+      await setHome(c, "eu", { shards: 2 });
+      await c.until(() => !newestState(c).sharding?.resharding, 120_000, "the resharding ends");
+      expect(textsOf(await new Client(c, "us1").ask("GET /"), "Name")).toEqual(["other"]);
+    },
+    { nodes: nodesIn({ eu: 1, us: 1 }), tuning: SMALL },
+  ));
 
 it("objects, open uploads and a late object in a retired shard outlast a resharding", () =>
   withPorts(1, S3, reshardObjects, { nodes: nodesIn({ eu: 1, us: 2 }), tuning: SMALL }));

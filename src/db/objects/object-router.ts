@@ -1,5 +1,6 @@
 import { allShards, EVERYWHERE, hashTagOf } from "../../cluster/placement/shard-map.ts";
 import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
+import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
@@ -102,7 +103,7 @@ export class ObjectRouter {
       return [await router.one(EVERYWHERE, op, contextOf(null), null)];
     return whileUnmoved(router, (now) => {
       const leftOut = homesLeftOut(router, now);
-      const shards = [EVERYWHERE, ...allShards(now).filter(({ home }) => !leftOut.includes(home))];
+      const shards = [EVERYWHERE, ...allShards(now).filter(({ home }) => !leftOut.includes(nameOfHome(home)))];
       return fromEach(shards, (shard) => router.one(shard, op, contextOf(null), null));
     });
   }
