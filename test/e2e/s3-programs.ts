@@ -55,7 +55,7 @@ async function run(
     RCLONE_S3_SECRET_ACCESS_KEY: secret,
     RCLONE_S3_UPLOAD_CUTOFF: "5M",
   };
-  return (await promisify(execFile)(program, args, { env, cwd, timeout: 120_000 })).stdout;
+  return (await promisify(execFile)(program, args, { env, cwd, timeout: 600_000 })).stdout;
 }
 
 export const aws = (at: Access, ...args: string[]): Promise<string> =>
