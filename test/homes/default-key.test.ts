@@ -76,6 +76,7 @@ it("no file has a value of a new bucket: in a cut, of S3, in homes, after a move
       await s3.ask(`PUT /${box}`);
       await s3.ask(`PUT /${box}/small`, SECRET);
       await s3.ask(`PUT /${box}/large`, content(SECRET, 100_000));
+      expect((await s3.ask(`GET /${box}?encryption`)).text).toContain("<SSEAlgorithm>AES256<");
     }
     files.delay = () => c.kernel.sleep(2_000);
     await startFollower(c, "edge");

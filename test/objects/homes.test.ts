@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { xmlOf } from "../../src/api/s3/wire/xml.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { LEASE_IDLE_MS, LEASES_MAX } from "../../src/replica/chunks/leases.ts";
 import { CHUNK_BYTES } from "../../src/storage/blobs/manifest.ts";
@@ -117,6 +118,16 @@ it.each([2_500, 12_000])(
       expect([read.text, deleted, await us.tries("GET /box/gone")]).toEqual(["new", "204", "404 NoSuchKey"]);
     }),
 );
+
+it("a new bucket that names a region of the cluster must have its home there", () =>
+  withHome({}, async (us) => {
+    const create = (bucket: string, LocationConstraint: string): Promise<string> =>
+      us.tries(`PUT /${bucket}`, xmlOf("CreateBucketConfiguration", { LocationConstraint }));
+    expect(await create("free", "eu")).toBe("400 InvalidLocationConstraint");
+    expect(await create("box2", "us")).toBe("400 InvalidLocationConstraint");
+    expect(textsOf(await us.ask("GET /"), "Name")).toEqual(["box"]);
+    expect([await create("box2", "eu"), await create("free", "eu-west-1")]).toEqual(["200", "200"]);
+  }));
 
 it("a quota and the size of a shard count the chunks of a home", () =>
   withHome({}, async (us, c) => {

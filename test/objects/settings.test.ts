@@ -123,6 +123,7 @@ it("no protection is accepted that wouldn't hold", () =>
     const block = xmlOf("PublicAccessBlockConfiguration", { RestrictPublicBuckets: true });
     expect(await eu.tries("PUT /box?publicAccessBlock", block)).toBe("501 NotImplemented");
     expect(await eu.tries("PUT /box/k", "a", { "x-amz-expected-bucket-owner": "1" })).toBe("501 NotImplemented");
+    expect(await eu.tries("PUT /box/k", "a", { "x-amz-storage-class": "GLACIER" })).toBe("501 NotImplemented");
     await eu.ask("PUT /open", undefined, { "x-amz-acl": "public-read" });
     expect(await eu.tries("PUT /open", undefined, { "x-amz-acl": "private" })).toBe("409 BucketAlreadyExists");
     const [upload = ""] = textsOf(

@@ -17,6 +17,7 @@ import { documentOf } from "../wire/documents.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import { type Element, parseXml, type Xml, xmlAnswer } from "../wire/xml.ts";
 import { allKnowSettings, mustBeKnownToAll } from "./feature-level.ts";
+import { mustStayIn } from "./location.ts";
 import { accessListAsked } from "./object-annotations.ts";
 import { SETTING_BYTES_MAX } from "./payload.ts";
 import { aclFor, grantsOf, hasPublicAcl, policyOf, publish } from "./public-access.ts";
@@ -152,7 +153,7 @@ export const SETTING_CALLS: Readonly<Record<string, Handler>> = Object.assign(
 export async function createBucket(exchange: Omit<RequestContext, "found">): Promise<BufferedResponse> {
   const { storage, buckets, call, bucket, headers } = exchange;
   const body = fromUtf8(await exchange.payload().whole(SETTING_BYTES_MAX));
-  // All else in that body is about regions, of which any will do.
+  mustStayIn(storage.parts.plane.state, bucket, /<LocationConstraint>([^<]*)</.exec(body)?.[1]?.trim() ?? "");
   const tagging = /<Tags[\s>]/.test(body)
     ? tagsOfNewBucket(await finishInTurns(parseXml(body, "CreateBucketConfiguration"), storage.pause))
     : [];

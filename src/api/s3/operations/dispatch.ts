@@ -1,3 +1,4 @@
+import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import type { S3Request } from "../wire/request.ts";
@@ -73,6 +74,13 @@ async function putVersioning(exchange: RequestContext): Promise<BufferedResponse
   return emptyAnswer(200);
 }
 
+function getEncryption({ storage, bucket }: RequestContext): BufferedResponse {
+  if (!isEncrypted(storage.parts.plane.state, bucket))
+    throw s3Error("ServerSideEncryptionConfigurationNotFoundError", `bucket ${bucket} has no key`);
+  const Rule = { ApplyServerSideEncryptionByDefault: { SSEAlgorithm: "AES256" } };
+  return xmlAnswer("ServerSideEncryptionConfiguration", { Rule });
+}
+
 const isCopy = ({ headers }: RequestContext): boolean => headers.has("x-amz-copy-source");
 
 const OF_BUCKET: Readonly<Record<string, Handler>> = {
@@ -88,7 +96,7 @@ const OF_BUCKET: Readonly<Record<string, Handler>> = {
   ...SETTING_CALLS,
   "GET requestPayment": () => xmlAnswer("RequestPaymentConfiguration", { Payer: "BucketOwner" }),
   "GET website": notSet("NoSuchWebsiteConfiguration"),
-  "GET encryption": notSet("ServerSideEncryptionConfigurationNotFoundError"),
+  "GET encryption": getEncryption,
   "GET object-lock": notSet("ObjectLockConfigurationNotFoundError"),
   "GET replication": notSet("ReplicationConfigurationNotFoundError"),
 };

@@ -27,6 +27,9 @@ const REFUSED: readonly (readonly [RegExp, string])[] = [
   [/^x-amz-write-offset-bytes$/, "appending to an object"],
 ];
 
+/** Objects of these classes can't be read until they are restored. All other classes behave as STANDARD does. */
+const ARCHIVE_CLASSES: readonly string[] = ["GLACIER", "DEEP_ARCHIVE"];
+
 export function mustBeOffered(headers: ReadonlyMap<string, string>): void {
   for (const [name, value] of headers) {
     const [, what] = (value !== "" && REFUSED.find(([pattern]) => pattern.test(name))) || [];
@@ -35,6 +38,8 @@ export function mustBeOffered(headers: ReadonlyMap<string, string>): void {
       throw notImplemented("a check of the bucket's owner");
   }
   if (headers.get("x-amz-bucket-object-lock-enabled")?.toLowerCase() === "true") throw notImplemented("object lock");
+  const storageClass = headers.get("x-amz-storage-class") ?? "";
+  if (ARCHIVE_CLASSES.includes(storageClass)) throw notImplemented(`the storage class ${storageClass}`);
 }
 
 /** The headers of an upload that downloads get back. */
