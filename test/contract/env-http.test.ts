@@ -182,6 +182,14 @@ describe.each([
       expectProblem(await talk((socket) => socket.write("nonsense\r\n\r\n")), 400, "bad-request");
     });
 
+    test("a request that is followed by garbage gets its own answer before the refusal", async () => {
+      const answer = await talk((socket) =>
+        socket.write("PUT /body HTTP/1.1\r\nHost: a\r\nContent-Length: 2\r\n\r\nbar"),
+      );
+      expect(answer).toMatch(/^HTTP\/1\.1 200 .*2 bytes.*HTTP\/1\.1 400 /s);
+      expect(bodies).toEqual(["ba"]);
+    });
+
     test("a client that goes on sending garbage gets its answer too", async () => {
       const answer = await talk((socket) => socket.write(Buffer.alloc(30_000_000, "x")));
       // 408 where 30 MB take a busy machine longer than a request may.

@@ -446,6 +446,14 @@ function refuse(error: NodeJS.ErrnoException, socket: Duplex & { _httpMessage?: 
     socket.destroy();
     return;
   }
+  // The garbage follows a whole request, which may be carried out. Its sender would take the refusal for the answer to that request.
+  if (socket._httpMessage?.req.complete && error.code?.startsWith("HPE_")) {
+    socket._httpMessage.once("finish", () => {
+      refused.delete(socket);
+      refuse(error, socket);
+    });
+    return;
+  }
   const problem = PROBLEMS.get(error.code ?? "") ?? BAD_REQUEST;
   const body = problemBody(problem);
   socket.end(
