@@ -40,11 +40,23 @@ describe("a restore with homes", () => {
         Promise.all((await restorer.restoring.planBucket(archive, atMs, "b")).map((plan) => restorer.digestOf(plan)));
       expect([await restored(first.atMs), await restored(NEWEST)]).toEqual([first.digests, digestsOf(c)]);
       await expect(restored(betweenMs)).rejects.toThrow("bucket b got another home between the backups of");
+      // What the last backup of the removed shard lacks doesn't count against the newest backups.
+      for (const number of [1, 2]) {
+        const shard = archive.in(present(placesOf(c, "eu").get("/eu"), "it is open")).ofShard({ name: "eu.0", number });
+        const { name: before, ...newest } = present(await shard.newest(), "it has backups");
+        await shard.putManifest({
+          ...newest,
+          before,
+          atMs: newest.atMs + 1,
+          chunks: { files: [], sizeBytes: 0, lacking: number === 1 ? 170 : 2 },
+        });
+      }
       expect(await verifyCluster(archive, placesOf(c, "eu"), null)).toMatchObject({
         findings: [],
+        lackingObjects: 2,
         shards: [
-          { shard: "eu.0", number: 1, isRemoved: true },
-          { shard: "eu.0", number: 2, isRemoved: false },
+          { shard: "eu.0", number: 1, isRemoved: true, lackingObjects: 170 },
+          { shard: "eu.0", number: 2, isRemoved: false, lackingObjects: 2 },
         ],
       });
     }));

@@ -5,7 +5,12 @@ import type { StoredManifest } from "../../cluster/backup/archive/manifest.ts";
 import { readAll } from "../../cluster/backup/archive/read-manifests.ts";
 import { coverageOf, type FoundShard, lackingText } from "../../cluster/backup/archive/shards.ts";
 import type { DigestsOf } from "../../cluster/backup/archive/verify.ts";
-import { type VerifiedCluster, type VerifiedShard, verifyCluster } from "../../cluster/backup/archive/verify-all.ts";
+import {
+  lackingIn,
+  type VerifiedCluster,
+  type VerifiedShard,
+  verifyCluster,
+} from "../../cluster/backup/archive/verify-all.ts";
 import type { Values } from "../../runtime/config/settings.ts";
 import { outputOf } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -182,17 +187,19 @@ function show(
   out.line(`${data} can be restored as of any time from ${timeText(fromMs)} to ${timeText(toMs)} UTC`);
   for (const gap of lost) out.line(`but not ${lostText(gap)}`);
   if (unheard) out.line(`but the backups may lack writes of ${nodesSinceText(unheard)}`);
-  if (lackingObjects)
-    out.line(
-      `but no node gave the newest backup the bytes of ${formatCount(lackingObjects)} objects. If the health check \`objects\` passes, they were deleted before it, or the next backup gets them`,
-    );
   const living = shards.filter(({ isRemoved }) => !isRemoved);
+  showLacking(out, (lackingObjects ?? 0) - lackingIn(living));
   const homeOf = ({ shard }: VerifiedShard): string => shard.replace(/[._].*/, "");
   for (const home of new Set(living.map(homeOf)))
     showHome(
       out,
       home,
       shards.filter((shard) => homeOf(shard) === home),
+    );
+  const lackedBefore = lackingIn(shards) - lackingIn(living);
+  if (lackedBefore > 0)
+    out.note(
+      `the last backups of removed shards lack the bytes of ${formatCount(lackedBefore)} objects. That concerns only restores as of a time before their removal`,
     );
   if (shards.length > 0)
     out.note("a restore refuses the moments between two backups in which a bucket got another home");
@@ -206,6 +213,15 @@ function showHome(out: Output, home: string, shards: readonly VerifiedShard[]): 
         : `home ${home} can be restored without --at; its oldest part is of ${timeText(toMs)} UTC`,
     );
   for (const { shard, lost } of shards) for (const gap of lost) out.line(`but ${shard} not ${lostText(gap)}`);
+  showLacking(out, lackingIn(shards.filter(({ isRemoved }) => !isRemoved)));
+}
+
+/** Follows the line about the data that lacks these objects. */
+function showLacking(out: Output, objects: number): void {
+  if (objects === 0) return;
+  out.line(
+    `but no node gave the newest backup the bytes of ${formatCount(objects)} objects. If the health check \`objects\` passes, they were deleted before it, or the next backup gets them`,
+  );
 }
 
 function lostText({ fromMs, toMs }: VerifiedShard["lost"][number]): string {

@@ -8,7 +8,7 @@ import { type DigestsOf, type Verified, verifyArchive } from "./verify.ts";
 // Verifies the backups of a whole cluster, over all its shards and targets.
 
 export interface VerifiedShard
-  extends Pick<Verified, "backups" | "fromMs" | "toMs" | "lost">,
+  extends Pick<Verified, "backups" | "fromMs" | "toMs" | "lost" | "lackingObjects">,
     Pick<FoundShard, "isVacant"> {
   readonly shard: string;
   readonly number: number;
@@ -16,7 +16,8 @@ export interface VerifiedShard
   readonly isRemoved: boolean;
 }
 
-/** Counts and findings are of all data. The times are those of the data that every node holds. */
+/** Counts and findings are of all data. The times are those of the data that every node holds. `lackingObjects` leaves out removed shards,
+ *  whose last backups are not among the cluster's newest. */
 export interface VerifiedCluster extends Verified {
   /** Absent if the cluster never had a home. */
   readonly shards?: readonly VerifiedShard[];
@@ -47,15 +48,25 @@ export async function verifyCluster(
   const [parts, shards]: [Verified[], VerifiedShard[]] = [[everywhere], []];
   for (const shard of found) {
     const verified = await inAll((root) => root.ofShard(shard));
-    const { backups, fromMs, toMs, lost } = verified;
+    const { backups, fromMs, toMs, lost, lackingObjects } = verified;
     parts.push(verified);
     const { name, number, isRemoved, isVacant } = shard;
-    shards.push({ shard: name, number, isRemoved, ...(isVacant && { isVacant }), backups, fromMs, toMs, lost });
+    shards.push({
+      shard: name,
+      number,
+      isRemoved,
+      ...(isVacant && { isVacant }),
+      backups,
+      fromMs,
+      toMs,
+      lost,
+      ...(lackingObjects && { lackingObjects }),
+    });
   }
   const { backups, files, sizeBytes, findings } = joined(parts);
   const missing = lacking.length === 0 ? [] : [{ kind: "missing", file: null, detail: lackingText(lacking) } as const];
   const unheard = parts.flatMap((part) => part.unheard ?? []);
-  const lackingObjects = parts.reduce((sum, part) => sum + (part.lackingObjects ?? 0), 0);
+  const lackingObjects = lackingIn([everywhere, ...shards.filter(({ isRemoved }) => !isRemoved)]);
   return {
     ...everywhere,
     ...(lackingObjects > 0 && { lackingObjects }),
@@ -66,6 +77,10 @@ export async function verifyCluster(
     findings: [...findings, ...missing],
     shards,
   };
+}
+
+export function lackingIn(parts: readonly Pick<Verified, "lackingObjects">[]): number {
+  return parts.reduce((sum, part) => sum + (part.lackingObjects ?? 0), 0);
 }
 
 function joined(parts: readonly Verified[]): Verified {
