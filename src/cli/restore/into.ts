@@ -92,7 +92,7 @@ export async function restoreInto(
       for (const sentence of leftOut) out.note(sentence);
       if (options.tokens === true)
         out.note(
-          `these backups know of no right that was withdrawn after ${new Date(plan.newestMs).toISOString()}: withdraw such rights again`,
+          `these backups know of no right that was withdrawn after ${new Date(plan.configuredMs).toISOString()}: withdraw such rights again`,
         );
       if ([plan, ...plan.shards].some(({ hasChunks }) => hasChunks))
         out.note("objects that were public at that time are public again: close those that were closed later");

@@ -59,6 +59,8 @@ export class BucketLocations {
    *  without homes. */
   readonly next: Known | null;
   readonly newest: ControlState;
+  /** The time of the last backup that has the newest configuration. */
+  readonly configuredMs: number;
   readonly #stateMs: number;
   readonly #archive: Archive;
   readonly #manifests: readonly StoredManifest[];
@@ -101,6 +103,7 @@ export class BucketLocations {
     this.#stateMs = then.atMs;
     this.next = next;
     this.newest = newest.state;
+    this.configuredMs = newest.atMs;
   }
 
   /** Makes a plan for this moment. If that is refused in a cluster that has resharded, the error names a time that isn't. */

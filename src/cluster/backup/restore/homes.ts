@@ -27,6 +27,8 @@ export interface ClusterPlan extends ShardPlan {
   readonly shards: readonly ShardPlan[];
   readonly later: readonly Shard[];
   readonly without: readonly Shard[];
+  /** Up to this time the plan knows which rights were withdrawn. `newestMs` may be far earlier: it is of the shard whose backups end first. */
+  readonly configuredMs: number;
   /** Entries of the configuration that changed between the backups around the moment. The plan has them as they were before. */
   readonly unsure: (Interval & { readonly entries: readonly string[] }) | null;
 }
@@ -52,7 +54,7 @@ export async function planCluster(survey: BucketLocations, choice: Choice): Prom
   const both = await survey.configurationsAround();
   const entries = both ? changedEntries(both) : [];
   const unsure = both && entries.length > 0 ? { fromMs: both.fromMs, toMs: both.toMs, entries } : null;
-  return { ...(everywhere as ShardPlan), newestMs, shards, later, without, unsure };
+  return { ...(everywhere as ShardPlan), newestMs, configuredMs: survey.configuredMs, shards, later, without, unsure };
 }
 
 /** The plans of the shards that `planCluster` has left for later. */
