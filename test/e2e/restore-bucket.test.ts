@@ -269,9 +269,33 @@ test("temporary files have no plain value, and a signal removes them", async () 
   }
 });
 
+test("after a home is removed, a restore says that records leave its region, and up to when it knows rights", async () => {
+  await printed("home", "set", "fresh", "--buckets", "fr-", "--regions", "eu=1", "--shards", "1");
+  await fill("fr-a", 2, 1);
+  await printed("backup", "now");
+  const at = await moment();
+  await printed("backup", "now");
+  await printed("bucket", "drop", "fr-a", "--confirm", "fr-a");
+  expect(await restore("fr-a", "--at", at, "--dry-run")).not.toContain("region");
+  expect(await printed("home", "rm", "fresh")).toMatch(/^0 /);
+  for (const option of ["--dry-run", "--changed"])
+    expect
+      .soft(await restore("fr-a", "--at", at, option))
+      .toMatch(/^0 .*records of bucket fr-a will be stored in every region, and no longer only in eu/s);
+
+  const removedMs = Date.now();
+  await printed("backup", "now");
+  const into = ["--into", join(cluster.dir, "new"), "--node.region", "eu", "--tokens"];
+  const said = await printed("restore", "--from", backups, "--at", at, ...into);
+  expect(Date.parse(/withdrawn after (\S+Z)/.exec(said)?.[1] ?? ""), said).toBeGreaterThan(removedMs);
+});
+
 // This can't be undone, so it comes last.
 test("commands say that all new buckets are encrypted, and name the plain ones", async () => {
   await fill("older", 1, 1);
+  await textAt(`${s3}/scans`, { method: "PUT" });
+  await textAt(`${s3}/scans/large`, { method: "PUT", body: "x".repeat(5_000) });
+  await textAt(`${s3}/scans/small`, { method: "PUT", body: "x" });
   writeFileSync(keyFile, `* ${randomBytes(32).toString("base64")}\n`, { flag: "a" });
   expect(await printed("bucket", "encrypt")).toMatch(/^2 .*either a bucket or --all-new/);
   expect(await printed("bucket", "rewrap", "--all-new")).toMatch(/^1 .*not encrypted/);
@@ -279,4 +303,16 @@ test("commands say that all new buckets are encrypted, and name the plain ones",
   expect(await printed("bucket", "encrypt", "--all-new")).toMatch(said);
   expect(await printed("security", "status")).toMatch(said);
   expect(await printed("bucket", "ls")).toMatch(/older\tplain\n.*all others\)\tencrypted/s);
+
+  // After a drop the name counts as new, but the backup has plain chunks.
+  const droppedAndRestored = async (...more: string[]): Promise<string> => {
+    await printed("backup", "now");
+    await printed("bucket", "drop", "scans", "--confirm", "scans");
+    return restore("scans", "--security.key_file", keyFile, ...more);
+  };
+  const named = /^0 .*in plain text: scans\/large\n.*bytes of these 1 objects.*upload them again/s;
+  expect(await droppedAndRestored("--dry-run")).toMatch(named);
+  expect(await restore("scans")).toMatch(named);
+  await textAt(`${s3}/scans/large`, { method: "PUT", body: "x".repeat(5_000) });
+  expect(await droppedAndRestored()).toMatch(/^0 3 records are brought back(?!.*plain text)/s);
 });

@@ -5,6 +5,7 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { ObjectRecord } from "../../cluster/backup/restore/objects.ts";
 import type { BackupRestorer, Past, Scope } from "../../cluster/backup/restore/restorer.ts";
 import type { UncertainSettings } from "../../cluster/backup/restore/uncertain-config.ts";
+import { type Home, homeOf } from "../../core/metadata/homes.ts";
 import { BUCKET_KEY, OWN_KEYS } from "../../storage/blobs/manifest.ts";
 import { type OpenedArchive, openArchive } from "../backup/archive-options.ts";
 import { backUp } from "../backup/backup-now.ts";
@@ -30,6 +31,7 @@ import {
 } from "./options.ts";
 import { type Changes, isReplacing, Named, RestorePlan } from "./plan.ts";
 import { pastOf } from "./point-in-time.ts";
+import { confirmExposure, type Exposure } from "./protection.ts";
 import {
   bucketRecordOf,
   changedSettings,
@@ -72,10 +74,11 @@ export async function restoreBucket(open: OpenRestoring, options: Job["options"]
   const newestMs = Math.min(...plans.map((plan) => plan.newestMs));
   noteMoment(job.out, atMs, newestMs);
   const unsure = plans[0]?.unsureSettings ?? null;
+  const home = plans[0] ? homeOf(plans[0].state, options.bucket) : null;
   try {
     await inTemporaryDirectory("starling-restore-", async (dir) => {
       const past = await pastOf(restoring, plans, scopeOf(options), dir);
-      await bringBack({ ...job, unsure }, past, asOfText(atMs, newestMs), dir).finally(() => past.stop());
+      await bringBack({ ...job, unsure, home }, past, asOfText(atMs, newestMs), dir).finally(() => past.stop());
     });
   } catch (error) {
     if (error instanceof Ended && !options.dryRun)
@@ -125,7 +128,7 @@ async function whyHidden({ client, cluster, places }: Job, to: string): Promise<
 }
 
 async function bringBack(
-  job: Job & { readonly unsure: UncertainSettings | null },
+  job: Job & { readonly unsure: UncertainSettings | null; readonly home: Home | null },
   past: Past,
   asOf: string,
   dir: string,
@@ -143,6 +146,8 @@ async function bringBack(
   let { changes, objects, versioning, s3Settings } = await compare(job, past, join(dir, "lines"));
   await mustMeanCluster(job, changes);
   await mustMeanNewest(job, changes, asOf);
+  const isWriting = changes.counts["bring back"] + changes.counts["set back"] > 0;
+  const exposure = isWriting ? await confirmExposure(job, { bucket, home: job.home, objects }, options) : {};
   const lacking = await restoring.chunks(dryRun ? [] : objects, askOf(client));
   if (lacking.length > 0) {
     // No record is written whose chunks the cluster doesn't hold.
@@ -158,6 +163,7 @@ async function bringBack(
   tell(job, changes, {
     asOf,
     suspects: past.suspects,
+    ...exposure,
     ...(settings && { settings }),
     ...(versioning && { versioning }),
     ...(s3Settings.length > 0 && { s3Settings }),
@@ -284,7 +290,7 @@ async function compare(
 function tell(
   { out, options: { bucket, dryRun = false } }: Job,
   { counts, kept, documents, counters, holds, liveHolds, clashes, expired, expiredHolds }: Changes,
-  more: {
+  more: Exposure & {
     readonly asOf: string;
     readonly suspects: readonly string[];
     readonly settings?: RestoredSettings;

@@ -14,7 +14,7 @@ import { restoreShards } from "./shards.ts";
 const BELONG = {
   into: ["at", "tokens", "reopen", "later", "without"],
   shards: ["at", "reopen"],
-  bucket: ["at", "prefix", "record", "changed", "exact", "dryRun"],
+  bucket: ["at", "prefix", "record", "changed", "exact", "dryRun", "yes"],
   offer: [],
 } as const satisfies Record<string, readonly (keyof RestoreOptions)[]>;
 
@@ -34,6 +34,7 @@ const OPTIONS: readonly (readonly [string, string])[] = [
   ["--changed", "with --bucket: also set back records that were changed since"],
   ["--exact", "with --bucket: as it was. Records that were changed are set back, later ones are deleted"],
   ["--dry-run", "with --bucket: only print what would change. This may ask for a backup, too"],
+  ["--yes", "with --bucket: don't ask at a terminal before data leaves a region"],
   ["--offer", "give the living cluster (--node) the changes that only the backups have"],
 ];
 

@@ -33,6 +33,7 @@ export interface RestoreOptions {
   readonly changed?: boolean;
   readonly exact?: boolean;
   readonly dryRun?: boolean;
+  readonly yes?: boolean;
   readonly offer?: boolean;
 }
 

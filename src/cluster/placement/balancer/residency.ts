@@ -23,7 +23,11 @@ function changeOf(from: Place, to: Place): string | null {
 
 /** @param to the name of a home, or `everywhere` */
 export function regionChangesOfMove(map: HomeMap, bucket: string, to: string): string[] {
-  const change = changeOf(homeOf(map, bucket), map.homes.get(to) ?? null);
+  return regionChangesOfBucket(bucket, homeOf(map, bucket), map.homes.get(to) ?? null);
+}
+
+export function regionChangesOfBucket(bucket: string, from: Place, to: Place): string[] {
+  const change = changeOf(from, to);
   return change === null ? [] : [`the records of bucket ${bucket} ${change}`];
 }
 
