@@ -140,6 +140,12 @@ export interface Part {
   readonly ttl?: string | undefined;
 }
 
+/** The bytes of a file, which are read in pieces. A Blob is one, and IndexedDB keeps it without reading it into memory. */
+export interface FileBytes {
+  readonly size: number;
+  slice(from: number, to: number): { arrayBuffer(): Promise<ArrayBuffer> };
+}
+
 export interface Edit {
   /** Its place in the queue, the same for all tabs. Infinity until it is on the disk. */
   readonly n: number;
@@ -159,6 +165,8 @@ export interface Edit {
   readonly refusal?: Refusal;
   /** The operations that a restore has lost, and that this edit sends again. */
   readonly repeats?: readonly OwnOp[] | undefined;
+  /** The files that it attaches, by the names of their uploads. An edit that is sent again has the same names. */
+  readonly files?: Readonly<Record<string, FileBytes>> | undefined;
 }
 
 export interface Refusal {
