@@ -5,7 +5,24 @@ export const PATTERN_CHARS_MAX = 128;
 export const KEY_VERBS: readonly string[] = ["read", "write", "resolve"];
 
 /** A claim fills a whole segment. Its name may have slashes, because some issuers name claims by URLs. */
-const CLAIM = /(?<=^|\/)\{([^{}\s]+)\}(?=\/|$)/;
+const CLAIM = /(?<=^|\/)\{([^{}\s]+(?: in [^{}\s]+\/)?)\}(?=\/|$)/;
+
+/** The segment `{sub in members/}` stands for each name N whose set `members/N` has the claim as an element. From feature level 4 on. */
+export interface SetSegment {
+  readonly claim: string;
+  /** What the keys of the sets begin with. It ends in a slash. */
+  readonly prefix: string;
+}
+
+/** Null for a plain claim. @param name what stands between the braces */
+export function setSegmentOf(name: string): SetSegment | null {
+  const [claim, prefix] = name.split(" in ");
+  return claim === undefined || prefix === undefined ? null : { claim, prefix };
+}
+
+export function setSegmentsOf(pattern: string): SetSegment[] {
+  return claimsOfPattern(pattern).flatMap((name) => setSegmentOf(name) ?? []);
+}
 
 /** The pattern's texts at the even places, and between them the names of its claims. */
 export function partsOfPattern(pattern: string): string[] {

@@ -1,7 +1,7 @@
 import type { z } from "@hono/zod-openapi";
 import { isWellFormed } from "../../core/kernel/bytes.ts";
 import { type Claims, claimOf, elementsOf } from "../../core/kernel/jwt-claims.ts";
-import { partsOfPattern } from "../../core/metadata/key-patterns.ts";
+import { partsOfPattern, type SetSegment, setSegmentOf } from "../../core/metadata/key-patterns.ts";
 import type { grantSchema } from "../../core/metadata/schemas.ts";
 
 // Pure: fills a caller's claims into the key patterns of its roles.
@@ -36,12 +36,17 @@ interface Segments {
   readonly problem: string | null;
 }
 
+/** The names of the sets under a prefix that have one of the elements. Only the first RULES_OF_PATTERN_MAX give a right. */
+export type SetsWith = (bucket: string, prefix: string, elements: readonly string[]) => readonly string[];
+
 /** The grants as a Principal takes them. */
-export function fillIn(patterns: readonly Grant[], claims: Claims): ExpandedGrants {
+export function fillIn(patterns: readonly Grant[], claims: Claims, setsWith: SetsWith = () => []): ExpandedGrants {
   const known = new Map<string, Segments>();
-  const read = (name: string): Segments => {
-    const found = known.get(name) ?? segmentsOf(claims, name);
-    known.set(name, found);
+  const read = (bucket: string, name: string): Segments => {
+    const set = setSegmentOf(name);
+    const id = set ? `${bucket} ${name}` : name;
+    const found = known.get(id) ?? (set ? namesOf(claims, bucket, set, setsWith) : segmentsOf(claims, name));
+    known.set(id, found);
     return found;
   };
   const [grants, shortfalls]: [Grant[], Shortfall[]] = [[], []];
@@ -51,7 +56,7 @@ export function fillIn(patterns: readonly Grant[], claims: Claims): ExpandedGran
       grants.push(grant);
       continue;
     }
-    const { keys, problems } = filled(grant.keyPattern, read);
+    const { keys, problems } = filled(grant.keyPattern, (name) => read(bucketPrefix, name));
     for (const keyPattern of keys) grants.push({ verb, bucketPrefix, keyPattern });
     for (const why of problems) shortfalls.push({ grant, why });
   }
@@ -86,13 +91,30 @@ function filled(pattern: string, read: (name: string) => Segments): { keys: stri
 }
 
 function segmentsOf(claims: Claims, name: string): Segments {
+  const { segments, problem } = valuesOf(claims, name);
+  return { segments: segments.map((one) => one.replaceAll("%", "%25").replaceAll("/", "%2F")), problem };
+}
+
+/** The name of a set is a segment of its key, so it needs no escapes. */
+function namesOf(claims: Claims, bucket: string, { claim, prefix }: SetSegment, setsWith: SetsWith): Segments {
+  const { segments: elements, problem } = valuesOf(claims, claim);
+  if (elements.length === 0) return { segments: [], problem };
+  const names = setsWith(bucket, prefix, elements);
+  const who = elements.length === 1 ? JSON.stringify(elements[0]) : `the claim ${claim}`;
+  const why =
+    names.length > RULES_OF_PATTERN_MAX
+      ? `${who} is in more than ${RULES_OF_PATTERN_MAX} sets under ${prefix}, and only ${RULES_OF_PATTERN_MAX} give a right`
+      : `{${claim} in ${prefix}} gives no right to a NAME if ${who} is not in the set ${prefix}NAME`;
+  return { segments: names.slice(0, RULES_OF_PATTERN_MAX), problem: problem ? `${why}; ${problem}` : why };
+}
+
+/** The usable values of a claim, as they are. */
+function valuesOf(claims: Claims, name: string): Segments {
   const value = claimOf(claims, name);
   const elements = elementsOf(value);
   const texts = elements.map((one) => (Number.isSafeInteger(one) ? String(one) : one)).filter(isUsable);
   const distinct = [...new Set(texts)];
-  const segments = distinct
-    .slice(0, RULES_OF_PATTERN_MAX)
-    .map((one) => one.replaceAll("%", "%25").replaceAll("/", "%2F"));
+  const segments = distinct.slice(0, RULES_OF_PATTERN_MAX);
   const said = (what: string): Segments => ({ segments, problem: `the claim ${name} ${what}` });
   // OpenID Connect lists in `_claim_names` what has to be fetched elsewhere. Entra ID does so with more than 200 groups.
   if (value === undefined && claimOf(claims, `_claim_names.${name}`) !== undefined)
