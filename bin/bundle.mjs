@@ -104,6 +104,7 @@ function bundleProgram() {
     plugins: [
       { name: "replaced modules", load: (id) => REPLACED.find(([file]) => id.endsWith(file))?.[1] ?? null },
       { name: "compressed files", transform: unpackWhenRead },
+      { name: "required packages", transform: bundleWhatIsRequired },
     ],
     output: {
       dir: out,
@@ -122,6 +123,14 @@ function unpackWhenRead(code, id) {
   if (!read) return null;
   if (!code.includes(read.call)) throw new Error(`${id} no longer reads its file by ${read.call}`);
   return code.replace(read.call, `require("zlib").brotliDecompressSync(${read.call})`);
+}
+
+/** The bundler follows calls of `require` only if the module hasn't made that function itself. */
+function bundleWhatIsRequired(code, id) {
+  if (!id.endsWith(join("src", "db", "schemas", "ajv.ts"))) return null;
+  const made = "const require = createRequire(import.meta.url);";
+  if (!code.includes(made)) throw new Error(`${id} no longer has the line ${made}`);
+  return code.replace(made, "");
 }
 
 /** WebAssembly without the names of its functions. Only stack traces of a trap show them, and they take 70 kB of the package. */

@@ -11,6 +11,7 @@ import { Records } from "./records/records.ts";
 import { RoutedRows } from "./records/routed-rows.ts";
 import { Rows } from "./records/rows.ts";
 import { Router } from "./router/router.ts";
+import { InvalidRecords } from "./schemas/invalid-records.ts";
 
 /** The one interface under all protocols. Each call takes a `Context`, finds the shards of its keys, and runs there. Callers don't know
  *  whether a bucket has a home. */
@@ -21,6 +22,7 @@ export interface Database {
   readonly ranges: Ranges;
   readonly drops: Drops;
   readonly conflicts: Conflicts;
+  readonly invalidRecords: InvalidRecords;
   readonly changes: Changes;
   readonly documents: Documents;
   readonly locks: Locks;
@@ -40,6 +42,7 @@ export function openDatabase(deps: DatabaseDeps): Database {
     ranges: new Ranges(router),
     drops: new Drops(router.everywhere),
     conflicts: new Conflicts(router),
+    invalidRecords: new InvalidRecords(router),
     changes: new Changes(router),
     documents: new Documents(router),
     locks: new Locks(router),

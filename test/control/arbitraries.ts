@@ -186,6 +186,10 @@ const choice: fc.Arbitrary<Choice> = fc.oneof(
     name: fc.constantFrom("access", "prices"),
     content: orNull(fc.record({ format: fc.constantFrom("yaml", "json"), text: fc.constantFrom("1", '"ä"\n') })),
   }),
+  of("set-schema", {
+    bucket: fc.constantFrom("shop", "locks"),
+    text: orNull(fc.constantFrom("true", '{"title":"ä"}')),
+  }),
   of("set-placement", { minOwners: orNull(fc.integer({ min: 1, max: 3 })) }),
   of("set-autopilot", {
     settings: fc.record({

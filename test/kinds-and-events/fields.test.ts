@@ -65,6 +65,7 @@ const { defaultKey: _, ...WITHOUT_DEFAULT_KEY } = FULL_STATE;
 const RELEASED_STATE: ControlState = {
   ...WITHOUT_DEFAULT_KEY,
   followers: new Map(),
+  schemas: new Map(),
   homes: new Map([...FULL_STATE.homes].slice(0, 1).map(([name, { publicHash: _, ...home }]) => [name, home])),
   moves: new Map([...FULL_STATE.moves].map(([bucket, { isReady: _, ...move }]) => [bucket, move])),
   sharding: { made: 3, version: 11, mapVersion: 10, reads: "by-load" },

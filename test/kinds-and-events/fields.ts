@@ -25,6 +25,7 @@ export const FIELDS: Readonly<Record<keyof ControlState, Field>> = {
   buckets: field("settings of buckets"),
   policies: field("policies, with their history"),
   tables: field("tables"),
+  schemas: field("schemas of records, with their history"),
   texts: field("texts of applications, with their history"),
   roles: field("roles, with their history"),
   apiTokens: field("tokens of clients"),

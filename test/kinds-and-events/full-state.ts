@@ -118,6 +118,14 @@ export const FULL_STATE: Full<ControlState> = {
     ...set,
     history: [{ version: 40, policy, ...set }],
   }),
+  schemas: one("shop/cart", {
+    bucket: "shop",
+    prefix: "cart",
+    versions: [
+      { version: 43, text: '{"type":"object"}', ...set },
+      { version: 42, text: "true", ...set },
+    ],
+  }),
   tables: one("carts", {
     table: "carts",
     version: 50,

@@ -8,6 +8,8 @@ import { setHome, setRouting } from "./home-commands.ts";
 import { endRuns, found, MEMBER_COMMANDS } from "./member-commands.ts";
 import { changeMove, moveBucket, reportMove } from "./move-commands.ts";
 import { rebalance } from "./rebalance-commands.ts";
+import { setSchema } from "./record-schema-commands.ts";
+import { presentSchema } from "./record-schemas.ts";
 import { REFUSALS, Refusal, refuse, type Slug } from "./refusals.ts";
 import { reportResharding, reshard } from "./reshard-commands.ts";
 import { homeNamed } from "./resharding.ts";
@@ -67,6 +69,7 @@ type Handler<K extends Kind> = (state: ControlState, command: CommandOf<K>, vers
 const HANDLERS: { readonly [K in Exclude<Kind, "init">]: Handler<K> } = {
   ...MEMBER_COMMANDS,
   ...SETTING_COMMANDS,
+  "set-schema": setSchema,
   "add-follower": addFollower,
   "remove-follower": removeFollower,
   "drop-bucket": dropBucket,
@@ -144,6 +147,7 @@ export function versionFor(state: ControlState, command: Command): number {
     return state.buckets.get(command.bucket)?.version ?? 0;
   if (command.kind === "set-security") return state.security?.version ?? 0;
   if (command.kind === "set-text") return presentText(state, command.name)?.version ?? 0;
+  if (command.kind === "set-schema") return presentSchema(state.schemas.get(placeOfPolicy(command)))?.version ?? 0;
   if (command.kind === "set-table") return state.tables.get(command.table)?.version ?? 0;
   // The version of the whole state is taken too: it is the only one that a role has at lower levels.
   if (command.kind === "set-role" && state.featureLevel >= ROLE_VERSIONS_LEVEL && command.ifVersion !== state.version)

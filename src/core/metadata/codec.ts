@@ -19,6 +19,7 @@ import {
   PINS_MAX,
   pinSchema,
 } from "./moves.ts";
+import { recordSchemaSchema, SCHEMA_PLACES_BYTES_MAX, SCHEMAS_BYTES_MAX, SCHEMAS_MAX } from "./record-schemas.ts";
 import { REFUSALS, type Slug } from "./refusals.ts";
 import {
   accessRoleSchema,
@@ -63,6 +64,8 @@ export const STATE_BYTES_MAX: number =
   FOLLOWERS_MAX * 512 +
   EXEMPT_BYTES_MAX +
   TEXTS_BYTES_MAX +
+  SCHEMAS_BYTES_MAX +
+  SCHEMA_PLACES_BYTES_MAX +
   HOMES_BYTES_MAX +
   MOVES_BYTES_MAX +
   DROPS_BYTES_MAX;
@@ -149,6 +152,8 @@ const stateSchema = z.strictObject({
   drops: z.array(dropSchema).min(1).max(DROPS_MAX).exactOptional(),
   endedDrops: z.array(endedDropSchema).min(1).max(ENDED_DROPS_MAX).exactOptional(),
   policies: z.array(bucketPolicySchema).max(MANY_MAX),
+  /** Left out if there are none: nodes of level 3 don't know them. */
+  schemas: z.array(recordSchemaSchema).min(1).max(SCHEMAS_MAX).exactOptional(),
   /** From feature level 2 on. Left out if there are none, because nodes of level 1 can't read it. */
   tables: z.array(agreedTableSchema).min(1).max(TABLES_MAX).exactOptional(),
   joinTokens: z.array(joinTokenSchema).max(MAX.joinTokens),
@@ -173,7 +178,8 @@ type PlainState = z.infer<typeof stateSchema>;
 
 /** The state with its tables as lists, sorted by key. */
 function plainOf(whole: ControlState): PlainState {
-  const { tables, limits, bucketKeys, endedRuns, texts, homes, pins, moves, issuers, followers, ...state } = whole;
+  const { tables, limits, bucketKeys, endedRuns, texts, homes, pins, moves, issuers, followers, schemas, ...state } =
+    whole;
   return {
     ...state,
     ...(tables.size > 0 && { tables: sorted(tables) }),
@@ -186,6 +192,7 @@ function plainOf(whole: ControlState): PlainState {
     ...(moves.size > 0 && { moves: sorted(moves) }),
     ...(issuers.size > 0 && { issuers: sorted(issuers) }),
     ...(followers.size > 0 && { followers: sorted(followers) }),
+    ...(schemas.size > 0 && { schemas: sorted(schemas) }),
     members: sorted(state.members),
     removed: { ids: sorted(state.removed.ids), floorMs: state.removed.floorMs },
     buckets: sorted(state.buckets),
@@ -208,6 +215,7 @@ function stateOf(plain: PlainState): ControlState {
     moves: new Map(plain.moves?.map((one) => [one.bucket, one])),
     buckets: new Map(plain.buckets.map((one) => [one.bucket, one])),
     policies: new Map(plain.policies.map((one) => [placeOfPolicy(one), one])),
+    schemas: new Map(plain.schemas?.map((one) => [placeOfPolicy(one), one])),
     tables: new Map(plain.tables?.map((one) => [one.table, one])),
     joinTokens: new Map(plain.joinTokens.map((one) => [one.token, one])),
     roles: new Map(plain.roles.map((one) => [one.role, one])),

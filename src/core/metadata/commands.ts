@@ -16,6 +16,7 @@ import {
 import { issuerSchema } from "./issuers.ts";
 import { PINS_AT_ONCE } from "./moves.ts";
 import { causeSchema, isPlacing, orderSchema, PLACING_LEVEL } from "./rebalancing.ts";
+import { SCHEMAS_LEVEL, schemaText } from "./record-schemas.ts";
 import { SHRINK_LEVEL } from "./removal-checks.ts";
 import {
   accessRoleSchema,
@@ -157,6 +158,8 @@ const group = [
 
 const settings = [
   commandOf("set-policy", { bucket: bucketName, prefix: keyPrefix.exactOptional(), policy: policySchema.nullable() }),
+  /** Null removes the schema. From feature level 4 on. */
+  commandOf("set-schema", { bucket: bucketName, prefix: keyPrefix.exactOptional(), text: schemaText.nullable() }),
   /** Null: back to the defaults, as if it had never been set. */
   commandOf("set-bucket", { bucket: bucketName, settings: bucketSettingsSchema.nullable() }),
   /** From feature level 3 on, like `end-drop`. */
@@ -291,6 +294,7 @@ export function levelNeeded(command: {
   if (kind === "reshard" || kind === "reshard-report") return RESHARD_LEVEL;
   if (kind === "add-follower" || kind === "remove-follower") return FOLLOWERS_LEVEL;
   if (kind === "set-default-key") return DEFAULT_KEY_LEVEL;
+  if (kind === "set-schema") return SCHEMAS_LEVEL;
   if (command.fewerCopies) return SHRINK_LEVEL;
   if (kind === "drop-bucket" || kind === "end-drop" || kind === "set-issuer") return 3;
   if (command.grants?.some((grant) => "keyPattern" in grant)) return 3;

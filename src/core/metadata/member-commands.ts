@@ -49,6 +49,7 @@ export function found({ cluster, partitionBits, founders, atMs }: CommandOf<"ini
     limits: new Map(),
     endedRuns: new Map(),
     texts: new Map(),
+    schemas: new Map(),
     autopilot: AUTOPILOT_DEFAULTS,
   };
   const voters = firstVoters(founders);

@@ -51,6 +51,8 @@ export const REFUSALS = {
   "bucket-encrypted": 409,
   "no-such-table": 404,
   "no-such-text": 404,
+  "no-such-schema": 404,
+  "gateway-bucket": 409,
   "no-such-home": 404,
   "bad-home": 400,
   "home-fixed": 409,

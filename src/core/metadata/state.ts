@@ -7,6 +7,7 @@ import type { Follower } from "./followers.ts";
 import type { Home, Sharding } from "./homes.ts";
 import type { Issuer } from "./issuers.ts";
 import type { EndedMove, Move, Pin } from "./moves.ts";
+import type { RecordSchema } from "./record-schemas.ts";
 import type {
   AccessRole,
   AgreedSecurity,
@@ -57,6 +58,8 @@ export interface ControlState {
   readonly endedDrops?: Readonly<EndedDrop>[];
   /** The key is made by `placeOfPolicy`. */
   readonly policies: ReadonlyMap<string, Readonly<BucketPolicy>>;
+  /** From feature level 4 on. The key is made by `placeOfPolicy`, too. */
+  readonly schemas: ReadonlyMap<string, Readonly<RecordSchema>>;
   readonly tables: ReadonlyMap<string, Readonly<AgreedTable>>;
   readonly joinTokens: ReadonlyMap<string, Readonly<JoinToken>>;
   readonly roles: ReadonlyMap<string, Readonly<AccessRole>>;
@@ -102,7 +105,7 @@ export const AUTOPILOT_DEFAULTS: AutopilotSettings = {
  *  nodes may write documents and requests that name themselves, and a counter keeps a node's earlier runs together
  *  (crdt/counter.ts); nodes that know only level 1 can't read these. From level 3 on, entries may have forms that nodes of level
  *  2 can't read. From level 4 on, nodes may ask the holders of a shard for operations that nodes of level 3 don't have,
- *  a home may have the public hash, owners send watermarks and relay entries, and followers may join. */
+ *  a home may have the public hash, owners send watermarks and relay entries, followers may join, and buckets may have schemas. */
 export const LEVEL_KNOWN = 4;
 
 /** Throws `level-not-final` if the cluster may still have a member of an earlier version, which couldn't read what is to be

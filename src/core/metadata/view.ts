@@ -1,6 +1,7 @@
 import type { Json } from "./codec.ts";
 import { plainBucketsOf } from "./default-key.ts";
 import type { Follower } from "./followers.ts";
+import type { RecordSchema } from "./record-schemas.ts";
 import type { Member, MemberCertificate } from "./schemas.ts";
 import type { ControlState } from "./state.ts";
 import type { AgreedText } from "./texts.ts";
@@ -32,6 +33,7 @@ export function viewOf(state: ControlState): Tree {
     ...(state.pins.size > 0 && { pins: treeOf(state.pins, (pin) => ({ ...pin })) }),
     buckets: bucketsView(state),
     policies: treeOf(state.policies, (policy) => ({ ...policy })),
+    ...(state.schemas.size > 0 && { schemas: treeOf(state.schemas, schemaView) }),
     tables: treeOf(state.tables, (table) => ({ ...table }) as unknown as Tree),
     joinTokens: treeOf(state.joinTokens, ({ hash: _, ...shown }) => shown),
     roles: treeOf(state.roles, ({ role, grants }) => ({ role, grants })),
@@ -96,6 +98,12 @@ function textView({ name, versions }: AgreedText): Tree {
   const [latest] = versions;
   const { version = 0, content = null, by = "" } = latest ?? {};
   return { name, version, by, format: content?.format ?? null, chars: content?.text.length ?? 0 };
+}
+
+/** Schemas are long, too. One that was removed has no characters. */
+function schemaView({ versions, ...place }: RecordSchema): Tree {
+  const { version = 0, text = null, by = "" } = versions[0] ?? {};
+  return { ...place, version, by, chars: text?.length ?? 0 };
 }
 
 function short(hash: string): string {

@@ -39,6 +39,7 @@ export const config = z
         apiTokens: z.record(z.string(), tree),
         issuers: z.record(z.string(), tree).optional(),
         limits: z.record(z.string(), tree).optional(),
+        schemas: z.record(z.string(), tree).optional(),
         texts: z.record(z.string(), tree).optional(),
         keys: z.record(z.string(), tree),
         bucketKeys: z.record(z.string(), tree),

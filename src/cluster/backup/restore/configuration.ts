@@ -29,6 +29,7 @@ const SOURCES = {
   drops: "founding",
   endedDrops: "backup",
   policies: "backup",
+  schemas: "backup",
   tables: "derived",
   joinTokens: "founding",
   roles: "derived",

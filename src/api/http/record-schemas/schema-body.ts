@@ -1,0 +1,55 @@
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { SCHEMA_BYTES_MAX } from "../../../core/metadata/record-schemas.ts";
+import { vetSchema } from "../../../db/schemas/compile.ts";
+import { parseJson } from "../../../db/values/json.ts";
+import { checkType, readBody } from "../../listener/body.ts";
+import type { HttpRequest } from "../../listener/request.ts";
+
+// Reads the JSON Schema in the body of a request.
+
+export const SCHEMA_TYPES = ["application/json", "application/schema+json"] as const;
+
+/** Indentation isn't stored, so a body may be larger than a schema. */
+const LIMIT = { bytes: 8 * SCHEMA_BYTES_MAX, slug: "body-too-large", setting: "of a schema" } as const;
+
+/** Resolves with the text that the cluster agrees on. Rejects with `bad-schema` if the schema couldn't have its effect. */
+export async function readSchema(call: HttpRequest): Promise<string> {
+  checkType(call, SCHEMA_TYPES);
+  const body = await readBody(call, LIMIT);
+  const sent = textOf(body);
+  const text = JSON.stringify(parseJson(sent));
+  const bytes = utf8(text).length;
+  if (bytes > SCHEMA_BYTES_MAX)
+    throw new InputError(
+      "too-large",
+      `the schema has ${bytes} bytes without its spaces; the limit is ${SCHEMA_BYTES_MAX}`,
+    );
+  mustNameMembersOnce(sent);
+  vetSchema(text);
+  return text;
+}
+
+function textOf(body: Uint8Array): string {
+  try {
+    return fromUtf8(body).replace(/^\ufeff/, "");
+  } catch {
+    throw new InputError("bad-json", "JSON must be UTF-8");
+  }
+}
+
+/** Of two members with one name, JSON.parse drops the first without a word, and all that it demands.
+ *  @param json is well-formed */
+function mustNameMembersOnce(json: string): void {
+  const open: Set<string>[] = [];
+  for (const [token, name, colon] of json.matchAll(/[{}]|("[^"\\]*(?:\\.[^"\\]*)*")(\s*:)?/g)) {
+    if (token === "{") open.push(new Set());
+    else if (token === "}") open.pop();
+    else if (name !== undefined && colon !== undefined) {
+      const text: string = JSON.parse(name);
+      if (open.at(-1)?.has(text))
+        throw new InputError("bad-schema", `${name.slice(0, 200)} stands twice in one object: only one would count`);
+      open.at(-1)?.add(text);
+    }
+  }
+}

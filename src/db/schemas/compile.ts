@@ -1,0 +1,132 @@
+import { InputError } from "../../core/kernel/assert.ts";
+import { isObject, type JsonObject, member } from "../values/json.ts";
+import { type Ajv, type Draft, loadAjv, type Options, type ValidateFunction } from "./ajv.ts";
+import { beginCheck, STEPS_MAX, TooCostly } from "./budget.ts";
+import { adaptKeywords, FORMATS } from "./keywords.ts";
+import { Pattern } from "./pattern.ts";
+import { type Violation, violationOf } from "./violation.ts";
+
+// Compiles the text of a JSON Schema into a check, and refuses a schema that couldn't have its effect.
+
+/** Returns null if the value is valid. */
+export type Check = (value: unknown) => Violation | null;
+
+/** Limit for the states of all patterns of a schema, which each node keeps in memory. */
+const PATTERN_STATES_MAX = 50_000;
+
+const OPTIONS: Options = {
+  // Unknown keywords and formats are errors. Ajv's other strict modes refuse schemas that mean what they say.
+  strictSchema: true,
+  strictTypes: false,
+  strictTuples: false,
+  allowMatchingProperties: true,
+  // Otherwise each object has a field `constructor`.
+  ownProperties: true,
+  // A definition that is copied to each of its uses would make a short schema a long program.
+  inlineRefs: false,
+  // `vetSchema` has compared the schema with its draft, which takes much longer than compiling it.
+  meta: false,
+  validateSchema: false,
+  logger: false,
+};
+
+/** Throws InputError `bad-schema`. */
+export function compileSchema(text: string): Check {
+  const validate = compiled(JSON.parse(text));
+  return (value) => {
+    beginCheck();
+    try {
+      return validate(value) ? null : violationOf(validate.errors ?? []);
+    } catch (error) {
+      if (error instanceof TooCostly) return { field: "", why: `takes more than ${STEPS_MAX} steps to check` };
+      if (error instanceof RangeError) return ENDLESS;
+      throw error;
+    }
+  };
+}
+
+const ENDLESS: Violation = { field: "", why: "can't be checked, because a $ref of the schema leads back to itself" };
+
+/** Throws InputError `bad-schema` unless this JSON is a schema in which each keyword has its effect. */
+export function vetSchema(text: string): void {
+  const schema: unknown = JSON.parse(text, (name, value) => {
+    if (name === "__proto__") throw bad("a field called __proto__ can't be checked");
+    return value;
+  });
+  if (typeof schema === "boolean") return;
+  if (!isObject(schema)) throw bad("a schema is an object, true or false");
+  if (Object.hasOwn(schema, "$async")) throw bad("$async is not supported: a write is checked at once");
+  const draft = draftOf(schema);
+  const checker = draftChecker(draft);
+  const { $schema: _, ...rest } = schema;
+  if (!checker.validateSchema(rest)) {
+    const [first] = checker.errors ?? [];
+    const allowed: unknown[] | undefined = first?.params.allowedValues;
+    const why = `${first?.message}${allowed ? `: ${allowed.join(", ")}` : ""}`;
+    throw bad(`this is no schema of ${draft}: #${first?.instancePath} ${why}`);
+  }
+  const check = compileSchema(text);
+  if ([null, true, 0, "", [], {}].some((value) => check(value) === ENDLESS))
+    throw bad("a $ref leads back to itself without going into a field or an element");
+}
+
+const draftCheckers = new Map<Draft, Ajv>();
+
+function draftChecker(draft: Draft): Ajv {
+  const checker = draftCheckers.get(draft) ?? new (loadAjv().classes[draft])({ logger: false });
+  draftCheckers.set(draft, checker);
+  return checker;
+}
+
+function draftOf(schema: JsonObject): Draft {
+  const named = member(schema, "$schema");
+  if (named === undefined) return "2020-12";
+  const draft = /^https?:\/\/json-schema\.org\/(?:(draft-07)|draft\/(2020-12))\/schema#?$/.exec(String(named));
+  if (!draft) throw bad(`$schema is ${JSON.stringify(named).slice(0, 200)}: only draft-07 and 2020-12 are supported`);
+  return (draft[1] ?? draft[2]) as Draft;
+}
+
+function compiled(schema: JsonObject | boolean): ValidateFunction {
+  const library = loadAjv();
+  const draft = typeof schema === "boolean" ? "2020-12" : draftOf(schema);
+  // Each schema has an instance of its own, so that it can't refer to another one, and is freed with it.
+  const ajv = new library.classes[draft]({ ...OPTIONS, code: { regExp: patternMaker() } });
+  adaptKeywords(ajv, library);
+  try {
+    return ajv.compile(schema);
+  } catch (error) {
+    throw error instanceof InputError ? error : bad(complaintOf(error, draft));
+  }
+}
+
+function patternMaker(): ((source: string) => Pattern) & { code: string } {
+  const made = new Map<string, Pattern>();
+  let states = 0;
+  const make = (source: string): Pattern => {
+    const known = made.get(source);
+    if (known) return known;
+    const pattern = new Pattern(source);
+    made.set(source, pattern);
+    states += pattern.size;
+    if (states > PATTERN_STATES_MAX)
+      throw bad(`the patterns have more than ${PATTERN_STATES_MAX} states together: limit lengths by maxLength`);
+    return pattern;
+  };
+  return Object.assign(make, { code: "Pattern" });
+}
+
+function complaintOf(error: unknown, draft: Draft): string {
+  if (error instanceof RangeError) return "a $ref leads back to itself without going into a field or an element";
+  const { message, missingRef } = error as { message: string; missingRef?: string };
+  if (missingRef !== undefined)
+    return `$ref ${JSON.stringify(missingRef)} names nothing in this schema, and nodes fetch no other: put it under $defs`;
+  const [, format] = /^unknown format (".*?")/.exec(message) ?? [];
+  if (format) return `the format ${format} can't be checked: there are ${FORMATS.join(", ")}`;
+  const [, keyword] = /unknown keyword: (".*")/.exec(message) ?? [];
+  if (keyword) return `${keyword} is no keyword of ${draft}, and would check nothing`;
+  return message.replace("strict mode: ", "").replace(/^async schema.*/, "$async is not supported");
+}
+
+function bad(why: string): InputError {
+  return new InputError("bad-schema", why.slice(0, 1_000));
+}

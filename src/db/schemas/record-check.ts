@@ -1,0 +1,64 @@
+import type { Shown } from "../../core/conflicts/projection.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { isObject, parseJson, RawJson, toJson } from "../values/json.ts";
+import { type Content, contentView, elementView, JSON_TYPE } from "../values/values.ts";
+import { type Check, compileSchema } from "./compile.ts";
+import type { Violation } from "./violation.ts";
+
+// Checks a record against a schema, as the JSON that readers get of it.
+
+/** Returns null if the record is valid. */
+export type RecordCheck = (shown: Shown) => Violation | null;
+
+const EXEMPT = "keep it under a prefix whose schema is true";
+const DOCUMENT: Violation = { field: "", why: `is a document, whose edits no schema can check: ${EXEMPT}` };
+const BYTES: Violation = { field: "", why: `is neither JSON nor text: send it as ${JSON_TYPE}, or ${EXEMPT}` };
+
+/** Undefined for the schemas that allow everything, also bytes and documents. The schema is compiled for the first record. */
+export function recordCheckOf(text: string): RecordCheck | undefined {
+  if (text === "true" || text === "{}") return undefined;
+  let check: Check | undefined;
+  return (shown) => {
+    if (shown.type === "document") return DOCUMENT;
+    const value = jsonOf(shown);
+    // A GET gives such a record's bytes as they are, so a reader could take them for JSON that was checked.
+    if (shown.type === "register" && isBytes(value, shown)) return BYTES;
+    check ??= compileSchema(text);
+    return check(value);
+  };
+}
+
+function isBytes(value: unknown, content: Content): boolean {
+  return isObject(value) && Object.hasOwn(value, "$b64") && !(contentView(content) instanceof RawJson);
+}
+
+function jsonOf(shown: Shown): unknown {
+  switch (shown.type) {
+    case "register":
+      return registerJson(shown);
+    case "counter":
+      return Number(shown.value);
+    case "flag":
+      return true;
+    case "set":
+      return shown.elements.map(elementView);
+    case "document":
+      return { engine: shown.engine };
+    case "map": {
+      const fields: [string, unknown][] = [];
+      for (const [name, inside] of shown.fields) fields.push([name, jsonOf(inside)]);
+      // Unlike an assignment, this makes `__proto__` a field like any other.
+      return Object.fromEntries(fields);
+    }
+  }
+}
+
+function registerJson(content: Content): unknown {
+  try {
+    // Nearly all values are of this type, and their view would parse them twice.
+    if (content.contentType === JSON_TYPE) return parseJson(content.bytes);
+  } catch (error) {
+    if (!(error instanceof InputError)) throw error;
+  }
+  return JSON.parse(toJson(contentView(content)));
+}

@@ -1,0 +1,73 @@
+import type { Shown } from "../../core/conflicts/projection.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { presentSchema, type RecordSchema } from "../../core/metadata/record-schemas.ts";
+import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { type RecordCheck, recordCheckOf } from "./record-check.ts";
+import { violationText } from "./violation.ts";
+
+// Finds the schema of a key: the one with the longest prefix.
+
+/** A schema that applies now. */
+export interface ActiveSchema {
+  /** `BUCKET` or `BUCKET/PREFIX`. */
+  readonly place: string;
+  readonly prefix: string;
+  readonly version: number;
+  /** Both are undefined if the schema allows everything. */
+  readonly check: RecordCheck | undefined;
+  readonly validate: ((shown: Shown) => void) | undefined;
+}
+
+/** The check of a client's write to this key; undefined if no schema applies. The check throws a ProblemError `invalid-record`. */
+export function validatorOf(state: ControlState | null, key: RowKey): ((shown: Shown) => void) | undefined {
+  if (state === null || state.schemas.size === 0) return undefined;
+  for (const schema of schemasOf(state, key.bucket)) if (key.key.startsWith(schema.prefix)) return schema.validate;
+  return undefined;
+}
+
+const NONE: readonly ActiveSchema[] = [];
+const tables = new WeakMap<ControlState["schemas"], ReadonlyMap<string, readonly ActiveSchema[]>>();
+
+/** The schemas of a bucket, the longest prefix first. */
+export function schemasOf({ schemas }: ControlState, bucket: string): readonly ActiveSchema[] {
+  let table = tables.get(schemas);
+  if (!table) {
+    table = tableOf(schemas);
+    tables.set(schemas, table);
+  }
+  return table.get(bucket) ?? NONE;
+}
+
+/** The checks of the table that was made last, by their text. A node that gets each new state whole, as a follower does, would otherwise
+ *  compile all schemas again after each change of the configuration. */
+let lastChecks = new Map<string, RecordCheck | undefined>();
+
+function tableOf(schemas: ReadonlyMap<string, RecordSchema>): ReadonlyMap<string, readonly ActiveSchema[]> {
+  const table = new Map<string, ActiveSchema[]>();
+  const checks = new Map<string, RecordCheck | undefined>();
+  for (const schema of schemas.values()) {
+    const present = presentSchema(schema);
+    if (!present) continue;
+    const { bucket, prefix = "", version, text } = present;
+    const check = checks.get(text) ?? lastChecks.get(text) ?? recordCheckOf(text);
+    checks.set(text, check);
+    const place = placeOfPolicy(present);
+    const active = { place, prefix, version, check, validate: check && refusing(check, place, version) };
+    table.set(bucket, [...(table.get(bucket) ?? []), active]);
+  }
+  for (const list of table.values()) list.sort((a, b) => b.prefix.length - a.prefix.length);
+  lastChecks = checks;
+  return table;
+}
+
+function refusing(check: RecordCheck, place: string, version: number): (shown: Shown) => void {
+  return (shown) => {
+    const violation = check(shown);
+    if (violation === null) return;
+    throw new ProblemError("invalid-record", `${violationText(violation)} (schema ${place}, version ${version})`, {
+      status: 422,
+      members: { field: violation.field, schema: place, schemaVersion: version },
+    });
+  };
+}
