@@ -20,6 +20,11 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     why: "One schema per route is check, type and OpenAPI",
     where: ["src/api/http", "src/db", "src/security/auth"],
   },
+  ajv: {
+    why: "Checks records against JSON Schemas, as compiled code",
+    where: ["src/db/schemas/ajv.ts"],
+  },
+  "ajv-formats": { why: "Dates, addresses and the other formats of JSON Schema", where: ["src/db/schemas/ajv.ts"] },
   asn1js: {
     why: "Encodes the certificates of a cluster's own authority",
     insteadOf: "pkijs, @peculiar/x509 (5 and 19 packages)",

@@ -8,6 +8,7 @@ import * as cluster from "./cluster/schemas.ts";
 import * as conflicts from "./conflicts/schemas.ts";
 import * as documents from "./documents/schemas.ts";
 import * as placement from "./placement/schemas.ts";
+import * as recordSchemas from "./record-schemas/schemas.ts";
 import * as records from "./records/schemas.ts";
 import { issuersView, issuerView } from "./security/issuers.ts";
 import { roleTried } from "./security/rule-tests.ts";
@@ -29,6 +30,7 @@ const SCHEMAS = {
   load,
   placement,
   records,
+  recordSchemas,
   security: { issuersView, issuerView, roleTried, security },
   services,
   sql,

@@ -31,6 +31,7 @@ import { figureRoutes } from "./metrics-routes.ts";
 import { moveRoutes } from "./placement/moves.ts";
 import { rebalanceRoutes } from "./placement/rebalance.ts";
 import { placementRoutes } from "./placement/routes.ts";
+import { schemaRoutes } from "./record-schemas/routes.ts";
 import { batch } from "./records/batch.ts";
 import { watchChanges } from "./records/changes.ts";
 import { holds } from "./records/holds.ts";
@@ -77,6 +78,7 @@ export function makeRoutes(api: Api): Route[] {
     // These come before the conflicts, or `policies` in /cluster/conflicts/policies would be taken for a conflict's id.
     ...controlRoutes(api),
     ...conflictRoutes(api),
+    ...schemaRoutes(api),
     ...clusterRoutes(api),
     ...placementRoutes(api),
     ...moveRoutes(api),
