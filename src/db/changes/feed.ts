@@ -16,6 +16,7 @@ import { rfc3339 } from "../values/rfc3339.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedCheckpoint, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
+import { siblingsWithAuthors } from "./sibling-authors.ts";
 
 // The change feed of one replica: a snapshot, then each changed record as it is now. It is pulled, so a slow reader costs only a set of keys.
 
@@ -180,7 +181,8 @@ export class Feed {
 
   #record(key: RowKey, facts: RecordView | null): string {
     if (!facts) return "";
-    const more = { expires: facts.expires, revision: this.#o.scope.marks ? facts.revision : undefined };
+    const revision = this.#o.scope.marks ? facts.revision : undefined;
+    const more = { siblings: siblingsWithAuthors(facts), expires: facts.expires, revision };
     return this.#o.form.event("record", recordLine(key, facts, more), null, facts.tag);
   }
 

@@ -1,0 +1,32 @@
+import { type Cell, startsWith } from "../../../crdt/index.ts";
+import { latest, originOf } from "../../core/conflicts/orderings.ts";
+import type { View } from "../values/json.ts";
+import { besideShown } from "../values/record-line.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+
+/** The siblings of a record's line. Each one says who wrote it and when, and the same of the value that shows in its place. All of this
+ *  stands inside the siblings, because an import refuses a line with other members. */
+export function siblingsWithAuthors({ conflicts }: Pick<RecordView, "conflicts">): View[] | undefined {
+  if (conflicts.length === 0) return undefined;
+  const clashes = conflicts.filter(({ kind }) => kind === "clash");
+  const views = conflicts.flatMap((conflict) => {
+    if (conflict.kind === "clash") return [];
+    // A clash of types above a place may hide it.
+    const above = clashes.filter(({ path }) => startsWith(conflict.path, path));
+    const shown = conflict.shown ? authorOf(conflict.shown) : undefined;
+    return conflict.siblings.flatMap((sibling) =>
+      (besideShown({ conflicts: [...above, { ...conflict, siblings: [sibling] }] }) ?? []).map((view) => ({
+        ...(view as { readonly [name: string]: View }),
+        ...authorOf(latest(sibling.cells)),
+        shown,
+      })),
+    );
+  });
+  return views.length > 0 ? views : undefined;
+}
+
+/** The time is the one that policies go by: a device's value has that of its edit, and not that of its arrival. */
+function authorOf(cell: Cell): { readonly by: string; readonly at: string } {
+  return { by: cell.stamp.author, at: rfc3339(originOf(cell).hlc.ms) };
+}
