@@ -1,10 +1,11 @@
 import { changesOf, watch } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
-import { toJson } from "./json.ts";
+import { refused, toJson } from "./json.ts";
+import { withUploads } from "./online-files.ts";
 import { Record } from "./record.ts";
-import { record } from "./recorder.ts";
+import { type Op, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
-import type { ReadOptions, Transport } from "./transport.ts";
+import { newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
 import { conditionOf, WITHOUT_VALUE, write } from "./write.ts";
 
@@ -14,8 +15,18 @@ import { conditionOf, WITHOUT_VALUE, write } from "./write.ts";
 type Change = (at: (key: string, options?: RecordOptions) => object) => unknown;
 
 interface Item extends Place, ReturnType<typeof conditionOf> {
-  readonly action: "ops";
-  readonly ops: unknown;
+  readonly action: "ops" | "delete";
+  readonly ops?: readonly Op[];
+  readonly ttl?: string;
+}
+
+/** @param common the TTL of the whole edit, which is not meant for the records that it deletes */
+function itemOf({ ops = [], ttl: own, ...item }: Omit<Item, "action">, common: string | undefined): Item {
+  const ttl = own ?? common;
+  if (!ops.some(({ op }) => op === "delete")) return { action: "ops", ...item, ops, ...(ttl && { ttl }) };
+  if (own || ops.some(({ op }) => op !== "delete"))
+    throw refused(`an edit can't both delete and change ${item.key}`, "bad-edit");
+  return { action: "delete", ...item };
 }
 
 export function bucketOf(transport: Transport, bucket: string): unknown {
@@ -24,18 +35,21 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
     source: () => ({ bucket, options: transport.options }),
     at: (key: string) => new Record(transport, bucket, key),
     edit: async (change: Change, { ttl, ...options }: WriteOptions = {}) => {
-      const items: Item[] = [];
-      record((begin) =>
-        change((key, { onlyIf, ttl: own = ttl } = {}) => {
-          const { ops, edit } = begin();
-          items.push({ action: "ops", bucket, key, ops, ...(own && { ttl: own }), ...conditionOf(onlyIf) });
-          return edit;
-        }),
+      const drafts: Omit<Item, "action">[] = [];
+      const files = record(
+        (begin) =>
+          change((key, { onlyIf, ttl: own } = {}) => {
+            const { ops, edit } = begin();
+            drafts.push({ bucket, key, ops, ...(own !== undefined && { ttl: own }), ...conditionOf(onlyIf) });
+            return edit;
+          }),
+        newName,
       );
+      const items = drafts.map((draft) => itemOf(draft, ttl));
       const ask = { method: "POST", path: "/v1/batch?atomic&", body: toJson({ items }), headers: WITHOUT_VALUE };
       // All keys of the batch share a shard. Conditions keep it at the first node, as they keep a single write there.
       const place = items.some((item) => item.ifMatch ?? item.ifNoneMatch) ? undefined : items[0];
-      await write(transport, { ...ask, place }, options);
+      await withUploads(transport, items, files, place, () => write(transport, { ...ask, place }, options));
     },
     getAll: (keys: readonly string[], options?: ReadOptions) => getAll(transport, bucket, keys, options),
     entries: (prefix?: string, options?: ReadOptions) => entriesOf(transport, name, prefix, options),

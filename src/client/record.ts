@@ -1,9 +1,10 @@
-import { base64 } from "./headers.ts";
 import { checkValue, toJson } from "./json.ts";
+import { download, withUploads } from "./online-files.ts";
+import { pathOf } from "./record-path.ts";
 import { recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
-import type { Ask, ReadOptions, Transport } from "./transport.ts";
-import type { EditOptions, Snapshot, WriteOptions } from "./types.ts";
+import { type Ask, newName, type ReadOptions, type Transport } from "./transport.ts";
+import type { AttachedFile, DownloadOptions, EditOptions, Snapshot, WriteOptions } from "./types.ts";
 import { WITHOUT_VALUE, write } from "./write.ts";
 
 // A handle for one record. A read keeps its causal context, so that a write based on it replaces only the siblings that it saw.
@@ -28,9 +29,7 @@ export class Record {
   constructor(transport: Transport, bucket: string, key: string) {
     this.#transport = transport;
     this.#place = { bucket, key };
-    // A segment that a URL would lose: empty, `.` or `..`.
-    const isPlain = !/(?:^|\/)\.{0,2}(?:\/|$)/.test(key);
-    this.#path = `/${encodeURIComponent(bucket)}${isPlain ? `/${key.split("/").map(encodeURIComponent).join("/")}?` : `?key64=${base64Url(key)}&`}`;
+    this.#path = pathOf(bucket, key);
   }
 
   #read(query: string, options?: ReadOptions): Promise<Response> {
@@ -84,12 +83,21 @@ export class Record {
   }
 
   async edit(change: Change, { returnsValue = true, ...options }: EditOptions = {}): Promise<unknown> {
-    const value = await this.#post("ops", { ops: recorded(change) }, options, returnsValue ? {} : WITHOUT_VALUE);
-    return returnsValue ? value : undefined;
+    const [ops, files] = recorded(change, newName);
+    const ask = { method: "POST", body: toJson({ ops }), headers: returnsValue ? {} : WITHOUT_VALUE };
+    const place = options.onlyIf === undefined ? this.#place : undefined;
+    const response = await withUploads(this.#transport, [{ ...this.#place, ops }], files, place, () =>
+      this.#write(ask, options, "ops"),
+    );
+    return returnsValue && response.status !== 204 ? response.json() : undefined;
+  }
+
+  download(file: AttachedFile, options: DownloadOptions = {}): Promise<Response> {
+    return download(this.#transport, this.#place, file, options);
   }
 
   async hold(from: Record, change: Change, options: WriteOptions): Promise<unknown> {
-    const { path, by } = takenBy(recorded(change));
+    const { path, by } = takenBy(recorded(change, newName)[0]);
     return this.#post("holds", { op: "take", counter: { ...from.#place, path }, by }, options);
   }
 
@@ -101,12 +109,8 @@ export class Record {
     return this.#post("holds", { op: "giveBack" }, options);
   }
 
-  async #post(family: string, body: object, options?: WriteOptions, headers = {}): Promise<unknown> {
-    const response = await this.#write({ method: "POST", body: toJson(body), headers }, options, family);
+  async #post(family: string, body: object, options?: WriteOptions): Promise<unknown> {
+    const response = await this.#write({ method: "POST", body: toJson(body) }, options, family);
     return response.status === 204 ? undefined : response.json();
   }
-}
-
-function base64Url(text: string): string {
-  return base64(text).replaceAll("+", "-").replaceAll("/", "_").replace(/=+$/, "");
 }

@@ -36,7 +36,8 @@ export interface Ask {
   readonly timeoutMs?: number;
 }
 
-export interface Placed extends Ask {
+export interface Placed extends Omit<Ask, "body"> {
+  readonly body?: string | ArrayBuffer;
   /** The record whose holder should get the request. */
   readonly place?: Place | undefined;
 }
@@ -124,14 +125,16 @@ export class Transport {
   }
 
   /** Reads everything that this session has seen; with `evenIfOlder`, as much of it as a node has.
-   *  @param ask its path must end so that a query parameter can follow */
+   *  @param ask its path must end so that a query parameter can follow
+   *  @param isWhole false if the caller reads the answer as a stream */
   async read(
     given: Placed,
     { evenIfOlder = this.options.evenIfOlder, maxStaleness }: ReadOptions = {},
+    isWhole = true,
   ): Promise<Response> {
     const bound = maxStaleness === undefined ? "" : `&maxStaleness=${encodeURIComponent(maxStaleness)}`;
     const ask = { ...given, path: given.path + bound };
-    const one = { isWhole: true };
+    const one = { isWhole };
     if (this.#session.length === 0) return this.#send(ask, one);
     const path = `${ask.path}&r=session${evenIfOlder ? `&timeoutMs=${OLDER_AFTER_MS}` : ""}`;
     try {
@@ -164,6 +167,11 @@ export class Transport {
       if (slug === NO_NAMES[0]) this.#canRepeat = false;
       return answer;
     }
+  }
+
+  /** Sends a request of an upload. It changes no record, so it is repeated as freely as a query, and its outcome is never in doubt. */
+  stage(ask: Placed): Promise<Response> {
+    return this.#send({ ...ask, isQuery: true }, { isWhole: true });
   }
 
   /** Sends any request. A write counts once: if its route accepts no `Idempotency-Key`, it isn't repeated once it may have arrived. */
@@ -235,7 +243,7 @@ export class Transport {
     }
   }
 
-  #watchToken({ onOtherRights, signal }: Ask, token: string | undefined): void {
+  #watchToken({ onOtherRights, signal }: Placed, token: string | undefined): void {
     if (!onOtherRights || signal?.aborted !== false || typeof this.options.token !== "function") return;
     const compare = (newest: string | undefined): void => void (haveSameRights(token, newest) || onOtherRights());
     const timer = setInterval(
@@ -322,7 +330,7 @@ export class Transport {
     const at = node.replace(/\/$/, "");
     const init = { method, headers: named, signal, ...(body !== undefined && { body }) };
     return isStream && !this.options.fetch
-      ? fetchStream(at, path, init)
+      ? fetchStream(at, path, init as typeof init & { body?: string })
       : (this.options.fetch ?? fetch)(at + path, init);
   }
 
@@ -341,7 +349,7 @@ function isTooOld({ firstMs }: Named): boolean {
   return firstMs !== undefined && Date.now() - firstMs > REPEAT_MS;
 }
 
-function isRead({ method, path, isQuery }: Ask): boolean {
+function isRead({ method, path, isQuery }: Placed): boolean {
   return isQuery || /^(?:get|head|options)$/i.test(method) || path.startsWith("/v1/query");
 }
 
@@ -353,7 +361,7 @@ function refusedBy(node: string, error: StarlingError, maybeAt: Set<string>): St
   return maybeAt.size > 0 ? new OutcomeUnknownError(error) : error;
 }
 
-async function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+export async function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
   // A tenth more, each its own: those who were refused together don't all come back at once.
   await new Promise<void>((resolve) => {
     setTimeout(resolve, ms * (1 + Math.random() / 10));

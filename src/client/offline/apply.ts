@@ -9,7 +9,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 /** The names of each type's operations. The first match counts, and an operation without one is a counter's. */
 const TYPES: Readonly<Record<Exclude<TypeName, "counter">, RegExp>> = {
-  register: /assign/,
+  register: /assign|attach/,
   flag: /able/,
   map: /update|Field/,
   set: /add|remove|clear/,
@@ -38,6 +38,10 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
     const [old, named] = [(now?.value ?? []) as unknown[], args.elements as unknown[]];
     const value = op === "add" ? [...new Set([...old, ...named])] : old.filter((one) => !named.includes(one));
     return value.length > 0 ? { type, value } : undefined;
+  }
+  if (op === "attach") {
+    const { upload, ...file } = args;
+    return { type, value: { $file: upload, ...file } };
   }
   if (op === "assign" || op === "bound") return { type, value: 0, ...args };
   if (op === "enable") return { type, value: true };

@@ -11,21 +11,29 @@ export const CHARS_MAX = 900_000;
 /** Returns the first edits that saw the same, as many as fit into a batch. */
 export function firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[] {
   const isAlone = new Map<string, boolean>();
+  const unconditional = new Set<string>();
   let chars = 0;
-  const end = edits.findIndex(({ parts, seen, empties }, at) => {
+  const end = edits.findIndex(({ parts, seen, empties, files }, at) => {
     const text = JSON.stringify(parts);
     // These operations do something else if they share a request with other edits of their record.
     const wantsAlone = empties || /"op":"(?:delete|reset|bound)"/.test(text);
     const meets = parts.some(({ key }) => isAlone.has(key) && (wantsAlone || isAlone.get(key)));
-    for (const { key } of parts) isAlone.set(key, wantsAlone);
+    // A node checks a condition before the whole batch, but an earlier edit of the batch may create the record.
+    const mayCreate = parts.some(({ key, onlyIf }) => onlyIf && unconditional.has(key));
+    for (const { key, onlyIf } of parts) {
+      if (!onlyIf && !isAlone.has(key)) unconditional.add(key);
+      isAlone.set(key, wantsAlone);
+    }
+    // An edit with files goes alone: earlier edits don't wait for its upload, and a refused upload concerns no other edit.
+    const stops = meets || mayCreate || files || edits[0]?.files;
     chars += text.length;
-    return at > 0 && (meets || seen !== edits[0]?.seen || isAlone.size > KEYS_MAX || chars > charsMax);
+    return at > 0 && (stops || seen !== edits[0]?.seen || isAlone.size > KEYS_MAX || chars > charsMax);
   });
   return end < 0 ? edits : edits.slice(0, end);
 }
 
 /** Joins the edits of each record into one part: a later operation sees what an earlier one wrote. */
-export function joined(edits: readonly Edit[]): Part[] {
+export function joined(edits: readonly Pick<Edit, "parts">[]): Part[] {
   const byKey = new Map<string, Part & { readonly ops: Op[] }>();
   for (const part of edits.flatMap(({ parts }) => parts)) {
     const ops = byKey.get(part.key)?.ops ?? [];

@@ -1,7 +1,8 @@
 import { plain, type Typed } from "../typed-values.ts";
 import { applied, fieldOf } from "./apply.ts";
-import type { Change, Device, Edit, News, Part, Place, Sending, Status, Told } from "./device.ts";
-import type { Shown } from "./types.ts";
+import type { Change, Device, Edit, News, Part, Place, Sending, Status, Told, ToldSibling } from "./device.ts";
+import type { Authorship, OfflineOptions, Shown } from "./types.ts";
+import { upgraded } from "./upgrade.ts";
 
 // Timers overflow after 24 days.
 const TIMER_MAX_MS = 1_000_000_000;
@@ -10,6 +11,15 @@ const CLOCK_NOISE_MS = 1_000;
 
 function aheadMsOf({ clock }: Sending): number {
   return clock ? clock.deviceMs - clock.nodeMs : 0;
+}
+
+function authorshipOf({ by, at }: Pick<ToldSibling, "by" | "at">): Authorship {
+  return { by, at: at ? new Date(at) : undefined };
+}
+
+/** A copy, so that an application which changes a value in place changes no record. */
+function cloned(value: unknown): unknown {
+  return JSON.parse(JSON.stringify(value));
 }
 
 /** What one tab has in memory: the records as the feed told them, the queue, and what both show together. The disk is the truth;
@@ -28,6 +38,7 @@ export class Copy {
   version = 0;
   readonly listeners = new Set<(news: News) => void>();
   declare readonly device: Device;
+  declare readonly options: OfflineOptions;
   #edits = new Map<string, Edit>();
   /** By key, the edits that show on top of the record. */
   #pending = new Map<string, (readonly [Part, name: string])[]>();
@@ -39,8 +50,9 @@ export class Copy {
   #nextEndMs = Number.POSITIVE_INFINITY;
   #stopTimer?: () => void;
 
-  constructor(device: Device) {
+  constructor(device: Device, options: OfflineOptions) {
     this.device = device;
+    this.options = options;
   }
 
   get isClosed(): boolean {
@@ -88,7 +100,8 @@ export class Copy {
   #takeAtEnd({ edits = [], gone = [], ...rest }: News): boolean {
     const { queue } = this;
     const [edit] = edits;
-    if (!edit || edit.refusal || edits.length + gone.length + Object.keys(rest).length > 1) return false;
+    if (!edit || edit.refusal || (edit.version ?? 0) < (this.options.version ?? 0)) return false;
+    if (edits.length + gone.length + Object.keys(rest).length > 1) return false;
     const old = this.#edits.get(edit.name);
     const at = old ? queue.lastIndexOf(old) : queue.length;
     const isInOrder = (queue[at - 1]?.n ?? 0) <= edit.n && edit.n <= (queue[at + 1]?.n ?? edit.n);
@@ -143,12 +156,19 @@ export class Copy {
       const n = await written;
       this.isFull = false;
       if (n === null) this.take({ gone: early });
-      else this.share({ edits: numbered(n), gone });
+      else this.share({ edits: added[0]?.files ? await this.#withStoredFiles(numbered(n)) : numbered(n), gone });
     } catch (error) {
       this.isFull = true;
       this.take({ edits: gone, gone: early });
       throw error;
     }
+  }
+
+  /** The files that the person chose may be changed or deleted from now on, so the edit takes those of the disk. */
+  async #withStoredFiles(edits: readonly Edit[]): Promise<Edit[]> {
+    const [edit] = edits as [Edit];
+    const [stored] = await this.device.queued(edit.n - 1).catch(() => []); // the edit is durable all the same
+    return [stored?.n === edit.n ? { ...edit, files: stored.files } : edit];
   }
 
   keys(): string[] {
@@ -161,9 +181,9 @@ export class Copy {
     const pending = this.#pending.get(key);
     if (!pending) return told;
     let [now, count] = this.#applied.get(key) ?? [told, 0];
-    for (const [{ ops }] of pending.slice(count))
+    for (const [{ ops, onlyIf }] of pending.slice(count))
       try {
-        now = applied(now, ops);
+        if (now || !onlyIf) now = applied(now, ops);
       } catch {} // it no longer fits, and its node will say why
     this.#applied.set(key, [now, pending.length]);
     return now;
@@ -180,10 +200,13 @@ export class Copy {
         // An edit that replaces the value that shows also replaces those beside it.
         const siblings = (told?.siblings ?? [])
           .filter(({ path = [] }) => path.reduce<unknown>(fieldOf, told) === path.reduce<unknown>(fieldOf, now))
-          .map(({ path = [], ...one }) => ({ path, value: plain({ type: "register", ...one }, key) }));
-        // A copy, so that an application which changes it in place changes no record.
-        const [value, beside] = JSON.parse(JSON.stringify([now ? plain(now, key) : null, siblings]));
-        shown = { value: now && value, siblings: beside, isUnsent };
+          .map(({ path = [], ...one }) => ({
+            path: [...path],
+            value: cloned(plain({ type: "register", ...one }, key)),
+            ...authorshipOf(one),
+            shown: one.shown && authorshipOf(one.shown),
+          }));
+        shown = { value: now && cloned(plain(now, key)), siblings, isUnsent };
       } catch (error) {
         shown = { value: undefined, siblings: [], isUnsent, error: error as Error };
       }
@@ -198,13 +221,18 @@ export class Copy {
       else this.records.delete(record.key);
       this.#shown.delete(record.key);
     }
-    // The news of its author may come after that of its refusal.
-    for (const edit of edits) this.#edits.set(edit.name, { ...this.#edits.get(edit.name), ...edit });
-    for (const { name } of gone) this.#edits.delete(name);
     this.place = place ?? this.place;
     if (sending && Math.abs(aheadMsOf(sending) - aheadMsOf(this.sending)) > CLOCK_NOISE_MS) this.#showAnew();
     this.sending = sending ?? this.sending;
     this.link = link ?? this.link;
+    const sentTo = Math.max(this.place.counted, this.sending.answered, this.sending.sent?.to ?? 0);
+    for (const one of edits) {
+      // The news of its author may come after that of its refusal.
+      const edit = { ...this.#edits.get(one.name), version: undefined, ...one };
+      // Edits show as they will be sent. The sender rewrites them on the disk, since only it knows which of them are under way.
+      this.#edits.set(edit.name, edit.refusal || edit.n > sentTo ? upgraded(edit, this.options) : edit);
+    }
+    for (const { name } of gone) this.#edits.delete(name);
   }
 
   #forget(): void {

@@ -3,6 +3,9 @@
 
 import type { Op } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
+import type { FileBytes } from "../types.ts";
+
+export type { FileBytes };
 
 /** The surroundings of one tab. All tabs of a copy share one disk, one lock and one channel. */
 export interface Device {
@@ -44,7 +47,7 @@ export type Stored = Pick<News, "records" | "isWhole" | "place" | "sending">;
 /** A record as the feed tells it. Without a type it is gone. */
 export interface Told extends Partial<Typed> {
   readonly key: string;
-  readonly siblings?: readonly { readonly path?: readonly string[]; readonly value: unknown }[];
+  readonly siblings?: readonly ToldSibling[];
   readonly expires?: string;
   /** Names what clients wrote in the record, also after a move or a restore. Earlier releases don't tell it. */
   readonly revision?: string;
@@ -52,6 +55,15 @@ export interface Told extends Partial<Typed> {
   readonly own?: readonly OwnOp[];
   /** The number of the last edit for which `own` had no more room. */
   readonly forgotten?: number | undefined;
+}
+
+/** Earlier releases tell no authors. */
+export interface ToldSibling {
+  readonly path?: Path;
+  readonly value: unknown;
+  readonly by?: string;
+  readonly at?: string;
+  readonly shown?: { readonly by: string; readonly at: string };
 }
 
 /** An operation that nodes have confirmed, with the time and the TTL of its edit. */
@@ -63,6 +75,7 @@ export interface OwnOp {
   readonly atMs: number;
   readonly op: Op;
   readonly ttl?: string | undefined;
+  readonly version?: number | undefined;
 }
 
 /** How far the feed was told. It is stored together with the records. */
@@ -86,7 +99,15 @@ export interface Sending {
   /** The number of the last edit that was taken or refused. */
   readonly answered: number;
   /** The batch that may have arrived: the edits after `answered` up to `to`, and the nodes that may have taken them. */
-  readonly sent?: { readonly to: number; readonly atMs: number; readonly nodes: readonly string[] } | undefined;
+  readonly sent?:
+    | {
+        readonly to: number;
+        readonly atMs: number;
+        readonly nodes: readonly string[];
+        /** The version of the application that first sent it, and that upgraded its edits. */
+        readonly version?: number | undefined;
+      }
+    | undefined;
   /** By key, the context of this device's own values, and the number of the last edit in their batch. With the context, an edit
    *  replaces them although its token doesn't cover them. */
   readonly own?: ReadonlyMap<string, readonly [context: string, n: number]>;
@@ -138,12 +159,7 @@ export interface Part {
   readonly key: string;
   readonly ops: readonly Op[];
   readonly ttl?: string | undefined;
-}
-
-/** The bytes of a file, which are read in pieces. A Blob is one, and IndexedDB keeps it without reading it into memory. */
-export interface FileBytes {
-  readonly size: number;
-  slice(from: number, to: number): { arrayBuffer(): Promise<ArrayBuffer> };
+  readonly onlyIf?: "present" | undefined;
 }
 
 export interface Edit {
@@ -165,6 +181,8 @@ export interface Edit {
   readonly refusal?: Refusal;
   /** The operations that a restore has lost, and that this edit sends again. */
   readonly repeats?: readonly OwnOp[] | undefined;
+  /** The version of the application whose records its operations fit. Absent counts as 0. */
+  readonly version?: number | undefined;
   /** The files that it attaches, by the names of their uploads. An edit that is sent again has the same names. */
   readonly files?: Readonly<Record<string, FileBytes>> | undefined;
 }

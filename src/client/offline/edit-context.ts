@@ -8,9 +8,10 @@ import type { Edit, Part, Path, Saw } from "./device.ts";
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;
 
-/** Returns the innermost operation, and the fields that lead to its place. */
+/** Returns the innermost operation, and the fields that lead to its place. To attach a file is to assign a register. */
 export function placeOf(op: Op, path: Path = []): readonly [op: Op, path: Path] {
   const inside = op.field === undefined ? path : [...path, op.field as string];
+  if (op.op === "attach") return [{ op: "assign", upload: op.upload }, path];
   return op.op === "update" ? placeOf((op.ops as [Op])[0], inside) : [op, inside];
 }
 

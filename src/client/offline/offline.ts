@@ -2,22 +2,30 @@
 
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
-import { record } from "../recorder.ts";
+import { type Files, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
-import type { NamedBucket } from "../types.ts";
+import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";
 import { Link } from "./connection.ts";
 import { Copy } from "./copy.ts";
 import type { Device, Edit, News, Part, Refusal, Status } from "./device.ts";
+import { download } from "./download.ts";
 import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
+import { checkParts, upgraded } from "./upgrade.ts";
 
 type Change = (at: (key: string, options?: OfflineEditOptions) => never) => unknown;
 
 /** Opens a copy on any device. Resolves when the disk is read; it waits for no node. */
 export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options: OfflineOptions): Promise<Offline<S>> {
-  const copy = new Copy(device);
+  const { version = 0 } = options;
+  if (!Number.isInteger(version) || version < 0) {
+    device.close();
+    throw refused("version must be a whole number from 0 on", "bad-option");
+  }
+  const copy = new Copy(device, options);
+  const newLink = (): Link => new Link(device, bucket.source(), options);
   let isLeading = false;
   // News waits while the disk is read: else the older state of the disk would replace it.
   let turn = copy.load();
@@ -38,19 +46,19 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
     turn = turn.then(() => copy.load()).catch(close);
     isLeading = true;
     await turn;
-    await new Leader(copy, new Link(device, bucket.source(), options)).run();
+    await new Leader(copy, newLink()).run();
   });
   device.tell({ wake: "now" });
-  return new OfflineCopy(copy, options.prefix ?? "") as unknown as Offline<S>;
+  return new OfflineCopy(copy, newLink) as unknown as Offline<S>;
 }
 
 class OfflineCopy {
   readonly #copy: Copy;
-  readonly #prefix: string;
+  readonly #newLink: () => Link;
 
-  constructor(copy: Copy, prefix: string) {
+  constructor(copy: Copy, newLink: () => Link) {
     this.#copy = copy;
-    this.#prefix = prefix;
+    this.#newLink = newLink;
   }
 
   get version(): number {
@@ -79,18 +87,25 @@ class OfflineCopy {
     const edits = this.#copy.queue.filter(({ refusal }) => refusal).sort((a, b) => a.atMs - b.atMs);
     return edits.map((edit) => {
       const { slug, detail } = edit.refusal as Refusal;
-      const end = async (parts: readonly Part[]): Promise<void> => {
+      const end = async (isAgain: boolean): Promise<void> => {
         // A second click finds it gone.
-        if (this.#copy.queue.some(({ name }) => name === edit.name)) await this.#write(parts, edit);
+        const now = this.#copy.queue.find(({ name }) => name === edit.name);
+        if (!now) return;
+        const { refusal: _, ...bare } = now;
+        const { refusal, ...next } = upgraded(bare, this.#copy.options);
+        if (isAgain && refusal) throw refused(refusal.detail, refusal.slug);
+        await this.#write(isAgain ? next.parts : [], now.files, { ...now, ...next });
       };
-      return { ...viewOf(edit), slug, detail, again: () => end(edit.parts), dismiss: () => end([]) };
+      return { ...viewOf(edit), slug, detail, again: () => end(true), dismiss: () => end(false) };
     });
   }
 
   at(key: string): object {
     const copy = this.#copy;
-    const edit = (change: (value: { set(value: unknown): void }) => unknown, options?: OfflineEditOptions) =>
-      this.edit((at) => change(at(key, options)));
+    const edit = (
+      change: (value: { set(value: unknown): void; delete(): void }) => unknown,
+      options?: OfflineEditOptions,
+    ) => this.edit((at) => change(at(key, options)));
     return {
       get shown() {
         return copy.shown(key);
@@ -105,9 +120,10 @@ class OfflineCopy {
       },
       edit,
       set: (value: unknown, options?: OfflineEditOptions) => edit((it) => it.set(value), options),
-      delete: async (options = {}) => {
-        checkNoOptions(options);
-        await this.#write([{ key, ops: [{ op: "delete" }] }]);
+      delete: (options?: OfflineEditOptions) => edit((it) => it.delete(), options),
+      download: async (file: AttachedFile, options: DownloadOptions = {}) => {
+        if (copy.isClosed) throw closed();
+        return download(copy, this.#newLink(), key, file, options);
       },
     };
   }
@@ -128,17 +144,25 @@ class OfflineCopy {
   async edit(change: Change, options: OfflineEditOptions = {}): Promise<void> {
     checkNoOptions(options);
     const parts: Part[] = [];
-    record((begin) =>
-      change((key, { ttl = options.ttl, ...others } = {}) => {
-        checkNoOptions(others);
-        const { ops, edit } = begin();
-        parts.push({ key, ops, ttl });
-        return edit;
-      }),
+    const files = record(
+      (begin) =>
+        change((key, { ttl, onlyIf = options.onlyIf, ...others } = {}) => {
+          checkNoOptions(others);
+          const { ops, edit } = begin();
+          parts.push({ key, ops, ttl, onlyIf });
+          return edit;
+        }),
+      () => this.#copy.device.newName(),
     );
-    if (parts.some(({ ops, ttl }) => ttl && ops.length === 0)) throw refused("a ttl needs a change", "bad-edit");
+    // The TTL of the whole edit is not meant for the records that it deletes.
+    const all = parts.map(({ ttl, ...part }) => ({
+      ...part,
+      ttl: ttl ?? (part.ops[0]?.op === "delete" ? ttl : options.ttl),
+    }));
+    if (all.some(({ ops, ttl, onlyIf }) => (ttl || onlyIf) && ops.length === 0))
+      throw refused("onlyIf or a ttl needs a change", "bad-edit");
     // Through JSON, so that the operations show as nodes will have them.
-    await this.#write(JSON.parse(toJson(parts.filter(({ ops }) => ops.length > 0))));
+    await this.#write(JSON.parse(toJson(all.filter(({ ops }) => ops.length > 0))), files);
   }
 
   arrived(): Promise<void> {
@@ -187,19 +211,26 @@ class OfflineCopy {
   }
 
   /** @param old a refused edit, which leaves the queue in the same step */
-  async #write(parts: readonly Part[], old?: Edit): Promise<void> {
+  async #write(parts: readonly Part[], files: Files = {}, old?: Edit): Promise<void> {
     const copy = this.#copy;
     if (copy.isClosed) throw closed();
     const after = new Map<string, Typed | undefined>();
-    for (const { key, ops } of parts) {
-      // The feed's token covers more than the prefix, but the author saw nothing else.
-      if (!key.startsWith(this.#prefix)) throw refused(`${key} has another prefix`, "not-seen");
+    checkParts(parts, copy.options.prefix);
+    for (const { key, ops, onlyIf } of parts) {
+      if (onlyIf && !copy.typed(key)) throw refused(`there is no record ${key}`, "precondition-failed");
       // The limit may have been raised since: `again` lets the node judge.
       if (!old) checkSizes(ops, copy.place.valueBytesMax);
       after.set(key, applied(after.has(key) ? after.get(key) : copy.typed(key), ops));
     }
     const empties = [...after.values()].includes(undefined);
-    const edit = { parts, empties, ...sightOf(copy, parts, copy.firstOf(after.keys()), old) };
+    const version = old?.version ?? copy.options.version;
+    const edit = {
+      parts,
+      empties,
+      ...(version && { version }),
+      ...(Object.keys(files).length > 0 && { files }),
+      ...sightOf(copy, parts, copy.firstOf(after.keys()), old),
+    };
     await copy.change(parts.length > 0 ? [edit] : [], old).catch((error: unknown) => {
       throw copy.isClosed ? closed() : error;
     });
@@ -210,9 +241,9 @@ function viewOf({ parts, atMs, refusal }: Edit): UnsentEdit {
   return { ...(parts.find(({ key }) => key === refusal?.key) ?? (parts[0] as Part)), parts, at: new Date(atMs) };
 }
 
-/** An edit that ignored `onlyIf` or `durable` would seem to have met it. */
+/** An edit that ignored `durable` would seem to have met it. */
 function checkNoOptions(options: object): void {
-  const name = ["onlyIf", "durable", "w", "idempotencyKey", "reason"].find((one) => Reflect.get(options, one));
+  const name = ["durable", "w", "idempotencyKey", "reason"].find((one) => Reflect.get(options, one));
   if (name) throw refused(`${name} needs the online client`, "bad-option");
 }
 

@@ -43,11 +43,12 @@ export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): T
     const hasExpired = copy.hides(key) || (expires && !record.type);
     if (own) told.set(key, { ...record, own: record.own ?? (hasExpired ? afterExpiry(own) : own), forgotten });
   }
-  for (const { n, atMs, parts, refusal, saw, repeats } of counted > copy.place.counted ? copy.queue : [])
+  for (const { n, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted ? copy.queue : [])
     for (const { key, ops, ttl } of saw && !refusal && n > copy.place.counted && n <= counted ? parts : []) {
       const record = told.get(key) ?? before(key);
       let own = [...(record.own ?? [])];
-      for (const [at, op] of ops.entries()) own = [...outlasting(own, op), { ...repeats?.[at], n, atMs, op, ttl }];
+      for (const [at, op] of ops.entries())
+        own = [...outlasting(own, op), { ...repeats?.[at], n, atMs, op, ttl, version }];
       // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
       const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
       told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });
@@ -114,7 +115,7 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     // A delete can't share an edit with other operations of its record.
     offers.push(offer(copy, key, lost.filter(isDelete), why));
     const detail = isCut ? `${why.detail}, of which only the last ${OWN_MAX} operations are here` : why.detail;
-    offers.push(offer(copy, key, rest, { ...why, detail }));
+    for (const run of runsOf(rest)) offers.push(offer(copy, key, run, { ...why, detail }));
   }
   await Promise.all(offers);
   for (const old of offered) {
@@ -137,6 +138,19 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
   });
 }
 
+/** Splits operations into those that can share an edit. An edit has one version. The device no longer has the bytes of a file, so an
+ *  attach may be refused, and must not take other work with it. */
+function runsOf(own: readonly OwnOp[]): OwnOp[][] {
+  const kindOf = ({ op, version }: OwnOp): unknown => placeOf(op)[0].upload ?? version;
+  const runs: OwnOp[][] = [];
+  for (const one of own) {
+    const run = runs.at(-1);
+    if (run && kindOf(run[0] as OwnOp) === kindOf(one)) run.push(one);
+    else runs.push([one]);
+  }
+  return runs;
+}
+
 /** Offers the dormant deletes of records that the feed tells again, unless this device has written them itself. */
 export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise<void> {
   for (const { key, own = [] } of copy.place.departed ?? []) {
@@ -154,7 +168,9 @@ async function offer(copy: Copy, key: string, repeats: readonly OwnOp[], why: Re
   const parts = [{ key, ops: repeats.map(({ op }) => op), ttl: repeats.findLast(({ ttl }) => ttl)?.ttl }];
   const refusal = { ...why, key };
   const name = copy.device.newName();
-  const edits = repeats.slice(-1).map(({ atMs }) => ({ name, parts, seen: "", counted: 0, atMs, refusal, repeats }));
+  const edits = repeats
+    .slice(-1)
+    .map(({ atMs, version }) => ({ name, parts, seen: "", counted: 0, atMs, version, refusal, repeats }));
   // A full disk must not stop the snapshot: only edits that are sent make room.
   await copy.change(edits, old).catch(() => copy.share({ edits: edits.map((edit) => ({ ...edit, n: Infinity })) }));
 }

@@ -1,4 +1,5 @@
 import { StarlingError } from "../errors.ts";
+import { PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
 import type { Op } from "../recorder.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
@@ -7,6 +8,7 @@ import type { Edit, Part, Refusal, Sending, Wrote } from "./device.ts";
 import { placeOf, removes } from "./edit-context.ts";
 import { termsOf } from "./items.ts";
 import type { Save } from "./persistence.ts";
+import { upgraded } from "./upgrade.ts";
 
 // Nodes know the name of a request for a day at least.
 const NAME_LIFE_MS = 20 * 3_600_000;
@@ -52,6 +54,10 @@ export class Sender {
   #sinceMs: { lack?: number | undefined; doubt?: number; taken?: number } = {};
   /** A token that the cluster doesn't know, because it was restored from a backup. */
   #unknownToken?: string;
+  /** The node and the edit of the last upload that is complete. */
+  #uploaded = "";
+  /** How often nodes have said that they lack parts of the first edit's files. */
+  #timesIncomplete = 0;
 
   constructor(copy: Copy, link: Link, save: Save) {
     this.#copy = copy;
@@ -104,7 +110,7 @@ export class Sender {
   /** Sends the next batch. Returns false if there is none. Throws if it should go to another node, or later. */
   async step(node: string, end: AbortController): Promise<boolean> {
     const copy = this.#copy;
-    const waiting = await this.waiting();
+    const waiting = await this.#upgraded(await this.waiting());
     const { sent: before, answered, taken } = copy.sending;
     const { counted } = copy.place;
     const nowMs = copy.device.nowMs();
@@ -125,6 +131,10 @@ export class Sender {
     if (before && before.to > counted && times > 1) return this.#giveUp(node, edits, nowMs - brokeMs);
     // Nodes have forgotten the name, and this one has no such mark. Only those that were asked know whether it counted.
     if (isOld && others.length > 0) return this.#doubt(edits, others);
+    const [first] = edits as [Edit];
+    // A batch that may have counted needs no upload, unless a node says so.
+    if (first.files && (!before || this.#timesIncomplete) && this.#uploaded !== node + first.name)
+      return this.#upload(node, end, first, others);
     const ask = await this.#link.to(node, end);
     // Noted before it is sent, so that the next tab sends the same edits under the same name.
     const begin = (): Promise<boolean> => {
@@ -132,6 +142,7 @@ export class Sender {
         to: (edits.at(-1) as Edit).n,
         atMs: before && !isOld ? before.atMs : nowMs,
         nodes: [...others, node],
+        version: before ? before.version : copy.options.version,
       };
       return this.#save(() => ({
         sending: { ...copy.sending, taken: undefined, answered: before ? answered : Math.max(answered, counted), sent },
@@ -154,6 +165,38 @@ export class Sender {
       if (edits.length > 1 && charsOf(edits) > CHARS_MIN) this.#broken.set(node, [times + 1, copy.device.nowMs()]);
       throw error;
     }
+  }
+
+  /** Rewrites the edits of older versions on the disk, and returns those that can be sent. */
+  async #upgraded(stored: readonly Edit[]): Promise<readonly Edit[]> {
+    const copy = this.#copy;
+    const { sent } = copy.sending;
+    // A batch that another version may have sent stays as it is. One of this version is still old on a disk that was full.
+    if (sent && sent.version !== copy.options.version) return stored;
+    const all = stored.map((edit) => upgraded(edit, copy.options));
+    const changed = all.filter((edit, at) => edit !== stored[at]);
+    // An edit that was dismissed meanwhile must not come back. With `sending`, the news doesn't wake the sender again.
+    if (changed.length > 0)
+      await this.#save(() => ({ edits: changed.filter(({ name }) => copy.has(name)), sending: copy.sending }));
+    return all.filter(({ refusal }) => !refusal);
+  }
+
+  async #upload(node: string, end: AbortController, edit: Edit, others: readonly string[]): Promise<boolean> {
+    const link = this.#link;
+    // An upload may outlast a token, so each part asks for one.
+    const ask = async (path: string, body?: ArrayBuffer): Promise<Response> =>
+      link.within(end, (await link.to(node, end))(path, body, undefined, {}), PART_MS);
+    for (const [item, { key, ops }] of joined([edit]).entries())
+      try {
+        await upload(ask, link.bucket, key, ops, edit.files ?? {});
+      } catch (error) {
+        if (!(error instanceof StarlingError)) throw error;
+        // No wait helps a file that can't be read, and the queue must not wait for an upgrade of the cluster.
+        const isFinal = /file-unreadable|level-not-final/.test(error.slug);
+        return this.#notTaken([edit], others, Object.assign(error, { problem: { item } }), isFinal);
+      }
+    this.#uploaded = node + edit.name;
+    return true;
   }
 
   /** A page can't read the 413 of a proxy at another origin, and on a slow line a large batch may never end. Such a batch may have counted,
@@ -196,10 +239,11 @@ export class Sender {
     if (this.#isPlain && refusal && edits.some((edit) => this.#removes(edit)))
       throw new StarlingError(refusal.slug, refusal.detail, 409);
     const terms = this.#isPlain ? undefined : termsOf(edits, sending, this.#copy.device.nowMs());
-    const items = joined(edits).map(({ key, ops, ttl }) => ({
+    const items = joined(edits).map(({ key, ops, ttl, onlyIf }) => ({
       ...(ops[0]?.op === "delete" ? { action: "delete" } : { action: "ops", ops, ttl }),
       bucket: this.#link.bucket,
       key,
+      ifMatch: onlyIf && "*",
       context: own?.get(key)?.[0],
       offline: terms?.get(key),
     }));
@@ -274,13 +318,19 @@ export class Sender {
     return wrote;
   }
 
-  async #notTaken(edits: readonly Edit[], others: readonly string[], error: StarlingError): Promise<boolean> {
+  async #notTaken(
+    edits: readonly Edit[],
+    others: readonly string[],
+    error: StarlingError,
+    isFinal = false,
+  ): Promise<boolean> {
     const { slug, status, message: detail, problem } = error;
     const { sending, place } = this.#copy;
-    const { seen } = edits[0] as Edit;
+    const { seen, files } = edits[0] as Edit;
     if (slug === "session-not-met") this.#sinceMs.lack ??= this.#copy.device.nowMs();
-    const isFinal = (status >= 400 && status < 500) || /quota/.test(slug);
-    if (!isFinal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug)) throw error;
+    const isRefusal = (status >= 400 && status < 500) || /quota/.test(slug);
+    const mayPass = !isRefusal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug);
+    if (mayPass && !isFinal) throw error;
     if (slug === "bad-item" && /"offline"/.test(detail) && !this.#isPlain) {
       this.#isOld.holder = true;
       return true;
@@ -295,6 +345,11 @@ export class Sender {
       return this.#note({ own: new Map(), wrote, after: undefined });
     }
     if ((edits.at(-1) as Edit).n <= place.counted) return this.#end(edits, undefined, { wrote: this.#wrote(edits) });
+    // The parts have expired, or went to another node.
+    if (slug === "upload-incomplete" && files && this.#timesIncomplete++ < UPLOAD_TRIES) {
+      this.#uploaded = "";
+      return this.#note({ sent: others.length > 0 ? sending.sent && { ...sending.sent, nodes: others } : undefined });
+    }
     // This node may refuse what another one has taken: this very batch may have sold the last box there.
     if (others.length > 0) return this.#doubt(edits, others);
     if (edits.length > 1) return this.#halve(edits, status === 413 && /proxy|body/.test(slug));
@@ -333,6 +388,7 @@ export class Sender {
     const copy = this.#copy;
     this.#broken.clear();
     this.#isOld.holder = false;
+    this.#timesIncomplete = 0;
     this.#sinceMs = { lack: this.#sinceMs.lack };
     await this.#save(() => ({
       sending: { ...copy.sending, ...more, sent: undefined, answered: edits.at(-1)?.n ?? copy.sending.answered },

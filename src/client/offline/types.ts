@@ -1,6 +1,20 @@
 import type { Op } from "../recorder.ts";
-import type { AtOnce, EditOf, Entry, Register, Under, ValueOf, WriteOptions } from "../types.ts";
-import type { Status } from "./device.ts";
+import type {
+  AtOnce,
+  AttachedFile,
+  DownloadOptions,
+  EditOf,
+  Entry,
+  RecordEdit,
+  Register,
+  Under,
+  ValueOf,
+  WriteOptions,
+} from "../types.ts";
+import type { Part, Status } from "./device.ts";
+
+export type { AttachedFile, Attachment, AttachOptions, DownloadOptions } from "../types.ts";
+export type { Op, Part };
 
 export interface OfflineOptions {
   /** The copy has the records whose keys begin with this. The default is all that the person may read. */
@@ -9,13 +23,28 @@ export interface OfflineOptions {
   readonly person: string;
   /** The `iss` of the person's JWT. Name it if persons sign in at several issuers, which may have the same `sub`. */
   readonly issuer?: string;
+  /** The version of the application, a whole number. Raise it when records get another shape. The default is 0. */
+  readonly version?: number;
+  /** Rewrites an edit that a lower version has left. It may be called several times for one edit. If it throws, the edit is refused
+   *  with `upgrade-failed`. */
+  readonly upgrade?: (parts: Part[], version: number) => readonly Part[];
+}
+
+/** Who wrote a value, and when. Both are undefined if a node of an earlier release told the record. */
+export interface Authorship {
+  /** The author as in histories: `ISSUER:sub` for a person, or the label of an API token. */
+  readonly by: string | undefined;
+  /** For a value of a device, the time of its edit. */
+  readonly at: Date | undefined;
 }
 
 /** A value that stands beside the one that shows, because their authors had not seen each other's value. */
-export interface Sibling {
+export interface Sibling extends Authorship {
   /** The fields that lead to it in a map; empty for a register. */
   readonly path: readonly string[];
   readonly value: unknown;
+  /** Of the value that shows at this path. Undefined if a policy has put that value together from several. */
+  readonly shown: Authorship | undefined;
 }
 
 /** A record as this device shows it. */
@@ -28,7 +57,10 @@ export interface Shown<V> {
   readonly error?: Error;
 }
 
-export type OfflineEditOptions = Pick<WriteOptions, "ttl">;
+export interface OfflineEditOptions extends Pick<WriteOptions, "ttl"> {
+  /** The edit is refused with `precondition-failed` if its node has no such record when it arrives. */
+  readonly onlyIf?: "present" | undefined;
+}
 
 /** Edits show at once, and resolve when they are on this device's disk. They reject if no node would take them. */
 export interface OfflineRecord<T> {
@@ -39,7 +71,9 @@ export interface OfflineRecord<T> {
   readonly shown: Shown<ValueOf<T>>;
   edit(change: (value: EditOf<T>) => AtOnce, options?: OfflineEditOptions): Promise<void>;
   /** Removes what this device shows. What others wrote meanwhile stays. */
-  delete(): Promise<void>;
+  delete(options?: Pick<OfflineEditOptions, "onlyIf">): Promise<void>;
+  /** Streams the bytes of one of this record's files: from the device while its edit waits or is refused, and else from a node. */
+  download(file: AttachedFile, options?: DownloadOptions): Promise<Response>;
 }
 
 export interface OfflineRegister<V> extends OfflineRecord<Register<V>> {
@@ -90,7 +124,9 @@ export interface Offline<S> extends Sync {
   unreadable(prefix?: string): string[];
   /** Changes several records: all changes count, or none. */
   edit(
-    change: (at: <K extends keyof S & string>(key: K, options?: OfflineEditOptions) => EditOf<S[K]>) => AtOnce,
+    change: (
+      at: <K extends keyof S & string>(key: K, options?: OfflineEditOptions) => EditOf<S[K]> & RecordEdit,
+    ) => AtOnce,
     options?: OfflineEditOptions,
   ): Promise<void>;
   /** Resolves when nodes have taken all edits that wait now, which may take weeks. Rejects if one of them is refused. */

@@ -153,7 +153,7 @@ test("a clock that is ahead hides no record, and one that jumps ahead replaces n
 test("an edit that would do something else than it says rejects", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();
-  const [cart, condition] = [copy.at("cart/1"), { onlyIf: "present" } as object];
+  const [cart, condition] = [copy.at("cart/1"), { onlyIf: "absent" } as object];
   await expect(cart.edit((it) => void Object.assign(it, { note: "crack" }))).rejects.toThrow("note.set(");
   await expect(cart.edit((it) => void Reflect.deleteProperty(it, "note"))).rejects.toThrow("note.drop(");
   await expect(cart.edit((it) => it.milk.increment(1.5))).rejects.toThrow("whole numbers");

@@ -1,0 +1,55 @@
+// Downloads on a device: from the queue while it has the file, and else from a node.
+
+import { StarlingError } from "../errors.ts";
+import { downloadOf, partOf } from "../files.ts";
+import type { AttachedFile, DownloadOptions } from "../types.ts";
+import type { Link } from "./connection.ts";
+import type { Copy } from "./copy.ts";
+
+/** @param link of this download alone, since any tab may ask */
+export async function download(
+  copy: Copy,
+  link: Link,
+  key: string,
+  file: AttachedFile,
+  options: DownloadOptions,
+): Promise<Response> {
+  const { path, from, to, headers } = downloadOf(link.bucket, key, file, options);
+  const { signal } = options;
+  const bytes = copy.queue.find(({ files }) => files?.[file.$file])?.files?.[file.$file];
+  signal?.throwIfAborted();
+  if (bytes) {
+    let at = from;
+    const body = new ReadableStream({
+      async pull(stream): Promise<void> {
+        signal?.throwIfAborted();
+        if (at === to) return stream.close();
+        const part = await partOf(bytes, at, to);
+        at += part.byteLength;
+        stream.enqueue(new Uint8Array(part));
+      },
+    });
+    const range = headers.range && { "content-range": `bytes ${from}-${to - 1}/${file.size}` };
+    return new Response(body, {
+      status: range ? 206 : 200,
+      headers: { "content-type": file.type, "content-length": `${to - from}`, ...range },
+    });
+  }
+  // What a node says counts for more than another one's silence.
+  let said = new StarlingError("no-answer", "this file is not on the device, and no node answers", 0);
+  for (const wasRefused of [false, true]) {
+    for (const node of link.nodes) {
+      const end = new AbortController();
+      signal?.addEventListener("abort", () => end.abort(signal.reason));
+      try {
+        const ask = await link.to(node, end, wasRefused);
+        return await link.within(end, ask(path, undefined, undefined, headers));
+      } catch (error) {
+        signal?.throwIfAborted();
+        if ((error as StarlingError | undefined)?.status) said = error as StarlingError;
+      }
+    }
+    if (said.status !== 401) break;
+  }
+  throw said;
+}

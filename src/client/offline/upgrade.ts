@@ -1,0 +1,48 @@
+// Rewrites the edits that an older version of the application has left.
+
+import { refused, toJson } from "../json.ts";
+import type { Op } from "../recorder.ts";
+import { joined } from "./batch.ts";
+import type { Edit, Part } from "./device.ts";
+import type { OfflineOptions } from "./types.ts";
+
+/** Returns the edit as this version would have made it, or else with a refusal. Its name stays, so that a mark still finds it. */
+export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOptions): Edit {
+  const { version: from = 0, saw, refusal } = edit;
+  if (from >= version) return edit;
+  try {
+    if (!upgrade) throw new Error("openOffline has no upgrade");
+    const parts = JSON.parse(toJson(upgrade(JSON.parse(toJson(edit.parts)), from) ?? [])) as Part[];
+    if (!(parts.length > 0 && parts.every(({ ops }) => ops.length > 0 && ops.every(isOnePlace))))
+      throw new Error("upgrade must return records with operations, and one in each update");
+    checkParts(parts, prefix);
+    const sights = parts.map(({ key, ops }) => {
+      const at = edit.parts.findIndex((part) => part.key === key);
+      const old = edit.parts[at]?.ops.map(toJson) ?? [];
+      // The members that a value changes are known only for the operations that have stayed as they were.
+      const changed = ops.map((op) => saw?.[at]?.changed[old.indexOf(toJson(op))]);
+      return { revision: undefined, sawMore: undefined, ...saw?.[at], changed };
+    });
+    return { ...edit, parts, version, saw: saw && sights };
+  } catch (cause) {
+    const detail = `this edit of version ${from} can't be upgraded: ${cause}`;
+    // An earlier refusal may say that the edit has counted.
+    return { ...edit, refusal: refusal ?? { slug: "upgrade-failed", detail } };
+  }
+}
+
+function isOnePlace({ op, ops }: Op): boolean {
+  return op !== "update" || ((ops as Op[]).length === 1 && (ops as Op[]).every(isOnePlace));
+}
+
+/** Throws if a batch can't do what these parts say. */
+export function checkParts(parts: readonly Part[], prefix = ""): void {
+  for (const { key, onlyIf } of parts) {
+    // The feed's token covers more than the prefix, but the author saw nothing else.
+    if (!key.startsWith(prefix)) throw refused(`${key} has another prefix`, "not-seen");
+    if (onlyIf && onlyIf !== "present") throw refused('onlyIf needs the online client, or "present"', "bad-option");
+  }
+  for (const { key, ops, ttl } of joined([{ parts }]))
+    if (ops.some(({ op }) => op === "delete") && (ttl || ops.some(({ op }) => op !== "delete")))
+      throw refused(`an edit can't both delete and change ${key}`, "bad-edit");
+}

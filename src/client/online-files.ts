@@ -1,0 +1,61 @@
+// Uploads and downloads of the online client.
+
+import { StarlingError } from "./errors.ts";
+import { type AskForUpload, downloadOf, PART_MS, UPLOAD_TRIES, upload } from "./files.ts";
+import type { Files, Op } from "./recorder.ts";
+import type { Place } from "./routes.ts";
+import { pause, type Transport } from "./transport.ts";
+import type { AttachedFile, DownloadOptions } from "./types.ts";
+
+// After no node has answered, a part is sent again after each of these pauses.
+const PAUSES_MS = [0, 1_000, 4_000];
+
+/** Uploads the files of a write, and then sends it. If the node that gets the write lacks parts, it gets these, and the write again.
+ *  @param place the record whose holder gets the write, and so the parts */
+export async function withUploads(
+  transport: Transport,
+  items: readonly (Place & { readonly ops?: readonly Op[] })[],
+  files: Files,
+  place: Place | undefined,
+  write: () => Promise<Response>,
+): Promise<Response> {
+  if (Object.keys(files).length === 0) return write();
+  const ask = askingForUploads(transport, place);
+  for (let tries = 0; ; tries++) {
+    for (const { bucket, key, ops = [] } of items) await upload(ask, bucket, key, ops, files);
+    try {
+      return await write();
+    } catch (error) {
+      if ((error as StarlingError).slug !== "upload-incomplete" || tries === UPLOAD_TRIES) throw error;
+    }
+  }
+}
+
+function askingForUploads(transport: Transport, place: Place | undefined): AskForUpload {
+  const timeoutMs = Math.max(PART_MS, transport.options.timeoutMs ?? 0);
+  const headers = { "content-type": "application/octet-stream" };
+  return async (path, body) => {
+    const ask = body ? { method: "PUT", body, headers, timeoutMs } : { method: "GET" };
+    for (let tries = 0; ; tries++)
+      try {
+        return await transport.stage({ ...ask, path, place });
+      } catch (error) {
+        const pauseMs = PAUSES_MS[tries];
+        if ((error as StarlingError).slug !== "no-answer" || pauseMs === undefined) throw error;
+        await pause(pauseMs, undefined);
+      }
+  };
+}
+
+export async function download(
+  transport: Transport,
+  place: Place,
+  file: AttachedFile,
+  options: DownloadOptions,
+): Promise<Response> {
+  const { path, headers } = downloadOf(place.bucket, place.key, file, options);
+  const response = await transport.read({ method: "GET", path, headers, place, signal: options.signal }, {}, false);
+  if (response.ok) return response;
+  const problem = (await response.json()) as { type: string; detail: string };
+  throw new StarlingError(problem.type, problem.detail, response.status, problem);
+}

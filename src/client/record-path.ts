@@ -1,0 +1,12 @@
+import { base64 } from "./headers.ts";
+
+/** The part of a URL that names a record. It ends so that a query parameter can follow. */
+export function pathOf(bucket: string, key: string): string {
+  // A segment that a URL would lose: empty, `.` or `..`.
+  const isPlain = !/(?:^|\/)\.{0,2}(?:\/|$)/.test(key);
+  return `/${encodeURIComponent(bucket)}${isPlain ? `/${key.split("/").map(encodeURIComponent).join("/")}?` : `?key64=${base64Url(key)}&`}`;
+}
+
+function base64Url(text: string): string {
+  return base64(text).replaceAll("+", "-").replaceAll("/", "_").replace(/=+$/, "");
+}

@@ -1,0 +1,100 @@
+import { expect, test } from "vitest";
+import { deviceKit } from "./kit.ts";
+
+// Edits that need their record, deletes inside an edit, and the authors of siblings.
+
+const PRESENT = { onlyIf: "present" } as const;
+
+test("an edit that needs its record doesn't bring back a deleted one, and the edits around it count", async () => {
+  const kit = await deviceKit();
+  for (const key of ["cart/gone", "cart/here"] as const) await kit.shop.at(key).edit((it) => it.note.set("old"));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/here").edit((it) => it.tags.add("rust"), PRESENT);
+  await copy.edit((at) => [at("count/a").increment(10), at("cart/gone", PRESENT).tags.add("rust")]);
+  await copy.at("count/a").edit((it) => it.increment(1));
+  await kit.shop.at("cart/gone").delete();
+  const shown: unknown[] = [];
+  copy.onChange(() => copy.status === "live" && shown.push(copy.at("cart/gone").now));
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "precondition-failed", key: "cart/gone" }]);
+  expect(new Set(shown)).toEqual(new Set([undefined]));
+  expect(copy.entries()).toEqual([
+    ["cart/here", { note: "old", tags: ["rust"] }],
+    ["count/a", 1],
+  ]);
+  await expect(copy.refused[0]?.again()).rejects.toMatchObject({ slug: "precondition-failed" });
+  expect(copy.refused).toHaveLength(1);
+});
+
+test("the record may be one that an earlier edit of the queue creates", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  const count = copy.at("count/a");
+  await expect(count.edit((it) => it.increment(), PRESENT)).rejects.toMatchObject({ slug: "precondition-failed" });
+  await count.edit((it) => it.increment());
+  for (let i = 0; i < 5; i++) await count.edit((it) => it.increment(), PRESENT);
+  await kit.goOnline(copy);
+  expect([await kit.shop.at("count/a").get(), copy.refused, kit.batches().length]).toEqual([6, [], 2]);
+});
+
+test("a draft moves in one step, and stays if the copy is refused", async () => {
+  const kit = await deviceKit();
+  for (const key of ["note/1", "note/2"] as const) await kit.shop.at(key).set("draft");
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.edit((at) => [at("note/1").delete(), at("cart/1").note.set("draft")], { ttl: "1h" });
+  await copy.edit((at) => [at("note/2").delete(), at("cart/2").note.set("draft")]);
+  expect(copy.entries("note/")).toEqual([]);
+  await kit.shop.at("cart/2" as `note/${string}`).set("no map");
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "wrong-type", key: "cart/2" }]);
+  expect([copy.entries("note/"), await kit.shop.at("cart/1").get()]).toEqual([
+    [["note/2", "draft"]],
+    { note: "draft" },
+  ]);
+});
+
+test("an edit can't both delete and change a record, but a field may be called delete", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.shop.at("note/a").set(1);
+  for (const { edit } of [{ edit: copy.edit.bind(copy) }, { edit: kit.shop.edit as typeof copy.edit }]) {
+    const both = edit((at) => {
+      const note = at("note/a");
+      note.delete();
+      note.set(2);
+    });
+    await expect(both).rejects.toMatchObject({ slug: "bad-edit" });
+    await expect(edit((at) => at("note/a", { ttl: "1h" }).delete())).rejects.toMatchObject({ slug: "bad-edit" });
+  }
+  const apart = copy.edit((at) => [at("note/a").delete(), at("note/a").set(2)]);
+  await expect(apart).rejects.toMatchObject({ slug: "bad-edit" });
+  const field = (it: unknown): void => (it as { delete: { increment(): void } }).delete.increment();
+  await kit.shop.edit((at) => [at("note/a").delete(), field(at("cart/a"))], { ttl: "1h" });
+  expect([await kit.shop.at("note/a").get(), await kit.shop.at("cart/a").get()]).toEqual([undefined, { delete: 1 }]);
+});
+
+test("a sibling and the value beside it name their authors, and a device's value has the time of its edit", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  const editedMs = kit.time.nowMs;
+  await copy.at("cart/a").edit((it) => it.note.set("here"));
+  const pass = async (): Promise<void> => {
+    kit.time.advance(3_600_000);
+    await kit.node.advance(3_600_000);
+  };
+  await pass();
+  const ops = [
+    { path: ["note"], slot: { op: "assign", contentType: "text/plain", bytes: Buffer.from("there") } },
+  ] as const;
+  await kit.node.replica.writeAll([{ bucket: "shop", key: "cart/a", ops, seen: "blind", author: "corp:bob" }], true);
+  await pass();
+  await kit.goOnline(copy);
+  const shown = { by: "corp:bob", at: new Date(editedMs + 3_600_000) };
+  expect(copy.at("cart/a").siblings).toEqual([
+    { path: ["note"], value: "here", by: "anonymous", at: new Date(editedMs), shown },
+  ]);
+});

@@ -1,0 +1,95 @@
+import { expect, test } from "vitest";
+import type { OfflineOptions } from "../../../src/client/offline/types.ts";
+import { type Copy, deviceKit, problem } from "./kit.ts";
+
+// Edits that an older version of the application has left. In version 2, counts are called `count/new/…`.
+
+const V2 = {
+  version: 2,
+  upgrade: (parts) => parts.map((part) => ({ ...part, key: part.key.replace("count/", "count/new/") })),
+} satisfies Partial<OfflineOptions>;
+
+type Kit = Awaited<ReturnType<typeof deviceKit>>;
+
+/** Leaves increments of version 1 in the queue, without a connection. */
+async function leftBehind(...keys: `count/${string}`[]): Promise<Kit> {
+  const kit = await deviceKit();
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  for (const key of keys) await old.at(key).edit((it) => it.increment());
+  old.tab.kill();
+  return kit;
+}
+
+const keysSent = (kit: Kit): unknown[] => kit.batches().map(({ body }) => body?.items.map(({ key }) => key));
+const slugsOf = (copy: Copy): string[] => copy.refused.map(({ slug }) => slug);
+
+test.each([false, true])("old edits show and count in the new shape, once (the disk is full: %s)", async (isFull) => {
+  const kit = await leftBehind("count/a", "count/a");
+  const versions = new Set<number>();
+  const copy = await kit.open({ ...V2, upgrade: (parts, version) => (versions.add(version) ? V2.upgrade(parts) : []) });
+  expect(copy.entries()).toEqual([["count/new/a", 2]]);
+  await copy.at("count/new/a").edit((it) => it.increment());
+  kit.device.isFull = isFull;
+  kit.fate = ({ body }) => (body && kit.batches().length === 1 ? "lost" : undefined);
+  await kit.until(copy, () => kit.device.queue.size === 0);
+  expect([copy.entries(), copy.refused, [...versions]]).toEqual([[["count/new/a", 3]], [], [1]]);
+  expect(new Set(keysSent(kit).flat())).toEqual(new Set(["count/new/a"]));
+});
+
+test.each([
+  ["has counted", "lost", { "count/a": 2, "count/new/b": 1 }],
+  ["never arrived", "down", { "count/a": 2, "count/new/b": 1 }],
+  ["is refused", "refused", { "count/new/a": 2, "count/new/b": 1 }],
+] as const)("a batch that may have been sent is repeated as it was, and %s", async (_, fate, counts) => {
+  const kit = await leftBehind("count/a", "count/a");
+  const first = fate === "lost" ? fate : "down";
+  kit.fate = ({ body }) => (body ? first : kit.batches().length > 0 ? "down" : undefined);
+  const old = await kit.open({ version: 1 });
+  await kit.until(old, () => kit.batches().length > 0 && old.status === "offline");
+  await old.at("count/b").edit((it) => it.increment());
+  old.tab.kill();
+  kit.asked = [];
+  kit.fate = ({ body }) =>
+    fate === "refused" && body?.items[0]?.key === "count/a" ? problem(422, "invalid-record") : undefined;
+  const copy = await kit.open(V2);
+  await kit.settled(copy);
+  expect([keysSent(kit)[0], Object.fromEntries(copy.entries()), copy.refused]).toEqual([["count/a"], counts, []]);
+});
+
+test.each<[string, OfflineOptions["upgrade"]]>([
+  ["is missing", undefined],
+  ["throws", () => JSON.parse("")],
+  ["returns nothing", () => []],
+  ["is async", (async (parts: unknown) => parts) as never],
+  ["leaves the prefix", (parts) => parts.map((part) => ({ ...part, key: "note/a" }))],
+])("if upgrade %s, the edit is refused and kept for a later version", async (_, upgrade) => {
+  const kit = await leftBehind("count/a");
+  const copy = await kit.open({ version: 2, prefix: "count/", ...(upgrade && { upgrade }) });
+  expect([slugsOf(copy), copy.entries()]).toEqual([["upgrade-failed"], []]);
+  await expect(copy.refused[0]?.again()).rejects.toMatchObject({ slug: "upgrade-failed" });
+  await copy.at("count/b").edit((it) => it.increment());
+  await kit.goOnline(copy);
+  copy.tab.kill();
+  const fixed = await kit.opened({ ...V2, version: 3 });
+  expect([slugsOf(fixed), keysSent(kit)]).toEqual([["upgrade-failed"], [["count/b"]]]);
+  await fixed.refused[0]?.again();
+  await kit.settled(fixed);
+  expect(Object.fromEntries(fixed.entries())).toEqual({ "count/b": 1, "count/new/a": 1 });
+});
+
+test("the edits of an old tab are rewritten by the new one that leads, and replace only what their author saw", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("note/a").set("seen");
+  const upgrade: OfflineOptions["upgrade"] = (parts) =>
+    parts.map((part) => ({ ...part, ops: part.ops.map((op) => ({ ...op, value: `${op.value}!` })) }));
+  const copy = await kit.opened({ version: 1, upgrade });
+  const old = await kit.opened();
+  await kit.goOffline(copy);
+  await old.edit((at) => [at("note/a").set("mine"), at("note/b").set("mine")]);
+  await kit.shop.at("note/b").set("unseen");
+  await kit.goOnline(copy);
+  const values = async (key: `note/${string}`) => (await kit.shop.at(key).read()).siblings.toSorted();
+  expect([await values("note/a"), await values("note/b")]).toEqual([["mine!"], ["mine!", "unseen"]]);
+  await expect(kit.open({ version: "2" as never })).rejects.toMatchObject({ slug: "bad-option" });
+});
