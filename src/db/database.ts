@@ -2,8 +2,11 @@ import { Changes } from "./changes/changes.ts";
 import { Conflicts } from "./conflicts/conflicts.ts";
 import type { DatabaseDeps } from "./deps.ts";
 import { Documents } from "./documents/documents.ts";
+import { Files } from "./files/files.ts";
 import { openEverywhere } from "./local-shard.ts";
 import { serveRowFeeds } from "./mirror/row-feed-rpc.ts";
+import type { ChunkerEnv } from "./objects/chunker.ts";
+import { ObjectBodies } from "./objects/object-bodies.ts";
 import { Drops } from "./ranges/drops.ts";
 import { Ranges } from "./ranges/ranges.ts";
 import { Locks } from "./records/locks.ts";
@@ -25,6 +28,9 @@ export interface Database {
   readonly invalidRecords: InvalidRecords;
   readonly changes: Changes;
   readonly documents: Documents;
+  readonly files: Files;
+  /** The chunks of files and of S3's objects. */
+  readonly bodies: ObjectBodies;
   readonly locks: Locks;
   /** For protocols that lay out their own data in the records that every node holds. */
   readonly rows: Rows;
@@ -34,11 +40,15 @@ export interface Database {
   readonly router: Router;
 }
 
-export function openDatabase(deps: DatabaseDeps): Database {
+export function openDatabase(deps: DatabaseDeps, chunkerEnv: ChunkerEnv): Database {
   const router = new Router(openEverywhere(deps));
   serveRowFeeds(router);
+  const records = new Records(router);
+  const bodies = new ObjectBodies(router, chunkerEnv);
   return {
-    records: new Records(router),
+    records,
+    files: new Files(router, records, bodies),
+    bodies,
     ranges: new Ranges(router),
     drops: new Drops(router.everywhere),
     conflicts: new Conflicts(router),

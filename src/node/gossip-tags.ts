@@ -1,6 +1,7 @@
 import type { GossipHost } from "../../gossip/drivers/gossip-host.ts";
 import type { MemberEvents, MemberView } from "../api/http/deps.ts";
 import type { ControlPlane } from "../cluster/control-plane/control-plane.ts";
+import { CHUNKS_TAG, type NodeChunks } from "../cluster/placement/shards/node-chunks.ts";
 import { differingVoters, ELECTION_TAG, electionTag } from "../runtime/config/election.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env, Log, Timer } from "../runtime/env/env.ts";
@@ -12,20 +13,23 @@ import type { Closer } from "../storage/close-all.ts";
 /** Delay before news of the control plane is sent, because it comes in bursts and goes to every member. */
 const TELL_AFTER_MS = 200;
 
-/** Keeps the tags about this node's part in the control plane up to date in gossip. Returns a function that ends this. */
+/** Keeps the tags about this node's part in the control plane, and about its chunks, up to date in gossip.
+ *  Returns a function that ends this. */
 export function publishTags(
   plane: ControlPlane,
   rotation: CredentialRotation | undefined,
   env: Env,
   meta: ReadonlyMap<string, string>,
   gossip: GossipHost,
+  chunks: Pick<NodeChunks, "isAnnounced" | "onAnnounce">,
 ): Closer {
   let timer: Timer | null = null;
   let told = "";
   const tell = (): void => {
     timer = null;
     const issues = rotation?.mayIssue ? "yes" : "";
-    const tags = [...plane.tags(), ["issues", issues] as const].filter(([, value]) => value !== "");
+    const own = [["issues", issues] as const, [CHUNKS_TAG, chunks.isAnnounced ? "1" : ""] as const];
+    const tags = [...plane.tags(), ...own].filter(([, value]) => value !== "");
     if (told === String(tags)) return;
     told = String(tags);
     gossip.updateMeta(new Map([...meta, ...tags]));
@@ -35,6 +39,7 @@ export function publishTags(
   };
   const end = plane.onChange(later);
   if (rotation) rotation.onLearnt = later;
+  chunks.onAnnounce = later;
   later();
   return async () => {
     end();

@@ -232,7 +232,7 @@ async function joinPool(
     meta,
     onEvent: (event) => dispatchGossipEvents(event, { ...parts, memory, diallers: [replica, placement.shards] }),
   });
-  closers.push(() => gossip.close(), publishTags(plane, rotation, env, meta, gossip));
+  closers.push(() => gossip.close(), publishTags(plane, rotation, env, meta, gossip, parts.placement.chunks));
   closers.push(watchElectionTimes(config, { plane, members, gossip }, env.log));
   // Others hear of it within a gossip round or two; whoever doesn't will find out by probing.
   closers.push(() => within(env, LEAVE_MS, gossip.leave()));

@@ -1,10 +1,8 @@
-import { ObjectBodies } from "../../db/objects/object-bodies.ts";
 import type { ReadRequest } from "../../replica/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import { Services } from "../consul/services.ts";
 import { KeyServer } from "../hkp/key-server.ts";
-import { watchRequestRate } from "../listener/request-rate.ts";
 import { ObjectStore } from "../s3/object-store.ts";
 import type { Gateway, GatewayParts } from "./gateway.ts";
 import { answerOthers, type RpcHandler } from "./rpc.ts";
@@ -16,13 +14,11 @@ export class Gateways {
   readonly #answerers: ReadonlyMap<string, RpcHandler>;
 
   constructor(parts: GatewayParts) {
-    const { db, env, requests } = parts;
-    const bodies = new ObjectBodies(db.router, { ...env, isBusy: watchRequestRate(requests, env.clock) });
     this.services = new Services(parts);
     this.#all = new Map<string, Gateway>([
       ["hkp", new KeyServer(parts)],
       ["services", this.services],
-      ["s3", new ObjectStore({ ...parts, bodies })],
+      ["s3", new ObjectStore({ ...parts, bodies: parts.db.bodies })],
     ]);
     this.#answerers = new Map([...this.#all].map(([name, gateway]) => [name, gateway.answerOthers]));
   }

@@ -7,6 +7,7 @@ import * as load from "./cluster/load-schemas.ts";
 import * as cluster from "./cluster/schemas.ts";
 import * as conflicts from "./conflicts/schemas.ts";
 import * as documents from "./documents/schemas.ts";
+import * as files from "./files/schemas.ts";
 import * as placement from "./placement/schemas.ts";
 import * as recordSchemas from "./record-schemas/schemas.ts";
 import * as records from "./records/schemas.ts";
@@ -27,6 +28,7 @@ const SCHEMAS = {
   conflicts,
   consensus,
   documents,
+  files,
   load,
   placement,
   records,

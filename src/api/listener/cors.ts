@@ -11,7 +11,8 @@ const PREFLIGHT_SECONDS = 600;
 const METHODS = "GET, HEAD, PUT, POST, PATCH, DELETE";
 
 /** Headers that pages of other origins may read, besides the few that browsers always show. */
-const EXPOSED = /^(?:starling-.*|etag|location|preference-applied|retry-after)$/i;
+const EXPOSED =
+  /^(?:starling-.*|accept-ranges|content-disposition|content-range|etag|location|preference-applied|retry-after)$/i;
 
 /** The pages of other origins that may talk to this node: those in `client.allowed_origins`, and in dev mode all that this
  *  machine serves. Browsers ask for permission by the rules of CORS. */

@@ -22,6 +22,15 @@ export function markKey(ofDevice: string, shardIndex: number): string {
   return `${ofDevice}${shardIndex}`;
 }
 
+/** Unfinished uploads of files are hidden in the same way (db/files/staging.ts). The hash of a device is longer than this name. */
+export const UPLOAD_KEYS: string = `${MARK_KEYS}upload/`;
+/** A record with this prefix says that its bucket has had files. */
+export const FILES_MARKS: string = `${MARK_KEYS}files/`;
+
+export function filesMarkKey(shardIndex: number): string {
+  return markKey(FILES_MARKS, shardIndex);
+}
+
 export function shardIndexOfMark(key: string): number {
   return Number(/\/(\d{1,5})$/.exec(key)?.[1] ?? 0);
 }

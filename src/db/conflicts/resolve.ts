@@ -2,6 +2,7 @@ import { type Choice, conflictsOf, type Settling, settle } from "../../core/conf
 import { InputError } from "../../core/kernel/assert.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
+import { writeWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
 import { shownIn, tryWrites } from "../records/dry-run.ts";
@@ -41,7 +42,7 @@ export async function resolveConflict(
   const settling = settle(found.facts.conflicts, await choiceOf(local, found, resolution));
   const { bucket, key } = found.row;
   if (isDryRun) return { view: { bucket, key, dryRun: true, ...trialView(local, found, settling) } };
-  const result = await local.replica.write(settlingRequest(local, context, found, settling, context.reason));
+  const result = await writeWithFiles(local, context, settlingRequest(local, context, found, settling, context.reason));
   noteAct(local, context, "conflict.settled", { conflicts: [{ id, bucket, key }] });
   let facts = local.writtenFactsOf(found.row, result);
   if (facts?.lacksDocument) ({ facts } = await local.loadDocuments(found.row, { read: found.row, facts }));

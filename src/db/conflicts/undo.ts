@@ -11,6 +11,7 @@ import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
+import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkReason } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { shownIn, tryWrites } from "../records/dry-run.ts";
@@ -139,7 +140,9 @@ export async function undoSettling(
     const after = tryWrites(local, read, writes);
     return { view: { ...view, dryRun: true, shown: shownIn(local, key, after) } };
   }
-  const results = await local.replica.writeAll(
+  const results = await writeAllWithFiles(
+    local,
+    context,
     writes.map(({ ops, dots, life }, i) => ({
       ...key,
       ops,

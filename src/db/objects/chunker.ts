@@ -68,17 +68,8 @@ export class Chunker {
   }
 
   /** The body that has these pieces. */
-  async of(pieces: readonly Piece[], key: string | undefined): Promise<Body> {
-    const size = pieces.reduce((sum, piece) => sum + piece.size, 0);
-    if (size === 0) return { size, data: "" };
-    const packed = packPieces(pieces);
-    if (packed.length <= LIST_BYTES_MAX) return { size, pieces: toBase64(packed), key };
-    const lists: Piece[] = [];
-    for (let at = 0; at < packed.length; at += CHUNK_BYTES) {
-      const list = packed.subarray(at, at + CHUNK_BYTES);
-      lists.push({ name: await this.#chunks.put(list), size: list.length });
-    }
-    return { size, pieces: toBase64(packPieces(lists)), isListed: true, key };
+  of(pieces: readonly Piece[], key: string | undefined): Promise<Body> {
+    return bodyOfPieces(pieces, key, (bytes) => this.#chunks.put(bytes));
   }
 
   /** The bytes from `from` up to `to`, which is left out. Rejects with Unavailable if a chunk can't be had. */
@@ -107,6 +98,24 @@ export class Chunker {
     if (bytes?.length !== size) throw broken();
     return bytes;
   }
+}
+
+/** @param put stores a chunk of the list of pieces, if that is too long for a record */
+export async function bodyOfPieces(
+  pieces: readonly Piece[],
+  key: string | undefined,
+  put: ChunkAccess["put"],
+): Promise<Body> {
+  const size = pieces.reduce((sum, piece) => sum + piece.size, 0);
+  if (size === 0) return { size, data: "" };
+  const packed = packPieces(pieces);
+  if (packed.length <= LIST_BYTES_MAX) return { size, pieces: toBase64(packed), key };
+  const lists: Piece[] = [];
+  for (let at = 0; at < packed.length; at += CHUNK_BYTES) {
+    const list = packed.subarray(at, at + CHUNK_BYTES);
+    lists.push({ name: await put(list), size: list.length });
+  }
+  return { size, pieces: toBase64(packPieces(lists)), isListed: true, key };
 }
 
 function broken(): Unavailable {

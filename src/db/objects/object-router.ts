@@ -14,11 +14,23 @@ import type { ShardOp } from "../router/shard-op.ts";
 import type { BodyLease } from "./object-bodies.ts";
 import { StallBarrier } from "./stall-barrier.ts";
 
-/** Refusals that changed nothing, and that end in a moment. A client of S3 would have to send its whole body again. */
+/** Refusals that changed nothing, and that end in a moment. A client would have to send its whole body again. */
 const PASSING = new Set(["bucket-closed", "moved", "not-serving"]);
 /** Longer than a move may close a bucket. */
 const PATIENCE_MS = 5_000;
 const AGAIN_MS = 100;
+
+/** Repeats an attempt while its bucket or shard changes hands. */
+export async function whileChangingHands<T>(router: Router, attempt: () => Promise<T>): Promise<T> {
+  for (let waitedMs = 0; ; waitedMs += AGAIN_MS) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (waitedMs >= PATIENCE_MS || !PASSING.has(problemOf(error)?.problem.type ?? "")) throw error;
+    }
+    await new Promise<void>((resume) => void router.everywhere.env.timers.after(AGAIN_MS, resume));
+  }
+}
 
 export interface WriteOptions extends Pick<RouteOptions, "mayRepeat"> {
   /** Has the body that the write names. */
@@ -74,17 +86,12 @@ export class ObjectRouter {
   }
 
   /** Waits while the record's bucket or shard changes hands. */
-  async write<I, O>(writer: Writer, key: RowKey, op: ShardOp<I, O>, input: I, options: WriteOptions): Promise<O> {
+  write<I, O>(writer: Writer, key: RowKey, op: ShardOp<I, O>, input: I, options: WriteOptions): Promise<O> {
     const router = this.#router;
-    for (let waitedMs = 0; ; waitedMs += AGAIN_MS) {
-      try {
-        await options.lease?.gather();
-        return await router.one(router.shardOf(key), op, contextOf(writer), input, options);
-      } catch (error) {
-        if (waitedMs >= PATIENCE_MS || !PASSING.has(problemOf(error)?.problem.type ?? "")) throw error;
-      }
-      await new Promise<void>((resume) => void router.everywhere.env.timers.after(AGAIN_MS, resume));
-    }
+    return whileChangingHands(router, async () => {
+      await options.lease?.gather();
+      return router.one(router.shardOf(key), op, contextOf(writer), input, options);
+    });
   }
 
   /** Asks a holder of each shard that can have keys with this prefix. */

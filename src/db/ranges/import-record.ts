@@ -99,7 +99,7 @@ const WOULD_WRITE = new InputError("bad-record", "it was only asked");
 
 /** Writes the records in one transaction. Returns a result for each record: why it was refused, or the result of its last write. */
 export async function writeRecords(
-  replica: ReplicaApi,
+  replica: Pick<ReplicaApi, "writeAll">,
   records: readonly (readonly WriteRequest[])[],
 ): Promise<(WriteResult | Error)[]> {
   // Some writes are refused before their guard sees the record (for example a value that is too large). That must be known before
@@ -136,7 +136,7 @@ function unguarded({ guard: _, ...write }: WriteRequest): WriteRequest {
 
 /** Writes all records, and returns their results by record. */
 async function resultsOf(
-  replica: ReplicaApi,
+  replica: Pick<ReplicaApi, "writeAll">,
   records: readonly (readonly WriteRequest[])[],
 ): Promise<(WriteResult | Error)[][]> {
   const results = (await replica.writeAll(records.flat())).values();

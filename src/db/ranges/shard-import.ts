@@ -7,6 +7,7 @@ import type { WriteRequest } from "../../replica/types/records.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { Context } from "../context.ts";
+import { writeAllWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { mayEnd } from "../records/ttl.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../values/json.ts";
@@ -212,7 +213,8 @@ export class ShardImport implements Importer {
       const { replica, config } = this.#local;
       const writer = { actor: replica.actor(), featureLevel: replica.owners.featureLevel };
       const writes = batch.map((held) => this.#named(held, writesOf(held.record, config.limits, writer, this.#by)));
-      results = await (this.#isDryRun ? tryRecords : writeRecords)(replica, writes);
+      const writeAll: ReplicaApi["writeAll"] = (...asked) => writeAllWithFiles(this.#local, this.#context, ...asked);
+      results = await (this.#isDryRun ? tryRecords : writeRecords)({ writeAll }, writes);
     } catch (error) {
       if (error instanceof Unavailable && !isLast) return batch;
       this.failure = error instanceof Error ? error : new Error(String(error));
@@ -267,7 +269,10 @@ function textOfLine(bytes: Uint8Array): string {
 type Outcome = { readonly row: Row } | Error;
 
 /** Tries each record on what the replica has now. The records don't see each other. */
-function tryRecords(replica: ReplicaApi, records: readonly (readonly WriteRequest[])[]): Promise<Outcome[]> {
+function tryRecords(
+  replica: Pick<ReplicaApi, "writeAll">,
+  records: readonly (readonly WriteRequest[])[],
+): Promise<Outcome[]> {
   return Promise.all(records.map((writes) => tryRecord(replica, writes)));
 }
 
@@ -275,7 +280,7 @@ function stopWith(row: Row): never {
   throw new Tried(row);
 }
 
-async function tryRecord(replica: ReplicaApi, writes: readonly WriteRequest[]): Promise<Outcome> {
+async function tryRecord(replica: Pick<ReplicaApi, "writeAll">, writes: readonly WriteRequest[]): Promise<Outcome> {
   const { bucket, key, author } = present(writes[0], "a record has a write");
   const last: WriteRequest = { bucket, key, author, ops: [], seen: "blind", guard: stopWith };
   const [result] = await replica.writeAll([...writes, last], true);

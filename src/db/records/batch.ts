@@ -16,6 +16,7 @@ import { followSession } from "../consistency/write-order.ts";
 import type { WritePosition } from "../consistency/write-position.ts";
 import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
+import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkBucket, checkKey, checkReason } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
@@ -205,7 +206,7 @@ async function writeEach(
       isRequest(request) && local.idempotency.markOf(context, context.caller.name, request, numbers?.[at] ?? at);
     return mark ? { ...request, mark } : request;
   });
-  const written = (await local.replica.writeAll(requests.filter(isRequest))).values();
+  const written = (await writeAllWithFiles(local, context, requests.filter(isRequest))).values();
   return requests.map((one) => (isRequest(one) ? present(written.next().value, "each has a result") : one));
 }
 
@@ -220,7 +221,7 @@ async function writeTogether(
   const requests = tried.filter(isRequest);
   const marks = local.idempotency.marksOf(context, context.caller.name, requests);
   const marked = marks ? requests.map((one, i) => ({ ...one, mark: present(marks[i], "each has one") })) : requests;
-  const results = await local.replica.writeAll(marked, true);
+  const results = await writeAllWithFiles(local, context, marked, true);
   const [first] = results;
   if (first instanceof RefusedItem)
     throw refusedWhole(items, tried.indexOf(present(requests[first.at], "it was one of these")), first.refusal);

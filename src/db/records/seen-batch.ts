@@ -6,6 +6,7 @@ import { mustBeReadable } from "../consistency/readiness.ts";
 import { sessionOf } from "../consistency/session.ts";
 import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
+import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkReason } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { View } from "../values/json.ts";
@@ -151,7 +152,7 @@ async function write(
     mark ? [{ ...mark, key: marks }, ...requests] : all,
   );
   const named = names ? all.map((one, at) => ({ ...one, mark: present(names[at], "each has one") })) : all;
-  const outcomes = await local.replica.writeAll(named, true);
+  const outcomes = await writeAllWithFiles(local, context, named, true);
   const [first] = outcomes;
   if (first instanceof RefusedItem) {
     if (mark && first.refusal instanceof HasCounted) return asCounted(local, mark, requests.length);

@@ -8,6 +8,7 @@ import { isDurableAtOnce } from "../consistency/durability.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { followSession } from "../consistency/write-order.ts";
 import type { Context } from "../context.ts";
+import { writeWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "./ack.ts";
 import { writeDerived } from "./derived-write.ts";
@@ -65,13 +66,13 @@ async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
   if (!mark) {
     // The short way, which most writes take: each promise more costs a hundredth of a write.
     if (context.span) return commitTraced(writing, request, context.span);
-    const result = await local.replica.write(request);
+    const result = await writeWithFiles(local, context, request);
     const ack = ackFor(writing, result);
     if (isDurableAtOnce(local, terms.awaited, result)) return render(ack);
     return acknowledge(local, terms.awaited, outcomeOf(result, ack), render);
   }
   const outcome = await local.idempotency.once(mark, ACKS, async () => {
-    const result = await local.replica.write(requestOf(write, effective, terms, mark));
+    const result = await writeWithFiles(local, context, requestOf(write, effective, terms, mark));
     return outcomeOf(result, ackFor(writing, result));
   });
   return acknowledge(local, terms.awaited, outcome, render);
@@ -79,10 +80,10 @@ async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
 
 /** The same for a request that is traced: its parts are spans of their own. */
 async function commitTraced<T>(writing: Writing<T>, request: WriteRequest, span: Span): Promise<T> {
-  const { local, render } = writing;
+  const { local, context, render } = writing;
   const { awaited } = writing.terms;
   const committing = span.child("commit");
-  const result = await local.replica.write({ ...request, span: committing }).catch(endWithError(committing));
+  const result = await writeWithFiles(local, context, { ...request, span: committing }).catch(endWithError(committing));
   committing.end();
   const durable = acknowledge(local, awaited, outcomeOf(result, ackFor(writing, result)), (ack, unmet) => ({
     ack,
@@ -117,7 +118,8 @@ async function applyPatch<T>(writing: Writing<T>, patch: unknown): Promise<T> {
   await mustBeReadable(local);
   const outcome = await writeDerived(local, context, write, {
     asked: patch,
-    write: (named) => patchOnce(local, { bucket: write.bucket, key: write.key }, patch, { ...terms, ...named }),
+    write: (named) =>
+      patchOnce(local, context, { bucket: write.bucket, key: write.key }, patch, { ...terms, ...named }),
     kind: ACKS,
     answer: (result) => ackFor({ ...writing, terms }, result),
   });
@@ -130,6 +132,7 @@ const PATCH_TRIES = 8;
 
 async function patchOnce(
   local: LocalShard,
+  context: Context,
   key: RowKey,
   patch: unknown,
   terms: WriteTerms & Pick<WriteRequest, "mark" | "hasOwnValues">,
@@ -152,7 +155,11 @@ async function patchOnce(
         guard,
         life: terms.life === undefined ? "kept" : terms.life,
       });
-      return await local.replica.write(mark ? { ...request, mark, ...(hasOwnValues && { hasOwnValues }) } : request);
+      return await writeWithFiles(
+        local,
+        context,
+        mark ? { ...request, mark, ...(hasOwnValues && { hasOwnValues }) } : request,
+      );
     } catch (error) {
       if (!(error instanceof RowChanged)) throw error; // only a row that changed meanwhile is worth another try
     }

@@ -8,6 +8,7 @@ import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
 import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
 import type { Column, Declaration } from "../../core/metadata/tables.ts";
 import type { RowRead } from "../../storage/store.ts";
+import { forReaders } from "../values/file-values.ts";
 import { integerOf, type SqlValue } from "./api.ts";
 
 // Maps a record to the columns of its table.
@@ -98,7 +99,8 @@ class Values {
 /** JSON.parse would round such an integer. */
 const LARGE_INTEGER = /^-?[1-9]\d{15,}$/;
 
-function valueIn({ contentType, bytes }: ShownRegister): Plain {
+function valueIn(shown: ShownRegister): Plain {
+  const { contentType, bytes } = forReaders(shown);
   const isJson = isJsonType(contentType);
   if (!isJson && !isTextType(contentType)) return undefined;
   try {

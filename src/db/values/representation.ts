@@ -1,5 +1,6 @@
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { forReaders } from "./file-values.ts";
 import { toJson } from "./json.ts";
 import { BYTES_TYPE, JSON_TYPE, shownView } from "./values.ts";
 
@@ -25,9 +26,10 @@ export function representationOf(shown: Shown): Representation {
     const body = toJson(shownView(shown));
     return { contentType: JSON_TYPE, isAttachment: false, length: String(utf8(body).length), body };
   }
-  const contentType = SENDABLE.test(shown.contentType) ? shown.contentType : BYTES_TYPE;
+  const { contentType: stored, bytes } = forReaders(shown);
+  const contentType = SENDABLE.test(stored) ? stored : BYTES_TYPE;
   const isAttachment = !PASSIVE.test(contentType);
-  return { contentType, isAttachment, length: String(shown.bytes.length), body: bodyOf(shown.bytes) };
+  return { contentType, isAttachment, length: String(bytes.length), body: bodyOf(bytes) };
 }
 
 /** Above this size one more copy costs more than one more write to the socket. */

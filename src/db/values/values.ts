@@ -5,6 +5,8 @@ import { fromUtf8, isWellFormed, utf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
 import { memoizeLast } from "../../core/kernel/memoize-last.ts";
 import { isHoldType } from "../../replica/escrow/hold.ts";
+import { FILE_TYPE } from "../../storage/blobs/manifest.ts";
+import { forReaders } from "./file-values.ts";
 import type { JsonObject, View } from "./json.ts";
 import { isObject, isSafe, member, parseJson, RawJson, toJson } from "./json.ts";
 
@@ -33,7 +35,8 @@ export function checkContentType(contentType: string): string {
 // ---- out
 
 /** A value as it appears inside JSON: JSON as itself, text as a string, anything else as `{"$b64", "contentType"}`. */
-export function contentView({ contentType, bytes }: Content): View {
+export function contentView(content: Content): View {
+  const { contentType, bytes } = forReaders(content);
   const text = isJsonType(contentType) || isTextType(contentType) ? tryText(bytes) : null;
   if (text !== null && isTextType(contentType)) return text;
   if (text !== null) {
@@ -84,7 +87,7 @@ export function hasLargeInteger(shown: Shown): boolean {
 
 /** The size that listings show: the bytes of the value as it is sent. */
 export function sizeBytes(shown: Shown): number {
-  return shown.type === "register" ? shown.bytes.length : utf8(toJson(shownView(shown))).length;
+  return shown.type === "register" ? forReaders(shown).bytes.length : utf8(toJson(shownView(shown))).length;
 }
 
 /** Writes a value so that `contentFrom` gives back exactly the same bytes. Text stays readable. */
@@ -149,7 +152,7 @@ export function contentFrom(value: unknown, contentType?: string): Content {
   }
   if (contentType === undefined) return { contentType: JSON_TYPE, bytes: utf8(JSON.stringify(value)) };
   checkTypeMember(contentType);
-  if (isJsonType(contentType)) return { contentType, bytes: utf8(JSON.stringify(value)) };
+  if (isJsonType(contentType) || contentType === FILE_TYPE) return { contentType, bytes: utf8(JSON.stringify(value)) };
   if (typeof value === "string" && isTextType(contentType))
     return { contentType, bytes: utf8(wellFormed(value, "bad-value")) };
   throw new InputError("bad-value", `give a value of type ${contentType} as {"$b64": "…", "contentType": "…"}`);

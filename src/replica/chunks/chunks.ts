@@ -1,3 +1,4 @@
+import { FILES_MARKS } from "../../core/kernel/device-mark-keys.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { BufferedResponse, Env, Timer } from "../../runtime/env/env.ts";
 import { BLOB_NAME, type BlobStore } from "../../storage/blobs/blob-store.ts";
@@ -102,7 +103,7 @@ export class Chunks {
   /** From now on this node fetches and sweeps chunks. */
   begin(): void {
     if (this.#unfollow || this.#isStopped) return;
-    this.#unfollow = this.#parts.replica.subscribe((event) => this.#hear(event));
+    this.#unfollow = this.#parts.replica.subscribe((event) => this.#hear(event), true);
     // A start must not cost a look at all ordinary records.
     this.#resync.wantAll("of-objects");
     this.#lookLater();
@@ -164,7 +165,9 @@ export class Chunks {
 
   #hear(event: ReplicaEvent): void {
     if (event.kind === "committed") {
-      if (mayHaveBodies(event.row) && bodiesIn(event.row).length > 0) this.#resync.want(event.key);
+      // Records with files may have come before this node began, and before the mark of their bucket.
+      if (event.key.key.startsWith(FILES_MARKS)) this.#resync.wantAll("of-objects");
+      else if (mayHaveBodies(event.row) && bodiesIn(event.row).length > 0) this.#resync.want(event.key);
     } else if (event.kind === "link") this.#resync.hurry();
   }
 

@@ -1,3 +1,4 @@
+import { FILES_MARKS } from "../../core/kernel/device-mark-keys.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -15,7 +16,8 @@ export interface SurveyParts {
   readonly isStopped: () => boolean;
 }
 
-/** `all`: every bucket, so that no list of buckets can be wrong. Whoever deletes chunks needs this. `of-objects`: those that S3 shows. */
+/** `all`: every bucket, so that no list of buckets can be wrong. Whoever deletes chunks needs this. `of-objects`: those that S3 shows, and
+ *  those that have had files. */
 export type Buckets = "all" | "of-objects";
 
 /** The stored records that name chunks. Rejects with Unavailable unless it has seen all records of these buckets. */
@@ -45,10 +47,12 @@ export async function* scanReferences(
 async function isOfObjects(parts: SurveyParts, bucket: string): Promise<boolean> {
   const { storedRecords } = parts.replica;
   await pause(parts);
-  const [[first], own] = await Promise.all([
+  const [[first], own, [mark]] = await Promise.all([
     storedRecords.page(bucket, undefined, 1),
     storedRecords.read({ bucket, key: BUCKET_KEY }),
+    storedRecords.page(bucket, FILES_MARKS, 1),
   ]);
+  if (mark?.key.startsWith(FILES_MARKS)) return true;
   return own.cells.size > 0 || (first !== undefined && mayHaveBodies(first.row));
 }
 

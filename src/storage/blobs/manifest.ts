@@ -9,6 +9,8 @@ import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
 
 /** A value of this type is JSON with a field `body`. Nodes keep the chunks that such values name, in whatever bucket. */
 export const MANIFEST_TYPE = "application/vnd.starling.manifest";
+/** The same for a file of a record (db/values/file-values.ts). Readers get no manifest of this type, only a reference to it. */
+export const FILE_TYPE = "application/vnd.starling.file";
 /** Keys that begin with the greatest character sort after all objects. They belong to the object store itself. */
 export const OWN_KEYS: string = MAX_CHARACTER;
 /** The record that makes a bucket one of objects. */
@@ -93,9 +95,13 @@ export async function chunksOf(body: Body, get: GetChunk): Promise<string[]> {
 
 /** Null for other values. Buckets are ordinary ones, so a client of the HTTP API may have written anything. */
 export function manifestIn<T>({ content }: Pick<Cell, "content">, schema: z.ZodType<T>): T | null {
-  if (content.kind !== "register" || content.contentType !== MANIFEST_TYPE) return null;
+  return content.kind === "register" && content.contentType === MANIFEST_TYPE ? jsonIn(content.bytes, schema) : null;
+}
+
+/** Null unless the bytes are JSON that fits the schema. */
+export function jsonIn<T>(bytes: Uint8Array, schema: z.ZodType<T>): T | null {
   try {
-    return schema.safeParse(JSON.parse(fromUtf8(content.bytes))).data ?? null;
+    return schema.safeParse(JSON.parse(fromUtf8(bytes))).data ?? null;
   } catch (error) {
     if (error instanceof SyntaxError || error instanceof InputError) return null;
     throw error;
@@ -116,8 +122,8 @@ export function remembering<T>(parse: (value: Value) => T | null): (value: Value
   };
 }
 
-function chunkedBodyIn(value: Value): Body | null {
-  const body = manifestIn(value, withBody)?.body;
+function chunkedBodyIn({ content }: Value): Body | null {
+  const body = content.kind === "register" ? jsonIn(content.bytes, withBody)?.body : undefined;
   return body?.pieces === undefined ? null : body;
 }
 const knownBodyIn = remembering(chunkedBodyIn);
@@ -129,17 +135,19 @@ export function bodiesIn(row: { readonly cells: { values(): Iterable<Value> } })
 }
 
 function isManifest({ content }: Value): boolean {
-  return content.kind === "register" && content.contentType === MANIFEST_TYPE;
+  return content.kind === "register" && (content.contentType === MANIFEST_TYPE || content.contentType === FILE_TYPE);
 }
 
-/** A record that begins with so many other values is no object. A write to a large set must not cost a look at all its elements. */
-const FIRST_CELLS = 8;
+/** A record that begins with so many elements of its own is a set. A write to it must not cost a look at all of them. In a map, any
+ *  field may be a file. */
+const FIRST_ELEMENTS = 8;
 
 export function mayHaveBodies(row: Row): boolean {
   let looked = 0;
   for (const cell of row.cells.values()) {
     if (isManifest(cell)) return true;
-    if (++looked === FIRST_CELLS) break;
+    if (cell.path.length > 0) looked = Number.NEGATIVE_INFINITY;
+    else if (cell.content.kind === "element" && ++looked === FIRST_ELEMENTS) break;
   }
   return false;
 }

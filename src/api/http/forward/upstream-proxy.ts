@@ -58,6 +58,7 @@ const FORWARDED_READS: ReadonlySet<string> = new Set([
   "get /v1/receipts/{id}",
   "get /v1/operations/{id}",
   "get /v1/locks/{id}",
+  "get /v1/uploads/{bucket}/{key}",
   "get /v1/buckets/{bucket}/key",
   "get /cluster/reach",
   "get /v1/services",

@@ -5,6 +5,7 @@ import { toJson, type View } from "../../../db/values/json.ts";
 import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
 import { Access } from "../../../security/auth/access.ts";
 import { Credentials } from "../../listener/credentials.ts";
+import { watchRequestRate } from "../../listener/request-rate.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { baseHeaders, type HeaderMap } from "../../listener/responses.ts";
 import { LoadSampler } from "../../metrics/load-sampler.ts";
@@ -33,11 +34,14 @@ export function makeApi(deps: HttpDeps): Api {
   const { config, env } = deps;
   const requests = new RequestStats();
   const access = new Access(config, deps);
-  const db = openDatabase({
-    ...deps,
-    streamRoom: access.room,
-    noteNotMet: (kind, level) => requests.noteNotMet(kind, level),
-  });
+  const db = openDatabase(
+    {
+      ...deps,
+      streamRoom: access.room,
+      noteNotMet: (kind, level) => requests.noteNotMet(kind, level),
+    },
+    { aead: env.aead, timers: env.timers, isBusy: watchRequestRate(requests, env.clock) },
+  );
   return {
     ...db.router.everywhere,
     ...deps,

@@ -24,6 +24,18 @@ const assign = z.strictObject({
   $b64: base64.optional(),
   contentType: z.string().optional(),
 });
+const attach = z
+  .strictObject({
+    op: z.literal("attach"),
+    upload: z.string(),
+    size: z.int().min(0),
+    type: z.string(),
+    name: z.string().optional(),
+  })
+  .openapi({
+    description:
+      "assigns the file that was sent to /v1/uploads for this key. 409 `upload-incomplete` where parts of it are missing",
+  });
 const count = z.strictObject({ op: z.enum(["increment", "decrement"]), by: integer.optional() });
 const AMOUNT = { error: "must be a whole number, 0 or more; one beyond 2^53 is sent as text" };
 const amount = z
@@ -52,7 +64,7 @@ const elements = z.strictObject({
 const removeField = z.strictObject({ op: z.literal("removeField"), field: z.string() });
 
 /** All operations but `update`, which contains others. */
-const FLAT = [assign, count, takeBounded, bound, plain, elements, removeField] as const;
+const FLAT = [assign, attach, count, takeBounded, bound, plain, elements, removeField] as const;
 
 const update = z.strictObject({
   op: z.literal("update"),

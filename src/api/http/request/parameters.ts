@@ -39,7 +39,17 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
       "Lists each edit separately. Otherwise, edits that were made one soon after the other are listed together.",
   }),
   evenAlive: flag.openapi({ description: "Also removes a member that is alive, as gossip sees it." }),
-  field: z.string().openapi({ description: "The field of the document that has the text." }),
+  field: z
+    .string()
+    .openapi({
+      description:
+        "The field of the document that has the text. For a file: its field in the record, repeated for each depth.",
+    }),
+  file: z.string().openapi({ description: "The id of a file, as in `$file`." }),
+  part: z.int().min(0).openapi({ description: "The number of the part, from 0." }),
+  upload: z
+    .string()
+    .openapi({ description: "A name that you choose for the upload: 16 to 64 letters, digits and `-`." }),
   firstLine: z.int().min(1).openapi({
     description:
       "For a file that is sent in parts: the number of the first line of this part. With an Idempotency-Key, each line number counts once.",
@@ -139,6 +149,8 @@ export const REQUEST_HEADERS: Readonly<Record<string, z.ZodType>> = {
   "If-None-Match": z
     .string()
     .openapi({ description: "If the record still has this tag, a read gets 304 and a write gets 412." }),
+  "If-Range": z.string().openapi({ description: "If the file no longer has this tag, the answer is the whole file." }),
+  Range: z.string().openapi({ description: "One range of the file, such as `bytes=0-1023`." }),
   "Last-Event-ID": z.string().openapi({ description: "The stream continues after this event." }),
   Prefer: z.string().openapi({
     description:

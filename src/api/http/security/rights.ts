@@ -1,5 +1,6 @@
 import type { Verb } from "../../../security/auth/principal.ts";
 import { type HttpRequest, parseQuery, percentDecode } from "../../listener/request.ts";
+import { FILES, withoutFields } from "../files/target.ts";
 import type { Right, Route } from "../handler/route.ts";
 import { cutDocumentPath, DOCUMENTS, targetOf } from "../request/target.ts";
 
@@ -26,6 +27,7 @@ export function demand(call: HttpRequest, route: Pick<Route, "path" | "query">, 
 
 function keyNamedBy(call: HttpRequest, { path }: Pick<Route, "path">): string | null {
   const family = path.slice(0, path.indexOf("/{bucket}"));
+  if (family === FILES) return targetOf(withoutFields(call), family).key;
   return targetOf(family === DOCUMENTS ? { ...call, path: cutDocumentPath(call).path } : call, family).key;
 }
 

@@ -14,6 +14,9 @@ export const CHUNKS_TAG = "chunks";
 export class NodeChunks {
   readonly #everywhere: Chunks;
   readonly #shards: Pick<Shards, "all" | "find">;
+  isAnnounced = false;
+  /** Called once, when this node first works with files, so that gossip can tell the other members. */
+  onAnnounce: () => void = () => {};
 
   constructor(everywhere: Chunks, shards: Pick<Shards, "all" | "find" | "onOpen">) {
     this.#everywhere = everywhere;
@@ -34,6 +37,14 @@ export class NodeChunks {
     if (!config.settings["s3.bind"] && unused.every(Boolean)) return [];
     this.#everywhere.begin();
     return [[CHUNKS_TAG, "1"]];
+  }
+
+  /** Any node takes files, so the cluster learns only from the first upload that it has chunks. */
+  announce(): void {
+    if (this.isAnnounced) return;
+    this.isAnnounced = true;
+    this.#everywhere.begin();
+    this.onAnnounce();
   }
 
   get all(): Chunks[] {

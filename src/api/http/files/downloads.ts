@@ -1,0 +1,94 @@
+import { InputError } from "../../../core/kernel/assert.ts";
+import { ProblemError } from "../../../core/kernel/problem-error.ts";
+import type { FileManifest } from "../../../db/values/file-values.ts";
+import { BYTES_TYPE } from "../../../db/values/values.ts";
+import type { HttpRequest } from "../../listener/request.ts";
+import { type Api, addSessionState, baseHeaders, type HeaderMap, toResponse } from "../handler/api.ts";
+import { sendAbsence } from "../records/kv-read.ts";
+import { contextOf } from "../request/context.ts";
+import { fileTargetOf } from "./target.ts";
+
+export const GET_PARAMETERS: readonly string[] = ["key64", "file", "field", "r", "timeoutMs"];
+
+/** What a browser may show in place. A type with `+xml`, such as SVG, can have scripts. */
+const INLINE = /^(?:image|audio|video)\/(?!svg)[\w.-]+$/i;
+const ESSENCE = /^[\w!#$&^.+-]+\/[\w!#$&^.+-]+/;
+/** A browser reads a header with a comma as a list of types, and takes the last one. */
+const ONE_TYPE = /^[\x20-\x2b\x2d-\x7e]+$/;
+
+/** `GET` and `HEAD /v1/files/{bucket}/{key}`. */
+export async function getFile(api: Api, call: HttpRequest): Promise<Response> {
+  const { key, path, query } = fileTargetOf(api, call, GET_PARAMETERS);
+  const id = query.get("file");
+  if (id !== undefined && path.length > 0)
+    throw new InputError("bad-parameter", "name a file by ?file or by ?field, not both");
+  const { read, file } = await api.db.files.find(contextOf(call, query), key, id === undefined ? { path } : { id });
+  if (!read.view) return toResponse(sendAbsence(api, call, read));
+  if (!file) {
+    const which = id ?? (path.length > 0 ? `in the field ${path.join(".").slice(0, 200)}` : "as its value");
+    throw new ProblemError("unknown-file", `the record ${key.bucket}/${key.key} has no file ${which} at this node`);
+  }
+  const etag = `"${file.digest}"`;
+  const headers: HeaderMap = { ...baseHeaders(api, call), ...headersOf(file), etag };
+  addSessionState(headers, read);
+  const unwanted = call.headers.get("if-none-match");
+  if (unwanted?.trim() === "*" || unwanted?.includes(etag)) return new Response(null, { status: 304, headers });
+  const range = rangeOf(call, file.size, etag);
+  const [from, to] = range ?? [0, file.size];
+  headers["content-length"] = String(to - from);
+  if (range) headers["content-range"] = `bytes ${from}-${to - 1}/${file.size}`;
+  const hasBody = call.method !== "HEAD" && to > from;
+  const body = hasBody ? await streamOf(api.db.files.read(key, file, from, to)) : null;
+  return new Response(body, { status: range ? 206 : 200, headers });
+}
+
+/** Files come from users. A browser must run no script of theirs in this node's origin. */
+function headersOf({ type, name }: FileManifest): HeaderMap {
+  const essence = ESSENCE.exec(type)?.[0] ?? BYTES_TYPE;
+  const disposition = INLINE.test(essence) ? "inline" : "attachment";
+  return {
+    "content-type": ONE_TYPE.test(type) && type.startsWith(essence) ? type : essence,
+    "content-disposition": name ? `${disposition}; ${nameParameters(name)}` : disposition,
+    "content-security-policy": "sandbox",
+    "x-content-type-options": "nosniff",
+    "accept-ranges": "bytes",
+    "cache-control": "private, no-cache",
+  };
+}
+
+/** As in RFC 6266: plain ASCII for programs such as curl, and the exact name for browsers. */
+function nameParameters(name: string): string {
+  const plain = name.replaceAll(/[^\w .()+,=@-]/g, "_");
+  if (plain === name) return `filename="${name}"`;
+  const encode = (byte: number): string =>
+    /[\w.-]/.test(String.fromCharCode(byte)) ? String.fromCharCode(byte) : `%${byte.toString(16).padStart(2, "0")}`;
+  return `filename="${plain}"; filename*=UTF-8''${Array.from(Buffer.from(name), encode).join("")}`;
+}
+
+/** The first byte and the one after the last; null for the whole file. A malformed range, or several, are ignored, as RFC 9110 allows. */
+function rangeOf({ headers }: HttpRequest, size: number, etag: string): readonly [number, number] | null {
+  const [, first, last] = /^bytes=(\d*)-(\d*)$/i.exec(headers.get("range") ?? "") ?? [];
+  const isChanged = (headers.get("if-range") ?? etag) !== etag;
+  if ((!first && !last) || (first && last && Number(last) < Number(first)) || isChanged) return null;
+  const from = first ? Number(first) : Math.max(0, size - Number(last));
+  if (from >= size)
+    throw new ProblemError("range-not-satisfiable", `the file has ${size} bytes`, {
+      headers: { "content-range": `bytes */${size}` },
+    });
+  return [from, first && last ? Math.min(size, Number(last) + 1) : size];
+}
+
+/** The first chunk is read before the answer begins, so that most failures get a proper error. A later one cuts the connection: after a
+ *  polite end, half a file would look whole. */
+async function streamOf(parts: AsyncGenerator<Uint8Array>): Promise<ReadableStream<Uint8Array>> {
+  let first: IteratorResult<Uint8Array> | null = await parts.next();
+  return new ReadableStream<Uint8Array>({
+    async pull(controller) {
+      const { done, value } = first ?? (await parts.next());
+      first = null;
+      if (done) controller.close();
+      else controller.enqueue(value);
+    },
+    cancel: async () => void (await parts.return(undefined)),
+  });
+}

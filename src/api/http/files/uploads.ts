@@ -1,0 +1,65 @@
+import { InputError } from "../../../core/kernel/assert.ts";
+import type { Upload } from "../../../db/files/staging.ts";
+import { checkUpload, FILE_BYTES_MAX, fileTooLarge, PART_BYTES } from "../../../db/values/file-values.ts";
+import { BYTES_TYPE } from "../../../db/values/values.ts";
+import { arrived, checkEncoding, readBody } from "../../listener/body.ts";
+import { checkParameters, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
+import { type Api, baseHeaders, jsonResponse, toResponse } from "../handler/api.ts";
+import { sendAck, VALUE_PARAMETERS, writeOf } from "../records/writes.ts";
+import { contextOf, writeContextOf } from "../request/context.ts";
+import { keyOf } from "../request/target.ts";
+import { fileTargetOf, UPLOADS } from "./target.ts";
+
+export const UPLOAD_PARAMETERS: readonly string[] = ["key64", "upload"];
+export const PART_PARAMETERS: readonly string[] = [...UPLOAD_PARAMETERS, "part"];
+export const PUT_PARAMETERS: readonly string[] = [...VALUE_PARAMETERS, "field", "name"];
+
+const PART_LIMIT = { bytes: PART_BYTES, slug: "body-too-large", setting: "one part of an upload" } as const;
+
+function uploadOf(api: Api, call: HttpRequest, parameters: readonly string[]): { upload: Upload; query: Query } {
+  const { key, query } = keyOf(call, UPLOADS, api.config.limits.keyBytes);
+  checkParameters(query, parameters);
+  return { upload: { ...key, upload: checkUpload(query.get("upload")) }, query };
+}
+
+/** `PUT /v1/uploads/{bucket}/{key}`. */
+export async function putPart(api: Api, call: HttpRequest): Promise<Response> {
+  const { upload, query } = uploadOf(api, call, PART_PARAMETERS);
+  if (!query.has("part")) throw new InputError("bad-parameter", "name the part: ?part=0 is the first");
+  const part = integerOf(query, "part", { min: 0, max: Number.MAX_SAFE_INTEGER, otherwise: 0 });
+  await api.db.files.putPart(contextOf(call), upload, part, await readBody(call, PART_LIMIT));
+  return new Response(null, { status: 204, headers: baseHeaders(api, call) });
+}
+
+/** `GET /v1/uploads/{bucket}/{key}`. */
+export async function getParts(api: Api, call: HttpRequest): Promise<Response> {
+  const parts = await api.db.files.parts(contextOf(call), uploadOf(api, call, UPLOAD_PARAMETERS).upload);
+  return jsonResponse(api, call, { parts }, { headers: { "cache-control": "no-store" } });
+}
+
+/** `DELETE /v1/uploads/{bucket}/{key}`. */
+export async function deleteUpload(api: Api, call: HttpRequest): Promise<Response> {
+  await api.db.files.abort(contextOf(call), uploadOf(api, call, UPLOAD_PARAMETERS).upload);
+  return new Response(null, { status: 204, headers: baseHeaders(api, call) });
+}
+
+/** `PUT /v1/files/{bucket}/{key}`. */
+export async function putFile(api: Api, call: HttpRequest): Promise<Response> {
+  const { key, path, query } = fileTargetOf(api, call, PUT_PARAMETERS);
+  checkEncoding(call);
+  if (Number(call.headers.get("content-length")) > FILE_BYTES_MAX) throw fileTooLarge();
+  const { change: _, returnsValue: __, ...options } = writeOf(call, key, query);
+  const file = { path, type: call.headers.get("content-type") ?? BYTES_TYPE, name: query.get("name") };
+  const ack = await api.db.files.put(writeContextOf(call, query), { ...options, ...file, source: bodyOf(call) });
+  return toResponse(sendAck(api, call, ack));
+}
+
+async function* bodyOf({ body, source }: HttpRequest): AsyncGenerator<Uint8Array> {
+  if (body) return yield body;
+  const reader = source?.body?.getReader();
+  while (reader) {
+    const { done, value } = await arrived(reader.read());
+    if (done) return;
+    yield value;
+  }
+}

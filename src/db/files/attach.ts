@@ -1,0 +1,205 @@
+import type { BackOp, Op, Row } from "../../../crdt/index.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { equalBytes, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
+import { isJsonType } from "../../core/kernel/content-types.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { ignoreTransient, type WriteRequest } from "../../replica/api.ts";
+import type { Pins } from "../../replica/chunks/chunk-store.ts";
+import { FILE_TYPE, MANIFEST_TYPE, piecesIn } from "../../storage/blobs/manifest.ts";
+import type { Context } from "../context.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { bodyOfPieces } from "../objects/chunker.ts";
+import {
+  checkReference,
+  type FileManifest,
+  type FileReference,
+  fileContent,
+  fileIn,
+  PART_BYTES,
+} from "../values/file-values.ts";
+import type { Content } from "../values/values.ts";
+import { mayNameFile, referenceIn } from "./references.ts";
+import { chunksOfFiles, FILES_LEVEL, type Part, Staging, tryToHold } from "./staging.ts";
+
+const DIGEST_BYTES = 16;
+/** A refusal lists so many of the parts that are missing. */
+const LISTED_PARTS = 20;
+
+/** The files of a record, those of concurrent values included. */
+export function filesIn({ cells }: Row): FileManifest[] {
+  return [...cells.values()].flatMap(({ content }) => (content.kind === "register" && fileIn(content)) || []);
+}
+
+/** Puts manifests in the place of the references in one write. A manifest comes only from an upload of the caller or from the record
+ *  itself, so nobody gets at the chunks of others by naming them. */
+export class Attaching {
+  readonly #local: LocalShard;
+  readonly #context: Context;
+  readonly #request: WriteRequest;
+  readonly #pins: () => Pins;
+  readonly #used: { readonly staging: Staging; readonly row: Row }[] = [];
+  /** True if the write names chunks that other nodes may lack. */
+  bringsChunks = false;
+  #hasFiles = false;
+
+  /** @param pins keep the chunks until the write is made */
+  constructor(local: LocalShard, context: Context, request: WriteRequest, pins: () => Pins) {
+    this.#local = local;
+    this.#context = context;
+    this.#request = request;
+    this.#pins = pins;
+  }
+
+  /** The write as the replica takes it. A refusal is left to its guard, which runs after the search for a receipt: a request that has
+   *  counted must succeed again, although its upload is gone. */
+  async resolved(): Promise<WriteRequest> {
+    const request = this.#request;
+    try {
+      const { row } = await this.#local.replica.read(request);
+      const ops: (Op | BackOp)[] = [];
+      for (const op of request.ops) ops.push(mayNameFile(op) ? await this.#resolve(op, row) : op);
+      // Another node that takes the same request may have sealed the same bytes with another key.
+      return this.#hasFiles ? { ...request, ops, hasOwnValues: true } : request;
+    } catch (refusal) {
+      if (!(refusal instanceof InputError)) throw refusal;
+      const guard: WriteRequest["guard"] = () => {
+        throw refusal;
+      };
+      return { ...request, guard };
+    }
+  }
+
+  /** To be called when the write is made. An upload that can't be removed now expires. */
+  async endUploads(): Promise<void> {
+    for (const { staging, row } of this.#used) await staging.end(row).catch(ignoreRefusal);
+  }
+
+  async #resolve(op: Op | BackOp, row: Row): Promise<Op | BackOp> {
+    if ("back" in op) {
+      for (const content of op.back) if (content.kind === "register") await this.#mustHaveChunks(content, row);
+      return op;
+    }
+    if (!("slot" in op) || op.slot.op !== "assign") return op;
+    const file = await this.#fileFor(op.slot, row);
+    if (!file) return op;
+    this.#hasFiles = true;
+    return { ...op, slot: { ...op.slot, ...fileContent(file) } };
+  }
+
+  /** Null if the value stays as it is. */
+  async #fileFor(content: Content, row: Row): Promise<FileManifest | null> {
+    const { caller } = this.#context;
+    const { bucket } = this.#request;
+    if (content.contentType === MANIFEST_TYPE) {
+      if (caller.may("write", bucket) || isIn(row, content)) return null;
+      throw new InputError("forbidden", `only who may write all of ${bucket} may write the manifests of S3's objects`);
+    }
+    if (isJsonType(content.contentType)) {
+      // Before this level no record has a file, so `$file` is a name like any other.
+      const hasLevel = (this.#local.plane.state?.featureLevel ?? 0) >= FILES_LEVEL;
+      const reference = hasLevel ? referenceIn(content.bytes) : null;
+      return reference && this.#kept(checkReference(reference), row);
+    }
+    chunksOfFiles(this.#local);
+    if (fileIn(content)) {
+      if (!isIn(row, content) && !caller.may("read", ""))
+        throw new InputError(
+          "forbidden",
+          "this value names the chunks of a file that the record doesn't have, which needs the right to read all buckets: upload the file again",
+        );
+      await this.#mustHaveChunks(content, row);
+      return null;
+    }
+    const reference = referenceIn(content.bytes);
+    if (!reference) throw new InputError("bad-value", `a value of type ${FILE_TYPE} is a file: attach an upload`);
+    return this.#uploaded(checkReference(reference), row);
+  }
+
+  /** For a manifest from an export, a backup or the journal of conflicts. */
+  async #mustHaveChunks(content: Content, row: Row): Promise<void> {
+    const file = fileIn(content);
+    if (!file || isIn(row, content)) return;
+    this.bringsChunks = true;
+    if (await tryToHold(chunksOfFiles(this.#local), this.#pins(), file.body)) return;
+    throw new InputError(
+      "file-gone",
+      `no node that can be reached has the bytes of file ${file.$file}: restore it from a backup, or upload it again`,
+    );
+  }
+
+  /** A file that the record has. It may get another field, name or type. */
+  #kept(reference: FileReference, row: Row): FileManifest {
+    const file = filesIn(row).find(({ $file }) => $file === reference.$file);
+    if (!file)
+      throw new InputError(
+        "file-gone",
+        `this record has no file ${reference.$file} at this node: it was replaced, or belongs to another record. Read the record again, or upload the file`,
+      );
+    if (file.size !== reference.size) throw wrongSize(reference, `it has ${file.size}`);
+    for (const { name } of piecesIn(file.body)) this.#pins().add(name);
+    return { ...reference, digest: file.digest, body: file.body };
+  }
+
+  async #uploaded(reference: FileReference, row: Row): Promise<FileManifest> {
+    const local = this.#local;
+    const { bucket, key } = this.#request;
+    const staging = new Staging(local, this.#context, { bucket, key, upload: reference.$file });
+    const staged = await staging.read();
+    const namesake = filesIn(row).find(({ $file }) => $file === reference.$file);
+    const pins = this.#pins();
+    const usable = await staging.usableParts(staged, pins);
+    this.bringsChunks ||= reference.size > 0;
+    if (namesake && usable.size === 0) return this.#kept(reference, row);
+    const parts = wholeOf(reference, usable);
+    const digests = utf8(parts.map(({ digest }) => digest).join());
+    const digest = toBase64Url(local.env.sha256(digests).slice(0, DIGEST_BYTES));
+    if (namesake && namesake.digest !== digest)
+      throw new InputError(
+        "file-exists",
+        `this record has a file ${reference.$file} with other bytes: give each upload a new name`,
+      );
+    const { chunkStore } = chunksOfFiles(local);
+    const put = async (bytes: Uint8Array): Promise<string> => {
+      const name = chunkStore.nameOf(bytes);
+      await chunkStore.put(pins, name, bytes);
+      return name;
+    };
+    const pieces = parts.flatMap(({ body }) => piecesIn(body));
+    const body = await bodyOfPieces(pieces, parts[0]?.body.key, put);
+    this.#used.push({ staging, row: staged });
+    return { ...reference, digest, body };
+  }
+}
+
+function isIn({ cells }: Row, { contentType, bytes }: Content): boolean {
+  return [...cells.values()].some(
+    ({ content }) =>
+      content.kind === "register" && content.contentType === contentType && equalBytes(content.bytes, bytes),
+  );
+}
+
+/** The parts of a file in their order. Throws `upload-incomplete` only if sending the missing parts helps. */
+function wholeOf(reference: FileReference, usable: ReadonlyMap<number, Part>): Part[] {
+  const { $file, size } = reference;
+  for (const { part, body } of usable.values()) {
+    const wanted = Math.max(0, Math.min(PART_BYTES, size - part * PART_BYTES));
+    if (body.size !== wanted) throw wrongSize(reference, `then part ${part} would have ${wanted}, not ${body.size}`);
+  }
+  const numbers = Array.from({ length: Math.ceil(size / PART_BYTES) }, (_, part) => part);
+  const missing = numbers.filter((part) => !usable.has(part));
+  if (missing.length === 0) return numbers.map((part) => present(usable.get(part), "none is missing"));
+  const listed = missing.slice(0, LISTED_PARTS);
+  throw new ProblemError(
+    "upload-incomplete",
+    `this node lacks ${missing.length} of the ${numbers.length} parts of upload ${$file}, beginning with ${listed.join(", ")}: send them as the same caller for the same key, and attach again`,
+    { members: { upload: $file, missing: listed } },
+  );
+}
+
+function wrongSize({ $file, size }: FileReference, fact: string): InputError {
+  return new InputError("wrong-size", `file ${$file} is said to have ${size} bytes, but ${fact}`);
+}
+
+function ignoreRefusal(error: unknown): void {
+  if (!(error instanceof InputError)) ignoreTransient(error);
+}

@@ -1,0 +1,86 @@
+import { present } from "../../core/kernel/assert.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { Pins } from "../../replica/chunks/chunk-store.ts";
+import { notMet } from "../consistency/durability.ts";
+import { writeLevel } from "../consistency/levels.ts";
+import { wroteOf } from "../consistency/write-position.ts";
+import type { Context } from "../context.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { Attaching } from "./attach.ts";
+import { mayNameFile } from "./references.ts";
+import { chunksOfFiles } from "./staging.ts";
+
+// The way of clients' values to their replica. A write without files goes straight on. Marks for idempotency are made before, from what
+// the client has sent, so they don't depend on an upload that is gone by the time of a repetition.
+
+const namesFile = ({ ops }: WriteRequest): boolean => ops.some(mayNameFile);
+
+/** Like `replica.write`. */
+export function writeWithFiles(local: LocalShard, context: Context, request: WriteRequest): Promise<WriteResult> {
+  if (!namesFile(request)) return local.replica.write(request);
+  return attachAndWrite(local, context, [request], false).then(([result]) =>
+    result instanceof Error ? Promise.reject(result) : present(result, "each has a result"),
+  );
+}
+
+/** Like `replica.writeAll`. */
+export function writeAllWithFiles(
+  local: LocalShard,
+  context: Context,
+  requests: readonly WriteRequest[],
+  isAtomic = false,
+): Promise<(WriteResult | Error)[]> {
+  if (!requests.some(namesFile)) return local.replica.writeAll(requests, isAtomic);
+  return attachAndWrite(local, context, requests, isAtomic);
+}
+
+async function attachAndWrite(
+  local: LocalShard,
+  context: Context,
+  requests: readonly WriteRequest[],
+  isAtomic: boolean,
+): Promise<(WriteResult | Error)[]> {
+  let pins: Pins | undefined;
+  const pinsOf = (): Pins => {
+    pins ??= chunksOfFiles(local).chunkStore.pins();
+    return pins;
+  };
+  const all = requests.map((request) => (namesFile(request) ? new Attaching(local, context, request, pinsOf) : null));
+  let results: (WriteResult | Error)[];
+  try {
+    const resolved: WriteRequest[] = [];
+    for (const [at, request] of requests.entries()) resolved.push((await all[at]?.resolved()) ?? request);
+    results = await local.replica.writeAll(resolved, isAtomic);
+  } finally {
+    pins?.release();
+  }
+  const finish = async (result: WriteResult | Error, at: number): Promise<WriteResult | Error> => {
+    const attaching = all[at];
+    if (!attaching || result instanceof Error) return result;
+    await attaching.endUploads();
+    if (!attaching.bringsChunks) return result;
+    return (await untilSpread(local, context, present(requests[at], "it has a result"), result)) ?? result;
+  };
+  const finished = await Promise.all(results.map(finish));
+  const unmet = isAtomic && finished.find((result, at) => result !== results[at]);
+  if (unmet) throw unmet;
+  return finished;
+}
+
+/** A node counts for a level only when it has the file's chunks, too. Returns the 504 if too few have them in time. */
+async function untilSpread(
+  local: LocalShard,
+  context: Context,
+  { bucket, key }: WriteRequest,
+  result: WriteResult,
+): Promise<ProblemError | null> {
+  const awaited = writeLevel(local, context, bucket);
+  const wrote = wroteOf(result);
+  if (await chunksOfFiles(local).durability.reach({ bucket, key }, wrote, awaited, true)) return null;
+  return new ProblemError(
+    "level-not-met",
+    `the write is on this node's disk, and too few owners for w=${awaited.name} had it with the bytes of its files within ${awaited.timeoutMs} ms. It was not undone, and goes on spreading; the same request with its Idempotency-Key waits again without writing again`,
+    { members: notMet(local, awaited, [wrote]).members },
+  );
+}

@@ -1,0 +1,172 @@
+import type { Shown } from "../../core/conflicts/projection.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { concatBytes, toBase64Url, toHex } from "../../core/kernel/bytes.ts";
+import { needsLevel } from "../../core/metadata/state.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { Context } from "../context.ts";
+import type { ObjectBodies } from "../objects/object-bodies.ts";
+import { whileChangingHands } from "../objects/object-router.ts";
+import type { Ack } from "../records/ack.ts";
+import type { Read } from "../records/read.ts";
+import type { Records } from "../records/records.ts";
+import type { WriteOptions } from "../records/write-terms.ts";
+import { atOneShard } from "../router/one-shard.ts";
+import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import {
+  checkReference,
+  checkUpload,
+  type FileManifest,
+  fileContent,
+  fileIn,
+  fileTooLarge,
+  PART_BYTES,
+  PARTS_MAX,
+} from "../values/file-values.ts";
+import { deeper } from "../values/ops.ts";
+import { filesIn } from "./attach.ts";
+import { FILES_LEVEL, type Upload } from "./staging.ts";
+import { ADD_PART, ADMIT_PART, END_UPLOAD, LIST_PARTS } from "./upload-ops.ts";
+
+const ID_BYTES = 16;
+const DIGEST_BYTES = 16;
+const REPEATABLE = { mayRepeat: true };
+
+/** A file of a record: the one with this id, also among concurrent values, or the one that shows at this path. */
+export type FileChoice = { readonly id: string } | { readonly path: readonly string[] };
+
+/** A whole file, and where it is to stand in its record. */
+export interface FileWrite extends WriteOptions {
+  readonly path: readonly string[];
+  readonly type: string;
+  readonly name: string | undefined;
+  readonly source: AsyncIterable<Uint8Array>;
+}
+
+/** Uploads and downloads of the files of records. Bytes pass through this node a part at a time, and only holders store them. Callers
+ *  have checked the bucket's name and the key. */
+export class Files {
+  readonly #router: Router;
+  readonly #records: Records;
+  readonly #bodies: ObjectBodies;
+
+  constructor(router: Router, records: Records, bodies: ObjectBodies) {
+    this.#router = router;
+    this.#records = records;
+    this.#bodies = bodies;
+    router.serve(ADMIT_PART);
+    router.serve(ADD_PART);
+    router.serve(LIST_PARTS);
+    router.serve(END_UPLOAD);
+  }
+
+  /** Resolves when the part is on a holder's disk. */
+  async putPart(context: Context, upload: Upload, part: number, bytes: Uint8Array): Promise<void> {
+    if (part >= PARTS_MAX) throw fileTooLarge();
+    if (bytes.length === 0) throw new InputError("bad-part", "a part has at least one byte: an empty file has no part");
+    const key = await this.#ask(ADMIT_PART, context, { ...upload, part, size: bytes.length });
+    const { env } = this.#router.everywhere;
+    const digest = toBase64Url(env.sha256(bytes).slice(0, DIGEST_BYTES));
+    await this.#bodies.withLease(upload, async (lease) => {
+      const body = await lease.write(inSlices(bytes), { key: key ?? undefined, mayInline: false });
+      await this.#ask(ADD_PART, context, { ...upload, added: { part, digest, body } }, () => lease.gather());
+    });
+  }
+
+  /** The numbers of the parts that need not be sent again. */
+  parts(context: Context, upload: Upload): Promise<number[]> {
+    return this.#ask(LIST_PARTS, context, upload);
+  }
+
+  /** Frees what an upload takes of the quota and of its caller's limit. An unknown upload is no error. */
+  async abort(context: Context, upload: Upload): Promise<void> {
+    await this.#ask(END_UPLOAD, context, upload);
+  }
+
+  /** Uploads a file and attaches it. If that fails, no upload stays. */
+  async put(context: Context, { path, type, name, source, ...options }: FileWrite): Promise<Ack> {
+    const upload = { bucket: options.bucket, key: options.key, upload: this.#newId(context) };
+    const described = checkReference({ $file: upload.upload, size: 0, type, name });
+    path.reduce<readonly string[]>((above, field) => deeper(above, field), []);
+    this.#mustTake(context, upload);
+    let [size, part] = [0, 0];
+    try {
+      for await (const bytes of inParts(source)) {
+        await this.putPart(context, upload, part++, bytes);
+        size += bytes.length;
+      }
+      const change = [{ path, slot: { op: "assign", ...fileContent({ ...described, size }) } }] as const;
+      return await this.#records.write(context, { ...options, change });
+    } finally {
+      // A repeated request leaves its upload behind, too. One that can't be removed now expires.
+      if (part > 0) await this.abort(context, upload).catch(() => {});
+    }
+  }
+
+  /** The file is null if the record has no such file, or is absent. */
+  async find(context: Context, key: RowKey, choice: FileChoice): Promise<{ read: Read; file: FileManifest | null }> {
+    if ("id" in choice) checkUpload(choice.id);
+    const read = await this.#records.get(context, key);
+    if ("id" in choice) return { read, file: filesIn(read.found.row).find(({ $file }) => $file === choice.id) ?? null };
+    const shown = choice.path.reduce<Shown | undefined>(
+      (above, field) => (above?.type === "map" ? above.fields.get(field) : undefined),
+      read.view?.shown,
+    );
+    return { read, file: shown?.type === "register" ? fileIn(shown) : null };
+  }
+
+  /** The bytes of a file that `find` has returned, from `from` up to `to`, which is left out. Rejects with 503 if a chunk can't be had. */
+  read(record: RowKey, { body }: FileManifest, from: number, to: number): AsyncGenerator<Uint8Array> {
+    return this.#bodies.read({ record, body }, from, to);
+  }
+
+  /** A request with an Idempotency-Key must name the same file each time. */
+  #newId({ caller, idempotencyKey }: Context): string {
+    const { env } = this.#router.everywhere;
+    if (idempotencyKey === undefined) return toHex(env.secretBytes(ID_BYTES));
+    return toHex(env.sha256(Buffer.from(JSON.stringify([caller.name, idempotencyKey]))).slice(0, ID_BYTES));
+  }
+
+  #mustTake({ caller }: Context, { bucket, key, upload }: Upload): void {
+    // The holder checks this, too. A caller without the right must not learn where the bucket lives.
+    caller.mustRecord("write", bucket, key);
+    checkUpload(upload);
+    needsLevel(this.#router.everywhere.plane.state, FILES_LEVEL, "files");
+  }
+
+  async #ask<I extends Upload, O>(
+    op: ShardOp<I, O>,
+    context: Context,
+    input: I,
+    before?: () => Promise<void>,
+  ): Promise<O> {
+    const router = this.#router;
+    this.#mustTake(context, input);
+    return whileChangingHands(router, async () => {
+      await before?.();
+      return atOneShard(router, () => router.shardOf(input), op, context, input, REPEATABLE);
+    });
+  }
+}
+
+/** The chunker lets other requests run between slices. */
+const SLICE_BYTES = 256 * 2 ** 10;
+
+async function* inSlices(bytes: Uint8Array): AsyncGenerator<Uint8Array> {
+  for (let at = 0; at < bytes.length; at += SLICE_BYTES) yield bytes.subarray(at, at + SLICE_BYTES);
+}
+
+/** Only the last part may be short, and it comes after the source has ended without an error. */
+async function* inParts(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  let [pieces, size]: [Uint8Array[], number] = [[], 0];
+  for await (let bytes of source) {
+    while (size + bytes.length >= PART_BYTES) {
+      const room = PART_BYTES - size;
+      yield concatBytes([...pieces, bytes.subarray(0, room)]);
+      [pieces, size, bytes] = [[], 0, bytes.subarray(room)];
+    }
+    pieces.push(bytes);
+    size += bytes.length;
+  }
+  if (size > 0) yield concatBytes(pieces);
+}

@@ -1,0 +1,211 @@
+import { z } from "zod";
+import { type Cell, compareHlc, encodeElement, hashKey, type Op, type Row } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import { fromUtf8, toBase64, toBase64Url, toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { filesMarkKey, markKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
+import { isEncrypted } from "../../core/metadata/default-key.ts";
+import { needsLevel } from "../../core/metadata/state.ts";
+import type { WriteRequest } from "../../replica/api.ts";
+import type { Pins } from "../../replica/chunks/chunk-store.ts";
+import type { Chunks } from "../../replica/chunks/chunks.ts";
+import { ChunkMissing } from "../../replica/chunks/fetch.ts";
+import { type Body, bodySchema, MANIFEST_TYPE, manifestIn } from "../../storage/blobs/manifest.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { Context } from "../context.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { chunksAt } from "../objects/local-bodies.ts";
+import { REMOVE_ALL, seenIn } from "../records/rows.ts";
+
+// An unfinished upload at its replica. One record names the chunks of its parts, so they are replicated, counted and spared by the sweeper.
+// Its key is among those of marks, which no client can name, list or follow. Each write makes a field of its own, so that two nodes which
+// take the same part make no conflict.
+
+export const FILES_LEVEL = 4;
+/** An upload ends this long after its last part. */
+export const UPLOAD_LIFE_MS = 86_400_000;
+/** Unfinished uploads of one caller, in one shard of a bucket. The largest atomic batch has a quarter as many records. */
+export const UPLOADS_MAX = 1_000;
+const SCAN_BYTES = 2 ** 20;
+const HASH_BYTES = 16;
+const KEY_BYTES = 32;
+const FIELD_BYTES = 6;
+const KEY_TYPE = "text/plain";
+
+/** The name of an upload, and the record that it is for. */
+export interface Upload extends RowKey {
+  readonly upload: string;
+}
+
+export interface Part {
+  readonly part: number;
+  /** A hash of the bytes before they were sealed. */
+  readonly digest: string;
+  readonly body: Body;
+}
+
+export const partSchema: z.ZodType<Part> = z.object({ part: z.int().min(0), digest: z.string(), body: bodySchema });
+
+/** The chunks of a replica, for work with files. From now on all members fetch and sweep chunks. */
+export function chunksOfFiles(local: LocalShard): Chunks {
+  needsLevel(local.plane.state, FILES_LEVEL, "files");
+  if (!local.placement) throw new InputError("no-chunks", "this node has no store for the chunks of files");
+  local.placement.chunks.announce();
+  return chunksAt(local);
+}
+
+/** Brings a body to this node's disk, and pins it. False if no node that can be reached has all of it. */
+export function tryToHold(chunks: Chunks, pins: Pins, body: Body): Promise<boolean> {
+  return chunks.fetcher.hold(pins, body).then(
+    () => true,
+    (error: unknown) => (error instanceof ChunkMissing ? false : Promise.reject(error)),
+  );
+}
+
+/** One upload of one caller. Whoever makes it has checked the right to write the record. */
+export class Staging {
+  readonly #local: LocalShard;
+  readonly #chunks: Chunks;
+  readonly #by: Pick<WriteRequest, "author" | "requestId">;
+  readonly #ofCaller: string;
+  readonly #place: RowKey;
+
+  constructor(local: LocalShard, { caller, requestId }: Context, { bucket, key, upload }: Upload) {
+    const hashOf = (scope: string, name: string): string =>
+      toBase64Url(hashKey(local.env.sha256, local.config.cluster.salt, scope, name).slice(0, HASH_BYTES));
+    this.#local = local;
+    this.#chunks = chunksOfFiles(local);
+    this.#by = { author: caller.name, requestId };
+    this.#ofCaller = `${UPLOAD_KEYS}${hashOf("", caller.name)}/`;
+    this.#place = { bucket, key: markKey(`${this.#ofCaller}${hashOf(upload, key)}/`, local.shard.index) };
+  }
+
+  async read(): Promise<Row> {
+    return (await this.#local.replica.read(this.#place)).row;
+  }
+
+  /** Refuses a part that has no room, before its chunks are stored. Returns the key that seals the upload, in an encrypted bucket. */
+  async admit(part: number, sizeBytes: number): Promise<string | undefined> {
+    const { plane, env } = this.#local;
+    const row = await this.read();
+    this.#mustHaveRoom(row, part, sizeBytes);
+    if (row.cells.size === 0) await this.#mustHaveFewUploads();
+    if (sealingKeyIn(row) !== undefined || !isEncrypted(plane.state, this.#place.bucket)) return sealingKeyIn(row);
+    const guard = (now: Row): void => {
+      if (sealingKeyIn(now) !== undefined) throw new HasKey();
+    };
+    await this.#write([this.#newField(KEY_TYPE, toBase64(env.secretBytes(KEY_BYTES)))], guard).catch(
+      (error: unknown) => {
+        if (!(error instanceof HasKey)) throw error;
+      },
+    );
+    return sealingKeyIn(await this.read());
+  }
+
+  /** Adds a part, in place of an earlier one with its number. */
+  async add(part: Part): Promise<void> {
+    const { chunkStore, fetcher } = this.#chunks;
+    const row = await this.read();
+    this.#mustHaveRoom(row, part.part, part.body.size);
+    // The sender has sealed the part for an upload that has ended since, or whose key another node has chosen at the same time.
+    const { key } = part.body;
+    const keyOps = key !== undefined && sealingKeyIn(row) === undefined ? [this.#newField(KEY_TYPE, key)] : [];
+    const earlier = [...row.cells.values()].filter((cell) => manifestIn(cell, partSchema)?.part === part.part);
+    const removals = earlier.map(({ path }): Op => ({ path, removeAll: true }));
+    await chunkStore.pinning(async (pins) => {
+      await fetcher.hold(pins, part.body);
+      await this.#markBucket();
+      await this.#write([...removals, ...keyOps, this.#newField(MANIFEST_TYPE, JSON.stringify(part))]);
+    });
+  }
+
+  /** The parts whose chunks this node has or can get, by their numbers in order. The pins keep them. */
+  async usableParts(row: Row, pins: Pins): Promise<Map<number, Part>> {
+    const key = sealingKeyIn(row);
+    const newestFirst = [...row.cells.values()].sort((a, b) => compareHlc(b.stamp.hlc, a.stamp.hlc));
+    const parts = newestFirst.flatMap((cell) => manifestIn(cell, partSchema) ?? []).sort((a, b) => a.part - b.part);
+    const usable = new Map<number, Part>();
+    for (const [at, part] of parts.entries()) {
+      const isNewest = parts[at - 1]?.part !== part.part;
+      if (isNewest && part.body.key === key && (await tryToHold(this.#chunks, pins, part.body)))
+        usable.set(part.part, part);
+    }
+    return usable;
+  }
+
+  /** Removes what `row` has of the upload. */
+  async end(row: Row): Promise<void> {
+    if (row.cells.size === 0) return;
+    await this.#local.replica.write({ ...this.#place, ...this.#by, ops: REMOVE_ALL, seen: seenIn(row) });
+  }
+
+  /** Uploads stay below the quota, although other writes may cross it once: a full bucket would refuse to attach them. */
+  #mustHaveRoom(row: Row, part: number, sizeBytes: number): void {
+    const { bucket } = this.#place;
+    const { rules } = this.#local.replica.owners;
+    const { isDropping = false, quotaBytes = null } = rules.byBucket?.get(bucket) ?? {};
+    if (isDropping)
+      throw new InputError(
+        "bucket-dropping",
+        `bucket ${bucket} is being dropped, and takes no uploads until that ends`,
+      );
+    if (quotaBytes === null) return;
+    const replaced = [...row.cells.values()]
+      .map((cell) => manifestIn(cell, partSchema))
+      .find((one) => one?.part === part);
+    const usedBytes = rules.usedBytes(bucket);
+    if (usedBytes - (replaced?.body.size ?? 0) + sizeBytes < quotaBytes) return;
+    throw new InputError(
+      "quota-exceeded",
+      `bucket ${bucket} has ${usedBytes} bytes with its unfinished uploads, and its quota of ${quotaBytes} has no room for ${sizeBytes} more: delete records, or raise the quota`,
+    );
+  }
+
+  async #mustHaveFewUploads(): Promise<void> {
+    const range = { bucket: this.#place.bucket, prefix: this.#ofCaller, limit: UPLOADS_MAX, maxBytes: SCAN_BYTES };
+    let uploads = 0;
+    for (let after: string | undefined; uploads < UPLOADS_MAX; ) {
+      const { rows, next } = await this.#local.replica.scan({ ...range, ...(after !== undefined && { after }) }, true);
+      uploads += rows.length;
+      if (!next) break;
+      after = next.key;
+    }
+    if (uploads >= UPLOADS_MAX)
+      throw new InputError(
+        "too-many-uploads",
+        `a caller has at most ${UPLOADS_MAX} unfinished uploads in a bucket: attach or delete some, or wait a day until they expire`,
+      );
+  }
+
+  /** A node that starts looks for missing chunks only in the buckets that have this record. */
+  async #markBucket(): Promise<void> {
+    const { replica, shard } = this.#local;
+    const place = { bucket: this.#place.bucket, key: filesMarkKey(shard.index) };
+    if ((await replica.read(place)).row.cells.size > 0) return;
+    const ops: Op[] = [{ path: [], slot: { op: "add", elements: [encodeElement(true)] } }];
+    await replica.write({ ...place, author: "starling", seen: "blind", ops, life: null });
+  }
+
+  #newField(contentType: string, text: string): Op {
+    const path = [toHex(this.#local.env.secretBytes(FIELD_BYTES))];
+    return { path, slot: { op: "assign", contentType, bytes: utf8(text) } };
+  }
+
+  async #write(ops: readonly Op[], guard?: WriteRequest["guard"]): Promise<void> {
+    const life = { ttlMs: UPLOAD_LIFE_MS };
+    await this.#local.replica.write({ ...this.#place, ...this.#by, ops, seen: "blind", life, ...(guard && { guard }) });
+  }
+}
+
+/** Another part of the upload has brought its key meanwhile. */
+class HasKey extends InputError {
+  constructor() {
+    super("has-key", "this upload has its key");
+  }
+}
+
+/** One key seals all parts of a file. If two nodes have each chosen one, the smaller counts, and the other's parts are sent again. */
+function sealingKeyIn({ cells }: Row): string | undefined {
+  const keyIn = ({ content }: Cell): string[] =>
+    content.kind === "register" && content.contentType === KEY_TYPE ? [fromUtf8(content.bytes)] : [];
+  return [...cells.values()].flatMap(keyIn).sort()[0];
+}

@@ -1,0 +1,61 @@
+import { z } from "zod";
+import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import type { Context } from "../context.ts";
+import { type LocalShard, livesHere } from "../local-shard.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import { asIs, jsonCodec } from "../router/wire.ts";
+import { chunksOfFiles, type Part, partSchema, Staging, type Upload } from "./staging.ts";
+
+// What a holder does with an upload for the node that serves its client. Each operation may be repeated at another holder.
+
+const uploadSchema = z.object({ bucket: z.string(), key: z.string(), upload: z.string() });
+const NOTHING = asIs(z.null());
+
+function stagingAt(local: LocalShard, context: Context, upload: Upload): Staging {
+  context.caller.mustRecord("write", upload.bucket, upload.key);
+  if (!livesHere(local, upload.bucket)) throw new Moved();
+  return new Staging(local, context, upload);
+}
+
+/** Returns the key that is to seal the part, if there is one. */
+export const ADMIT_PART: ShardOp<Upload & { readonly part: number; readonly size: number }, string | null> = {
+  name: "upload-admit",
+  isRead: false,
+  codec: jsonCodec(asIs(uploadSchema.extend({ part: z.int(), size: z.int() })), asIs(z.string().nullable())),
+  run: async (local, context, input) => (await stagingAt(local, context, input).admit(input.part, input.size)) ?? null,
+};
+
+export const ADD_PART: ShardOp<Upload & { readonly added: Part }, null> = {
+  name: "upload-add",
+  isRead: false,
+  codec: jsonCodec(asIs(uploadSchema.extend({ added: partSchema })), NOTHING),
+  async run(local, context, input) {
+    await stagingAt(local, context, input).add(input.added);
+    return null;
+  },
+};
+
+export const LIST_PARTS: ShardOp<Upload, number[]> = {
+  name: "upload-parts",
+  // It needs the right to write, and must ask the holder that takes the writes.
+  isRead: false,
+  codec: jsonCodec(asIs<Upload>(uploadSchema), asIs(z.array(z.int()))),
+  async run(local, context, input) {
+    const staging = stagingAt(local, context, input);
+    const row = await staging.read();
+    return chunksOfFiles(local).chunkStore.pinning(async (pins) => [...(await staging.usableParts(row, pins)).keys()]);
+  },
+};
+
+export const END_UPLOAD: ShardOp<Upload, null> = {
+  name: "upload-end",
+  isRead: false,
+  codec: jsonCodec(asIs<Upload>(uploadSchema), NOTHING),
+  async run(local, context, input) {
+    const staging = stagingAt(local, context, input);
+    await mustBeReadable(local);
+    await staging.end(await staging.read());
+    return null;
+  },
+};

@@ -1,0 +1,99 @@
+import { z } from "zod";
+import { InputError } from "../../core/kernel/assert.ts";
+import { isWellFormed, utf8 } from "../../core/kernel/bytes.ts";
+import { type Body, bodySchema, FILE_TYPE, jsonIn } from "../../storage/blobs/manifest.ts";
+
+// A file as the value of a register: the manifest that is stored, and the reference that clients read and write (docs/build/files.md).
+
+/** Each part of an upload but the last has this size. */
+export const PART_BYTES: number = 4 * 2 ** 20;
+/** More: larger files; but each part rewrites the record that stages them all. */
+export const PARTS_MAX = 1_280;
+export const FILE_BYTES_MAX: number = PARTS_MAX * PART_BYTES;
+export const FILE_ID = /^[A-Za-z0-9-]{16,64}$/;
+const TEXT_CHARS_MAX = 255;
+const MEDIA_TYPE = /^[\w!#$&^.+-]{1,127}\/[\w!#$&^.+-]{1,127}(?: *;[\x20-\x7e]*)?$/;
+
+/** What readers see of a file. */
+export interface FileReference {
+  readonly $file: string;
+  readonly size: number;
+  readonly type: string;
+  readonly name?: string | undefined;
+}
+
+export interface FileManifest extends FileReference {
+  /** A hash of the bytes, whichever key seals them. */
+  readonly digest: string;
+  readonly body: Body;
+}
+
+interface Content {
+  readonly contentType: string;
+  readonly bytes: Uint8Array;
+}
+
+const referenceSchema = z.strictObject({
+  $file: z.string().regex(FILE_ID),
+  size: z.int().min(0),
+  type: z.string(),
+  name: z.string().optional(),
+});
+const manifestSchema = referenceSchema
+  .extend({ digest: z.string().regex(/^[\w-]{1,64}$/), body: bodySchema })
+  .refine(({ size, body }) => size === body.size);
+
+/** Null for any other JSON, also if it has a member `$file`. */
+export function asReference(json: unknown): FileReference | null {
+  return referenceSchema.safeParse(json).data ?? null;
+}
+
+/** Null for any other value. */
+export function fileIn({ contentType, bytes }: Content): FileManifest | null {
+  return contentType === FILE_TYPE ? jsonIn(bytes, manifestSchema) : null;
+}
+
+export function referenceTo({ $file, size, type, name }: FileReference): FileReference {
+  return { $file, size, type, ...(name !== undefined && { name }) };
+}
+
+/** A value as readers get it: the manifest of a file becomes the JSON of its reference, which names no chunk and no key. */
+export function forReaders(content: Content): Content {
+  const file = fileIn(content);
+  return file ? { contentType: "application/json", bytes: utf8(JSON.stringify(referenceTo(file))) } : content;
+}
+
+/** A reference is the value only until the write is at its replica, which puts the manifest in its place (db/files/attach.ts). */
+export function fileContent(file: FileReference | FileManifest): Content {
+  return { contentType: FILE_TYPE, bytes: utf8(JSON.stringify(file)) };
+}
+
+/** Throws `bad-upload`. */
+export function checkUpload(upload: string | undefined): string {
+  if (upload !== undefined && FILE_ID.test(upload)) return upload;
+  throw new InputError("bad-upload", "the name of an upload, and of its file, is 16 to 64 of A-Z a-z 0-9 -");
+}
+
+/** Returns the reference as it is stored. Throws InputError. */
+export function checkReference(file: FileReference): FileReference {
+  const { $file, size, name } = file;
+  checkUpload($file);
+  if (size > FILE_BYTES_MAX) throw fileTooLarge();
+  // Browsers give an empty type to a file that they don't know.
+  const type = file.type === "" ? "application/octet-stream" : file.type;
+  if (type.length > TEXT_CHARS_MAX || !MEDIA_TYPE.test(type))
+    throw new InputError(
+      "bad-content-type",
+      `the type of a file looks like image/jpeg, and has at most ${TEXT_CHARS_MAX} characters`,
+    );
+  if (name !== undefined && (name.length > TEXT_CHARS_MAX || !isWellFormed(name)))
+    throw new InputError(
+      "bad-file-name",
+      `the name of a file is valid Unicode of at most ${TEXT_CHARS_MAX} characters`,
+    );
+  return referenceTo({ ...file, type });
+}
+
+export function fileTooLarge(): InputError {
+  return new InputError("file-too-large", `a file has at most ${FILE_BYTES_MAX} bytes, in ${PARTS_MAX} parts`);
+}
