@@ -22,6 +22,7 @@ import { explainKey } from "./conflicts/handlers.ts";
 import { conflictRoutes } from "./conflicts/routes.ts";
 import { controlRoutes } from "./control-routes.ts";
 import { documentRoutes } from "./documents/routes.ts";
+import { fileRoutes } from "./files/routes.ts";
 import { type Api, toResponse } from "./handler/api.ts";
 import { opsSchema } from "./handler/op-schemas.ts";
 import { read } from "./handler/read-forwarding.ts";
@@ -73,6 +74,7 @@ export function makeRoutes(api: Api): Route[] {
     ...recordRoutes(api),
     ...changeRoutes(api),
     ...documentRoutes(api),
+    ...fileRoutes(api),
     ...queryRoutes(api),
     ...serviceRoutes(api),
     // These come before the conflicts, or `policies` in /cluster/conflicts/policies would be taken for a conflict's id.
