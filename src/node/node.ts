@@ -189,6 +189,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
       reached = () => ({ ...reachedAt(meta), gossip: formatAddress(started.local) });
     }
     startReplication(parts, healthReports, closers);
+    app.api.access.memberships.start();
     const addresses = { client: client.local, ...(gossip && peer && { gossip: gossip.local, peer: peer.local }) };
     env.log.info("node.started", written(addresses));
     const stop = (): Promise<void> => closeAll(closers.splice(0).reverse());
@@ -352,6 +353,7 @@ function openApi(
   const app: App = makeApp(deps);
   const gateways: Gateways = new Gateways({ ...app.api, env });
   closers.push(async () => healthReports.stop());
+  closers.push(async () => app.api.access.memberships.stop());
   return { app, healthReports, gateways };
 }
 

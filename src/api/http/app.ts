@@ -88,6 +88,8 @@ export function makeApp(deps: HttpDeps): App {
       if (waiting) await waiting;
       if (spans) trace(spans, call, isOps ? OPS_LABEL : kvLabel(call.path));
       answer = preflight ?? (await handlers.onKeys(call, isOps));
+      const showing = api.setWrites.afterWrite(call, isOps ? OPS : KV, answer);
+      if (showing) await showing;
     } catch (error) {
       answer = problemAnswer(api, call, error);
     }
@@ -159,7 +161,7 @@ interface Bindings {
   route: string;
 }
 
-/** Finds the caller, unless another node has admitted it already. Returns a promise only if a JWT has to be checked first. */
+/** Finds the caller, unless another node has admitted it already. Returns a promise only if a JWT or sets have to be read first. */
 function letIn({ access, credentials }: Api, call: HttpRequest): Promise<unknown> | null {
   if (call.caller !== STRANGER) return null;
   const shown = credentials.shownBy(call);
@@ -195,7 +197,8 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
         demand(c.env.call, route, right);
       }
       const named = c.req.param("id") ?? c.req.param("bucket");
-      const handled = route.handle(c.env.call, named === undefined ? "" : percentDecode(named, "bad-path"));
+      const handle = () => route.handle(c.env.call, named === undefined ? "" : percentDecode(named, "bad-path"));
+      const handled = route.path === "/v1/batch" ? api.setWrites.aroundBatch(c.env.call, handle) : handle();
       const { caller } = c.env.call;
       const answer = caller.meter ? whileCounted(caller, handled) : handled;
       const mayEnd = (api.access.asks || caller.isPerson) && right !== "open";

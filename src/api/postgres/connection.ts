@@ -55,6 +55,7 @@ export function serveConnection(stream: Stream, { clock, timers, queries, gate, 
     queries: {
       tables: () => queries.tables(),
       async run(query) {
+        if (token !== null) await gate.check(token);
         meter(holder())?.admit({ method: "GET", body: undefined, connection: null }, clock.monotonicMs());
         return queries.run(query);
       },

@@ -14,6 +14,7 @@ import {
   SHARDS_OF_HOME_MAX,
 } from "./homes.ts";
 import { issuerSchema } from "./issuers.ts";
+import { namesSets, SETS_LEVEL } from "./key-patterns.ts";
 import { PINS_AT_ONCE } from "./moves.ts";
 import { causeSchema, isPlacing, orderSchema, PLACING_LEVEL } from "./rebalancing.ts";
 import { SCHEMAS_LEVEL, schemaText } from "./record-schemas.ts";
@@ -295,6 +296,7 @@ export function levelNeeded(command: {
   if (kind === "add-follower" || kind === "remove-follower") return FOLLOWERS_LEVEL;
   if (kind === "set-default-key") return DEFAULT_KEY_LEVEL;
   if (kind === "set-schema") return SCHEMAS_LEVEL;
+  if (command.grants?.some(namesSets)) return SETS_LEVEL;
   if (command.fewerCopies) return SHRINK_LEVEL;
   if (kind === "drop-bucket" || kind === "end-drop" || kind === "set-issuer") return 3;
   if (command.grants?.some((grant) => "keyPattern" in grant)) return 3;

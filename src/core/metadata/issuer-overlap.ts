@@ -1,4 +1,4 @@
-import { partsOfPattern } from "./key-patterns.ts";
+import { partsOfPattern, setSegmentsOf } from "./key-patterns.ts";
 import type { AccessRole } from "./schemas.ts";
 import { type ControlState, sorted } from "./state.ts";
 
@@ -28,9 +28,14 @@ export function newlyShared(before: Rights, after: Rights): string | null {
   const known = new Set(rulesOf(before).map(idOf));
   const rules = rulesOf(after);
   for (const added of rules.filter((rule) => !known.has(idOf(rule)))) {
-    const other = rules.find((rule) => rule.issuer !== added.issuer && mayMeet(rule, added));
-    if (other)
-      return `persons of ${added.issuer} with ${textOf(added)} and persons of ${other.issuer} with ${textOf(other)} could get the same records: add a segment {iss} at the same place of each rule`;
+    const others = rules.filter((rule) => rule.issuer !== added.issuer);
+    const both = (other: Rule): string =>
+      `persons of ${added.issuer} with ${textOf(added)} and persons of ${other.issuer} with ${textOf(other)}`;
+    const inSameSets = others.find((rule) => nameSameSets(rule, added));
+    if (inSameSets)
+      return `${both(inSameSets)} could pass for each other in the same sets: give each issuer its own prefixes for sets and for records`;
+    const other = others.find((rule) => mayMeet(rule, added));
+    if (other) return `${both(other)} could get the same records: add a segment {iss} at the same place of each rule`;
   }
   return null;
 }
@@ -63,6 +68,13 @@ function mayMeet(a: Rule, b: Rule): boolean {
   const agrees = (one: string | null, at: number): boolean =>
     one === null || long.segments[at] === null || one === long.segments[at];
   return a.bucket === b.bucket && fits && short.segments.every(agrees);
+}
+
+/** An element of a set doesn't say which issuer's person it means. */
+function nameSameSets(a: Rule, b: Rule): boolean {
+  const prefixesOf = ({ pattern }: Rule): string[] =>
+    setSegmentsOf(pattern).flatMap(({ claim, prefix }) => (claim === "iss" ? [] : [prefix]));
+  return a.bucket === b.bucket && prefixesOf(a).some((prefix) => prefixesOf(b).includes(prefix));
 }
 
 function idOf({ issuer, bucket, pattern }: Rule): string {

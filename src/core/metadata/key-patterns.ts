@@ -4,10 +4,13 @@ export const PATTERN_CHARS_MAX = 128;
 /** The verbs that a rule on keys may have. */
 export const KEY_VERBS: readonly string[] = ["read", "write", "resolve"];
 
+/** The feature level from which a pattern may name sets. */
+export const SETS_LEVEL = 4;
+
 /** A claim fills a whole segment. Its name may have slashes, because some issuers name claims by URLs. */
 const CLAIM = /(?<=^|\/)\{([^{}\s]+(?: in [^{}\s]+\/)?)\}(?=\/|$)/;
 
-/** The segment `{sub in members/}` stands for each name N whose set `members/N` has the claim as an element. From feature level 4 on. */
+/** The segment `{sub in members/}` stands for each name N whose set `members/N` has the claim as an element. */
 export interface SetSegment {
   readonly claim: string;
   /** What the keys of the sets begin with. It ends in a slash. */
@@ -27,6 +30,10 @@ export function setSegmentsOf(pattern: string): SetSegment[] {
 /** The pattern's texts at the even places, and between them the names of its claims. */
 export function partsOfPattern(pattern: string): string[] {
   return pattern.split(CLAIM);
+}
+
+export function namesSets({ keyPattern }: { readonly keyPattern?: string }): boolean {
+  return keyPattern !== undefined && setSegmentsOf(keyPattern).length > 0;
 }
 
 export function claimsOfPattern(pattern: string): string[] {

@@ -11,8 +11,8 @@ import { EverywhereSource } from "./everywhere-source.ts";
 import { HomeSource } from "./home-source.ts";
 import type { Pass, Sink, Source } from "./source.ts";
 
-// Feeds a protocol's in-memory view of a whole bucket, wherever the bucket lives, and through its moves. Nothing is written to this
-// node's disk for that. Callers check rights.
+// Feeds a protocol's in-memory view of a bucket or of a prefix, wherever the bucket lives, and through its moves. Nothing is written to
+// this node's disk for that. Callers check rights.
 
 /** Refusals that pass when a move or a failover has ended. Clients of other protocols don't know that they should try again. */
 const PASSING: readonly string[] = ["moved", "bucket-closed", "has-a-home", "no-holder", "not-serving", "store-closed"];
@@ -30,6 +30,7 @@ export interface MirrorListener {
 export class BucketMirror {
   readonly #router: Router;
   readonly #bucket: string;
+  readonly #prefix: string;
   readonly #listener: MirrorListener;
   /** The records that the listener has, each with the pass that told it last. */
   readonly #told = new Map<string, Pass>();
@@ -39,15 +40,20 @@ export class BucketMirror {
   #unfollow: (() => void) | undefined;
   #isStopped = false;
 
-  constructor(router: Router, bucket: string, listener: MirrorListener) {
+  constructor(router: Router, bucket: string, listener: MirrorListener, prefix = "") {
     this.#router = router;
     this.#bucket = bucket;
+    this.#prefix = prefix;
     this.#listener = listener;
   }
 
   get #home(): Readonly<Home> | null {
     const { state } = this.#router.everywhere.plane;
     return (state && homeOf(state, this.#bucket)) ?? null;
+  }
+
+  get hasHome(): boolean {
+    return this.#home !== null;
   }
 
   /** True if no file of this node may have a key or a value of the bucket. */
@@ -82,6 +88,11 @@ export class BucketMirror {
   /** Waits until the listener has what the default level of the bucket's reads asks for. Throws 503 `level-not-met`. */
   meetReadLevel(): Promise<void> {
     return this.#patiently((source) => source.meetReadLevel());
+  }
+
+  /** Waits until the listener has what a session has written to these keys. */
+  catchUp(keys: readonly string[], session: string): Promise<void> {
+    return this.#source?.catchUp(keys, session) ?? Promise.resolve();
   }
 
   /** Resolves when the listener has the changes. Those of one shard count together, and the shard of the first one is written first.
@@ -127,7 +138,7 @@ export class BucketMirror {
 
   /** Changes the source at the switch of a move, before the old home deletes its copy. */
   #follow(): void {
-    const [router, bucket, home] = [this.#router, this.#bucket, this.#home];
+    const [router, home, mirrored] = [this.#router, this.#home, { bucket: this.#bucket, prefix: this.#prefix }];
     const place = !this.isServed ? "" : home ? `${home.first}+${home.shards}` : EVERYWHERE.name;
     if (place === this.#place) return;
     this.#place = place;
@@ -141,11 +152,12 @@ export class BucketMirror {
     const sink: Sink = {
       take: (key, row, pass) => this.#take(key, row, pass),
       whole: () => this.#sweep(),
+      wholeShard: (reader) => this.#sweep(reader),
       lost: () => this.#listener.lost(),
     };
     this.#source = home
-      ? new HomeSource(router, bucket, shardsOf(home), sink)
-      : new EverywhereSource(new Rows(router.everywhere), bucket, sink);
+      ? new HomeSource(router, mirrored, shardsOf(home), sink)
+      : new EverywhereSource(new Rows(router.everywhere), mirrored, sink);
     void this.#source.whole().catch(ignoreTransient);
   }
 
@@ -155,9 +167,10 @@ export class BucketMirror {
     else this.#told.delete(key);
   }
 
-  #sweep(): void {
-    for (const [key, { isOver }] of this.#told) {
-      if (!isOver) continue;
+  /** @param only leaves the records that other readers have told */
+  #sweep(only?: object): void {
+    for (const [key, { isOver, reader }] of this.#told) {
+      if (!isOver || (only && reader !== only)) continue;
       this.#told.delete(key);
       this.#listener.take(key, null);
     }

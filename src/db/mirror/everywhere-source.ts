@@ -1,21 +1,23 @@
 import type { Semaphore } from "../../storage/mutex.ts";
 import type { PlainChange } from "../records/routed-rows.ts";
 import type { Rows, Writer } from "../records/rows.ts";
-import type { Pass, Sink, Source } from "./source.ts";
+import type { Mirrored, Pass, Sink, Source } from "./source.ts";
 
 /** The rows of a bucket without a home. The sink gets each commit at once, so no write needs a barrier. */
 export class EverywhereSource implements Source {
   readonly #rows: Rows;
   readonly #bucket: string;
+  readonly #prefix: string;
   readonly #sink: Sink;
   #pass: Pass = { isOver: true };
   #loading: Promise<void> | undefined;
   #unfollow: (() => void) | undefined;
   isWhole = false;
 
-  constructor(rows: Rows, bucket: string, sink: Sink) {
+  constructor(rows: Rows, { bucket, prefix }: Mirrored, sink: Sink) {
     this.#rows = rows;
     this.#bucket = bucket;
+    this.#prefix = prefix;
     this.#sink = sink;
   }
 
@@ -35,11 +37,11 @@ export class EverywhereSource implements Source {
     // A page of the scan may be older than a commit that came while it was read.
     let changed: Set<string> | null = new Set();
     this.#unfollow = this.#rows.follow(({ bucket, key }, row) => {
-      if (bucket !== this.#bucket) return;
+      if (bucket !== this.#bucket || !key.startsWith(this.#prefix)) return;
       changed?.add(key);
       this.#sink.take(key, row, pass);
     });
-    for await (const { key, row } of this.#rows.scan(this.#bucket, ""))
+    for await (const { key, row } of this.#rows.scan(this.#bucket, this.#prefix))
       if (!changed.has(key)) this.#sink.take(key, row, pass);
     changed = null;
     if (pass.isOver) return;
@@ -49,6 +51,10 @@ export class EverywhereSource implements Source {
 
   meetReadLevel(): Promise<void> {
     return this.#rows.meetReadLevel(this.#bucket);
+  }
+
+  catchUp(): Promise<void> {
+    return Promise.resolve();
   }
 
   async write(writer: Writer, changes: readonly PlainChange[], slots: Semaphore): Promise<void> {

@@ -8,8 +8,9 @@ import { contextOf, MEET_LEVEL, OWN, type PlainChange, WRITE } from "../records/
 import { Unavailable, type Writer } from "../records/rows.ts";
 import { type Refusal, shardsMissing } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
+import { AWAIT_SESSION } from "./row-feed-rpc.ts";
 import { ShardReader } from "./shard-reader.ts";
-import type { Sink, Source } from "./source.ts";
+import type { Mirrored, Sink, Source } from "./source.ts";
 
 /** How long callers wait for feeds that begin, at most. */
 const WAIT_MS = 4_000;
@@ -25,15 +26,15 @@ export class HomeSource implements Source {
   #settling: Promise<unknown> | undefined;
   #isStopped = false;
 
-  constructor(router: Router, bucket: string, shards: readonly Shard[], sink: Sink) {
+  constructor(router: Router, mirrored: Mirrored, shards: readonly Shard[], sink: Sink) {
     const onSettled = (): void => {
       if (this.#isStopped) return;
       if (this.isWhole) sink.whole();
       else if (this.#missing.size > 0) sink.lost();
     };
     this.#router = router;
-    this.#bucket = bucket;
-    this.#readers = shards.map((shard) => new ShardReader(shard, { router, bucket, sink, onSettled }));
+    this.#bucket = mirrored.bucket;
+    this.#readers = shards.map((shard) => new ShardReader(shard, { router, mirrored, sink, onSettled }));
   }
 
   get isWhole(): boolean {
@@ -67,6 +68,19 @@ export class HomeSource implements Source {
       this.#readers.map((reader) =>
         reader.atHolder((node) => router.one(reader.shard, MEET_LEVEL, OWN, { bucket }, { node })),
       ),
+    );
+  }
+
+  /** The write may have gone to another holder than the one that feeds this node. */
+  async catchUp(keys: readonly string[], session: string): Promise<void> {
+    const router = this.#router;
+    const numbers = new Set(keys.map((key) => router.shardOf({ bucket: this.#bucket, key }).number));
+    await Promise.all(
+      this.#readers
+        .filter(({ shard }) => numbers.has(shard.number))
+        .map((reader) =>
+          reader.atHolder((node) => router.one(reader.shard, AWAIT_SESSION, OWN, { session }, { node })),
+        ),
     );
   }
 

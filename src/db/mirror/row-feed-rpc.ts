@@ -7,19 +7,36 @@ import { count, parseBody, text } from "../../runtime/transport/frames.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { ignoreTransient } from "../records/rows.ts";
 import type { Router } from "../router/router.ts";
+import type { ShardOp } from "../router/shard-op.ts";
+import { asIs, jsonCodec } from "../router/wire.ts";
 import { LocalRowFeed, type RowBatch, type RowFeed } from "./row-feed.ts";
+import type { Mirrored } from "./source.ts";
 
 // Streaming RPC for a feed of rows: batches go from the holder to the reader, and barriers the other way. From feature level 4 on.
 
 const KIND = "row-feed";
-const askedSchema = z.object({ bucket: text });
+const askedSchema = z.object({ bucket: text, prefix: text.default("") });
 const batchHead = z.object({ passed: count.optional() });
 
+/** How long a holder waits for writes that another holder has taken. */
+const SESSION_MS = 1_500;
+
+export const AWAIT_SESSION: ShardOp<{ readonly session: string }, null> = {
+  name: "row-feed.await-session",
+  isRead: true,
+  codec: jsonCodec(asIs(z.object({ session: z.string() })), asIs(z.null())),
+  async run({ replica, tokens }, _, { session }) {
+    await replica.waitFor(tokens.openSessions(session), SESSION_MS);
+    return null;
+  },
+};
+
 export function serveRowFeeds(router: Router): void {
+  router.serve(AWAIT_SESSION);
   router.everywhere.placement?.shardRpc.serve(KIND, async (held, channel, first) => {
-    const { bucket } = parseBody(askedSchema, first.head);
+    const mirrored = parseBody(askedSchema, first.head);
     if (!held.isReady) return channel.refuse("not-ready");
-    const feed = new LocalRowFeed(router.localShard(held), bucket);
+    const feed = new LocalRowFeed(router.localShard(held), mirrored);
     try {
       channel.send({});
       await Promise.race([sendBatches(feed, channel), takeBarriers(feed, channel)]);
@@ -44,12 +61,12 @@ async function takeBarriers(feed: RowFeed, channel: Channel): Promise<never> {
 }
 
 /** Rejects with a 503 if no holder is ready. */
-export async function openRowFeed(router: Router, shard: Shard, bucket: string): Promise<RowFeed> {
-  const reached = await router.placement.shardRpc.ask(shard, { kind: KIND, head: { bucket }, mayRepeat: true });
+export async function openRowFeed(router: Router, shard: Shard, mirrored: Mirrored): Promise<RowFeed> {
+  const reached = await router.placement.shardRpc.ask(shard, { kind: KIND, head: { ...mirrored }, mayRepeat: true });
   if (reached.here) {
     const local = router.localShard(reached.here);
     await mustBeReadable(local);
-    return new LocalRowFeed(local, bucket);
+    return new LocalRowFeed(local, mirrored);
   }
   const { node, channel } = reached;
   return {

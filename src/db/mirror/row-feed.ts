@@ -2,8 +2,9 @@ import type { Row } from "../../../crdt/index.ts";
 import { type LocalShard, onRelease } from "../local-shard.ts";
 import { ignoreTransient, Rows } from "../records/rows.ts";
 import { onLeaving } from "../router/bucket-home.ts";
+import type { Mirrored } from "./source.ts";
 
-// The rows of one bucket in one shard: first all of them, then each that changes. A barrier tells the reader when it has caught up.
+// The rows under a prefix in one shard: first all of them, then each that changes. A barrier tells the reader when it has caught up.
 
 /** A feed whose reader is further behind ends, and the reader begins anew. */
 const CHANGED_MAX = 100_000;
@@ -37,13 +38,13 @@ export class LocalRowFeed implements RowFeed {
   #isEnded = false;
   #wake = (): void => {};
 
-  constructor(local: LocalShard, bucket: string) {
+  constructor(local: LocalShard, { bucket, prefix }: Mirrored) {
     const rows = new Rows(local);
     const end = (): void => this.end();
     this.node = local.replica.node;
-    this.#batches = this.#read(rows, bucket);
+    this.#batches = this.#read(rows, bucket, prefix);
     const unfollow = rows.follow((changed) => {
-      if (changed.bucket !== bucket) return;
+      if (changed.bucket !== bucket || !changed.key.startsWith(prefix)) return;
       if (this.#changed.add(changed.key).size > CHANGED_MAX) end();
       this.#wake();
     });
@@ -69,10 +70,10 @@ export class LocalRowFeed implements RowFeed {
     this.#wake();
   }
 
-  async *#read(rows: Rows, bucket: string): AsyncGenerator<RowBatch, undefined> {
+  async *#read(rows: Rows, bucket: string, prefix: string): AsyncGenerator<RowBatch, undefined> {
     let after: string | undefined;
     do {
-      const page = await rows.page(bucket, "", after);
+      const page = await rows.page(bucket, prefix, after);
       yield { rows: page.rows };
       after = page.next?.key;
     } while (after !== undefined);

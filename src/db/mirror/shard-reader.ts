@@ -5,7 +5,7 @@ import { asRefusal, type Refusal } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
 import type { RowFeed } from "./row-feed.ts";
 import { openRowFeed } from "./row-feed-rpc.ts";
-import type { Pass, Sink } from "./source.ts";
+import type { Mirrored, Pass, Sink } from "./source.ts";
 
 /** A feed is opened at most this often. */
 const REOPEN_MS = 500;
@@ -19,8 +19,8 @@ interface Reading extends Pass {
 
 export interface ShardReaderOptions {
   readonly router: Router;
-  readonly bucket: string;
-  readonly sink: Pick<Sink, "take">;
+  readonly mirrored: Mirrored;
+  readonly sink: Pick<Sink, "take" | "wholeShard">;
   /** Called when the reader has become whole, or has found no holder. */
   readonly onSettled: () => void;
 }
@@ -31,6 +31,7 @@ export class ShardReader {
   readonly #o: ShardReaderOptions;
   #reading: Reading | null = null;
   #barriers = 0;
+  #hasReadBefore = false;
   #isStopped = false;
   /** Why the last attempt has found no holder. */
   refusal: Refusal | null = null;
@@ -69,14 +70,14 @@ export class ShardReader {
   }
 
   async #run(): Promise<void> {
-    const { router, bucket, onSettled } = this.#o;
+    const { router, mirrored, onSettled } = this.#o;
     while (!this.#isStopped) {
       const pause = new Promise<void>((resume) => void router.everywhere.env.timers.after(REOPEN_MS, resume));
-      const feed = await openRowFeed(router, this.shard, bucket).catch(asRefusal);
+      const feed = await openRowFeed(router, this.shard, mirrored).catch(asRefusal);
       this.refusal = feed instanceof Error && !(feed instanceof Moved) ? feed : null;
       if (feed instanceof Error) onSettled();
       else if (this.#isStopped) feed.end();
-      else await this.#read({ feed, isOver: false, isWhole: false, waiting: new Map() });
+      else await this.#read({ feed, reader: this, isOver: false, isWhole: false, waiting: new Map() });
       await pause;
     }
   }
@@ -102,6 +103,7 @@ export class ShardReader {
     }
     if (reading.isWhole) return;
     reading.isWhole = true;
+    if (this.#hasReadBefore) this.#o.sink.wholeShard(this);
     this.#o.onSettled();
   }
 
@@ -109,6 +111,7 @@ export class ShardReader {
     const reading = this.#reading;
     if (!reading) return;
     this.#reading = null;
+    this.#hasReadBefore = true;
     reading.isOver = true;
     reading.feed.end();
     for (const resume of reading.waiting.values()) resume();

@@ -8,12 +8,22 @@ import type { Writer } from "../records/rows.ts";
 /** One reading of all rows of a replica, with the changes that follow. */
 export interface Pass {
   isOver: boolean;
+  /** The same for all passes over one shard of a home. */
+  readonly reader?: object;
+}
+
+/** The records that a mirror has. */
+export interface Mirrored {
+  readonly bucket: string;
+  readonly prefix: string;
 }
 
 export interface Sink {
   take(key: string, row: Row, pass: Pass): void;
   /** The passes that go on have told all rows. So those that only earlier passes have told are gone. */
   whole(): void;
+  /** The same for the passes of one reader, whatever the other shards do. */
+  wholeShard(reader: object): void;
   /** No holder of some shard answers. */
   lost(): void;
 }
@@ -24,6 +34,7 @@ export interface Source {
   /** Also resolves when the source is stopped. */
   whole(): Promise<void>;
   meetReadLevel(): Promise<void>;
+  catchUp(keys: readonly string[], session: string): Promise<void>;
   write(writer: Writer, changes: readonly PlainChange[], slots: Semaphore): Promise<void>;
   stop(): void;
 }

@@ -11,11 +11,13 @@ import type { ClientCertificate, Env, Timer } from "../../runtime/env/env.ts";
 import { JOBS_PER_TURN, Pace } from "../../runtime/env/pace.ts";
 import { isJwt, JwtRefused } from "../oidc/jwt.ts";
 import { fillIn } from "./key-rules.ts";
+import { Memberships, type MembershipsDeps, type OpenSetFeed } from "./memberships.ts";
 import { Meters } from "./meters.ts";
 import { Persons, type PersonsDeps } from "./persons.ts";
 import { ANONYMOUS, EVERYBODY, Principal } from "./principal.ts";
 import type { MeteredRequest } from "./rate-limiter.ts";
 import { letGo } from "./rate-limiter.ts";
+import { lookupsOf, SetLookups } from "./set-lookups.ts";
 import { StreamBudget } from "./stream-budget.ts";
 
 /** Tokens whose holders are cached, so that the agreed state needn't be searched; the least used are forgotten. */
@@ -26,6 +28,8 @@ const FAILURES_MAX = 20;
 const FAILURES_MS = 60_000;
 /** How often lasting calls check their rights while they have nothing to send. */
 const LOOK_EVERY_MS = 5_000;
+/** After a change of a set, the lasting calls of its members check at once. They are searched for at most this often. */
+const SEARCH_EVERY_MS = 100;
 /** What the checks of lasting calls may cost in one turn of the event loop, what one costs, and what the end of a call costs. All are
  *  counted in rules that could be made in that time. */
 const LOOKS_BUDGET = 3_000;
@@ -54,6 +58,7 @@ interface Admitted extends MeteredRequest, Pick<Caller, "from" | "id"> {
 }
 
 interface Deps extends PersonsDeps {
+  readonly plane: MembershipsDeps["plane"];
   readonly env: PersonsDeps["env"] & Pick<Env, "heapBytes" | "log">;
   /** SHA-256 of the token in the data directory. */
   readonly diskTokenHash?: () => Uint8Array;
@@ -89,6 +94,7 @@ export class Access {
   /** True if every client must show a token. */
   readonly asks: boolean;
   readonly room: StreamBudget;
+  readonly memberships: Memberships;
   readonly #deps: Deps;
   readonly #known = new LruMap<Credential, Holder & { readonly changes: number }>(KNOWN_MAX);
   #followed: ControlState | null = null;
@@ -100,25 +106,46 @@ export class Access {
   #unlimited: ControlState | null | undefined;
   readonly #failures = new LruMap<string, Failures>(ADDRESSES_MAX);
 
-  readonly #looks = new Set<() => void>();
+  /** The check of each lasting call, with its callers. */
+  readonly #looks = new Map<() => void, () => readonly Principal[]>();
   readonly #pace: Pace;
   readonly #sending: Pace;
   #timer: Timer | null = null;
+  #isSearchDue = false;
+  #searchedAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor(config: Pick<Config, "clients" | "client">, deps: Deps) {
+  constructor(config: Pick<Config, "clients" | "client">, deps: Deps, openSetFeed: OpenSetFeed) {
     this.asks = config.clients === "tokens";
     this.#deps = deps;
     this.#meters = new Meters(this.asks && !isLoopbackHost(config.client.bind.host));
-    this.#persons = new Persons(deps, this.#meters);
+    this.memberships = new Memberships(deps, openSetFeed);
+    this.memberships.onChange = () => this.#lookAtMembersSoon();
+    this.#persons = new Persons(deps, this.#meters, this.memberships);
     this.#pace = new Pace(deps.env, LOOKS_BUDGET);
     this.#sending = new Pace(deps.env);
     this.room = new StreamBudget(deps.env.heapBytes);
   }
 
-  /** Checks a JWT that this node doesn't know yet, as `admit`, `login` and `holderOf` can't wait for that. Returns null if there is nothing
-   *  to wait for. Never rejects: `admit` and `login` throw the refusal. */
+  /** Checks a JWT that this node doesn't know yet, and reads the sets that the caller's rules name, as `admit`, `login` and `holderOf` can't
+   *  wait for that. Returns null if there is nothing to wait for. Never rejects: `admit` and `login` throw the refusal. */
   check(shown: Credential | null): Promise<void> | null {
-    return this.#isOfPerson(shown) && !this.#persons.isReady(shown) ? this.#persons.check(shown) : null;
+    if (this.#isOfPerson(shown) && !this.#persons.isReady(shown))
+      return this.#persons.check(shown).then(() => this.#untilSetsAreKnown(shown) ?? undefined);
+    return shown === null ? null : this.#untilSetsAreKnown(shown);
+  }
+
+  #untilSetsAreKnown(shown: Credential): Promise<void> | null {
+    const principal = this.memberships.areAllKnown ? null : this.#find(shown);
+    const unknown = (principal && lookupsOf(principal)?.unknown) ?? [];
+    if (unknown.length === 0) return null;
+    return Promise.all(unknown.map((sets) => this.memberships.untilKnown(sets))).then(() => {});
+  }
+
+  /** Throws 503 if this node hasn't read the sets that the caller's rules name. */
+  #withAllRules(principal: Principal): Principal {
+    const unknown = lookupsOf(principal)?.unknown[0];
+    if (unknown) throw this.memberships.whyUnknown(unknown);
+    return principal;
   }
 
   /** True if a JWT is shown. Where clients need no token and no issuer is named, it is meant for somebody else, such as a proxy. */
@@ -164,16 +191,17 @@ export class Access {
     return EVERYBODY;
   }
 
-  /** Finds the holder of a token or certificate. Throws 401, 429. */
+  /** Finds the holder of a token or certificate. Throws 401, 429, 503. */
   login(call: Caller, shown: Credential | null): Principal {
     const { from, id } = call;
     if (shown === null)
       throw this.#refusal(call, "this node asks who you are: send a token as `Authorization: Bearer …`");
-    if (this.#isOfPerson(shown)) return this.#persons.holderOf(shown) ?? this.#refuseJwt(call, shown);
+    if (this.#isOfPerson(shown))
+      return this.#withAllRules(this.#persons.holderOf(shown) ?? this.#refuseJwt(call, shown));
     const isToken = typeof shown === "string";
     if (isToken && !this.#known.has(shown)) this.#mayTry(from);
-    const principal = this.holderOf(shown);
-    if (principal) return principal;
+    const principal = this.#find(shown);
+    if (principal) return this.#withAllRules(principal);
     if (this.#deps.plane.state === null)
       throw new Unavailable("catching-up", "this node hasn't heard yet who may ask it: try again, or another one");
     if (!isToken) throw this.#refusal(call, whyNobody(shown));
@@ -195,16 +223,21 @@ export class Access {
     return unauthorized(why, isWrong);
   }
 
-  /** The holder of a token or certificate. Null if this cluster doesn't know it, or no longer does.
+  /** The holder of a token or certificate. Null if this cluster doesn't know it, or no longer does, and while its rules aren't known.
    *  @param before what a lasting call got for it the last time */
   holderOf(shown: Credential, before?: Principal): Principal | null {
+    const principal = this.#find(shown, before);
+    return principal && lookupsOf(principal)?.unknown.length ? null : principal;
+  }
+
+  #find(shown: Credential, before?: Principal): Principal | null {
     const { plane, env } = this.#deps;
     if (typeof shown === "string" && isJwt(shown)) return this.#persons.holderOf(shown, before);
     const { state } = plane;
     if (state !== this.#followed) this.#changes += 1;
     this.#followed = state;
     let holder = this.#known.get(shown);
-    if (holder?.changes !== this.#changes) {
+    if (holder?.changes !== this.#changes || lookupsOf(holder.principal)?.isCurrent === false) {
       const found = typeof shown === "string" ? this.#look(shown, state) : this.#lookFor(shown, state);
       const next = found && { ...found, changes: this.#changes };
       if (next) this.#known.set(typeof shown === "string" ? ownText(shown) : shown, next, 1);
@@ -248,8 +281,9 @@ export class Access {
   #holder(known: ApiToken, state: ControlState): Holder {
     const grants = known.roles.flatMap((role) => state.roles.get(role)?.grants ?? []);
     const meter = this.#meters.of(state, known);
-    const own = this.asks ? fillIn(grants, { sub: known.label }) : null;
-    const principal = new Principal(known.label || known.token, own?.grants ?? null, meter, false, own?.shortfalls);
+    const lookups = new SetLookups(this.memberships);
+    const own = this.asks ? fillIn(grants, { sub: known.label }, lookups.setsWith) : null;
+    const principal = lookups.principal(known.label || known.token, own?.grants ?? null, meter, false, own?.shortfalls);
     return { expiresAtMs: known.expiresAtMs, principal };
   }
 
@@ -261,15 +295,16 @@ export class Access {
   }
 
   /** Calls `look` every few seconds until the returned function is called. Lasting calls use it to check again a right that they
-   *  checked when they began. */
-  watch(look: () => RecheckResult): () => void {
+   *  checked when they began.
+   *  @param callers `look` is also called as soon as one of them has joined or left a set */
+  watch(look: () => RecheckResult, callers: () => readonly Principal[]): () => void {
     const task = (): void => {
       if (!this.#looks.has(task)) return;
       const before = this.#persons.rulesMade;
       const { compared, hasEnded } = look();
       this.#pace.spend((hasEnded ? END_COST : LOOK_COST) + Math.max(compared, this.#persons.rulesMade - before));
     };
-    this.#looks.add(task);
+    this.#looks.set(task, callers);
     this.#timer ??= this.#lookAgain();
     return () => {
       this.#looks.delete(task);
@@ -288,8 +323,23 @@ export class Access {
   #lookAgain(): Timer {
     return this.#deps.env.timers.after(LOOK_EVERY_MS, () => {
       this.#timer = this.#lookAgain();
-      for (const task of [...this.#looks]) this.#pace.addOrRun(task);
+      for (const task of [...this.#looks.keys()]) this.#pace.addOrRun(task);
     });
+  }
+
+  #lookAtMembersSoon(): void {
+    if (this.#isSearchDue || this.#looks.size === 0) return;
+    this.#isSearchDue = true;
+    const { clock, timers } = this.#deps.env;
+    const search = (): void => {
+      this.#isSearchDue = false;
+      this.#searchedAtMs = clock.monotonicMs();
+      for (const [task, callers] of [...this.#looks])
+        if (callers().some((caller) => lookupsOf(caller)?.isCurrent === false)) this.#pace.addOrRun(task);
+    };
+    const leftMs = Math.ceil(this.#searchedAtMs + SEARCH_EVERY_MS - clock.monotonicMs());
+    if (leftMs > 0) timers.after(leftMs, search);
+    else timers.soon(search);
   }
 
   #mayTry(from: string): void {

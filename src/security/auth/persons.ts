@@ -9,8 +9,10 @@ import type { JwksCache } from "../oidc/jwks.ts";
 import { endOf, issuerOf, JwtRefused, readJwt } from "../oidc/jwt.ts";
 import { nameOf, rolesOf, whyNoRole } from "../oidc/person.ts";
 import { fillIn } from "./key-rules.ts";
+import type { Memberships } from "./memberships.ts";
 import type { Meters } from "./meters.ts";
-import { Principal } from "./principal.ts";
+import type { Principal } from "./principal.ts";
+import { lookupsOf, SetLookups } from "./set-lookups.ts";
 
 /** The JWTs whose signatures needn't be checked again: some 20,000 usual tokens. The least used are forgotten. */
 const SIGNED_BYTES_MAX = 16 * 2 ** 20;
@@ -53,12 +55,13 @@ interface Person extends Signed {
 }
 
 /** The holders of JWTs. A token's signature is checked once; after that its holder is found without a wait. A person's rules are made
- *  again only after a change of that person's issuer or roles. */
+ *  again only after a change of that person's issuer, roles or memberships. */
 export class Persons {
   /** The rules made since the start. */
   rulesMade = 0;
   readonly #deps: PersonsDeps;
   readonly #meters: Meters;
+  readonly #memberships: Memberships;
   readonly #signed = new LruMap<string, Signed>(SIGNED_BYTES_MAX);
   readonly #known = new LruMap<string, Person>(KNOWN_BYTES_MAX);
   readonly #ofPrincipal = new WeakMap<Principal, Person>();
@@ -70,9 +73,10 @@ export class Persons {
   /** Counts the states whose issuers, roles or limits may differ from those before. */
   #changes = 0;
 
-  constructor(deps: PersonsDeps, meters: Meters) {
+  constructor(deps: PersonsDeps, meters: Meters, memberships: Memberships) {
     this.#deps = deps;
     this.#meters = meters;
+    this.#memberships = memberships;
     this.#pace = new Pace(deps.env, RULES_IN_TURN);
   }
 
@@ -151,6 +155,7 @@ export class Persons {
 
   #isUpToDate(person: Person): boolean {
     const state = this.#follow();
+    if (lookupsOf(person.principal)?.isCurrent === false) return false;
     if (person.changes === this.#changes) return true;
     if (!state) return false;
     const { issuer, roles, principal } = person;
@@ -183,11 +188,12 @@ export class Persons {
     const name = nameOf(trust, claims.sub, env.sha256);
     const roles = rolesOf(trust, claims);
     const patterns = roles.flatMap((role) => state.roles.get(role)?.grants ?? []);
-    const { grants, shortfalls } = fillIn(patterns, { ...claims, iss: issuer });
+    const lookups = new SetLookups(this.#memberships);
+    const { grants, shortfalls } = fillIn(patterns, { ...claims, iss: issuer }, lookups.setsWith);
     if (roles.length === 0) shortfalls.push({ grant: null, why: whyNoRole(trust, claims) });
     this.rulesMade += grants.length;
     const meter = this.#meters.ofPerson(state, { name, issuer, roles });
-    const principal = new Principal(name, grants, meter, true, shortfalls);
+    const principal = lookups.principal(name, grants, meter, true, shortfalls);
     const [basis, expiresAtMs] = [basisOf(state, issuer, roles), endOf(claims, trust)];
     const person = { token, key, issuer, roles, keys, expiresAtMs, principal, basis, changes: this.#changes };
     this.#known.set(token, person, ENTRY_BYTES + token.length + principal.bytes);

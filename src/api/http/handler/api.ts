@@ -1,6 +1,7 @@
 import type { SessionState } from "../../../db/consistency/session.ts";
 import { type Database, openDatabase } from "../../../db/database.ts";
 import type { LocalShard } from "../../../db/local-shard.ts";
+import { openSetFeed } from "../../../db/mirror/set-feed.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
 import { Access } from "../../../security/auth/access.ts";
@@ -12,6 +13,7 @@ import { LoadSampler } from "../../metrics/load-sampler.ts";
 import { OpenPorts } from "../../metrics/open-ports.ts";
 import { RequestStats } from "../../metrics/request-stats.ts";
 import type { HttpDeps } from "../deps.ts";
+import { SetWrites } from "./set-writes.ts";
 
 // The dependencies that each handler gets, and the helpers with which it builds a response.
 
@@ -22,6 +24,7 @@ export { baseHeaders, type HeaderMap, noteAct, problemAnswer, toResponse } from 
 export interface Api extends HttpDeps, Omit<LocalShard, keyof HttpDeps> {
   readonly db: Database;
   readonly access: Access;
+  readonly setWrites: SetWrites;
   readonly credentials: Credentials;
   readonly requests: RequestStats;
   readonly ports: OpenPorts;
@@ -33,7 +36,7 @@ export interface Api extends HttpDeps, Omit<LocalShard, keyof HttpDeps> {
 export function makeApi(deps: HttpDeps): Api {
   const { config, env } = deps;
   const requests = new RequestStats();
-  const access = new Access(config, deps);
+  const access: Access = new Access(config, deps, (...asked) => openSetFeed(db.router, ...asked));
   const db = openDatabase(
     {
       ...deps,
@@ -47,6 +50,7 @@ export function makeApi(deps: HttpDeps): Api {
     ...deps,
     db,
     access,
+    setWrites: new SetWrites(access.memberships),
     credentials: new Credentials(config.client),
     requests,
     ports: new OpenPorts(),

@@ -16,6 +16,7 @@ import { refuseClaim } from "./writes.ts";
 export async function admitBatch(api: Api, call: HttpRequest): Promise<Batch> {
   const asked = await readBatch(api, call);
   call.caller.meter?.admitItems(call, asked.items, api.env.clock.monotonicMs());
+  api.setWrites.noteItems(call, asked.items);
   return asked;
 }
 

@@ -207,7 +207,8 @@ class EditorRights {
         socket.close(CLOSE.tryAgainLater, "no token came in time: connect again");
       return looked;
     };
-    const stop = this.#access.mayRefuse ? this.#access.watch(look) : null;
+    const holders = (): Principal[] => [...this.#shown.values()].map(({ holder }) => holder);
+    const stop = this.#access.mayRefuse ? this.#access.watch(look, holders) : null;
     return {
       open: ({ onMessage, onClose }) => {
         socket.open({

@@ -50,7 +50,7 @@ export async function whileAllowed(
   };
   const begin = (): (() => void) => {
     seat = access.room.take(before, tokenChars);
-    const stop = access.watch(look);
+    const stop = access.watch(look, () => [before]);
     return () => {
       stop();
       seat?.leave();

@@ -1,0 +1,48 @@
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { within } from "../../runtime/env/timeout.ts";
+import type { OpenSetFeed, SetFeed } from "../../security/auth/memberships.ts";
+import { mustBeReadable } from "../consistency/readiness.ts";
+import { problemOf } from "../problems.ts";
+import type { Router } from "../router/router.ts";
+import { BucketMirror } from "./bucket-mirror.ts";
+
+/** How long the answer to a write of a set waits until this node's rules show it. */
+const CATCH_UP_MS = 2_000;
+
+/** Feeds the index of the sets that roles name from a mirror of their prefix. */
+export function openSetFeed(router: Router, ...[bucket, prefix, take]: Parameters<OpenSetFeed>): SetFeed {
+  const { everywhere } = router;
+  // In a cut the index keeps what it knows.
+  const mirror = new BucketMirror(router, bucket, { take, lost: () => {} }, prefix);
+  return {
+    get refusal(): ProblemError | null {
+      try {
+        mirror.mustBeServed();
+        if (everywhere.replica.owners.destroyed.has(bucket)) everywhere.replica.owners.mustServe(bucket);
+        return null;
+      } catch (error) {
+        const known = problemOf(error);
+        if (!known) throw error;
+        if (error instanceof ProblemError) return error;
+        const { slug, message } = error as { slug: string; message: string };
+        return new ProblemError(slug, message, { status: known.problem.status });
+      }
+    },
+    get lagsBehind(): boolean {
+      return mirror.hasHome;
+    },
+    async whole(): Promise<void> {
+      // Old data lacks who has joined or left while this node was down. Holders of a home check that themselves.
+      if (!mirror.hasHome) await mustBeReadable(everywhere);
+      await mirror.whole();
+    },
+    // The write has counted either way, and the feed tells it when it can.
+    catchUp: (keys, session) =>
+      within(
+        everywhere.env,
+        CATCH_UP_MS,
+        mirror.catchUp(keys, session).catch(() => {}),
+      ),
+    stop: () => mirror.stop(),
+  };
+}

@@ -1,0 +1,229 @@
+import type { Row } from "../../../crdt/index.ts";
+import type { PlaneApi } from "../../cluster/control-plane/api.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { setSegmentsOf } from "../../core/metadata/key-patterns.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
+import { Unavailable } from "../../replica/api.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import { within } from "../../runtime/env/timeout.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { SetIndex } from "./set-index.ts";
+
+// Who is in the sets that roles name, as in `team/{sub in members/}/`. Each node keeps that in memory, so that a request needs no read.
+
+/** The part of the heap that the indexes may take together. */
+const SHARE_OF_HEAP = 1 / 8;
+/** The heap of an Env that doesn't tell. */
+const HEAP_BYTES = 2 ** 32;
+/** How long a caller waits for sets that are still being read. */
+const WAIT_MS = 4_000;
+/** Sets that didn't fit are read again at most this often. */
+const FULL_MS = 10_000;
+
+/** Tells the records under one prefix: first all of them, then each that changes. */
+export interface SetFeed {
+  /** Why this node serves nothing of the bucket; null if it does. */
+  readonly refusal: ProblemError | null;
+  /** False if each write that this node answers has been told before. */
+  readonly lagsBehind: boolean;
+  /** Resolves when all records have been told. After a rejection it may be called again. */
+  whole(): Promise<void>;
+  /** Resolves when the writes of a session to these keys have been told, or after a short time. Never rejects. */
+  catchUp(keys: readonly string[], session: string): Promise<void>;
+  stop(): void;
+}
+
+/** @param take returns false if it keeps nothing of the record */
+export type OpenSetFeed = (bucket: string, prefix: string, take: (key: string, row: Row | null) => boolean) => SetFeed;
+
+export interface MembershipsDeps {
+  readonly plane: Pick<PlaneApi, "state" | "onChange">;
+  readonly env: Pick<Env, "clock" | "timers" | "heapBytes" | "log">;
+}
+
+/** The sets under one prefix of one bucket. */
+export interface Sets {
+  readonly bucket: string;
+  readonly prefix: string;
+  readonly feed: SetFeed;
+  /** The feed's refusal at the beginning. When it comes or goes, the sets are read anew. */
+  readonly refusal: ProblemError | null;
+  index: SetIndex;
+  /** True once all sets were read. It stays true in a cut. */
+  isKnown: boolean;
+  loading: Promise<void> | null;
+  /** Why the last attempt to read them has failed. */
+  failure: string | null;
+  /** When they were dropped for lack of memory (monotonic ms). */
+  fullAtMs: number | null;
+}
+
+export class Memberships {
+  /** Called when a caller's rules may have changed. */
+  onChange: () => void = () => {};
+  readonly #deps: MembershipsDeps;
+  readonly #openFeed: OpenSetFeed;
+  readonly #bytesMax: number;
+  /** By `bucket/prefix`. */
+  readonly #all = new Map<string, Sets>();
+  #followed: ControlState | null = null;
+  #unfollow: (() => void) | undefined;
+  #changes = 0;
+  #isStopped = false;
+
+  constructor(deps: MembershipsDeps, openFeed: OpenSetFeed) {
+    this.#deps = deps;
+    this.#openFeed = openFeed;
+    this.#bytesMax = (deps.env.heapBytes ?? HEAP_BYTES) * SHARE_OF_HEAP;
+  }
+
+  /** Reads the sets as soon as a role names them. Otherwise that begins with the first caller. */
+  start(): void {
+    this.#unfollow ??= this.#deps.plane.onChange(() => this.#follow());
+    this.#follow();
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#unfollow?.();
+    for (const { feed } of this.#all.values()) feed.stop();
+  }
+
+  /** While this number stays the same, so do the rules of all callers. */
+  get changes(): number {
+    this.#follow();
+    return this.#changes;
+  }
+
+  get areAllKnown(): boolean {
+    this.#follow();
+    if (this.#all.size > 0) for (const { isKnown } of this.#all.values()) if (!isKnown) return false;
+    return true;
+  }
+
+  /** True if a write that this node has answered may still be on its way to an index. */
+  get lagsBehind(): boolean {
+    if (this.#all.size > 0) for (const { feed } of this.#all.values()) if (feed.lagsBehind) return true;
+    return false;
+  }
+
+  /** Undefined unless a role names these sets. */
+  find(bucket: string, prefix: string): Sets | undefined {
+    this.#follow();
+    return this.#all.get(`${bucket}/${prefix}`);
+  }
+
+  /** Resolves when the sets are known, when that has failed, or after a short time. Never rejects. */
+  async untilKnown({ bucket, prefix }: Sets): Promise<void> {
+    const { env } = this.#deps;
+    let sets = this.find(bucket, prefix);
+    if (sets && sets.fullAtMs !== null) {
+      if (env.clock.monotonicMs() - sets.fullAtMs < FULL_MS) return;
+      sets = this.#open(bucket, prefix);
+    }
+    if (sets && !sets.isKnown) await within(env, WAIT_MS, this.#load(sets));
+  }
+
+  /** The 503 for a caller who needs sets that aren't known. A 403 would make devices drop their queued edits. */
+  whyUnknown({ bucket, prefix, failure, fullAtMs }: Sets): Error {
+    const sets = `the sets under ${bucket}/${prefix}, on which your rights depend`;
+    if (fullAtMs === null)
+      return new Unavailable("catching-up", `this node hasn't read ${sets}: ${failure ?? "try again"}`);
+    const why = `${sets}, need more than the ${Math.floor(this.#bytesMax / 2 ** 20)} MiB that this node has for sets: an administrator deletes some, or gives the node a larger heap`;
+    return new ProblemError("too-many-members", why, { status: 503 });
+  }
+
+  /** Resolves when the rules show what a session has written to these keys. Null if there is nothing to wait for. Never rejects. */
+  catchUp(written: readonly RowKey[], session: string): Promise<unknown> | null {
+    const waits = [...this.#all.values()].flatMap(({ bucket, prefix, feed, isKnown }) => {
+      const keys = written.filter((one) => one.bucket === bucket && one.key.startsWith(prefix)).map(({ key }) => key);
+      return isKnown && feed.lagsBehind && keys.length > 0 ? [feed.catchUp(keys, session)] : [];
+    });
+    return waits.length > 0 ? Promise.all(waits) : null;
+  }
+
+  #follow(): void {
+    const { state } = this.#deps.plane;
+    if (state === this.#followed || !state || this.#isStopped) return;
+    const hasSameRoles = state.roles === this.#followed?.roles;
+    this.#followed = state;
+    const named = hasSameRoles ? new Map(this.#all) : setsNamedIn(state);
+    for (const [id, { feed }] of this.#all) {
+      if (named.has(id)) continue;
+      feed.stop();
+      this.#all.delete(id);
+    }
+    for (const [id, { bucket, prefix }] of named) {
+      const sets = this.#all.get(id);
+      if (!sets || sets.refusal?.message !== sets.feed.refusal?.message) this.#open(bucket, prefix);
+      else if (!sets.isKnown && sets.fullAtMs === null) void this.#load(sets);
+    }
+  }
+
+  #open(bucket: string, prefix: string): Sets {
+    const id = `${bucket}/${prefix}`;
+    this.#all.get(id)?.feed.stop();
+    const feed = this.#openFeed(bucket, prefix, (key, row) => this.#take(sets, key, row));
+    const { refusal } = feed;
+    const unread = { index: new SetIndex(), loading: null, failure: null, fullAtMs: null };
+    const sets: Sets = { bucket, prefix, feed, refusal, isKnown: refusal !== null, ...unread };
+    this.#all.set(id, sets);
+    this.#noteChange();
+    if (!sets.isKnown) void this.#load(sets);
+    return sets;
+  }
+
+  #load(sets: Sets): Promise<void> {
+    sets.loading ??= sets.feed.whole().then(
+      () => {
+        sets.isKnown = sets.fullAtMs === null;
+        this.#noteChange();
+      },
+      (error: unknown) => {
+        sets.failure = error instanceof Error ? error.message : String(error);
+        sets.loading = null;
+      },
+    );
+    return sets.loading;
+  }
+
+  #take(sets: Sets, key: string, row: Row | null): boolean {
+    if (sets.fullAtMs !== null) return false;
+    const { index } = sets;
+    const { changes, bytes } = index;
+    const isKept = index.take(key.slice(sets.prefix.length), row);
+    if (index.bytes > bytes && this.#isFull) this.#drop(sets);
+    else if (sets.isKnown && index.changes !== changes) this.#noteChange();
+    return isKept;
+  }
+
+  get #isFull(): boolean {
+    let bytes = 0;
+    for (const { index } of this.#all.values()) bytes += index.bytes;
+    return bytes > this.#bytesMax;
+  }
+
+  /** A part of the sets would refuse true members, so none is kept. */
+  #drop(sets: Sets): void {
+    const { clock, log } = this.#deps.env;
+    sets.feed.stop();
+    sets.index = new SetIndex();
+    sets.isKnown = false;
+    sets.fullAtMs = clock.monotonicMs();
+    log.warn("http.too-many-members", { bucket: sets.bucket, prefix: sets.prefix });
+    this.#noteChange();
+  }
+
+  #noteChange(): void {
+    this.#changes += 1;
+    this.onChange();
+  }
+}
+
+function setsNamedIn({ roles }: ControlState): Map<string, Pick<Sets, "bucket" | "prefix">> {
+  const named = new Map<string, Pick<Sets, "bucket" | "prefix">>();
+  for (const { grants } of roles.values())
+    for (const { bucketPrefix: bucket, keyPattern = "" } of grants)
+      for (const { prefix } of setSegmentsOf(keyPattern)) named.set(`${bucket}/${prefix}`, { bucket, prefix });
+  return named;
+}
