@@ -63,7 +63,6 @@ export class Memberships {
   onChange: () => void = () => {};
   readonly #deps: MembershipsDeps;
   readonly #openFeed: OpenSetFeed;
-  readonly #bytesMax: number;
   /** By `bucket/prefix`. */
   readonly #all = new Map<string, Sets>();
   #followed: ControlState | null = null;
@@ -74,7 +73,6 @@ export class Memberships {
   constructor(deps: MembershipsDeps, openFeed: OpenSetFeed) {
     this.#deps = deps;
     this.#openFeed = openFeed;
-    this.#bytesMax = (deps.env.heapBytes ?? HEAP_BYTES) * SHARE_OF_HEAP;
   }
 
   /** Reads the sets as soon as a role names them. Otherwise that begins with the first caller. */
@@ -195,6 +193,10 @@ export class Memberships {
     if (index.bytes > bytes && this.#isFull) this.#drop(sets);
     else if (sets.isKnown && index.changes !== changes) this.#noteChange();
     return isKept;
+  }
+
+  get #bytesMax(): number {
+    return (this.#deps.env.heapBytes ?? HEAP_BYTES) * SHARE_OF_HEAP;
   }
 
   get #isFull(): boolean {

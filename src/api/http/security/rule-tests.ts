@@ -5,6 +5,7 @@ import type { Timers } from "../../../runtime/env/env.ts";
 import { isIn, rangeOf } from "../../../security/auth/covered-keys.ts";
 import { fillIn, type Grant, grantText, includesVerb } from "../../../security/auth/key-rules.ts";
 import { Principal } from "../../../security/auth/principal.ts";
+import { statedSets } from "./stated-sets.ts";
 
 // Decides cases by a role's grants, and says why.
 
@@ -74,7 +75,7 @@ function verdictOf(grants: readonly Grant[], asked: Case): Verdict {
 function explained(grant: Grant, { as, claims: given, verb, record }: Case): { allows: boolean; why: string } {
   const claims = { ...given, ...(as !== undefined && { sub: as }) };
   const [, bucket = "", key] = /^([^/]*)(?:\/(.*))?$/s.exec(record) ?? [];
-  const { grants: filled, shortfalls } = fillIn([grant], claims);
+  const { grants: filled, shortfalls } = fillIn([grant], claims, statedSets(grant, claims, { verb, bucket, key }));
   // Requests are decided by the same code.
   const caller = new Principal("", filled);
   const allows = key === undefined ? caller.may(verb, bucket) : caller.mayRecord(verb, bucket, key);

@@ -1,0 +1,178 @@
+import { expect, it } from "vitest";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { alike, inCluster } from "../../control-plane/clusters.ts";
+import { withFollower } from "../../followers/kit.ts";
+import { type Ask, clientAt, OUTSIDE, withHome } from "../../homes/records-kit.ts";
+import { simulatedIssuer, trustIn } from "../../users/persons.ts";
+import { adding, removing, teamRules } from "../../users/teams.ts";
+import { bearer, type SimCluster } from "../cluster.ts";
+import { founded, newestState, nodesIn, setHome } from "../homes.ts";
+import { Phone } from "../phone.ts";
+
+// Rights that come from sets, through cuts, restarts and moves, in homes and at followers.
+
+/** The keys of teams begin with what phones copy. */
+const TEAMS = "dev-page-team/";
+
+async function withTeams(c: SimCluster, bucket: string) {
+  const [node = ""] = c.names;
+  const admin = clientAt(c, node);
+  const issuer = simulatedIssuer(c.kernel, () => c.member(node).node?.clock.wallMs() ?? 0);
+  const grants = [...teamRules(bucket, TEAMS), { verb: "write", bucketPrefix: "other", keyPattern: "{sub}" }];
+  expect((await admin("PUT /v1/roles/member", { grants })).status).toBe(200);
+  expect((await admin("PUT /v1/issuers/people", trustIn(issuer, "member"))).status).toBe(200);
+  await alike(c);
+  const as = (name: string, at: string): Ask => {
+    const headers = bearer(issuer.token(name));
+    return (request, body) => clientAt(c, at)(request, body, headers);
+  };
+  const change = (by: Ask, team: string, body: unknown, query = "") =>
+    by(`POST /v1/ops/${bucket}/members/${team}${query}`, body);
+  const write = async (by: Ask, team: string): Promise<number> =>
+    (await by(`PUT /v1/kv/${bucket}/${TEAMS}${team}/x`, 1)).status;
+  return { admin, issuer, as, change, write };
+}
+
+it.each([
+  ["without a home", null],
+  ["in a home on both sides", { eu: "all", us: "all" }],
+  ["in a home on the other side", { eu: "all" }],
+])("a member who is removed in a cut loses the records within 5 s after it, and is told why: %s", (_, regions) =>
+  inCluster(
+    1,
+    async (c) => {
+      await founded(c);
+      if (regions) await setHome(c, "home", { buckets: ["app"], regions, shards: 2 });
+      const { admin, issuer, change } = await withTeams(c, "app");
+      await change(admin, "red", adding("ada", "bob", "eve"), "?w=all");
+      await change(admin, "blue", adding("bob"), "?w=all");
+      const [red, blue] = [`${TEAMS}red/plan`, `${TEAMS}blue/plan`] as const;
+      for (const key of [red, blue])
+        await admin(`POST /v1/ops/app/${key}?w=all`, {
+          ops: [{ op: "update", field: "e1", ops: [{ op: "increment" }] }],
+        });
+      const phoneOf = async (person: string, seed: number): Promise<Phone> => {
+        const token = issuer.token(person);
+        const phone = new Phone({
+          cluster: c,
+          bucket: "app",
+          nodes: ["us1"],
+          rng: seededRng(seed),
+          person,
+          token: () => token,
+        });
+        phone.connect();
+        await phone.load();
+        return phone;
+      };
+      const phones = [
+        await phoneOf("ada", 1),
+        await phoneOf("bob", 2),
+        await phoneOf("eve", 3),
+        await phoneOf("bob", 4),
+      ] as const;
+      const [, , , away] = phones;
+      const keys = (): string[][] => phones.map(({ copy }) => copy.entries().map(([key]) => key));
+      const before = [[red], [blue, red], [red], [blue, red]];
+      await c.until(() => String(keys()) === String(before), 10_000, "all have their teams' records");
+
+      away.disconnect();
+      for (const key of [red, blue]) await away.copy.at(key).edit((it) => it.tags.add("late"));
+      c.cutRegion("us");
+      await change(admin, "red", removing("bob", "eve"));
+      await c.kernel.sleep(CUT_MS);
+      expect(keys()).toEqual(before);
+
+      c.heal();
+      const after = [[red], [blue], []];
+      await c.until(() => String(keys().slice(0, 3)) === String(after), 5_000, "the removed have lost the records");
+      away.connect();
+      await c.until(() => away.copy.unsent.length === 0, 5_000, "the queue is empty");
+      expect(keys()).toEqual([...after, [blue]]);
+      expect(away.copy.refused).toMatchObject([
+        { slug: "forbidden", detail: expect.stringContaining('"bob" is not in the set members/') },
+      ]);
+      expect((await admin(`GET /v1/kv/app/${blue}?r=all`)).json.tags).toEqual(["late"]);
+      expect((await admin(`GET /v1/kv/app/${red}?r=all`)).json.tags).toBeUndefined();
+      for (const phone of phones) phone.kill();
+    },
+    { nodes: nodesIn({ eu: 2, us: 1 }) },
+  ),
+);
+
+const CUT_MS = Number(process.env.SHARING_CUT_MS ?? 45_000);
+
+it("outside of a home, a node shows its own writes of sets, keeps them in a cut, and says 503 until it has read them", () =>
+  withHome(2, {}, async (c) => {
+    const { as, change, write } = await withTeams(c, "homed");
+    const ada = as("ada", OUTSIDE);
+    expect(await write(ada, "red")).toBe(403);
+    for (const team of ["red", "green", "blue"]) {
+      await change(ada, team, adding("ada"));
+      expect(await write(ada, team)).toBe(204);
+      const items = [team, `${team}2`].map((name) => ({
+        action: "ops",
+        bucket: "homed",
+        key: `members/${name}`,
+        ...removing("ada"),
+      }));
+      expect((await ada("POST /v1/batch", { items })).status).toBe(200);
+      expect(await write(ada, team)).toBe(403);
+    }
+    await change(ada, "red", adding("ada"));
+    await change(ada, "brief", adding("ada"), "?ttl=2s");
+    expect(await write(ada, "brief")).toBe(204);
+    await c.kernel.sleep(3_000);
+    expect(await write(ada, "brief")).toBe(403);
+
+    c.cutRegion("us");
+    await c.kernel.sleep(10_000);
+    expect([await write(ada, "blue"), (await ada("PUT /v1/kv/other/ada", 1)).status]).toEqual([403, 204]);
+    c.crash(OUTSIDE);
+    await c.startAll();
+    expect((await ada(`GET /v1/kv/homed/${TEAMS}red/x`)).json).toMatchObject({
+      status: 503,
+      detail: expect.stringContaining("the sets under homed/members/"),
+    });
+    c.heal();
+    await c.kernel.sleep(5_000);
+    expect([await write(ada, "red"), await write(ada, "blue")]).toEqual([204, 403]);
+  }));
+
+it("a node that may not serve the bucket names those that do, and serves the member's other buckets", () =>
+  withHome(3, { outside: "refuse", shards: 1 }, async (c) => {
+    const { admin, as, change, write } = await withTeams(c, "homed");
+    await change(admin, "red", adding("ada"));
+    const ada = as("ada", OUTSIDE);
+    expect([await write(ada, "red"), (await ada("PUT /v1/kv/other/ada", 1)).status]).toEqual([421, 204]);
+    expect((await ada("GET /v1/changes?bucket=homed&device=phone-of-ada")).status).toBe(421);
+    await setHome(c, "eu", { buckets: ["homed"], regions: { eu: "all" }, shards: 1, outside: "send-on" });
+    expect(await write(ada, "red")).toBe(204);
+  }));
+
+it("rights follow the sets at a follower, through a restart with old data, and through a move into a home", () =>
+  withFollower(async (c) => {
+    const { admin, as, change, write } = await withTeams(c, "app");
+    await c.kernel.sleep(1_000);
+    const [ada, bob] = [as("ada", "edge"), as("bob", "us")];
+    await change(ada, "red", adding("ada"));
+    expect(await write(ada, "red")).toBe(204);
+    expect(await write(bob, "red")).toBe(403);
+
+    c.crash("us");
+    await change(admin, "red", adding("bob"));
+    await c.startAll();
+    expect(await write(bob, "red")).toBe(204);
+
+    await setHome(c, "eu", { buckets: ["homed"], regions: { eu: "all" }, shards: 2 });
+    expect((await admin("POST /v1/buckets/app/move", { to: "eu" })).status).toBe(202);
+    do {
+      for (const by of [ada, bob]) expect((await by(`GET /v1/kv/app/${TEAMS}red/x`)).status).not.toBe(403);
+      await c.kernel.sleep(200);
+    } while (newestState(c).moves.has("app"));
+    await change(ada, "blue", adding("ada"));
+    expect(await write(ada, "blue")).toBe(204);
+    await change(ada, "red", removing("bob"));
+    await c.kernel.sleep(1_000);
+    expect([await write(ada, "red"), await write(bob, "red")]).toEqual([204, 403]);
+  }));
