@@ -122,6 +122,7 @@ export const CATALOG = {
     sizes: { persons: [1_000, 100], writes: [600, 100], idleSeconds: [15, 2] },
     options: { changes: SWITCH, "live-query": SWITCH },
   },
+  schemas: { sizes: { writes: [20_000, 2_000], rounds: [9, 3] } },
   large: { sizes: { adds: [500, 50] } },
   before: {
     sizes: {

@@ -88,6 +88,9 @@ export const ROWS: readonly Row[] = [
   ...["values", "prefix=cart/WHO/&limit=1", "prefix=cart/&delimiter=/"].map((query) =>
     row("get /v1/kv/{bucket}", `/v1/kv/shop?${query}`, 200, names),
   ),
+  ...["", "?bucket=shop&prefix=cart/WHO/&limit=1"].map((query) =>
+    row("get /v1/invalid-records", `/v1/invalid-records${query}`, 200, names),
+  ),
   row("delete /v1/kv/{bucket}", "/v1/kv/shop?prefix=cart/WHO/&dryRun", 403, has(/"records":[1-9]/)),
   row("delete /v1/kv/{bucket}", "/v1/kv/shop?prefix=cart/WHO/none", 403, succeeds),
   row(`get ${KEY}`, `/v1/kv/${CART}/value`, 403, shows),

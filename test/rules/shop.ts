@@ -86,6 +86,8 @@ export class Shop {
     const [cart, secret] = [`shop/cart/${who}`, `secret-${who}`];
     for (const record of [`${cart}/value`, `shop/profile/${who}`])
       await this.admin("PUT", `/v1/kv/${record}`, { secret });
+    await this.admin("PUT", `/v1/kv/${cart}/wrong`, { secret });
+    await this.admin("PUT", `/v1/schemas/shop?prefix=cart/${who}/wrong`, { type: "number" });
     await this.admin("POST", `/v1/ops/${cart}/seats`, { ops: [{ op: "bound", value: 100, min: 0 }] });
     await this.admin("PUT", `/v1/documents/${cart}/note`, secret, { "content-type": "text/plain" });
     const drawing = Automerge.save(

@@ -65,6 +65,7 @@ export interface ResponseNames {
   "GET /v1/documents/{bucket}/{key}/history": "documents.history";
   "GET /v1/explain/{bucket}/{key}": "records.explained";
   "GET /v1/history/{bucket}/{key}": "conflicts.history";
+  "GET /v1/invalid-records": "recordSchemas.invalidPage";
   "GET /v1/issuers": "security.issuersView";
   "GET /v1/issuers/{id}": "security.issuerView";
   "GET /v1/kv": "records.buckets";
@@ -82,10 +83,14 @@ export interface ResponseNames {
   "GET /v1/receipts/{id}": "records.receipt";
   "GET /v1/roles": "config.roles";
   "GET /v1/roles/{id}/history": "config.roleHistory";
+  "GET /v1/schemas": "recordSchemas.list";
+  "GET /v1/schemas/{bucket}": "recordSchemas.one";
+  "GET /v1/schemas/{bucket}/history": "recordSchemas.history";
   "GET /v1/services": "services.services";
   "GET /v1/tables": "sql.tables";
   "GET /v1/tables/{id}": "sql.table";
   "GET /v1/tokens": "config.apiTokens";
+  "GET /v1/uploads/{bucket}/{key}": "files.parts";
   "PATCH /v1/kv/{bucket}/{key}": "records.value";
   "POST /cluster/conflicts/resolve": "conflicts.resolvedAll";
   "POST /cluster/conflicts/{id}/resolve": "conflicts.resolved";
@@ -131,6 +136,7 @@ export interface ResponseNames {
   "POST /v1/query": "sql.result";
   "POST /v1/reload": "cluster.reloaded";
   "POST /v1/roles/{id}/try": "security.roleTried";
+  "POST /v1/schemas/{bucket}/try": "recordSchemas.invalidPage";
   "POST /v1/tokens": "config.apiTokenMade";
   "POST /v1/tokens/{id}/renew": "config.apiTokenMade";
   "PUT /cluster/conflicts/policies": "config.policySet";
@@ -148,5 +154,6 @@ export interface ResponseNames {
   "PUT /v1/locks/{id}": "services.lease";
   "PUT /v1/policies/{bucket}": "config.policySet";
   "PUT /v1/roles/{id}": "config.roleSet";
+  "PUT /v1/schemas/{bucket}": "recordSchemas.set";
   "PUT /v1/tables/{id}": "sql.tableSet";
 }

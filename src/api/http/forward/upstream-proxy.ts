@@ -43,6 +43,7 @@ const LOCAL_CHANGES: ReadonlySet<string> = new Set([
   "post /v1/query",
   "post /v1/policies/{bucket}/simulate",
   "post /v1/roles/{id}/try",
+  "post /v1/schemas/{bucket}/try",
   "post /v1/login",
   "delete /v1/login",
   "post /v1/reload",
