@@ -27,6 +27,7 @@ import { kvCommand } from "./records/kv-command.ts";
 import { restoreCommand } from "./restore/command.ts";
 import type { OpenRestoring } from "./restore/options.ts";
 import { passSettingsDown, rootCommand } from "./root-command.ts";
+import { schemaCommand } from "./schemas/schema-command.ts";
 import { keysCommand } from "./security/keys-command.ts";
 import { lockCommand } from "./services/lock-command.ts";
 import { pgpCommand } from "./services/pgp-command.ts";
@@ -69,6 +70,7 @@ export function makeProgram(parts: ProgramParts): Command {
     exportCommand,
     tableCommand,
     queryCommand,
+    schemaCommand,
     conflictsCommand,
     explainCommand,
     historyCommand,

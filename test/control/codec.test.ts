@@ -18,6 +18,7 @@ import { ISSUERS_MAX } from "../../src/core/metadata/issuers.ts";
 import { MAX } from "../../src/core/metadata/schemas.ts";
 import { type ControlState, LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { COLUMNS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../src/core/metadata/tables.ts";
+import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../src/core/metadata/record-schemas.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../src/core/metadata/texts.ts";
 import { Cluster, FOUNDING, foundersOf, hashOfText, instanceOf, nodeNamed } from "./cluster.ts";
 
@@ -145,6 +146,10 @@ function fullest(): Cluster {
   const content = { format: "yaml" as const, text: '"'.repeat(TEXT_BYTES_MAX) };
   for (let i = 0; i < TEXTS_MAX; i++)
     cluster.ok("set-text", { name: `t${i}`, content: i % 8 ? SHORT : content }, envelope);
+  for (let i = 0; i < SCHEMAS_MAX; i++) {
+    const text = i % 32 ? "{}" : '"'.repeat(SCHEMA_BYTES_MAX);
+    cluster.ok("set-schema", { bucket: bucketNamed(i + 1), prefix: "€".repeat(128), text }, envelope);
+  }
   const ended = { beforeMs: expiresAtMs, sum: "f".repeat(16), entries: 2 ** 52, isAnew: false };
   for (const id of [...cluster.state.members.keys(), ...cluster.state.removed.ids.keys()])
     cluster.ok("end-runs", { node: id, ...ended }, envelope);
@@ -194,12 +199,13 @@ describe("the fullest state", () => {
     state.endedRuns.size,
     state.texts.size,
     state.homes.size,
+    state.schemas.size,
   ];
 
   it("has every table full, and fits what a peer and a snapshot may take", () => {
     const { members, removed, policies, buckets, joinTokens, roles, apiTokens, keys, bucketKeys } = MAX;
     const most = [members, removed, policies, buckets, joinTokens, roles, apiTokens, keys, TABLES_MAX, bucketKeys];
-    most.push(MAX.endedRuns, TEXTS_MAX, HOMES_MAX);
+    most.push(MAX.endedRuns, TEXTS_MAX, HOMES_MAX, SCHEMAS_MAX);
     expect(tables(cluster.state)).toEqual(most);
     expect(cluster.control.recent.entries).toHaveLength(RECENT_MAX);
     const { length } = encodeState(cluster.state);

@@ -24,6 +24,7 @@ it("what nodes of level 2 can't read takes level 3", () => {
   const policy = { show: "max", r: "quorum" } as const;
   expect(levelNeeded({ kind: "set-policy", policy })).toBe(3);
   expect(levelNeeded({ kind: "set-text" })).toBe(3);
+  expect(levelNeeded({ kind: "set-schema" })).toBe(4);
 });
 
 it("a home with the public hash takes level 4", () => {

@@ -1,4 +1,5 @@
 import { ISSUERS_MAX } from "../../src/core/metadata/issuers.ts";
+import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../src/core/metadata/record-schemas.ts";
 import { MAX, TOKEN_LIFE_MS_MAX } from "../../src/core/metadata/schemas.ts";
 import { TABLES_MAX } from "../../src/core/metadata/tables.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../src/core/metadata/texts.ts";
@@ -7,6 +8,7 @@ import { type Case, DAY_MS, filled, four, HASH, refused, three, tokenFields, wit
 
 const content = { format: "yaml", text: "a: 1\n" } as const;
 const longest = { format: "yaml", text: "x".repeat(TEXT_BYTES_MAX) } as const;
+const longestSchema = "1".repeat(SCHEMA_BYTES_MAX);
 const declaration = { bucket: "b", columns: [], indexes: [] };
 const settings = { type: null, requiresContext: false, quotaBytes: null, historyMs: null };
 const apiToken = { token: "key1", hash: HASH, label: "ci", roles: ["reader"], expiresAtMs: START_MS + DAY_MS };
@@ -120,6 +122,32 @@ export const ofSettings: readonly Case[] = [
     () => filled(three(), 31, "set-text", (i) => ({ name: `t${i}`, content: longest })),
     "set-text",
     { name: "more", content: longest },
+  ),
+  refused("no-such-schema", "there is no schema to remove", /app/, three, "set-schema", { bucket: "app", text: null }),
+  refused("gateway-bucket", "a gateway has the bucket", /locks/, three, "set-schema", { bucket: "locks", text: "{}" }),
+  refused(
+    "table-full",
+    "there are as many schemas as there may be",
+    /256 schemas/,
+    () => filled(three(), SCHEMAS_MAX, "set-schema", (i) => ({ bucket: `b${i}`, text: "{}" })),
+    "set-schema",
+    { bucket: "more", text: "{}" },
+  ),
+  refused(
+    "table-full",
+    "a bucket has as many schemas as it may",
+    /32 prefixes/,
+    () => filled(three(), MAX.prefixes, "set-schema", (i) => ({ bucket: "app", prefix: `${i}/`, text: "{}" })),
+    "set-schema",
+    { bucket: "app", prefix: "more/", text: "{}" },
+  ),
+  refused(
+    "table-full",
+    "all schemas together are too long",
+    /1 MiB/,
+    () => filled(three(), 31, "set-schema", (i) => ({ bucket: `b${i}`, text: longestSchema })),
+    "set-schema",
+    { bucket: "more", text: longestSchema },
   ),
   refused("no-such-key", "there is no key", /k/, three, "set-key", { key: "k", reference: null }),
   refused(

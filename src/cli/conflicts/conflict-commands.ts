@@ -7,6 +7,7 @@ import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import type { DotView } from "../records/kv-command.ts";
 import { noteCuts, valueText } from "../records/kv-command.ts";
+import { findBesideConflicts, noteInvalid } from "../schemas/invalid-records.ts";
 import { type ConflictFilter, type ConflictView, type PlaceView, queryOf, withFilters } from "./conflict-views.ts";
 import { type Gaps, joinGaps, noteGaps } from "./gaps.ts";
 import { resolveCommand, undoCommand } from "./resolve-commands.ts";
@@ -29,17 +30,15 @@ export function conflictsCommand(): Command {
 
 function listCommand(): Command {
   const command = withFilters(new Command("ls"))
-    .description("list the conflicts that this node knows, by bucket and key")
+    .description("list the conflicts that this node knows, by bucket and key, and the records that fail their schema")
     .option("--order <order>", "sort by key, or by age with the oldest first")
     .option("--limit <n>", "the largest number of lines to print", "100")
     .action(async (options: ConflictFilter & { limit: string }, self: Command) => {
       const { out, client } = contextOf(self);
-      const { conflicts, more, ...gaps } = await listConflicts(
-        client,
-        options,
-        positive(options.limit, "--limit", 1_000_000),
-      );
-      out.result({ conflicts, more, ...gaps }, () => {
+      const limit = positive(options.limit, "--limit", 1_000_000);
+      const { conflicts, more, ...gaps } = await listConflicts(client, options, limit);
+      const schemas = isAboutValues(options) ? null : await findBesideConflicts({ out, client }, options, limit);
+      out.result({ conflicts, more, ...gaps, ...(schemas && { schemas }) }, () => {
         out.table(
           ["id", "bucket", "key", "shown", "beside it", "field", "open since"],
           conflicts.map(({ id, bucket, key, shown, places, openedAt }) => [
@@ -54,6 +53,7 @@ function listCommand(): Command {
         );
         if (more) out.note("there are more conflicts: use a larger --limit");
         noteGaps(out, gaps);
+        if (schemas) noteInvalid(out, schemas);
       });
     });
   return withExamples(
@@ -61,6 +61,11 @@ function listCommand(): Command {
     ["of one bucket", "conflicts ls --bucket demo"],
     ["open for at least a day, the oldest first", "conflicts ls --older-than 1d --order age"],
   );
+}
+
+/** Such filters choose by concurrent values, which an invalid record need not have. */
+function isAboutValues({ region, author, type, olderThan }: ConflictFilter): boolean {
+  return [region, author, type, olderThan].some((one) => one !== undefined);
 }
 
 export async function listConflicts(

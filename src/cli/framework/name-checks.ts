@@ -38,6 +38,9 @@ const LINES: Readonly<Record<When, readonly string[]>> = {
     "policy set",
     "policy simulate",
     "policy history",
+    "schema set",
+    "schema try",
+    "schema invalid",
     "conflicts ls",
     "conflicts resolve",
   ],
@@ -53,6 +56,9 @@ const LINES: Readonly<Record<When, readonly string[]>> = {
     "move pause",
     "move resume",
     "move cancel",
+    "schema get",
+    "schema rm",
+    "schema history",
     "bucket rewrap",
     "bucket destroy-key",
   ],
@@ -130,6 +136,8 @@ async function noteUnknown(command: Command): Promise<void> {
 function bucketOf(command: Command): string | undefined {
   const argument = (name: string): string | undefined =>
     command.processedArgs[command.registeredArguments.findIndex((one) => one.name() === name)];
+  const place = argument("bucket[/prefix]");
+  if (place !== undefined) return place.split("/")[0];
   // A table shows the bucket of its own name unless another one is given.
   return argument("bucket") ?? command.opts<{ bucket?: string }>().bucket ?? argument("table");
 }

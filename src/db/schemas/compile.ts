@@ -90,7 +90,8 @@ function compiled(schema: JsonObject | boolean): ValidateFunction {
   const library = loadAjv();
   const draft = typeof schema === "boolean" ? "2020-12" : draftOf(schema);
   // Each schema has an instance of its own, so that it can't refer to another one, and is freed with it.
-  const ajv = new library.classes[draft]({ ...OPTIONS, code: { regExp: patternMaker() } });
+  // Ajv's optimizer only removes what V8 removes too, and a write waits while its schema is compiled.
+  const ajv = new library.classes[draft]({ ...OPTIONS, code: { regExp: patternMaker(), optimize: false } });
   adaptKeywords(ajv, library);
   try {
     return ajv.compile(schema);
@@ -116,7 +117,8 @@ function patternMaker(): ((source: string) => Pattern) & { code: string } {
 }
 
 function complaintOf(error: unknown, draft: Draft): string {
-  if (error instanceof RangeError) return "a $ref leads back to itself without going into a field or an element";
+  if (error instanceof RangeError)
+    return "a $ref leads back to itself, or one object has too many properties to compile";
   const { message, missingRef } = error as { message: string; missingRef?: string };
   if (missingRef !== undefined)
     return `$ref ${JSON.stringify(missingRef)} names nothing in this schema, and nodes fetch no other: put it under $defs`;

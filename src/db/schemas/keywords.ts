@@ -79,9 +79,9 @@ function meter(keyword: string, definition: CodeKeywordDefinition, { code }: Ajv
 
 /** The steps that it takes to go through a value, without what its parts contain. */
 function sizeOf(value: unknown): number {
-  if (typeof value === "string") return value.length >> 2;
+  if (typeof value === "string") return value.length;
   if (Array.isArray(value)) return value.length;
-  return isObject(value) ? 16 * Object.keys(value).length : 0;
+  return isObject(value) ? 24 * Object.keys(value).length : 0;
 }
 
 /** A text that two values share exactly if JSON Schema calls them equal. */
@@ -123,7 +123,7 @@ function boundedFormat({ formats }: AjvLibrary, name: FormatName): (text: string
     | ((text: string) => boolean);
   return (text) => {
     if (text.length > FORMAT_CHARS_MAX) return false;
-    spend(32 + text.length + ((text.length * text.length) >> 3));
+    spend(32 + text.length + ((text.length * text.length) >> 5));
     return check instanceof RegExp ? check.test(text) : check(text);
   };
 }

@@ -39,6 +39,14 @@ const ROWS: Partial<Record<keyof ControlState, Row>> = {
     observe: entry("policies", PLAIN),
     planted: { policy: { show: "lww" }, history: [{ policy: { show: "fww" } }] },
   },
+  schemas: {
+    plant: (site) => each(site, `PUT /v1/schemas/${PLAIN}?prefix=checked/`, { type: "string" }, { type: "number" }),
+    observe: async (site) => ({
+      schema: (await site.json(`GET /v1/schemas/${PLAIN}?prefix=checked/`)).schema,
+      history: (await site.json(`GET /v1/schemas/${PLAIN}/history?prefix=checked/`)).history,
+    }),
+    planted: { schema: { type: "number" }, history: [{ removed: false }, { removed: false }] },
+  },
   tables: {
     plant: (site) =>
       site.must("PUT /v1/tables/maps", {

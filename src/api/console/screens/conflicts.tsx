@@ -6,6 +6,7 @@ import { Ago, Choice, Field, grouped, Pager, Table, Terminal, Value, Waiting } f
 import { differences } from "../resolution.ts";
 import type { ConflictView, Summary } from "../response-types.ts";
 import { Bulk } from "./bulk.tsx";
+import { InvalidRecords } from "./invalid-records.tsx";
 
 const PAGE = 100;
 const ANY = ["", "any"] as const;
@@ -27,6 +28,7 @@ export function Conflicts({ summary }: { summary: Summary | undefined }) {
   const [after, setAfter] = useState<readonly string[]>([]);
   const [chosen, setChosen] = useState<ReadonlySet<string>>(new Set());
   const wanted = Object.entries(filter).filter(([, value]) => value !== "");
+  const { bucket = "", prefix = "" } = filter;
   const cursor = after.at(-1);
   const query = new URLSearchParams([...wanted, ["order", "age"], ["limit", String(PAGE)]]);
   if (cursor !== undefined) query.set("cursor", cursor);
@@ -70,6 +72,7 @@ export function Conflicts({ summary }: { summary: Summary | undefined }) {
         </Table>
       )}
       <Pager after={after} next={page.data?.cursor} go={setAfter} />
+      <InvalidRecords key={`${bucket}/${prefix}`} bucket={bucket} prefix={prefix} />
       <Terminal path={path} command="conflicts ls" />
     </>
   );
