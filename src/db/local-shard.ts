@@ -5,12 +5,14 @@ import { Policies } from "../core/conflicts/policy.ts";
 import { ProblemError } from "../core/kernel/problem-error.ts";
 import { homeOf } from "../core/metadata/homes.ts";
 import { type ControlState, needsLevel } from "../core/metadata/state.ts";
+import { EVERYBODY } from "../security/auth/principal.ts";
 import type { RowKey } from "../storage/store.ts";
 import { Tokens } from "./consistency/tokens.ts";
 import type { DatabaseDeps } from "./deps.ts";
 import { type LoadDocuments, makeDocumentLoader } from "./documents/document-loader.ts";
 import { Deletions } from "./ranges/deletions.ts";
 import { Idempotency } from "./records/idempotency.ts";
+import { judgeOf } from "./rules/judge.ts";
 import type { View } from "./values/json.ts";
 import { makeRecordViews, type ViewOf } from "./values/record-view.ts";
 
@@ -51,6 +53,8 @@ function open(deps: DatabaseDeps, shard: Shard, policies: Policies, idempotency:
   const { salt, id: clusterId } = deps.config.cluster;
   const tokens = new Tokens({ sha256, salt, clusterId, endedRuns: deps.replica.owners.endedRuns, shard });
   const views = makeRecordViews({ sha256, salt, tokens, shard }, policies);
+  // Rights are checked before an edit reaches its room, so only a schema is left.
+  deps.documents.judgeOf = (key) => judgeOf({ plane: deps.plane, policies }, EVERYBODY, key);
   return {
     ...deps,
     shard,

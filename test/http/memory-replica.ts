@@ -173,7 +173,10 @@ export class MemoryReplica implements ReplicaApi {
     const { removes } = plan;
     const isMerged = this.policies.of(request.bucket, request.key).name === "json-merge";
     const adds = isMerged ? withTraces(stored.row, plan) : plan.adds;
-    if (adds.length === 0 && removes.length === 0) return this.#result(stored, []);
+    if (adds.length === 0 && removes.length === 0) {
+      request.judge?.check(request, { before: stored.row, after: stored.row, endsSooner: false });
+      return this.#result(stored, []);
+    }
     this.#hlc = tickHlc(this.#hlc, this.#test.nowMs);
     const { author, reason, bucket, key } = request;
     const first = partition.vector.seq(this.#actor) + 1;
@@ -183,6 +186,7 @@ export class MemoryReplica implements ReplicaApi {
     const before = stored.row;
     const trial = openRow(before);
     applyEntry({ ...partition, vector: partition.vector.copy() }, trial, entry);
+    request.judge?.check(request, { before, after: trial, endsSooner: false });
     checkGrowth(before, trial, request.ops, limits);
     checkRowSize(encodeRow(before).length, encodeRow(trial).length, limits);
     this.#apply(entry);

@@ -13,7 +13,14 @@ const HASH = "a".repeat(64);
 const INSTANCE = "b".repeat(32);
 const set = { by: "ada", reason: "why", atMs: 5 };
 const policy = { show: "region-order" as const, regions: ["eu"], settle: true, w: "quorum", r: "quorum" };
-const grants = [{ verb: "write" as const, bucketPrefix: "shop", keyPattern: "cart/{sub}/" }];
+const grants = [
+  {
+    verb: "write" as const,
+    bucketPrefix: "shop",
+    keyPattern: "cart/{sub}/",
+    fields: [{ field: "owner", is: "{sub}" }],
+  },
+];
 const begun = { since: 20, startedAtMs: 5 };
 const one = <V>(key: string, value: V): ReadonlyMap<string, V> => new Map([[key, value]]);
 const home: Full<Home> = {

@@ -1,6 +1,7 @@
 import * as Automerge from "@automerge/automerge";
 import { expect } from "vitest";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { grantOf } from "../../src/security/auth/grant-text.ts";
 import type { Grant } from "../../src/security/auth/key-rules.ts";
 import { exchange, type Json, makeNode, type Node } from "../http/harness.ts";
 import { makeTestEnv } from "../http/test-env.ts";
@@ -12,10 +13,7 @@ export const DISK = "disk.0123456789abcdef0123456789abcdef";
 const { sha256 } = makeTestEnv().env;
 
 export function grantsOf(rights: string): Grant[] {
-  return rights.split(" ").map((right) => {
-    const [, verb, bucketPrefix = "", keyPattern] = /^(\w+)(?::([^/]*)(?:\/(.*))?)?$/.exec(right) ?? [];
-    return { verb, bucketPrefix, ...(keyPattern !== undefined && { keyPattern }) } as Grant;
-  });
+  return rights.split(" ").map((right) => grantOf(right) as Grant);
 }
 
 export interface Ask {

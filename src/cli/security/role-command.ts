@@ -1,5 +1,6 @@
 import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
+import { type WrittenGrant as Grant, grantOf, grantText } from "../../security/auth/grant-text.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { readIfThere } from "../node/cluster-file.ts";
@@ -7,12 +8,6 @@ import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
 // `starling role`: edits roles, and tries their rules on test cases, so that a mistake shows before it applies.
-
-interface Grant {
-  readonly verb: string;
-  readonly bucketPrefix: string;
-  readonly keyPattern?: string;
-}
 
 /** `starling role`: manages the roles, which say what clients may do. */
 export function roleCommand(): Command {
@@ -46,16 +41,6 @@ function listCommand(): Command {
   return withExamples(command, ["all of them", "role ls"]);
 }
 
-function grantOf(right: string): Grant {
-  const [, verb = "", bucketPrefix = "", keyPattern] = /^([^:]*)(?::([^/]*)(?:\/(.*))?)?$/s.exec(right) ?? [];
-  return { verb, bucketPrefix, ...(keyPattern !== undefined && { keyPattern }) };
-}
-
-function grantText({ verb, bucketPrefix, keyPattern }: Grant): string {
-  if (keyPattern !== undefined) return `${verb}:${bucketPrefix}/${keyPattern}`;
-  return bucketPrefix === "" ? verb : `${verb}:${bucketPrefix}`;
-}
-
 const pathOf = (role: string): `/v1/roles/${string}` => `/v1/roles/${encodeURIComponent(role)}`;
 
 interface SetOptions {
@@ -78,7 +63,7 @@ function setCommand(): Command {
     .argument("<role>", "its name")
     .argument(
       "<rights...>",
-      "read, write, resolve, policy, operate or admin; `write:shop` applies only to buckets whose names begin with shop, `write:shop/cart/{sub}/` to the caller's own keys in bucket shop",
+      "read, write, resolve, policy, operate or admin; `write:shop` applies only to buckets whose names begin with shop, `write:shop/cart/{sub}/` to the caller's own keys in bucket shop; on keys also create, update and delete, and conditions on fields as in `update(author=unchanged):shop/review/`",
     )
     .option("--if-version <version>", "only if the role still has this version (0: there is none)")
     .action((role: string, rights: readonly string[], options: SetOptions, self: Command) =>
@@ -88,6 +73,10 @@ function setCommand(): Command {
     command,
     ["reads all, writes to shop and shop-eu", "role set till read write:shop"],
     ["each person has a cart", "role set customer read:shop/product/ 'write:shop/cart/{sub}/'"],
+    [
+      "nobody signs for another",
+      "role set reviewer 'create(author={sub}):shop/review/' 'delete(author={sub}):shop/review/'",
+    ],
     ["tested, and not applied", "role set customer 'write:shop/cart/{sub}/' --expect cases.txt --dry-run"],
   );
 }
@@ -146,7 +135,7 @@ function tryCommand(): Command {
   const command = new Command("try")
     .description("say whether a role allows something, and why; exits with 1 if it doesn't")
     .argument("<role>", "its name")
-    .argument("[verb]", "read, write, resolve, policy, operate or admin")
+    .argument("[verb]", "read, write, create, update, delete, resolve, policy, operate or admin")
     .argument("[record]", "bucket/key, or a whole bucket; by default all buckets")
     .option("--as <sub>", "the caller: the claim sub of a person, or the label of a token")
     .option("--claim <name=value>", "another claim; a name that is given again makes a list", more)

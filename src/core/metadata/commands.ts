@@ -2,6 +2,7 @@ import { z } from "zod";
 import { BUCKET_TYPE_LEVELS, type BucketType } from "../../../crdt/type-names.ts";
 import { POLICIES } from "../conflicts/policy-names.ts";
 import { DEFAULT_KEY_LEVEL, defaultKeySchema } from "./default-key.ts";
+import { CHECKED_WRITES_LEVEL, checksWrites } from "./field-rules.ts";
 import { FOLLOWERS_LEVEL, newFollowerSchema } from "./followers.ts";
 import {
   homeName,
@@ -290,6 +291,7 @@ export function levelNeeded(command: {
   readonly steps?: readonly { readonly cause?: string }[];
 }): number {
   const { kind, request, policy, prefix, settings } = command;
+  if (command.grants?.some(checksWrites)) return CHECKED_WRITES_LEVEL;
   if (command.publicHash) return PUBLIC_HASH_LEVEL;
   if (command.steps?.some(({ cause }) => isPlacing(cause))) return PLACING_LEVEL;
   if (kind === "reshard" || kind === "reshard-report") return RESHARD_LEVEL;

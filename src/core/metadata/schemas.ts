@@ -1,9 +1,10 @@
 import { z } from "zod";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
 import { POLICIES, POLICY_NAMES, type PolicyName } from "../conflicts/policy-names.ts";
-import { isWellFormed } from "../kernel/bytes.ts";
+import { isWellFormed, utf8 } from "../kernel/bytes.ts";
 import { splitHostPort } from "../kernel/host-port.ts";
 import { NAME } from "../kernel/ids.ts";
+import { FIELDS_OF_RULE_MAX, fieldRuleSchema, isEffect, RULE_BYTES_MAX, UNCHANGED } from "./field-rules.ts";
 import { generationId } from "./generations.ts";
 import { isPattern, KEY_VERBS, PATTERN_CHARS_MAX } from "./key-patterns.ts";
 
@@ -239,16 +240,34 @@ export type JoinToken = z.infer<typeof joinTokenSchema>;
 
 export const grantSchema = z
   .strictObject({
-    verb: z.enum(["read", "write", "resolve", "policy", "operate", "admin"]),
+    verb: z.enum(["read", "write", "create", "update", "delete", "resolve", "policy", "operate", "admin"]),
     /** Beginning of bucket names; "" means all buckets. With a `keyPattern`, the whole name of one bucket. */
     bucketPrefix: z.string().regex(/^[a-z0-9._-]{0,64}$/),
     /** One key, or the beginning of keys if it ends in a slash or is empty. From feature level 3 on. */
     keyPattern: text(PATTERN_CHARS_MAX)
       .refine(isPattern, "a claim must fill a whole segment, as in cart/{sub}/")
       .exactOptional(),
+    /** Conditions on the fields of what is written. From feature level 4 on, as are `create`, `update` and `delete`. */
+    fields: z.array(fieldRuleSchema).min(1).max(FIELDS_OF_RULE_MAX).exactOptional(),
   })
-  .refine(({ verb, keyPattern }) => keyPattern === undefined || KEY_VERBS.includes(verb), {
-    error: "only read, write and resolve can be given on keys",
+  .refine(({ verb, keyPattern }) => keyPattern === undefined || KEY_VERBS.includes(verb) || isEffect(verb), {
+    error: "only read, write, create, update, delete and resolve can be given on keys",
+  })
+  .refine(({ verb, keyPattern, fields }) => keyPattern !== undefined || !(fields || isEffect(verb)), {
+    error:
+      "create, update, delete and conditions on fields are given on keys: for all keys of bucket shop, write shop/",
+  })
+  .refine(({ verb, fields }) => !fields || verb === "write" || isEffect(verb), {
+    error: "only write, create, update and delete can have conditions on fields",
+  })
+  .refine(
+    ({ verb, fields }) => !(verb === "create" || verb === "delete") || !fields?.some(({ is }) => is === UNCHANGED),
+    {
+      error: "unchanged is a condition on updates: give it to update or write",
+    },
+  )
+  .refine((grant) => !grant.fields || utf8(JSON.stringify(grant)).length <= RULE_BYTES_MAX, {
+    error: `a rule with conditions on fields has at most ${RULE_BYTES_MAX} bytes as JSON`,
   })
   .refine(({ bucketPrefix, keyPattern }) => keyPattern === undefined || bucketPrefix !== "", {
     error: "a rule on keys must name its bucket",

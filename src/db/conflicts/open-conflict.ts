@@ -6,6 +6,7 @@ import type { AuditEvent } from "../../security/audit/line.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
+import { judgedBy, judgeOf } from "../rules/judge.ts";
 import type { View } from "../values/json.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { bareId, idIn } from "./ids.ts";
@@ -67,6 +68,7 @@ export function settlingRequest(
     author: caller.name,
     requestId,
     ...(reason !== undefined && { reason }),
+    ...judgedBy(judgeOf(local, caller, row, "resolve")),
     guard: (now) => mustStillBe(local, id, keyHash, now),
   };
 }

@@ -5,7 +5,8 @@ import type { Context } from "../context.ts";
 import { writeWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
-import { shownIn, tryWrites } from "../records/dry-run.ts";
+import { shownIn, tryJudged } from "../records/dry-run.ts";
+import { judgeOf } from "../rules/judge.ts";
 import type { View } from "../values/json.ts";
 import { contentFrom, shownView } from "../values/values.ts";
 import { choiceTaken, type SideChoice } from "./apply-rule.ts";
@@ -41,7 +42,7 @@ export async function resolveConflict(
   if (found.id !== id) throw changed(found.id);
   const settling = settle(found.facts.conflicts, await choiceOf(local, found, resolution));
   const { bucket, key } = found.row;
-  if (isDryRun) return { view: { bucket, key, dryRun: true, ...trialView(local, found, settling) } };
+  if (isDryRun) return { view: { bucket, key, dryRun: true, ...trialView(local, context, found, settling) } };
   const result = await writeWithFiles(local, context, settlingRequest(local, context, found, settling, context.reason));
   noteAct(local, context, "conflict.settled", { conflicts: [{ id, bucket, key }] });
   let facts = local.writtenFactsOf(found.row, result);
@@ -80,10 +81,11 @@ function choiceOf(
 
 function trialView(
   local: LocalShard,
+  { caller }: Context,
   { row, facts }: OpenConflict,
   settling: Settling,
 ): { readonly [name: string]: View } {
-  const after = tryWrites(local, row, [settling]);
+  const after = tryJudged(local, row, [settling], judgeOf(local, caller, row, "resolve"));
   return { settled: conflictsOf(after).length === 0, shown: shownIn(local, row, after, facts.documents) };
 }
 
@@ -142,8 +144,14 @@ export async function settleByRule(
       ? await planFor(local, found, take)
       : context.caller.lacksRecord("resolve", row.bucket);
     if (plan instanceof Error) left.push(leftView(found, plan));
-    else if (isDryRun) settled.push({ ...nameView(found), shown: trialView(local, found, plan).shown ?? null });
-    else planned.push({ found, settling: plan });
+    else if (!isDryRun) planned.push({ found, settling: plan });
+    else
+      try {
+        settled.push({ ...nameView(found), shown: trialView(local, context, found, plan).shown ?? null });
+      } catch (error) {
+        if (!(error instanceof InputError)) throw error;
+        left.push(leftView(found, error));
+      }
   }
   const requests = planned.map(({ found, settling }) => settlingRequest(local, context, found, settling, reason));
   const results = requests.length === 0 ? [] : await local.replica.writeAll(requests);

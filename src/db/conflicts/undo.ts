@@ -6,7 +6,7 @@ import { bringBack } from "../../core/conflicts/undo.ts";
 import { fromBase64Url, fromUtf8, toBase64Url } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { JournalEntry, ReadResult, WriteRequest } from "../../replica/api.ts";
-import { readJournalRecord } from "../../replica/api.ts";
+import { RefusedItem, readJournalRecord } from "../../replica/api.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
@@ -14,7 +14,8 @@ import type { Context } from "../context.ts";
 import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkReason } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
-import { shownIn, tryWrites } from "../records/dry-run.ts";
+import { shownIn, tryJudged } from "../records/dry-run.ts";
+import { judgedBy, judgeOf } from "../rules/judge.ts";
 import { isObject, member, parseJson, type View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";
@@ -135,9 +136,10 @@ export async function undoSettling(
     if ([...cells.values()].some(({ stamp }) => stamp.reason?.startsWith(mark)))
       throw new ProblemError("undone-already", "the values are back already: see the record's conflict");
   };
+  const judge = judgeOf(local, context.caller, key, "resolve");
   if (isDryRun) {
     guard(read.row);
-    const after = tryWrites(local, read, writes);
+    const after = tryJudged(local, read, writes, judge);
     return { view: { ...view, dryRun: true, shown: shownIn(local, key, after) } };
   }
   const results = await writeAllWithFiles(
@@ -152,11 +154,14 @@ export async function undoSettling(
       requestId: context.requestId,
       reason,
       settles: true,
+      ...judgedBy(judge),
       ...(i === 0 && { guard }),
     })),
+    // A judge may refuse any of these writes, and a part of an undo must not stay.
+    judge !== undefined && writes.length > 1,
   );
   const failed = results.find((result) => result instanceof Error);
-  if (failed) throw failed;
+  if (failed) throw failed instanceof RefusedItem ? failed.refusal : failed;
   for (const { ops } of writes)
     for (const op of ops)
       if ("back" in op)

@@ -14,6 +14,7 @@ import { type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "../reco
 import { writeDerived } from "../records/derived-write.ts";
 import type { ResultKind } from "../records/idempotency.ts";
 import { requestOf, termsOf, type WriteOptions, type WriteTerms } from "../records/write-terms.ts";
+import { mustEditDocument } from "../rules/documents.ts";
 import { type Absent, absentAt } from "./read.ts";
 import { engineAt } from "./stored-document.ts";
 
@@ -107,7 +108,7 @@ function sawAll({ cells }: Row, seen: WriteTerms["seen"]): boolean {
 
 /** Also checks the caller's right. */
 export function editTermsOf(local: LocalShard, context: Context, options: EditOptions): WriteTerms {
-  context.caller.mustRecord("write", options.bucket, options.key);
+  mustEditDocument(context.caller, options);
   const terms = termsOf(local, context, options);
   if (terms.guard)
     throw new InputError(

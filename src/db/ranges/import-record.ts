@@ -11,7 +11,7 @@ import {
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
-import type { ReplicaApi, WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { Judge, ReplicaApi, WriteRequest, WriteResult } from "../../replica/api.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import { isObject, member } from "../values/json.ts";
 import type { ImportedRecord } from "../values/record-line.ts";
@@ -63,10 +63,11 @@ export function writesOf(
   limits: Limits,
   writer: Writer,
   { author, reason }: Pick<WriteRequest, "author" | "reason">,
+  judge?: Judge,
 ): WriteRequest[] {
   const { bucket, key, siblings, guard, life } = record;
   const said = { ...(reason !== undefined && { reason }), ...(life !== undefined && { life }) };
-  const common = { bucket, key, author, ...said };
+  const common = { bucket, key, author, ...said, ...(judge && { judge }) };
   const parts = partsOf(record.ops, limits.opsPerRequest);
   const [only] = parts;
   if (only && parts.length === 1 && siblings.length === 0) return [{ ...common, ops: only, seen: "blind", guard }];
@@ -79,6 +80,7 @@ export function writesOf(
   const [first, ...others] = writes;
   if (!first) return [];
   let fits = false;
+  let whole: Row | undefined;
   const tryAll = (row: Row): void => {
     guard(row);
     const after = tried(row, writes, writer);
@@ -87,12 +89,27 @@ export function writesOf(
         throw tooLarge(record, `has ${values.length} values side by side`, limits.siblings, "limits.siblings");
     const bytes = encodeRow(after).length;
     if (bytes > limits.rowBytes) throw tooLarge(record, `takes ${bytes} bytes`, limits.rowBytes, "limits.row_bytes");
-    fits = true;
+    whole = after;
+    fits = !judge;
   };
   const withFirst = (): void => {
     if (!fits) throw new InputError("bad-record", "the rest of this record was refused");
   };
-  return [{ ...first, guard: tryAll }, ...others.map((write) => ({ ...write, guard: withFirst }))];
+  if (!judge) return [{ ...first, guard: tryAll }, ...others.map((write) => ({ ...write, guard: withFirst }))];
+  // The record is judged as a whole: its first part may lack a field that a schema requires, and its second part is no update.
+  const judgeAll: Judge["check"] = ({ bucket }, effect) => {
+    judge.check({ bucket, ops: writes.flatMap(({ ops }) => ops) }, { ...effect, after: whole ?? effect.after });
+    fits = true;
+  };
+  // If the first write had counted before, nobody has judged the others.
+  const judgeRest: Judge["check"] = (request, effect) => {
+    if (!fits) judge.check(request, effect);
+  };
+  const { asksWhatGoes } = judge;
+  return [
+    { ...first, guard: tryAll, judge: { asksWhatGoes, check: judgeAll } },
+    ...others.map((write) => ({ ...write, guard: withFirst, judge: { asksWhatGoes, check: judgeRest } })),
+  ];
 }
 
 const WOULD_WRITE = new InputError("bad-record", "it was only asked");

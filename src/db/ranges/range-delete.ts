@@ -86,11 +86,13 @@ function progressOf({ id, state, finishedMs, deleted, problems }: Deletion, node
   return { id, node, state, finishedMs, deleted, problems };
 }
 
-/** Throws 403 unless the caller may write all keys of the scope. A deletion that left some out would still say that it is done. */
+/** Throws 403 unless the caller may delete all keys of the scope, whatever their fields. A deletion that left some out would still say that it is done. */
 function mustDelete({ caller }: Context, scope: DeletionScope): void {
   caller.mustAnyRecord("write", scope.bucket);
-  if (!caller.mayPrefix("write", scope))
-    throw caller.lacks("write", `all keys with this prefix in bucket ${scope.bucket}`);
+  if (caller.mayPrefix("delete", scope)) return;
+  const where = `all keys with this prefix in bucket ${scope.bucket}`;
+  if (!caller.mayPrefix("some write", scope)) throw caller.lacks("write", where);
+  throw caller.lacks("delete", `${where}, without conditions on fields`);
 }
 
 interface Part {
@@ -192,10 +194,10 @@ export class RangeDeletes {
     return summaryOf(operation);
   }
 
-  /** Null if the id names no deletion of keys that the caller may write. Throws 409 `not-cancellable` if it has ended. */
+  /** Null if the id names no deletion of keys that the caller may delete. Throws 409 `not-cancellable` if it has ended. */
   async cancel(context: Context, id: string): Promise<Deletion | null> {
     const operation = this.#find(id);
-    if (!operation || !context.caller.mayPrefix("write", operation)) return null;
+    if (!operation || !context.caller.mayPrefix("delete", operation)) return null;
     const running = operation.parts.filter(({ progress }) => progress.state === "running");
     operation.isCancelled = true;
     await this.#ask(operation, context);

@@ -10,6 +10,9 @@ import type { Context } from "../context.ts";
 import { writeAllWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { mayEnd } from "../records/ttl.ts";
+import { mustEditDocument } from "../rules/documents.ts";
+import { judgeOf } from "../rules/judge.ts";
+import { validatorOf } from "../schemas/validator.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../values/json.ts";
 import { type ImportedRecord, lifeIn, recordFrom } from "../values/record-line.ts";
 import { documentFrom, importDocument, isDocumentLine } from "./document-lines.ts";
@@ -143,8 +146,10 @@ export class ShardImport implements Importer {
   async #takeDocument(number: number, line: JsonObject): Promise<void> {
     const expiry = lifeIn(line);
     if (this.#skipsExpired(expiry)) return;
+    const { at, engine } = documentFrom(this.#local, line);
+    mustEditDocument(this.#caller, at, Boolean(expiry.life));
     if (this.#isDryRun) {
-      documentFrom(this.#local, line);
+      validatorOf(this.#local.plane.state, at)?.({ type: "document", engine, cells: [] });
       this.tally.written += 1;
       return;
     }
@@ -212,7 +217,10 @@ export class ShardImport implements Importer {
     try {
       const { replica, config } = this.#local;
       const writer = { actor: replica.actor(), featureLevel: replica.owners.featureLevel };
-      const writes = batch.map((held) => this.#named(held, writesOf(held.record, config.limits, writer, this.#by)));
+      const writes = batch.map((held) => {
+        const judge = judgeOf(this.#local, this.#caller, held.record);
+        return this.#named(held, writesOf(held.record, config.limits, writer, this.#by, judge));
+      });
       const writeAll: ReplicaApi["writeAll"] = (...asked) => writeAllWithFiles(this.#local, this.#context, ...asked);
       results = await (this.#isDryRun ? tryRecords : writeRecords)({ writeAll }, writes);
     } catch (error) {

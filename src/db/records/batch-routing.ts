@@ -168,7 +168,7 @@ function cut(router: Router, context: Context, { items }: Batch, numbers: readon
 function isSound({ config }: LocalShard, { caller }: Context, { action, bucket, key }: BatchItem): boolean {
   try {
     checkKey(key, config.limits.keyBytes);
-    return caller.mayRecord(action === "get" ? "read" : "write", checkBucket(bucket), key);
+    return caller.mayRecord(action === "get" ? "read" : "some write", checkBucket(bucket), key);
   } catch (error) {
     if (error instanceof InputError) return false; // the replica says why
     throw error;

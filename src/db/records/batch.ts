@@ -20,6 +20,7 @@ import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkBucket, checkKey, checkReason } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
+import { judgeOf } from "../rules/judge.ts";
 import { etag } from "../values/etag.ts";
 import { RawJson, type View } from "../values/json.ts";
 import { type OpJson, opsFrom } from "../values/ops.ts";
@@ -273,7 +274,8 @@ function requestOf(
   const life = lifeFrom(local, "ttl" in item ? item.ttl : undefined);
   const ops = withoutUndone(opsOf(local, item), seen);
   const base = { bucket, key, seen, author: caller.name, requestId, ops, ...life };
-  return { ...base, ...(reason !== undefined && { reason }), ...(guard && { guard }) };
+  const judge = judgeOf(local, caller, item);
+  return { ...base, ...(reason !== undefined && { reason }), ...(guard && { guard }), ...(judge && { judge }) };
 }
 
 function opsOf(local: LocalShard, item: Exclude<BatchItem, { action: "get" }>): Op[] {

@@ -1,7 +1,7 @@
 import type { Dot, Row } from "../../../crdt/index.ts";
 import { applyEntry, emptyPartition, openRow, planWrite } from "../../../crdt/index.ts";
 import { project } from "../../core/conflicts/projection.ts";
-import type { ReadResult, WriteRequest } from "../../replica/api.ts";
+import type { Judge, ReadResult, WriteRequest } from "../../replica/api.ts";
 import { ANONYMOUS } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -10,7 +10,7 @@ import { type DocumentsJson, withJson } from "../values/record-view.ts";
 import { shownView } from "../values/values.ts";
 
 /** The record as these writes would leave it. They are applied to a copy. */
-export function tryWrites(
+function tryWrites(
   local: LocalShard,
   read: RowKey & ReadResult,
   writes: readonly { readonly ops: WriteRequest["ops"]; readonly dots: readonly Dot[] }[],
@@ -26,6 +26,19 @@ export function tryWrites(
     applyEntry(partition, row, { actor, first: partition.vector.seq(actor) + 1, bucket, key, ...plan, stamp });
   }
   return row;
+}
+
+/** Like `tryWrites`, and throws what the judge would say to these writes. */
+export function tryJudged(
+  local: LocalShard,
+  read: RowKey & ReadResult,
+  writes: Parameters<typeof tryWrites>[2],
+  judge: Judge | undefined,
+): Row {
+  const after = tryWrites(local, read, writes);
+  const request = { bucket: read.bucket, ops: writes.flatMap(({ ops }) => ops) };
+  judge?.check(request, { before: read.row, after, endsSooner: false });
+  return after;
 }
 
 /** The value that a row shows, with documents that were read before. */

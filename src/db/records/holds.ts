@@ -12,6 +12,7 @@ import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { judgedBy, judgeOf } from "../rules/judge.ts";
 import { integerFrom } from "../values/values.ts";
 import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "./ack.ts";
 import { mustBeTogether } from "./colocation.ts";
@@ -82,7 +83,11 @@ async function take(local: LocalShard, context: Context, place: RowKey, { asked,
       { id, counter, by, heldFrom },
       { ...said(terms), ttlMs: life.ttlMs, guard: mustBeFree },
     );
-    const marked = writes.map((write, i) => ({ ...write, ...(marks?.[i] && { mark: marks[i] }) }));
+    const marked = writes.map((write, i) => ({
+      ...write,
+      ...judgedBy(judgeOf(local, context.caller, write)),
+      ...(marks?.[i] && { mark: marks[i] }),
+    }));
     const [record, taken] = await together(local, marked);
     // The hold has ended before its request was repeated.
     if (record.isRepeated && record.row.cells.size === 0) throw hasEnded();
@@ -121,7 +126,9 @@ async function end(local: LocalShard, place: RowKey, { how, terms }: End): Promi
     };
     try {
       const writes = ending(place, live, how, { ...said(terms), sha256: local.env.sha256, guard });
-      const [record, ...released] = await together(local, writes);
+      // What goes back to the counter is not judged: the hold's end by its TTL does the same.
+      const judged = writes.map((write, at) => (at === 0 ? { ...write, ...judgedBy(terms.judge) } : write));
+      const [record, ...released] = await together(local, judged);
       return ended(local, place, terms, [record, ...released]);
     } catch (error) {
       if (!(error instanceof HoldChanged)) throw error; // the hold changed meanwhile: look at it again

@@ -12,6 +12,7 @@ import {
   type WriteRequest,
   type WriteResult,
 } from "../../replica/api.ts";
+import { EVERYBODY } from "../../security/auth/principal.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
@@ -22,6 +23,7 @@ import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { livesHere } from "../local-shard.ts";
+import { judgedBy, judgeOf } from "../rules/judge.ts";
 
 export type { Level, Page, PartitionSeen, WriteResult } from "../../replica/api.ts";
 export { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts";
@@ -208,7 +210,11 @@ export class Rows {
   async commit(writer: Writer, changes: readonly Change[]): Promise<WriteResult[]> {
     for (const { bucket } of changes) this.mustLiveHere(bucket);
     const by = writer ? { author: writer.caller.name, requestId: writer.id } : { author: "starling" };
-    const requests = changes.map((change): WriteRequest => ({ seen: "blind", ...change, ...by }));
+    const requests = changes.map((change): WriteRequest => {
+      // The gateway has checked its client's rights, so only a schema is left to check.
+      const judge = writer ? judgeOf(this.#local, EVERYBODY, change) : undefined;
+      return { seen: "blind", ...change, ...by, ...judgedBy(judge) };
+    });
     return (await this.#local.replica.writeAll(requests, requests.length > 1)).map((result) => {
       if (result instanceof Error) throw result instanceof RefusedItem ? result.refusal : result;
       return result;

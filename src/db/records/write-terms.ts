@@ -7,6 +7,7 @@ import { sessionOf } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import { checkReason } from "../keys.ts";
 import { hashOf, type LocalShard } from "../local-shard.ts";
+import { judgeOf } from "../rules/judge.ts";
 import { matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../values/etag.ts";
 import { meetClaim, type SeenClaim } from "./seen.ts";
 import { lifeOf } from "./ttl.ts";
@@ -33,6 +34,7 @@ export interface WriteTerms {
   readonly seen: WriteRequest["seen"];
   readonly reason: string | undefined;
   readonly guard: WriteRequest["guard"];
+  readonly judge: WriteRequest["judge"];
   readonly life: WriteRequest["life"];
   /** What the session had seen before this write. */
   readonly before: readonly PartitionSeen[];
@@ -52,7 +54,18 @@ export function termsOf(local: LocalShard, context: Context, options: WriteOptio
   const seen = claim ? { dots: [] } : named();
   const life = ttlMs === undefined ? undefined : lifeOf(local, ttlMs);
   const { caller, requestId } = context;
-  return { author: caller.name, requestId, seen, reason, guard, life, before: sessionOf(local, context), awaited };
+  const judge = judgeOf(local, caller, options);
+  return {
+    author: caller.name,
+    requestId,
+    seen,
+    reason,
+    guard,
+    judge,
+    life,
+    before: sessionOf(local, context),
+    awaited,
+  };
 }
 
 /** The terms of a writer that follows changes, once this node has what it saw. */
@@ -69,15 +82,18 @@ export async function withClaimMet(
 }
 
 export function requestOf(key: RowKey, ops: readonly Op[], terms: WriteTerms, mark?: RequestMark): WriteRequest {
-  const { author, requestId, seen, reason, guard, life } = terms;
+  const { author, requestId, seen, reason, guard, judge, life } = terms;
   const { bucket, key: name } = key;
   // Most requests are literals: an object that a spread has made slows down each function that reads it.
   const plain = mark
     ? { bucket, key: name, ops, seen, author, requestId, mark }
     : { bucket, key: name, ops, seen, author, requestId };
-  if (reason === undefined && !guard && life === undefined) return plain;
+  const isPlain = reason === undefined && !guard && life === undefined;
+  if (isPlain && !judge) return plain;
+  if (isPlain && judge && !mark) return { bucket, key: name, ops, seen, author, requestId, judge };
   return {
     ...plain,
+    ...(judge && { judge }),
     ...(reason !== undefined && { reason }),
     ...(guard && { guard }),
     ...(life !== undefined && { life }),

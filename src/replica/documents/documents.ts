@@ -3,8 +3,9 @@ import { documentValue, ENGINES, isDocument } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { Timer, Timers } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { ReplicaApi, ReplicaEvent } from "../api.ts";
+import type { Judge, ReplicaApi, ReplicaEvent } from "../api.ts";
 import { StoreFailedError, Unavailable } from "../api.ts";
+import { REVIVER } from "./edits.ts";
 import type { Engine, EngineName } from "./engine.ts";
 import { type Engines, engineOf } from "./engines.ts";
 import { Room, type RoomHost } from "./room.ts";
@@ -40,6 +41,8 @@ export class Documents implements Engines {
   #looks = 0;
   #timer: Timer | null = null;
   readonly #stop: () => void;
+  /** Says who checks the edits of a key. */
+  judgeOf: (key: RowKey) => Judge | undefined = () => undefined;
 
   constructor(options: DocumentsOptions) {
     this.#o = options;
@@ -140,14 +143,19 @@ export class Documents implements Engines {
         const dots = [...parts.values()].filter(isOwn).map(({ dot }) => dot);
         return documentValue(dots, parts).parts.filter(isOwn);
       },
-      write: ({ guard, ...request }) =>
-        replica.write({
+      write: ({ guard, ...request }) => {
+        // The node keeps whole what it had accepted before.
+        const isRevival = request.author === REVIVER.author && request.reason === REVIVER.reason;
+        const judge = isRevival ? undefined : this.judgeOf(request);
+        return replica.write({
           ...request,
+          ...(judge && { judge }),
           guard: (row) => {
             checkEngine(row, engine);
             guard?.(row);
           },
-        }),
+        });
+      },
     };
   }
 

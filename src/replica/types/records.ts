@@ -35,6 +35,8 @@ export interface WriteRequest extends RowKey {
   /** Checks the row inside the transaction, before anything is planned. It throws InputError to refuse the write (If-Match).
    *  `alike` has other rows in which clients had written the same. */
   readonly guard?: (row: Row, alike?: Iterable<Row>) => void;
+  /** Checks what the write would do, inside the transaction. A request that has counted is not judged again. */
+  readonly judge?: Judge;
   /** Names the request, so that it counts once even if it is repeated, here or at another node. */
   readonly mark?: RequestMark;
   /** The values depend on what this node has: another node that takes the same request may write different ones. */
@@ -52,6 +54,22 @@ export interface WriteRequest extends RowKey {
   readonly span?: Span;
   /** The write brings values from another replica, or removes those that went there. `ops` is empty then. */
   readonly carried?: CarriedWrite;
+}
+
+export interface Judge {
+  /** True if the verdict depends on the values that a write removes. They must be at this node then. */
+  readonly asksWhatGoes: boolean;
+  /** Throws InputError to refuse the write. */
+  check(request: Pick<WriteRequest, "bucket" | "ops">, effect: WriteEffect): void;
+}
+
+/** The rows have all siblings, and nothing that has expired. */
+export interface WriteEffect {
+  readonly before: Row;
+  /** The same object if the write changes nothing. */
+  readonly after: Row;
+  /** The write gives the record an end, or an earlier one. The default TTL of a bucket doesn't count. */
+  readonly endsSooner: boolean;
 }
 
 export interface CarriedWrite {

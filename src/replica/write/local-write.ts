@@ -46,6 +46,7 @@ import type { CarriedWrite, WriteRequest } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { checkBucketRule } from "./bucket-rules.ts";
 import { Lacking } from "./causal-wait.ts";
+import { judged } from "./judging.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
 // Turns clients' requests, atomic batches and migrated values into log entries of this node.
@@ -100,7 +101,9 @@ export function write(
   const planned = planOf(batch, working, asSeen(working, request), author, wish);
   const { plan, alike } = request.mark ? sharedWith(batch, working.row, planned, request) : { plan: planned };
   // A request that may be repeated is remembered also when there was nothing to do: later there might be.
-  if (plan.adds.length === 0 && plan.removes.length === 0 && !request.mark) return null;
+  const isIdle = plan.adds.length === 0 && plan.removes.length === 0 && !request.mark;
+  const { judge } = request;
+  if (isIdle && !judge) return null;
   mustLeaveHolds(working.row, plan.removes, request);
   // No peer takes more, and would wait for this entry for ever.
   if (plan.adds.length > MAX_ADDS)
@@ -111,7 +114,7 @@ export function write(
   let floor = batch.hlc;
   for (const { stamp } of cellsAfter(working.row, floor))
     if (compareHlc(stamp.hlc, floor) > 0) floor = observeHlc(floor, stamp.hlc, batch.wallMs, maxDriftMs);
-  const state = batch.state(partition);
+  const state = batch.stateNow(partition);
   const stamp = stampOf(floor);
   const { mark, requestId } = request;
   const { removes } = plan;
@@ -119,7 +122,9 @@ export function write(
   const adds = request.offline
     ? withDates(working.row, { ...plan, next: { actor, seq: first }, stamp }, request.offline, policies.of(bucket, key))
     : plan.adds;
-  const entry: OpenEntry = { actor, first, bucket, key, adds, removes, stamp };
+  let entry: OpenEntry = { actor, first, bucket, key, adds, removes, stamp };
+  if (judge) entry = judged(batch, working, { request, judge, wish }, entry);
+  if (isIdle) return null;
   if (mark) entry.request = mark;
   if (alike) entry.alike = alike;
   if (requestId !== undefined && batch.context.owners.featureLevel >= 2) entry.requestId = requestId;

@@ -1,6 +1,7 @@
 import type { z } from "@hono/zod-openapi";
 import { isWellFormed } from "../../core/kernel/bytes.ts";
 import { type Claims, claimOf, elementsOf } from "../../core/kernel/jwt-claims.ts";
+import { type FieldRule, isEffect, UNCHANGED } from "../../core/metadata/field-rules.ts";
 import { partsOfPattern, type SetSegment, setSegmentOf } from "../../core/metadata/key-patterns.ts";
 import type { grantSchema } from "../../core/metadata/schemas.ts";
 
@@ -24,9 +25,18 @@ export interface Shortfall {
   readonly why: string;
 }
 
+/** A condition on a field, with the values of the claim that it names. Without any, the field can't be changed. */
+export interface FilledField extends FieldRule {
+  readonly values?: readonly string[] | undefined;
+  /** Why the claim has no value. */
+  readonly problem?: string | undefined;
+}
+
+export type FilledGrant = Omit<Grant, "fields"> & { readonly fields?: readonly FilledField[] };
+
 export interface ExpandedGrants {
   /** Each `keyPattern` is plain text: a key, or the beginning of keys. */
-  readonly grants: Grant[];
+  readonly grants: FilledGrant[];
   readonly shortfalls: Shortfall[];
 }
 
@@ -49,7 +59,7 @@ export function fillIn(patterns: readonly Grant[], claims: Claims, setsWith: Set
     known.set(id, found);
     return found;
   };
-  const [grants, shortfalls]: [Grant[], Shortfall[]] = [[], []];
+  const [grants, shortfalls]: [FilledGrant[], Shortfall[]] = [[], []];
   for (const grant of patterns) {
     const { verb, bucketPrefix } = grant;
     if (grant.keyPattern === undefined) {
@@ -57,10 +67,18 @@ export function fillIn(patterns: readonly Grant[], claims: Claims, setsWith: Set
       continue;
     }
     const { keys, problems } = filled(grant.keyPattern, (name) => read(bucketPrefix, name));
-    for (const keyPattern of keys) grants.push({ verb, bucketPrefix, keyPattern });
+    const fields = grant.fields?.map((rule) => filledField(rule, claims));
+    for (const keyPattern of keys)
+      grants.push(fields ? { verb, bucketPrefix, keyPattern, fields } : { verb, bucketPrefix, keyPattern });
     for (const why of problems) shortfalls.push({ grant, why });
   }
   return { grants, shortfalls };
+}
+
+function filledField(rule: FieldRule, claims: Claims): FilledField {
+  if (rule.is === UNCHANGED) return rule;
+  const { segments: values, problem } = valuesOf(claims, rule.is.slice(1, -1));
+  return values.length > 0 ? { ...rule, values } : { ...rule, problem: problem ?? undefined };
 }
 
 function filled(pattern: string, read: (name: string) => Segments): { keys: string[]; problems: string[] } {
@@ -132,14 +150,12 @@ function isUsable(value: unknown): value is string {
   return typeof value === "string" && value !== "" && value.length <= VALUE_CHARS_MAX && isWellFormed(value);
 }
 
-/** A grant as people write it: `read`, `write:shop`, `write:shop/cart/{sub}/`. */
-export function grantText({ verb, bucketPrefix, keyPattern }: Grant): string {
-  if (keyPattern !== undefined) return `${verb}:${bucketPrefix}/${keyPattern}`;
-  return bucketPrefix === "" ? verb : `${verb}:${bucketPrefix}`;
-}
+export { grantText } from "./grant-text.ts";
 
-/** True if a rule on keys with the verb `given` allows `asked`. The answer to a write shows the record, and a write with the context of a
- *  read settles a conflict. */
+/** True if a rule on keys with the verb `given` allows `asked`, or for `write` a part of it. The answer to a write shows the record, and an
+ *  update with the context of a read settles a conflict. */
 export function includesVerb(given: Verb, asked: Verb): boolean {
-  return given === asked || (given === "write" && (asked === "read" || asked === "resolve"));
+  if (given === asked) return true;
+  if (given === "write") return asked === "read" || asked === "resolve" || isEffect(asked);
+  return isEffect(given) && (asked === "read" || asked === "write" || (asked === "resolve" && given === "update"));
 }

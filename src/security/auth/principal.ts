@@ -1,8 +1,17 @@
+import { z } from "zod";
 import { InputError } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { EFFECTS, fieldRuleSchema, isEffect } from "../../core/metadata/field-rules.ts";
 import { grantSchema } from "../../core/metadata/schemas.ts";
-import { covers, disjoint, type RuleRange, type RuleRanges, rangeOf, under } from "./covered-keys.ts";
-import { type Grant, includesVerb, type Shortfall, type Verb } from "./key-rules.ts";
+import { covers, disjoint, isIn, type RuleRange, type RuleRanges, rangeOf, under } from "./covered-keys.ts";
+import {
+  type FilledField,
+  type FilledGrant,
+  type Grant,
+  includesVerb,
+  type Shortfall,
+  type Verb,
+} from "./key-rules.ts";
 import type { Meter } from "./rate-limiter.ts";
 
 export type { Grant, Verb };
@@ -22,22 +31,53 @@ interface Right {
   readonly bucketPrefix: string;
   /** Null for a right on whole buckets. */
   readonly ranges: RuleRange[] | null;
+  readonly fields: readonly FilledField[];
 }
 
-function rightsOf(grants: readonly Grant[]): Right[] {
+/** A rule that lets its holder write a key in some way. */
+export type WriteRule = Pick<Right, "verb" | "fields">;
+
+const NO_FIELDS: readonly FilledField[] = [];
+
+/** True for a rule that allows only some writes of its keys. */
+function isPartial({ verb, fields }: WriteRule): boolean {
+  return isEffect(verb) || fields.length > 0;
+}
+
+/** `some write` asks for the keys that the caller may write in at least one way. */
+type Asked = Verb | "some write";
+
+function gives(right: Right, asked: Asked): boolean {
+  if (asked === "some write") return includesVerb(right.verb, "write");
+  if (asked === "write") return right.verb === "write" && !isPartial(right);
+  return includesVerb(right.verb, asked) && !(isEffect(asked) && right.fields.length > 0);
+}
+
+/** Whole buckets have one verb for all writes. */
+function onBuckets(asked: Asked): Verb {
+  return asked === "some write" || isEffect(asked) ? "write" : asked;
+}
+
+/** The transaction of a write decides whether its verb and its fields are allowed (db/rules/judge.ts). */
+function atGate(verb: Verb): Asked {
+  return verb === "write" ? "some write" : verb;
+}
+
+function rightsOf(grants: readonly FilledGrant[]): Right[] {
   const rights: Right[] = [];
-  for (const { verb, bucketPrefix, keyPattern } of grants) {
+  for (const { verb, bucketPrefix, keyPattern, fields = NO_FIELDS } of grants) {
     const last = rights.at(-1);
-    if (keyPattern === undefined) rights.push({ verb, bucketPrefix, ranges: null });
-    else if (last?.ranges && last.verb === verb && last.bucketPrefix === bucketPrefix)
+    if (keyPattern === undefined) rights.push({ verb, bucketPrefix, ranges: null, fields });
+    else if (last?.ranges && last.verb === verb && last.bucketPrefix === bucketPrefix && last.fields === fields)
       last.ranges.push(rangeOf(keyPattern));
-    else rights.push({ verb, bucketPrefix, ranges: [rangeOf(keyPattern)] });
+    else rights.push({ verb, bucketPrefix, ranges: [rangeOf(keyPattern)], fields });
   }
   return rights;
 }
 
 /** The caller of a request, and what it may do. `may`, `maySome` and `must` ask about whole buckets and ignore rules on keys, so code
- *  that doesn't know such rules refuses their holders. */
+ *  that doesn't know such rules refuses their holders. Likewise, the `may` methods count no rule with conditions on fields for a write, and
+ *  `write` there is the right to create and to update. Only `mustRecord` and `mustAnyRecord` admit whoever may write in some way. */
 export class Principal {
   /** The author of what the caller writes. */
   readonly name: string;
@@ -51,6 +91,7 @@ export class Principal {
   readonly bytes: number = CALLER_BYTES;
   /** Null: it may do everything. */
   readonly #rights: readonly Right[] | null;
+  readonly #hasPartial: boolean;
   readonly #shortfalls: readonly Shortfall[];
   /** By verb and bucket. Only buckets that a rule on keys names are kept. */
   #ranges: Map<string, RuleRanges> | undefined;
@@ -58,13 +99,14 @@ export class Principal {
   /** @param grants with the caller's claims filled in (`fillIn`). Null: it may do everything */
   constructor(
     name: string,
-    grants: readonly Grant[] | null,
+    grants: readonly FilledGrant[] | null,
     meter: Meter | null = null,
     isPerson = false,
     shortfalls: readonly Shortfall[] = [],
   ) {
     this.name = name;
     this.#rights = grants && rightsOf(grants);
+    this.#hasPartial = this.#rights?.some(isPartial) ?? false;
     this.meter = meter;
     this.isPerson = isPerson;
     this.#shortfalls = shortfalls;
@@ -73,6 +115,8 @@ export class Principal {
       this.ruleCount += 1;
       this.bytes += RULE_BYTES + keyPattern.length;
     }
+    for (const { fields } of this.#rights ?? [])
+      for (const { values = [] } of fields) this.bytes += values.reduce((sum, one) => sum + one.length, RULE_BYTES);
     for (const { why } of shortfalls) this.bytes += RULE_BYTES + why.length;
   }
 
@@ -81,19 +125,27 @@ export class Principal {
   }
 
   /** The caller's rights, made anew for each use. Null: it may do everything. */
-  get grants(): readonly Grant[] | null {
-    const grantsOf = ({ verb, bucketPrefix, ranges }: Right): Grant[] =>
-      ranges?.map(({ prefix }) => ({ verb, bucketPrefix, keyPattern: prefix })) ?? [{ verb, bucketPrefix }];
+  get grants(): readonly FilledGrant[] | null {
+    const grantsOf = ({ verb, bucketPrefix, ranges, fields }: Right): FilledGrant[] =>
+      ranges?.map(({ prefix }) => ({
+        verb,
+        bucketPrefix,
+        keyPattern: prefix,
+        ...(fields.length > 0 && { fields }),
+      })) ?? [{ verb, bucketPrefix }];
     return this.#rights?.flatMap(grantsOf) ?? null;
   }
 
   /** @param bucket "" stands for all buckets */
-  may(verb: Verb, bucket: string): boolean {
-    return this.#rights?.some((one) => one.verb === verb && !one.ranges && bucket.startsWith(one.bucketPrefix)) ?? true;
+  may(asked: Asked, bucket: string): boolean {
+    if (this.#rights === null) return true;
+    const verb = onBuckets(asked);
+    return this.#rights?.some((one) => one.verb === verb && !one.ranges && bucket.startsWith(one.bucketPrefix));
   }
 
   /** True if the caller has this right on at least one whole bucket. */
-  maySome(verb: Verb): boolean {
+  maySome(asked: Asked): boolean {
+    const verb = onBuckets(asked);
     return this.#rights?.some((one) => one.verb === verb && !one.ranges) ?? true;
   }
 
@@ -114,50 +166,74 @@ export class Principal {
   }
 
   /** The keys of a bucket on which the caller has this right. Null: all of them. */
-  keyRanges(verb: Verb, bucket: string): RuleRanges {
+  keyRanges(verb: Asked, bucket: string): RuleRanges {
     if (this.may(verb, bucket)) return null;
     const name = `${verb}:${bucket}`;
     const known = this.#ranges?.get(name);
     if (known) return known;
-    const ranges = disjoint(
-      (this.#rights ?? []).flatMap((one) =>
-        one.ranges && one.bucketPrefix === bucket && includesVerb(one.verb, verb) ? one.ranges : [],
-      ),
-    );
+    const ranges = verb === "write" && this.#hasPartial ? this.#freelyWritten(bucket) : this.#given(verb, bucket);
     if (ranges.length === 0) return ranges;
     this.#ranges ??= new Map();
     this.#ranges.set(name, ranges);
     return ranges;
   }
 
-  mayRecord(verb: Verb, bucket: string, key: string): boolean {
+  #given(verb: Asked, bucket: string): RuleRange[] {
+    return disjoint(
+      (this.#rights ?? []).flatMap((one) =>
+        one.ranges && one.bucketPrefix === bucket && gives(one, verb) ? one.ranges : [],
+      ),
+    );
+  }
+
+  /** The keys that the caller may both create and update. Of two ranges that meet, one lies within the other. */
+  #freelyWritten(bucket: string): RuleRange[] {
+    const [created, updated] = [this.#given("create", bucket), this.#given("update", bucket)];
+    const within = (inner: RuleRange[], outer: RuleRange[]): RuleRange[] =>
+      inner.filter(({ prefix, isExact }) => (isExact ? covers(outer, prefix) : under(outer, prefix) === null));
+    return disjoint([...within(created, updated), ...within(updated, created)]);
+  }
+
+  /** The rules of which one must allow a write of this key. Null if the caller may write anything there.
+   *  @param verb `resolve` if the write settles a conflict: a right with that very verb allows it whatever it changes */
+  writeRules(verb: "write" | "resolve", bucket: string, key: string): readonly WriteRule[] | null {
+    if (!this.#hasPartial || this.may("write", bucket) || this.may(verb, bucket)) return null;
+    const rules = (this.#rights ?? []).filter(
+      (one) => one.bucketPrefix === bucket && one.ranges?.some((range) => isIn(range, key)),
+    );
+    const isFree = (asked: Asked): boolean => rules.some((one) => gives(one, asked));
+    if (EFFECTS.every(isFree) || (verb === "resolve" && rules.some((one) => one.verb === verb))) return null;
+    return rules;
+  }
+
+  mayRecord(verb: Asked, bucket: string, key: string): boolean {
     return covers(this.keyRanges(verb, bucket), key);
   }
 
   /** True if the caller has this right on all keys that begin with the prefix. */
-  mayPrefix(verb: Verb, { bucket, prefix }: { readonly bucket: string; readonly prefix: string }): boolean {
+  mayPrefix(verb: Asked, { bucket, prefix }: { readonly bucket: string; readonly prefix: string }): boolean {
     return under(this.keyRanges(verb, bucket), prefix) === null;
   }
 
   /** True if the caller has this right on at least one key: of this bucket, or else of any bucket. */
-  mayAnyRecord(verb: Verb, bucket?: string): boolean {
+  mayAnyRecord(verb: Asked, bucket?: string): boolean {
     if (bucket !== undefined) return this.keyRanges(verb, bucket)?.length !== 0;
-    return this.maySome(verb) || (this.#rights ?? []).some((one) => one.ranges && includesVerb(one.verb, verb));
+    return this.maySome(verb) || (this.#rights ?? []).some((one) => one.ranges && gives(one, verb));
   }
 
   /** Throws 403 if the caller lacks this right on this key. The refusal is the same for all such keys of a bucket. */
   mustRecord(verb: Verb, bucket: string, key: string): void {
-    if (!this.mayRecord(verb, bucket, key)) throw this.lacksRecord(verb, bucket);
+    if (!this.mayRecord(atGate(verb), bucket, key)) throw this.lacksRecord(verb, bucket);
   }
 
   /** Throws 403 unless `mayAnyRecord`. */
   mustAnyRecord(verb: Verb, bucket?: string): void {
-    if (!this.mayAnyRecord(verb, bucket))
+    if (!this.mayAnyRecord(atGate(verb), bucket))
       throw this.lacks(verb, bucket === undefined ? "any bucket" : `bucket ${bucket}`, bucket);
   }
 
   lacksRecord(verb: Verb, bucket: string): ProblemError {
-    const where = this.mayAnyRecord(verb, bucket) ? `this key of bucket ${bucket}` : `bucket ${bucket}`;
+    const where = this.mayAnyRecord(atGate(verb), bucket) ? `this key of bucket ${bucket}` : `bucket ${bucket}`;
     return this.lacks(verb, where, bucket);
   }
 
@@ -194,10 +270,12 @@ export const GRANTS_HEADER = "starling-grants";
 const PERSON = "person";
 
 export function grantsText({ grants, isPerson }: Principal): string | null {
-  const words = grants?.map(
-    ({ verb, bucketPrefix, keyPattern }) =>
-      `${verb}:${bucketPrefix}${keyPattern === undefined ? "" : `/${encodeURIComponent(keyPattern)}`}`,
-  );
+  const words = grants?.map(({ verb, bucketPrefix, keyPattern, fields }, at) => {
+    // The rules of one pattern share their conditions, which may be long: `()` stands for those of the rule before.
+    const conditions =
+      fields && (fields === grants[at - 1]?.fields ? "()" : `(${encodeURIComponent(JSON.stringify(fields))})`);
+    return `${verb}${conditions ?? ""}:${bucketPrefix}${keyPattern === undefined ? "" : `/${encodeURIComponent(keyPattern)}`}`;
+  });
   return words ? [...words, ...(isPerson ? [PERSON] : [])].join(" ") : null;
 }
 
@@ -205,14 +283,23 @@ export function grantsText({ grants, isPerson }: Principal): string | null {
 export function callerFrom(name: string, text: string | null | undefined): Principal {
   if (text === undefined || text === null) return new Principal(name, null);
   const words = text === "" ? [] : text.split(" ");
-  return new Principal(name, words.filter((word) => word !== PERSON).map(grantFrom), null, words.includes(PERSON));
+  const grants: FilledGrant[] = [];
+  for (const word of words) if (word !== PERSON) grants.push(grantFrom(word, grants.at(-1)));
+  return new Principal(name, grants, null, words.includes(PERSON));
 }
 
-function grantFrom(word: string): Grant {
-  const [, verb, bucketPrefix, keys] = /^([^:]*):([^/]*)(?:\/(.*))?$/.exec(word) ?? [];
-  const { data } = grantSchema.safeParse({ verb, bucketPrefix });
+const filledFieldsSchema = z
+  .array(fieldRuleSchema.extend({ values: z.array(z.string()).optional(), problem: z.string().optional() }))
+  .min(1);
+
+function grantFrom(word: string, last: FilledGrant | undefined): FilledGrant {
+  const [, verb, conditions, bucketPrefix, keys] = /^([^:(]*)(?:\(([^:]*)\))?:([^/]*)(?:\/(.*))?$/.exec(word) ?? [];
+  const { data } = grantSchema.safeParse({ verb, bucketPrefix, ...(keys !== undefined && { keyPattern: "" }) });
   try {
-    if (data) return keys === undefined ? data : { ...data, keyPattern: decodeURIComponent(keys) };
+    if (data && conditions === undefined)
+      return keys === undefined ? data : { ...data, keyPattern: decodeURIComponent(keys) };
+    const fields = conditions ? filledFieldsSchema.parse(JSON.parse(decodeURIComponent(conditions))) : last?.fields;
+    if (data && fields && keys !== undefined) return { ...data, keyPattern: decodeURIComponent(keys), fields };
   } catch {
     // refused below
   }

@@ -9,7 +9,7 @@ import { type AccessRole, accessRoleSchema, name } from "../../../core/metadata/
 import { sorted } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
-import { type Grant, grantText, type Verb } from "../../../security/auth/key-rules.ts";
+import { type FilledGrant, type Grant, grantText, type Verb } from "../../../security/auth/key-rules.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {
@@ -33,7 +33,7 @@ const { grants } = accessRoleSchema.shape;
 export const roleRequestSchema = z.strictObject({ grants, cases: casesSchema.exactOptional() }).openapi("Role", {
   description:
     "A grant allows one kind of request on all buckets whose names begin with `bucketPrefix`. With a `keyPattern`, such as `cart/{sub}/`, " +
-    "it allows it on those keys of the bucket with exactly this name. The role stays as it is unless each case gets the decision that it expects.",
+    "it allows it on those keys of the bucket with exactly this name. There the verb may also be `create`, `update` or `delete`, and `fields` may demand that a field is `unchanged`, or a claim such as `{sub}`. The role stays as it is unless each case gets the decision that it expects.",
 });
 export const trialRequestSchema = z
   .strictObject({ grants: grants.exactOptional(), cases: casesSchema })
@@ -65,8 +65,8 @@ function roleView(one: AccessRole): View {
   return { role, builtIn: BUILT_IN.has(role), version: versionOfRole(one), grants: grants.map(grantView) };
 }
 
-export function grantView({ verb, bucketPrefix, keyPattern }: Grant): View {
-  return { verb, bucketPrefix, keyPattern };
+export function grantView({ verb, bucketPrefix, keyPattern, fields }: FilledGrant): View {
+  return { verb, bucketPrefix, keyPattern, fields: fields?.map(({ field, is }) => ({ field, is })) };
 }
 
 /** Throws 404. */

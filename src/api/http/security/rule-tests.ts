@@ -1,9 +1,17 @@
 import { z } from "@hono/zod-openapi";
+import { isEffect, UNCHANGED } from "../../../core/metadata/field-rules.ts";
 import { grantSchema } from "../../../core/metadata/schemas.ts";
 import { RawJson } from "../../../db/values/json.ts";
 import type { Timers } from "../../../runtime/env/env.ts";
 import { isIn, rangeOf } from "../../../security/auth/covered-keys.ts";
-import { fillIn, type Grant, grantText, includesVerb } from "../../../security/auth/key-rules.ts";
+import {
+  type FilledGrant,
+  fillIn,
+  type Grant,
+  grantText,
+  includesVerb,
+  type Verb,
+} from "../../../security/auth/key-rules.ts";
 import { Principal } from "../../../security/auth/principal.ts";
 import { statedSets } from "./stated-sets.ts";
 
@@ -78,10 +86,14 @@ function explained(grant: Grant, { as, claims: given, verb, record }: Case): { a
   const { grants: filled, shortfalls } = fillIn([grant], claims, statedSets(grant, claims, { verb, bucket, key }));
   // Requests are decided by the same code.
   const caller = new Principal("", filled);
-  const allows = key === undefined ? caller.may(verb, bucket) : caller.mayRecord(verb, bucket, key);
+  // A case has no value, so it asks whether the rule allows some write with this verb.
+  const isCovered = key !== undefined && includesVerb(grant.verb, verb) && caller.mayRecord("read", bucket, key);
+  const isWrite = grant.keyPattern !== undefined && (verb === "write" || isEffect(verb));
+  const allows =
+    key === undefined ? caller.may(verb, bucket) : isWrite ? isCovered : caller.mayRecord(verb, bucket, key);
   const said = (why: string): { allows: boolean; why: string } => ({ allows, why });
   const { bucketPrefix, keyPattern } = grant;
-  if (keyPattern === undefined ? grant.verb !== verb : !includesVerb(grant.verb, verb))
+  if (keyPattern === undefined ? grant.verb !== (isEffect(verb) ? "write" : verb) : !includesVerb(grant.verb, verb))
     return said(`gives no right to ${verb}`);
   if (keyPattern === undefined)
     return said(
@@ -96,6 +108,19 @@ function explained(grant: Grant, { as, claims: given, verb, record }: Case): { a
   const more = deciding.length > NAMED_MAX ? ` and ${deciding.length - NAMED_MAX} more` : "";
   const what = keyPattern === "" || keyPattern.endsWith("/") ? "keys that begin with" : "the key";
   return said(
-    `covers ${allows ? "" : "only "}${what} ${names.join(", ")}${more}${allows || reasons === "" ? "" : `; ${reasons}`}`,
+    `covers ${allows ? "" : "only "}${what} ${names.join(", ")}${more}${allows ? limitsText(deciding[0], verb) : reasons && `; ${reasons}`}`,
   );
+}
+
+/** What a rule that covers a key doesn't allow there. */
+function limitsText(grant: FilledGrant | undefined, asked: Verb): string {
+  if (!grant || asked === "read") return "";
+  const fields = (grant.fields ?? []).flatMap(({ field, is, values, problem }) => {
+    if (is === UNCHANGED) return asked === "create" || asked === "delete" ? [] : [`no update may change ${field}`];
+    const own = values?.slice(0, NAMED_MAX).map((value) => JSON.stringify(value));
+    if (!own) return [`${field} can't be ${asked === "delete" ? "the caller's" : "changed"}: ${problem}`];
+    return [`${field} ${asked === "delete" ? "must be" : "may change only from and to"} ${own.join(" or ")}`];
+  });
+  const verbs = asked === "write" && isEffect(grant.verb) ? [`only to ${grant.verb}`] : [];
+  return [...verbs, ...fields].map((limit) => `; ${limit}`).join("");
 }

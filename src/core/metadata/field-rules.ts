@@ -1,0 +1,40 @@
+import { z } from "zod";
+import { isWellFormed } from "../kernel/bytes.ts";
+
+// The form of the parts of a rule that ask what a write does: its verb, and its conditions on fields, as in `update(author=unchanged)`.
+
+/** From this feature level on, all members know these verbs and conditions. */
+export const CHECKED_WRITES_LEVEL = 4;
+
+/** What a write does to its record. `write` includes all three. */
+export const EFFECTS = ["create", "update", "delete"] as const;
+export type Effect = (typeof EFFECTS)[number];
+
+export function isEffect(verb: string): verb is Effect {
+  return EFFECTS.some((effect) => effect === verb);
+}
+
+export const FIELDS_OF_RULE_MAX = 8;
+/** A rule with fields, as JSON. It is then no larger than a rule with the longest pattern, so the limits of roles hold. */
+export const RULE_BYTES_MAX = 600;
+export const UNCHANGED = "unchanged";
+
+export const fieldRuleSchema = z.strictObject({
+  /** Dots lead into maps and JSON objects. */
+  field: z
+    .string()
+    .max(128)
+    .regex(/^[^\s.,=(){}\p{Cc}]+(?:\.[^\s.,=(){}\p{Cc}]+)*$/u, "must name a field, as in author or review.by")
+    .refine(isWellFormed, "must be text"),
+  is: z
+    .string()
+    .max(128)
+    .regex(/^(?:unchanged|\{[^\s,(){}\p{Cc}]+\})$/u, "must be unchanged, or a claim such as {sub}")
+    .refine(isWellFormed, "must be text"),
+});
+export type FieldRule = z.infer<typeof fieldRuleSchema>;
+
+/** True if nodes of earlier feature levels can't read this grant. */
+export function checksWrites(grant: object): boolean {
+  return "fields" in grant || ("verb" in grant && isEffect(String(grant.verb)));
+}

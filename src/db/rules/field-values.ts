@@ -1,0 +1,94 @@
+import type { Cell, RegisterContent, Row } from "../../../crdt/index.ts";
+import { bounded, counter, dotKey, slotTypeOf, startsWith } from "../../../crdt/index.ts";
+import { compareNumbers, elementsOf, isNumber, jsonOf, membersOf, objectOf } from "../../core/conflicts/json-text.ts";
+import { compareText, toBase64Url } from "../../core/kernel/bytes.ts";
+import { isJsonType } from "../../core/kernel/content-types.ts";
+import { forReaders } from "../values/file-values.ts";
+import { toJson } from "../values/json.ts";
+import { contentView } from "../values/values.ts";
+
+// Pure: the values that a row has at a field, in all its siblings, as texts that are equal if the values are.
+
+/** A register at the field, or a member of a JSON register above it, is its JSON. Null counts as no value. Each part of any other
+ *  value is a text that is no JSON, so it equals no claim. */
+export function valuesAt({ cells }: Row, path: readonly string[]): Set<string> {
+  const values = new Set<string>();
+  const counters = new Map<string, Cell[]>();
+  for (const cell of cells.values()) {
+    const { content } = cell;
+    if (content.kind === "register" && startsWith(path, cell.path)) {
+      for (const value of membersAt(cell, content, path.slice(cell.path.length))) values.add(value);
+      continue;
+    }
+    if (!startsWith(cell.path, path)) continue;
+    const type = slotTypeOf(content);
+    const place = `${type} ${JSON.stringify(cell.path)}`;
+    if (type === "counter" || type === "bounded") counters.set(place, [...(counters.get(place) ?? []), cell]);
+    else if (content.kind === "register") values.add(`${place} ${textOf(content)}`);
+    else if (content.kind === "element") values.add(`${place} ${toBase64Url(content.element)}`);
+    else values.add(content.kind === "flag" ? place : `${place} ${dotKey(cell.dot)}`);
+  }
+  for (const [place, parts] of counters) {
+    const { value, min, max } = place.startsWith("bounded")
+      ? bounded.show(parts)
+      : { ...NONE, value: counter.show(parts) };
+    values.add(`${place} ${value} ${min} ${max}`);
+  }
+  values.delete("null");
+  return values;
+}
+
+const NONE = { min: null, max: null };
+
+function textOf(content: RegisterContent): string {
+  return canonical(jsonOf(forReaders(content)) ?? toJson(contentView(content)));
+}
+
+/** Rules may have several fields, and each is looked for before and after a write. */
+const parsed = new WeakMap<RegisterContent, string | null>();
+
+function membersAt({ dot }: Cell, content: RegisterContent, path: readonly string[]): string[] {
+  if (path.length === 0) return [textOf(content)];
+  const read = forReaders(content);
+  if (!isJsonType(read.contentType) && !looksLikeObject(read.bytes)) return [];
+  const json = parsed.get(content) ?? jsonOf(read);
+  parsed.set(content, json);
+  // Another reader may find the field in what this one can't take apart, or in a text whose type it ignores.
+  if (json === null) return [`unreadable ${dotKey(dot)}`];
+  return path
+    .reduce((texts, name) => texts.flatMap((text) => named(text, name)), [json])
+    .map((text) => canonical(text));
+}
+
+/** White space, and the bytes of a byte order mark. */
+const BLANK: ReadonlySet<number> = new Set([0x09, 0x0a, 0x0d, 0x20, 0xef, 0xbb, 0xbf]);
+const OPEN_BRACE = 0x7b;
+
+function looksLikeObject(bytes: Uint8Array): boolean {
+  return bytes.find((byte) => !BLANK.has(byte)) === OPEN_BRACE;
+}
+
+/** Each member with this name. If a name is repeated, JavaScript reads the last member and SQLite the first. */
+function named(json: string, name: string): string[] {
+  const members = json.startsWith("{") ? elementsOf(`[${json.slice(1, -1)}]`) : null;
+  return (members ?? []).flatMap((member) => membersOf(`{${member}}`)?.get(name) ?? []);
+}
+
+/** Each level reads its text once more. Deeper values are compared as they were written. */
+const DEPTH_MAX = 8;
+
+/** A client that reads a value and writes it back may order its members, escape its texts, or spell its numbers in another way. */
+function canonical(json: string, depth = 0): string {
+  if (json.startsWith('"')) return JSON.stringify(JSON.parse(json));
+  if (isNumber(json)) {
+    const short = JSON.stringify(Number(json));
+    return short !== "null" && compareNumbers(short, json) === 0 ? short : json;
+  }
+  if (depth === DEPTH_MAX) return json;
+  const elements = elementsOf(json);
+  if (elements) return `[${elements.map((element) => canonical(element, depth + 1)).join(",")}]`;
+  const members = membersOf(json);
+  if (!members || members.size !== elementsOf(`[${json.slice(1, -1)}]`)?.length) return json;
+  const sorted = [...members].sort(([a], [b]) => compareText(a, b));
+  return objectOf(sorted.map(([name, text]) => [name, canonical(text, depth + 1)]));
+}

@@ -1,0 +1,64 @@
+import type { Row } from "../../../crdt/index.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { UNCHANGED } from "../../core/metadata/field-rules.ts";
+import type { FilledField } from "../../security/auth/key-rules.ts";
+import { valuesAt } from "./field-values.ts";
+
+// Pure: decides a rule's conditions on fields. A write changes a field if it brings a value that no sibling had there, or if a value that
+// was there is gone once the write's own values win.
+
+/** Null if the conditions allow a write that creates or updates a record.
+ *  @param outcomes the record if the write's values win */
+export function whyNotChanged(
+  fields: readonly FilledField[],
+  before: Row,
+  outcomes: () => readonly Row[],
+): ProblemError | null {
+  for (const rule of fields) {
+    if (rule.is === UNCHANGED && before.cells.size === 0) continue;
+    const path = rule.field.split(".");
+    const old = valuesAt(before, path);
+    for (const row of outcomes()) {
+      const now = valuesAt(row, path);
+      const [gained, lost] = [[...now].filter((one) => !old.has(one)), [...old].filter((one) => !now.has(one))];
+      if (gained.length + lost.length === 0) continue;
+      if (rule.is === UNCHANGED) return refusal(rule, "must stay as it is, and this write would change it");
+      if (!gained.every((one) => isClaimed(rule, one))) return refusal(rule, `can only be set to ${claimText(rule)}`);
+      if (!lost.every((one) => isClaimed(rule, one)))
+        return refusal(
+          rule,
+          `has a value that this write would replace, remove or hide, and that is not ${claimText(rule)}`,
+        );
+    }
+  }
+  return null;
+}
+
+/** Null if the conditions allow this record to be deleted. */
+export function whyNotDeleted(fields: readonly FilledField[], row: Row): ProblemError | null {
+  if (row.cells.size === 0) return null;
+  for (const rule of fields) {
+    if (rule.is === UNCHANGED) continue;
+    const values = [...valuesAt(row, rule.field.split("."))];
+    if (values.length === 0 || !values.every((one) => isClaimed(rule, one)))
+      return refusal(rule, `must be ${claimText(rule)} for the caller to delete the record, or to give it an end`);
+  }
+  return null;
+}
+
+/** A whole number stands for its digits, as in keys. */
+function isClaimed({ values = [] }: FilledField, json: string): boolean {
+  return values.some((value) => json === JSON.stringify(value) || (json === value && /^-?\d+$/.test(json)));
+}
+
+const VALUES_SHOWN = 3;
+
+function claimText({ is, values = [], problem }: FilledField): string {
+  if (values.length === 0) return `the caller's claim ${is} (${problem ?? "it has no value"})`;
+  const shown = values.slice(0, VALUES_SHOWN).map((value) => JSON.stringify(value));
+  return `the caller's claim ${is} (${shown.join(" or ")}${values.length > VALUES_SHOWN ? " or another" : ""})`;
+}
+
+function refusal({ field }: FilledField, why: string): ProblemError {
+  return new ProblemError("forbidden-field", `field ${field} ${why}`, { status: 422, members: { field } });
+}

@@ -1,0 +1,110 @@
+import type { Row } from "../../../crdt/index.ts";
+import type { Policy } from "../../core/conflicts/policy.ts";
+import { project, type Shown } from "../../core/conflicts/projection.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import type { Effect } from "../../core/metadata/field-rules.ts";
+import type { Judge, WriteEffect, WriteRequest } from "../../replica/api.ts";
+import type { Principal, WriteRule } from "../../security/auth/principal.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { validatorOf } from "../schemas/validator.ts";
+import { whyNotChanged, whyNotDeleted } from "./fields.ts";
+import { outcomesOf } from "./outcomes.ts";
+
+// The one check of what a client writes: the verbs of its rules, their conditions on fields, and the schema. Only the node that takes the
+// write makes it. Merging never refuses (I3).
+
+type Validator = (shown: Shown) => void;
+
+/** Undefined if the caller may write anything at this key, and no schema applies. The caller has passed `mustRecord`.
+ *  @param verb `resolve` for a write that settles a conflict, or undoes that */
+export function judgeOf(
+  local: Pick<LocalShard, "plane" | "policies">,
+  caller: Principal,
+  key: RowKey,
+  verb: "write" | "resolve" = "write",
+): Judge | undefined {
+  const rules = caller.writeRules(verb, key.bucket, key.key);
+  const validate = validatorOf(local.plane.state, key);
+  if (!rules && !validate) return undefined;
+  return new RecordJudge(caller, rules, validate, local.policies.of(key.bucket, key.key));
+}
+
+/** The member of a request that has it judged. */
+export function judgedBy(judge: Judge | undefined): Pick<WriteRequest, "judge"> {
+  return judge ? { judge } : {};
+}
+
+class RecordJudge implements Judge {
+  readonly asksWhatGoes: boolean;
+  readonly #caller: Principal;
+  readonly #rules: readonly WriteRule[] | null;
+  readonly #validate: Validator | undefined;
+  readonly #policy: Policy;
+
+  constructor(caller: Principal, rules: readonly WriteRule[] | null, validate: Validator | undefined, policy: Policy) {
+    this.asksWhatGoes = rules !== null;
+    this.#caller = caller;
+    this.#rules = rules;
+    this.#validate = validate;
+    this.#policy = policy;
+  }
+
+  check({ bucket, ops }: Pick<WriteRequest, "bucket" | "ops">, effect: WriteEffect): void {
+    const { before, after } = effect;
+    // A delete stays one if values that its writer has not seen are left.
+    const isDelete = ops.length > 0 && ops.every((op) => "removeAll" in op && op.path.length === 0);
+    if (isDelete || after.cells.size === 0) {
+      if (isDelete || before.cells.size > 0) this.#mustDelete(bucket, before);
+      return;
+    }
+    let known: readonly Row[] | undefined;
+    const outcomes = (): readonly Row[] => {
+      known ??= outcomesOf(before, after);
+      return known;
+    };
+    if (this.#rules) {
+      const verb = before.cells.size === 0 ? "create" : "update";
+      this.#must(verb, bucket, ({ fields }) => whyNotChanged(fields, before, outcomes));
+      if (effect.endsSooner) this.#mustDelete(bucket, verb === "create" ? after : before, ENDS);
+    }
+    if (this.#validate && after !== before) this.#mustBeValid(this.#validate, effect, outcomes());
+  }
+
+  #mustDelete(bucket: string, row: Row, why?: string): void {
+    if (this.#rules) this.#must("delete", bucket, ({ fields }) => whyNotDeleted(fields, row), why);
+  }
+
+  /** Rights add up: one rule that allows all of the write is enough. Otherwise the first rule says why not. */
+  #must(verb: Effect, bucket: string, refusalOf: (rule: WriteRule) => Error | null, why = ""): void {
+    let first: Error | undefined;
+    for (const rule of this.#rules ?? []) {
+      if (rule.verb !== verb && rule.verb !== "write") continue;
+      const refusal = refusalOf(rule);
+      if (!refusal) return;
+      first ??= refusal;
+    }
+    throw first ?? this.#caller.lacks(verb, `this key of bucket ${bucket}${why}`, bucket);
+  }
+
+  #mustBeValid(validate: Validator, { before, after }: WriteEffect, outcomes: readonly Row[]): void {
+    const check = (row: Row): void => validate(present(project(row, this.#policy), "the row has values"));
+    for (const row of outcomes) check(row);
+    if (outcomes[0] === after) return;
+    // Siblings stay, and a policy may merge them with the new values. A record that was invalid without those is not their fault.
+    const refusal = refusalIn(() => check(after));
+    if (refusal && !refusalIn(() => check(before))) throw refusal;
+  }
+}
+
+const ENDS = ", which it needs to give a record an end, or an earlier one";
+
+function refusalIn(check: () => void): InputError | null {
+  try {
+    check();
+    return null;
+  } catch (error) {
+    if (error instanceof InputError) return error;
+    throw error;
+  }
+}

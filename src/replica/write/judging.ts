@@ -1,0 +1,53 @@
+import { applyEntry, closeRow, copyPartition, type Entry, type LifeWish, openRow } from "../../../crdt/index.ts";
+import { InputError } from "../../core/kernel/assert.ts";
+import type { Judge, WriteRequest } from "../types/records.ts";
+import { Lacking } from "./causal-wait.ts";
+import type { Transaction, WorkingRow } from "./transaction.ts";
+
+// Shows a client's write to its judge, inside the transaction: the record before it, and a copy of the record after it.
+
+/** Throws what the judge throws. Returns the entry to write. */
+export function judged<T extends Entry>(
+  batch: Transaction,
+  working: WorkingRow,
+  { request, judge, wish }: { readonly request: WriteRequest; readonly judge: Judge; readonly wish: LifeWish },
+  entry: T,
+): T {
+  const { partition } = working.place;
+  const { vector } = batch.stateNow(partition);
+  const absent = judge.asksWhatGoes ? entry.removes.filter((dot) => !vector.covers(dot)) : [];
+  if (absent.length === 0) {
+    show(batch, working, { request, judge, wish }, entry);
+    return entry;
+  }
+  // Nobody can judge the removal of values that are not here. The write waits for them, and then its values stand beside them.
+  if (!request.hasWaited || entry.adds.length === 0) throw new Lacking(partition, absent);
+  const beside = { ...entry, removes: entry.removes.filter((dot) => vector.covers(dot)) };
+  try {
+    show(batch, working, { request, judge, wish }, beside);
+  } catch (error) {
+    // A node that has those values may allow the write, so the client must not give it up.
+    throw error instanceof InputError ? new Lacking(partition, absent) : error;
+  }
+  return beside;
+}
+
+function show(
+  batch: Transaction,
+  { row, place }: WorkingRow,
+  { request, judge, wish }: Parameters<typeof judged>[2],
+  entry: Entry,
+): void {
+  const { expiryFilter } = batch.context;
+  const { row: before, expiresMs } = expiryFilter.show(row, wish.nowMs);
+  let after = before;
+  if (entry.adds.length + entry.removes.length > 0) {
+    const open = openRow(row, entry.removes);
+    applyEntry(copyPartition(batch.stateNow(place.partition)), open, entry, place.leaf);
+    after = expiryFilter.show(closeRow(open), wish.nowMs).row;
+  }
+  const endMs = expiresMs ?? Number.POSITIVE_INFINITY;
+  // An undo gives values the ends that they had.
+  const endsSooner = !request.settles && typeof wish.endMs === "number" && wish.endMs < endMs;
+  judge.check(request, { before, after, endsSooner });
+}
