@@ -119,7 +119,7 @@ export class Replica implements ReplicaApi {
       ...options,
       ...parts,
       partitions,
-      buckets: () => this.#buckets.all(false),
+      buckets: () => this.#buckets.all(true),
     });
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
     this.durability = parts.durability;

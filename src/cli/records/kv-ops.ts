@@ -1,9 +1,12 @@
+import { openAsBlob } from "node:fs";
+import { stat } from "node:fs/promises";
+import { basename } from "node:path";
 import { Command } from "commander";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { digitsOf, exactText, parseExact, sendable } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { keyPath } from "../framework/http-client.ts";
-import { type ValueOptions, withValueOptions, writeHeaders, writeQuery } from "./write-options.ts";
+import { tellWritten, type ValueOptions, withValueOptions, writeHeaders, writeQuery } from "./write-options.ts";
 
 type OpJson = Readonly<Record<string, unknown>>;
 
@@ -55,6 +58,7 @@ export function kvOpsCommands(): Command[] {
     opCommand("remove-field", "<field>", "remove a field of a map", ([field]) => [{ op: "removeField", field }], [
       "kv remove-field demo profile age",
     ]),
+    attachCommand(),
     opCommand(
       "ops",
       "<json>",
@@ -72,11 +76,11 @@ function boundedCommand(name: string, about: string, op: string, examples: reado
   return withField(opCommand(name, "[by]", about, opsFrom, examples));
 }
 
-function withField(command: Command): Command {
+function withField(command: Command, what = "counter"): Command {
   const more = (name: string, names: readonly string[] = []): readonly string[] => [...names, name];
   return command.option(
     "--field <name>",
-    "the field of the map that contains the counter; repeat this for a map inside a map",
+    `the field of the map that contains the ${what}; repeat this for a map inside a map`,
     more,
   );
 }
@@ -108,6 +112,27 @@ function boundCommand(): Command {
   return withField(command)
     .option("--min <number>", "the counter never goes below this number")
     .option("--max <number>", "the counter never goes above this number");
+}
+
+/** `kv attach`: streams a file to the node, which uploads and attaches it. */
+function attachCommand(): Command {
+  const command = withValueOptions(new Command("attach"))
+    .description("attach a file to a record")
+    .argument("<bucket>")
+    .argument("<key>")
+    .argument("<file>")
+    .option("--type <type>", "the media type of the file, such as image/jpeg", "application/octet-stream");
+  withField(command, "file").action(async (bucket: string, key: string, file: string) => {
+    const options = command.opts<ValueOptions & OpOptions & { readonly type: string }>();
+    const context = contextOf(command);
+    if (!(await stat(file).catch(() => null))?.isFile()) throw new CliError(EXIT.usage, `there is no file ${file}`);
+    const fields = (options.field ?? []).map((field) => `&field=${encodeURIComponent(field)}`).join("");
+    const path = keyPath("/v1/files", bucket, key, { ...writeQuery(options), name: basename(file) }) + fields;
+    const headers = { "content-type": options.type, ...writeHeaders(options) };
+    const body = (await openAsBlob(file)).stream();
+    tellWritten(context, await context.client.request("PUT", path, { body, headers }));
+  });
+  return withExamples(command, ["a photo in a map", "kv attach demo profile me.jpg --field photo --type image/jpeg"]);
 }
 
 interface OpOptions {

@@ -3,6 +3,7 @@ import { type Cell, compareHlc, encodeElement, hashKey, type Op, type Row } from
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromUtf8, toBase64, toBase64Url, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { filesMarkKey, markKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
+import { LruMap } from "../../core/kernel/lru-map.ts";
 import { isEncrypted } from "../../core/metadata/default-key.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
 import type { WriteRequest } from "../../replica/api.ts";
@@ -30,6 +31,11 @@ const HASH_BYTES = 16;
 const KEY_BYTES = 32;
 const FIELD_BYTES = 6;
 const KEY_TYPE = "text/plain";
+
+/** By replica and caller: the uploads at the last count, and those begun here since. A count reads them all, so it is repeated only when
+ *  this figure reaches the limit. A caller who uses several nodes may reach the limit at each. */
+const estimates = new WeakMap<LocalShard["replica"], LruMap<string, number>>();
+const CALLERS_KEPT = 1_000;
 
 /** The name of an upload, and the record that it is for. */
 export interface Upload extends RowKey {
@@ -160,7 +166,7 @@ export class Staging {
     );
   }
 
-  async #mustHaveFewUploads(): Promise<void> {
+  async #countUploads(): Promise<number> {
     const range = { bucket: this.#place.bucket, prefix: this.#ofCaller, limit: UPLOADS_MAX, maxBytes: SCAN_BYTES };
     let uploads = 0;
     for (let after: string | undefined; uploads < UPLOADS_MAX; ) {
@@ -169,6 +175,17 @@ export class Staging {
       if (!next) break;
       after = next.key;
     }
+    return uploads;
+  }
+
+  async #mustHaveFewUploads(): Promise<void> {
+    const { replica } = this.#local;
+    const known = estimates.get(replica) ?? new LruMap<string, number>(CALLERS_KEPT);
+    estimates.set(replica, known);
+    const id = `${this.#place.bucket}/${this.#ofCaller}`;
+    const estimate = known.get(id) ?? UPLOADS_MAX;
+    const uploads = estimate < UPLOADS_MAX ? estimate : await this.#countUploads();
+    known.set(id, uploads + 1, 1);
     if (uploads >= UPLOADS_MAX)
       throw new InputError(
         "too-many-uploads",

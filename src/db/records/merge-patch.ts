@@ -7,9 +7,10 @@ import { project, type Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
+import { forReaders } from "../values/file-values.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../values/json.ts";
 import { deeper } from "../values/ops.ts";
-import { contentFrom, JSON_TYPE } from "../values/values.ts";
+import { type Content, contentFrom, JSON_TYPE } from "../values/values.ts";
 
 /** The operations that apply an RFC 7386 patch to a record. In a map each member of the patch is one field (null removes it, an
  *  object is merged into a map there). A JSON register is read, patched and assigned. An absent key becomes a map. Other types
@@ -48,15 +49,22 @@ function opsOf(shown: Shown | null, patch: unknown, merges: (readonly string[])[
       throw new InputError("bad-patch", "a merge patch for a map is a JSON object: its members are fields");
     return fieldOps(shown?.fields ?? new Map(), patch, [], merges);
   }
-  if (shown.type === "register" && isJsonType(shown.contentType)) {
-    const value = merged(parseToStore(shown.bytes), patch);
+  const json = jsonOf(shown);
+  if (json) {
+    const value = merged(parseToStore(json.bytes), patch);
     if (isObject(patch)) merges.push([]);
-    return [{ path: [], slot: { op: "assign", contentType: shown.contentType, bytes: utf8(JSON.stringify(value)) } }];
+    return [{ path: [], slot: { op: "assign", contentType: json.contentType, bytes: utf8(JSON.stringify(value)) } }];
   }
   throw new InputError(
     "unsupported-type",
     `a merge patch works on maps and JSON registers; this is a ${shown.type}: use its operations`,
   );
+}
+
+/** The JSON that readers get of a register; null for any other value. */
+function jsonOf(shown: Shown | undefined): Content | null {
+  const content = shown?.type === "register" ? forReaders(shown) : null;
+  return content && isJsonType(content.contentType) ? content : null;
 }
 
 function fieldOps(
@@ -71,9 +79,9 @@ function fieldOps(
     const at = deeper(path, field);
     if (value === null) return [{ path: at, removeAll: true }];
     if (isObject(value) && inside?.type === "map") return fieldOps(inside.fields, value, at, merges);
-    const isJson = inside?.type === "register" && isJsonType(inside.contentType);
-    if (isObject(value) && isJson) merges.push(at);
-    const next = isObject(value) ? merged(isJson ? parseToStore(inside.bytes) : null, value) : value;
+    const json = jsonOf(inside);
+    if (isObject(value) && json) merges.push(at);
+    const next = isObject(value) ? merged(json && parseToStore(json.bytes), value) : value;
     return [{ path: at, slot: { op: "assign", ...contentFrom(next, JSON_TYPE) } }];
   });
 }

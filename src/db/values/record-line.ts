@@ -10,7 +10,7 @@ import { isObject, type JsonObject, member, toJson, type View } from "./json.ts"
 import { deeper } from "./ops.ts";
 import type { RecordView } from "./record-view.ts";
 import { assignFrom, typedView, typeOf, writeTyped } from "./typed-values.ts";
-import { exactValue } from "./values.ts";
+import { type Content, exactValue } from "./values.ts";
 
 // The lines of import and export (docs/reference/import-format.md, Import and export format):
 //   {"bucket","key","type"?,"value","contentType"?,"siblings"?,"conflict"?,"ttl"?,"expires"?}
@@ -163,8 +163,11 @@ export function recordLine(
 }
 
 /** The concurrent register values that don't show. */
-export function besideShown({ conflicts }: Pick<RecordView, "conflicts">): View[] | undefined {
-  const siblings = conflicts.filter((one) => !isHidden(one, conflicts)).flatMap(siblingViews);
+export function besideShown(
+  { conflicts }: Pick<RecordView, "conflicts">,
+  as: (stored: Content) => Content = (stored) => stored,
+): View[] | undefined {
+  const siblings = conflicts.filter((one) => !isHidden(one, conflicts)).flatMap((one) => siblingViews(one, as));
   return siblings.length > 0 ? siblings : undefined;
 }
 
@@ -180,9 +183,9 @@ function isHidden({ path }: Conflict, all: readonly Conflict[]): boolean {
 }
 
 /** The values that don't show. Clients can't write a clash of types, so an export only marks it. */
-function siblingViews({ kind, path, siblings, shown }: Conflict): View[] {
+function siblingViews({ kind, path, siblings, shown }: Conflict, as: (stored: Content) => Content): View[] {
   if (kind === "clash") return [];
   return siblings
     .filter(({ cells }) => shown === null || !cells.includes(shown))
-    .map((sibling) => ({ path: path.length > 0 ? path : undefined, ...exactValue(sibling) }));
+    .map((sibling) => ({ path: path.length > 0 ? path : undefined, ...exactValue(as(sibling)) }));
 }
