@@ -13,7 +13,7 @@ export const DISK = "disk.0123456789abcdef0123456789abcdef";
 const { sha256 } = makeTestEnv().env;
 
 export function grantsOf(rights: string): Grant[] {
-  return rights.split(" ").map((right) => grantOf(right) as Grant);
+  return rights.split(/ (?![^{]*\})/).map((right) => grantOf(right) as Grant);
 }
 
 export interface Ask {

@@ -1,3 +1,4 @@
+import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
@@ -211,8 +212,9 @@ export class Rows {
     for (const { bucket } of changes) this.mustLiveHere(bucket);
     const by = writer ? { author: writer.caller.name, requestId: writer.id } : { author: "starling" };
     const requests = changes.map((change): WriteRequest => {
-      // The gateway has checked its client's rights, so only a schema is left to check.
-      const judge = writer ? judgeOf(this.#local, EVERYBODY, change) : undefined;
+      // The gateway has checked its client's rights, so only a schema is left. Under reserved keys it keeps its settings and uploads.
+      const isJudged = writer !== null && !change.key.startsWith(MAX_CHARACTER);
+      const judge = isJudged ? judgeOf(this.#local, EVERYBODY, change) : undefined;
       return { seen: "blind", ...change, ...by, ...judgedBy(judge) };
     });
     return (await this.#local.replica.writeAll(requests, requests.length > 1)).map((result) => {

@@ -5,19 +5,19 @@ import { compareText, toBase64Url } from "../../core/kernel/bytes.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
 import { forReaders } from "../values/file-values.ts";
 import { toJson } from "../values/json.ts";
-import { contentView } from "../values/values.ts";
+import { type Content, contentView } from "../values/values.ts";
 
 // Pure: the values that a row has at a field, in all its siblings, as texts that are equal if the values are.
 
 /** A register at the field, or a member of a JSON register above it, is its JSON. Null counts as no value. Each part of any other
  *  value is a text that is no JSON, so it equals no claim. */
-export function valuesAt({ cells }: Row, path: readonly string[]): Set<string> {
+export function valuesAt({ cells }: Row, path: readonly string[], read: ReadMembers): Set<string> {
   const values = new Set<string>();
   const counters = new Map<string, Cell[]>();
   for (const cell of cells.values()) {
     const { content } = cell;
     if (content.kind === "register" && startsWith(path, cell.path)) {
-      for (const value of membersAt(cell, content, path.slice(cell.path.length))) values.add(value);
+      for (const value of membersAt(cell, content, path.slice(cell.path.length), read)) values.add(value);
       continue;
     }
     if (!startsWith(cell.path, path)) continue;
@@ -44,20 +44,30 @@ function textOf(content: RegisterContent): string {
   return canonical(jsonOf(forReaders(content)) ?? toJson(contentView(content)));
 }
 
-/** Rules may have several fields, and each is looked for before and after a write. */
-const parsed = new WeakMap<RegisterContent, string | null>();
+/** The members of the JSON values that were taken apart for one write; null for a value that can't be read. Each condition looks at the
+ *  same values. */
+export type ReadMembers = Map<RegisterContent, readonly string[] | null>;
 
-function membersAt({ dot }: Cell, content: RegisterContent, path: readonly string[]): string[] {
-  if (path.length === 0) return [textOf(content)];
-  const read = forReaders(content);
-  if (!isJsonType(read.contentType) && !looksLikeObject(read.bytes)) return [];
-  const json = parsed.get(content) ?? jsonOf(read);
-  parsed.set(content, json);
+function membersAt(
+  { dot }: Cell,
+  content: RegisterContent,
+  [name, ...rest]: readonly string[],
+  read: ReadMembers,
+): string[] {
+  if (name === undefined) return [textOf(content)];
+  if (!read.has(content)) read.set(content, membersIn(forReaders(content)));
+  const members = read.get(content);
   // Another reader may find the field in what this one can't take apart, or in a text whose type it ignores.
-  if (json === null) return [`unreadable ${dotKey(dot)}`];
-  return path
-    .reduce((texts, name) => texts.flatMap((text) => named(text, name)), [json])
+  if (!members) return [`unreadable ${dotKey(dot)}`];
+  return rest
+    .reduce((texts, inner) => texts.flatMap((text) => named(split(text), inner)), named(members, name))
     .map((text) => canonical(text));
+}
+
+function membersIn(content: Content): string[] | null {
+  if (!isJsonType(content.contentType) && !looksLikeObject(content.bytes)) return [];
+  const json = jsonOf(content);
+  return json === null ? null : split(json);
 }
 
 /** White space, and the bytes of a byte order mark. */
@@ -68,10 +78,17 @@ function looksLikeObject(bytes: Uint8Array): boolean {
   return bytes.find((byte) => !BLANK.has(byte)) === OPEN_BRACE;
 }
 
-/** Each member with this name. If a name is repeated, JavaScript reads the last member and SQLite the first. */
-function named(json: string, name: string): string[] {
-  const members = json.startsWith("{") ? elementsOf(`[${json.slice(1, -1)}]`) : null;
-  return (members ?? []).flatMap((member) => membersOf(`{${member}}`)?.get(name) ?? []);
+/** The members of an object as they stand in its text, each with its name. Other values have none. */
+function split(json: string): string[] {
+  return (json.startsWith("{") && elementsOf(`[${json.slice(1, -1)}]`)) || [];
+}
+
+/** The value of each member with this name. If a name is repeated, JavaScript reads the last member and SQLite the first. */
+function named(members: readonly string[], name: string): string[] {
+  const plain = JSON.stringify(name);
+  return members
+    .filter((member) => member.startsWith(plain) || member.includes("\\"))
+    .flatMap((member) => membersOf(`{${member}}`)?.get(name) ?? []);
 }
 
 /** Each level reads its text once more. Deeper values are compared as they were written. */
@@ -88,7 +105,7 @@ function canonical(json: string, depth = 0): string {
   const elements = elementsOf(json);
   if (elements) return `[${elements.map((element) => canonical(element, depth + 1)).join(",")}]`;
   const members = membersOf(json);
-  if (!members || members.size !== elementsOf(`[${json.slice(1, -1)}]`)?.length) return json;
+  if (!members || members.size !== split(json).length) return json;
   const sorted = [...members].sort(([a], [b]) => compareText(a, b));
   return objectOf(sorted.map(([name, text]) => [name, canonical(text, depth + 1)]));
 }

@@ -2,7 +2,7 @@ import type { Row } from "../../../crdt/index.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { UNCHANGED } from "../../core/metadata/field-rules.ts";
 import type { FilledField } from "../../security/auth/key-rules.ts";
-import { valuesAt } from "./field-values.ts";
+import { type ReadMembers, valuesAt } from "./field-values.ts";
 
 // Pure: decides a rule's conditions on fields. A write changes a field if it brings a value that no sibling had there, or if a value that
 // was there is gone once the write's own values win.
@@ -13,13 +13,14 @@ export function whyNotChanged(
   fields: readonly FilledField[],
   before: Row,
   outcomes: () => readonly Row[],
+  read: ReadMembers,
 ): ProblemError | null {
   for (const rule of fields) {
     if (rule.is === UNCHANGED && before.cells.size === 0) continue;
     const path = rule.field.split(".");
-    const old = valuesAt(before, path);
+    const old = valuesAt(before, path, read);
     for (const row of outcomes()) {
-      const now = valuesAt(row, path);
+      const now = valuesAt(row, path, read);
       const [gained, lost] = [[...now].filter((one) => !old.has(one)), [...old].filter((one) => !now.has(one))];
       if (gained.length + lost.length === 0) continue;
       if (rule.is === UNCHANGED) return refusal(rule, "must stay as it is, and this write would change it");
@@ -35,11 +36,11 @@ export function whyNotChanged(
 }
 
 /** Null if the conditions allow this record to be deleted. */
-export function whyNotDeleted(fields: readonly FilledField[], row: Row): ProblemError | null {
+export function whyNotDeleted(fields: readonly FilledField[], row: Row, read: ReadMembers): ProblemError | null {
   if (row.cells.size === 0) return null;
   for (const rule of fields) {
     if (rule.is === UNCHANGED) continue;
-    const values = [...valuesAt(row, rule.field.split("."))];
+    const values = [...valuesAt(row, rule.field.split("."), read)];
     if (values.length === 0 || !values.every((one) => isClaimed(rule, one)))
       return refusal(rule, `must be ${claimText(rule)} for the caller to delete the record, or to give it an end`);
   }

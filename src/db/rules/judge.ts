@@ -8,6 +8,7 @@ import type { Principal, WriteRule } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { validatorOf } from "../schemas/validator.ts";
+import type { ReadMembers } from "./field-values.ts";
 import { whyNotChanged, whyNotDeleted } from "./fields.ts";
 import { outcomesOf } from "./outcomes.ts";
 
@@ -64,15 +65,18 @@ class RecordJudge implements Judge {
       return known;
     };
     if (this.#rules) {
+      const read: ReadMembers = new Map();
       const verb = before.cells.size === 0 ? "create" : "update";
-      this.#must(verb, bucket, ({ fields }) => whyNotChanged(fields, before, outcomes));
+      this.#must(verb, bucket, ({ fields }) => whyNotChanged(fields, before, outcomes, read));
       if (effect.endsSooner) this.#mustDelete(bucket, verb === "create" ? after : before, ENDS);
     }
     if (this.#validate && after !== before) this.#mustBeValid(this.#validate, effect, outcomes());
   }
 
   #mustDelete(bucket: string, row: Row, why?: string): void {
-    if (this.#rules) this.#must("delete", bucket, ({ fields }) => whyNotDeleted(fields, row), why);
+    if (!this.#rules) return;
+    const read: ReadMembers = new Map();
+    this.#must("delete", bucket, ({ fields }) => whyNotDeleted(fields, row, read), why);
   }
 
   /** Rights add up: one rule that allows all of the write is enough. Otherwise the first rule says why not. */

@@ -8,7 +8,7 @@ import { typeAt } from "../../core/conflicts/projection.ts";
 /** The record without the siblings that the new values compete with. New values that compete with each other, as in an import or an
  *  undo, each win in one of the rows. The only row is `after` itself if nothing competes. */
 export function outcomesOf(before: Row, after: Row): Row[] {
-  if (after.cells.size === 1) return [after];
+  if (!mayCompete(after)) return [after];
   const sides: Place[] = [];
   for (const [key, cell] of after.cells) {
     if (before.cells.has(key)) continue;
@@ -25,6 +25,17 @@ export function outcomesOf(before: Row, after: Row): Row[] {
     if (left.length === all.length) return after;
     return { cells: new Map(left.map((cell) => [dotKey(cell.dot), cell])), stubs: after.stubs };
   });
+}
+
+/** False for most records: one value, or a flat map with one value in each field. */
+function mayCompete({ cells }: Row): boolean {
+  if (cells.size === 1) return false;
+  const fields = new Set<string | undefined>();
+  for (const { path } of cells.values()) {
+    if (path.length !== 1 || fields.has(path[0])) return true;
+    fields.add(path[0]);
+  }
+  return false;
 }
 
 /** A tree of new values that can all show together. */
