@@ -10,13 +10,12 @@ import type { LocalShard } from "../local-shard.ts";
 import { namesIn } from "../records/device-marks.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import { toJson } from "../values/json.ts";
-import { recordLine } from "../values/record-line.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedCheckpoint, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
-import { siblingsWithAuthors } from "./sibling-authors.ts";
+import { recordEvent } from "./record-event.ts";
 
 // The change feed of one replica: a snapshot, then each changed record as it is now. It is pulled, so a slow reader costs only a set of keys.
 
@@ -182,8 +181,7 @@ export class Feed {
   #record(key: RowKey, facts: RecordView | null): string {
     if (!facts) return "";
     const revision = this.#o.scope.marks ? facts.revision : undefined;
-    const more = { siblings: siblingsWithAuthors(facts), expires: facts.expires, revision };
-    return this.#o.form.event("record", recordLine(key, facts, more), null, facts.tag);
+    return this.#o.form.event("record", recordEvent(key, facts, revision), null, facts.tag);
   }
 
   async #gone({ bucket, key }: RowKey, read: ReadResult): Promise<string> {

@@ -1,0 +1,66 @@
+import { type Cell, startsWith } from "../../../crdt/index.ts";
+import { latest, originOf } from "../../core/conflicts/orderings.ts";
+import type { Shown } from "../../core/conflicts/projection.ts";
+import { FILE_TYPE } from "../../storage/blobs/manifest.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { forReaders } from "../values/file-values.ts";
+import { toJson, type View } from "../values/json.ts";
+import { besideShown } from "../values/record-line.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { rfc3339 } from "../values/rfc3339.ts";
+import { typedView } from "../values/typed-values.ts";
+
+/** A record as the feed tells it. It is a line of an export, except that a file is only its reference and that siblings have authors. */
+export function recordEvent({ bucket, key }: RowKey, facts: RecordView, revision: string | undefined): string {
+  return toJson({
+    bucket,
+    key,
+    ...typedView(withoutManifests(facts.shown)),
+    siblings: siblingsWithAuthors(facts),
+    conflict: facts.conflict ?? undefined,
+    expires: facts.expires,
+    revision,
+  });
+}
+
+/** A manifest names chunks, and may have the key that seals them. */
+function withoutManifests(shown: Shown): Shown {
+  if (!hasFile(shown)) return shown;
+  if (shown.type === "register") return { ...shown, ...forReaders(shown) };
+  if (shown.type !== "map") return shown;
+  return { type: "map", fields: new Map([...shown.fields].map(([name, inside]) => [name, withoutManifests(inside)])) };
+}
+
+function hasFile(shown: Shown): boolean {
+  if (shown.type === "map") for (const inside of shown.fields.values()) if (hasFile(inside)) return true;
+  return shown.type === "register" && shown.contentType === FILE_TYPE;
+}
+
+/** Each sibling says who wrote it and when, and the same of the value that shows in its place. All of this
+ *  stands inside the siblings, because an import refuses a line with other members. */
+function siblingsWithAuthors({ conflicts }: Pick<RecordView, "conflicts">): View[] | undefined {
+  if (conflicts.length === 0) return undefined;
+  const clashes = conflicts.filter(({ kind }) => kind === "clash");
+  const views = conflicts.flatMap((conflict) => {
+    if (conflict.kind === "clash") return [];
+    // A clash of types above a place may hide it.
+    const above = clashes.filter(({ path }) => startsWith(conflict.path, path));
+    const shown = conflict.shown ? authorOf(conflict.shown) : undefined;
+    return conflict.siblings.flatMap((sibling) =>
+      (
+        besideShown({ conflicts: [...above, { ...conflict, siblings: [{ ...sibling, ...forReaders(sibling) }] }] }) ??
+        []
+      ).map((view) => ({
+        ...(view as { readonly [name: string]: View }),
+        ...authorOf(latest(sibling.cells)),
+        shown,
+      })),
+    );
+  });
+  return views.length > 0 ? views : undefined;
+}
+
+/** The time is the one that policies go by: a device's value has that of its edit, and not that of its arrival. */
+function authorOf(cell: Cell): { readonly by: string; readonly at: string } {
+  return { by: cell.stamp.author, at: rfc3339(originOf(cell).hlc.ms) };
+}
