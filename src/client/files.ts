@@ -13,8 +13,11 @@ export const PART_MS = 300_000;
 /** How often a write is repeated after a node has said that it lacks parts. */
 export const UPLOAD_TRIES = 3;
 
-/** Sends a PUT if there is a body, and else a GET. Rejects unless the request succeeds. */
-export type AskForUpload = (path: string, body?: ArrayBuffer) => Promise<Response>;
+/** Rejects unless the request succeeds. */
+export type AskForUpload = (
+  path: string,
+  init: { readonly method: string; readonly body?: ArrayBuffer },
+) => Promise<Response>;
 
 /** Sends those parts of the files of these operations that the node lacks. One part at a time is in memory. */
 export async function upload(
@@ -29,9 +32,20 @@ export async function upload(
     const bytes = files[op.upload as string];
     if (!bytes?.size) continue;
     const path = `/v1/uploads${pathOf(bucket, key)}upload=${op.upload}`;
-    const { parts } = (await (await ask(path)).json()) as { parts: readonly number[] };
-    for (let part = 0; part * PART_BYTES < bytes.size; part++)
-      if (!parts.includes(part)) await ask(`${path}&part=${part}`, await partOf(bytes, part * PART_BYTES, bytes.size));
+    const { parts } = (await (await ask(path, { method: "GET" })).json()) as { parts: readonly number[] };
+    try {
+      for (let part = 0; part * PART_BYTES < bytes.size; part++)
+        if (!parts.includes(part))
+          await ask(`${path}&part=${part}`, {
+            method: "PUT",
+            body: await partOf(bytes, part * PART_BYTES, bytes.size),
+          });
+    } catch (error) {
+      // The parts of a file that doesn't fit would keep its bucket full until they expire, as they do if this request fails.
+      if (/quota|^file-/.test(`${(error as StarlingError | undefined)?.slug}`))
+        await ask(path, { method: "DELETE" }).catch(() => {});
+      throw error;
+    }
   }
 }
 

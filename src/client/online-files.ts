@@ -34,8 +34,8 @@ export async function withUploads(
 function askingForUploads(transport: Transport, place: Place | undefined): AskForUpload {
   const timeoutMs = Math.max(PART_MS, transport.options.timeoutMs ?? 0);
   const headers = { "content-type": "application/octet-stream" };
-  return async (path, body) => {
-    const ask = body ? { method: "PUT", body, headers, timeoutMs } : { method: "GET" };
+  return async (path, init) => {
+    const ask = init.body ? { ...init, headers, timeoutMs } : init;
     for (let tries = 0; ; tries++)
       try {
         return await transport.stage({ ...ask, path, place });

@@ -61,6 +61,8 @@ export interface Way extends Served {
   /** Decides for each batch that a node has answered whether the answer gets lost. */
   loses: () => boolean;
   readonly batches: { readonly name: string; readonly body: string }[];
+  /** Hears the number of each part of an upload when its first bytes pass. */
+  onPart: (part: number) => void;
   /** What nodes have told in streams of changes. */
   told: string;
   /** False: streams of changes stay open, and bring nothing. */
@@ -75,6 +77,7 @@ export async function wayTo(node: string): Promise<Way> {
     const { "accept-encoding": _, ...headers } = asked.headers;
     const parts: Buffer[] = [];
     asked.on("data", (part: Buffer) => parts.push(part));
+    if (method === "PUT") asked.once("data", () => way.onPart(Number(/[?&]part=(\d+)/.exec(url)?.[1])));
     const on = request(node + url, { method, headers, agent: false }, (said) => {
       if (method === "POST") {
         way.batches.push({ name: String(headers["idempotency-key"]), body: String(Buffer.concat(parts)) });
@@ -111,6 +114,7 @@ export async function wayTo(node: string): Promise<Way> {
     },
     loses: () => false,
     batches: [],
+    onPart: () => {},
     told: "",
     tells: true,
   };

@@ -6,9 +6,11 @@ import type { OfflineOptions } from "./types.ts";
 
 type Source = ReturnType<NamedBucket<unknown>["source"]>;
 
-/** Sends one request to a node: with a name, a batch; with only a body, a part of an upload. Rejects with a StarlingError if the node
- *  refuses. */
-export type Ask = (path: string, body?: string | ArrayBuffer, name?: string, headers?: object) => Promise<Response>;
+/** Sends one request to a node. Rejects with a StarlingError if the node refuses. */
+export type Ask = (
+  path: string,
+  init?: { readonly method?: string; readonly body?: string | ArrayBuffer; readonly headers?: object },
+) => Promise<Response>;
 
 // An application may have to ask its issuer for a token.
 const TOKEN_MS = 60_000;
@@ -86,13 +88,9 @@ export class Link {
 
   #asking(node: string, end: AbortController, token?: string): Ask {
     const { fetch: send = fetch, headers: more } = this.#options;
-    return async (path, body, name, own = { accept: "application/x-ndjson" }) => {
-      const headers = {
-        ...more,
-        ...(token && { authorization: `Bearer ${token}` }),
-        ...(name ? { "content-type": "application/json", "idempotency-key": name } : own),
-      };
-      const init = { headers, signal: end.signal, ...(body && { method: name ? "POST" : "PUT", body }) };
+    return async (path, own = { headers: { accept: "application/x-ndjson" } }) => {
+      const headers = { ...more, ...(token && { authorization: `Bearer ${token}` }), ...own.headers };
+      const init = { ...own, headers, signal: end.signal };
       const response = await send(node.replace(/\/$/, "") + path, init);
       const { ok, status } = response;
       if (ok && response.headers.has("starling-node")) return response;

@@ -43,7 +43,7 @@ export async function download(
       signal?.addEventListener("abort", () => end.abort(signal.reason));
       try {
         const ask = await link.to(node, end, wasRefused);
-        return await link.within(end, ask(path, undefined, undefined, headers));
+        return await link.within(end, ask(path, { headers }));
       } catch (error) {
         signal?.throwIfAborted();
         if ((error as StarlingError | undefined)?.status) said = error as StarlingError;

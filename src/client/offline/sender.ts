@@ -1,5 +1,5 @@
 import { StarlingError } from "../errors.ts";
-import { PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
+import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
 import type { Op } from "../recorder.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
@@ -154,7 +154,10 @@ export class Sender {
       await begin();
     }
     try {
-      const answer = ask("/v1/batch?atomic", this.#bodyOf(edits), nameOf(edits)).then((response) => response.json());
+      const headers = { "content-type": "application/json", "idempotency-key": nameOf(edits) };
+      const answer = ask("/v1/batch?atomic", { method: "POST", headers, body: this.#bodyOf(edits) }).then((response) =>
+        response.json(),
+      );
       return await this.#taken(
         edits,
         (await this.#link.within(end, answer, ANSWER_MS)) as Answer,
@@ -184,8 +187,7 @@ export class Sender {
   async #upload(node: string, end: AbortController, edit: Edit, others: readonly string[]): Promise<boolean> {
     const link = this.#link;
     // An upload may outlast a token, so each part asks for one.
-    const ask = async (path: string, body?: ArrayBuffer): Promise<Response> =>
-      link.within(end, (await link.to(node, end))(path, body, undefined, {}), PART_MS);
+    const ask: AskForUpload = async (path, init) => link.within(end, (await link.to(node, end))(path, init), PART_MS);
     for (const [item, { key, ops }] of joined([edit]).entries())
       try {
         await upload(ask, link.bucket, key, ops, edit.files ?? {});

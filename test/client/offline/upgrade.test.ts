@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import type { OfflineOptions } from "../../../src/client/offline/types.ts";
+import type { AttachmentEdit } from "../../../src/client/types.ts";
 import { type Copy, deviceKit, problem } from "./kit.ts";
 
 // Edits that an older version of the application has left. In version 2, counts are called `count/new/…`.
@@ -92,4 +93,35 @@ test("the edits of an old tab are rewritten by the new one that leads, and repla
   const values = async (key: `note/${string}`) => (await kit.shop.at(key).read()).siblings.toSorted();
   expect([await values("note/a"), await values("note/b")]).toEqual([["mine!"], ["mine!", "unseen"]]);
   await expect(kit.open({ version: "2" as never })).rejects.toMatchObject({ slug: "bad-option" });
+});
+
+test("work that a restore has lost is offered by its versions, and a file apart from the rest", async () => {
+  const kit = await deviceKit();
+  // This node has no store for chunks, so the file becomes a plain value on its way.
+  const { call } = kit.node;
+  const asValue = (body: unknown): string => String(body).replace(/"attach".*?}/, '"assign","value":1}');
+  Object.assign(kit.node, {
+    call: (...[method, path, init]: Parameters<typeof call>) =>
+      call(method, path, init?.body ? { ...init, body: asValue(init.body) } : init),
+  });
+  const old = await kit.opened({ version: 1 });
+  await old.at("cart/a").edit((it) => it.milk.increment(1));
+  await kit.settled(old);
+  old.tab.kill();
+  const upgrade: OfflineOptions["upgrade"] = (parts) => JSON.parse(JSON.stringify(parts).replace(/"by":\d+/g, "$&000"));
+  const copy = await kit.opened({ version: 2, upgrade });
+  await copy.at("cart/a").edit((it) => it.milk.increment(20));
+  await copy.at("cart/a").edit((it) => (it.note as unknown as AttachmentEdit).attach(new Uint8Array()));
+  await kit.settled(copy);
+  copy.tab.kill();
+
+  const restored = await deviceKit();
+  restored.device = kit.device;
+  restored.fate = ({ path }) => (path.includes("since=") ? problem(400, "bad-feed") : undefined);
+  const after = await restored.opened({ version: 2, upgrade });
+  expect(after.refused.map(({ slug, ops }) => [slug, ...ops.map((op) => op.ops)])).toMatchObject([
+    ["restored", [{ by: 1_000 }]],
+    ["restored", [{ by: 20 }]],
+    ["restored", [{ op: "attach" }]],
+  ]);
 });
