@@ -19,18 +19,30 @@ const EXPORTS = {
   "gossip/machine": "gossip/index.ts",
 };
 
-/** The same for what browsers import, too: one file each that needs no other, and in which Node's modules are an error. */
+/** The same for what browsers import, too: one file each, in which Node's modules are an error. */
 const BROWSER_EXPORTS = {
   crdt: "crdt/index.ts",
   client: "src/client/index.ts",
   "client/offline": "src/client/offline/index.ts",
   "client/offline/react": "src/client/offline/react.ts",
+  "client/offline/select": "src/client/offline/select.ts",
+  "client/offline/sign-out": "src/client/offline/sign-out.ts",
+  "client/offline/sqlite": "src/client/offline/sqlite/index.ts",
+  "client/offline/storage": "src/client/offline/storage/index.ts",
+  "client/offline/test-kit": "src/client/offline/test-kit/index.ts",
+  "client/preload": "src/client/preload.ts",
   "client/query": "src/client/query.ts",
   "client/react": "src/client/react.ts",
 };
 
 /** What these import all the same, since an application has its own, and two of them would not work together. */
 const OF_THE_APPLICATION = ["react"];
+
+/** These entries take their errors from the entry that they are used with, so that `instanceof StarlingError` holds. */
+const ERRORS_FROM = [
+  [/^client\/offline\//, "../offline.js"],
+  [/^client\/preload$/, "../client.js"],
+];
 
 /** Files that start as threads. Each comes out beside the code that starts it, so that this finds it everywhere:
  *  `new Worker(new URL(`./NAME${extname(import.meta.url)}`, import.meta.url))`. */
@@ -158,15 +170,19 @@ function compress(bytes) {
 }
 
 async function bundleForBrowsers(name, source) {
+  const [, errors] = ERRORS_FROM.find(([names]) => names.test(name)) ?? [];
+  const resolveId = (id) => (errors && id.endsWith("/errors.ts") ? { id: errors, external: true } : null);
   const bundle = await build({
     cwd: root,
     input: join(root, source),
     platform: "browser",
     external: OF_THE_APPLICATION,
+    makeAbsoluteExternalsRelative: false,
+    plugins: [{ name: "shared errors", resolveId }],
     output: { file: join(out, "exports", `${name}.js`), format: "esm", codeSplitting: false, comments: false },
   });
   const imports = bundle.output.flatMap((chunk) => chunk.imports ?? []);
-  const foreign = imports.filter((target) => !OF_THE_APPLICATION.includes(target));
+  const foreign = imports.filter((target) => target !== errors && !OF_THE_APPLICATION.includes(target));
   if (foreign.length > 0) throw new Error(`starlingdb/${name} is for browsers and imports ${foreign.join(", ")}`);
   return bundle;
 }

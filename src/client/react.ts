@@ -1,19 +1,35 @@
 // `starlingdb/client/react`: React hooks for the records of a bucket and the rows of a query.
 
-import { useCallback, useRef, useSyncExternalStore } from "react";
+import { useCallback, useMemo, useRef, useState, useSyncExternalStore } from "react";
+import type { Preloaded } from "./preload.ts";
 import { live, type Param, type Row } from "./query.ts";
 import type { Sender } from "./reconnect.ts";
-import { type Follower, follow, type Seen } from "./streams.ts";
+import { type AnyBucket, followFrom } from "./resume.ts";
+import type { Seen } from "./streams.ts";
 import type { Bucket, Under, ValueOf, Watched } from "./types.ts";
 
+export interface FollowOptions {
+  /** What `preload` has read on the server. It shows there, and in the browser until a node has told what has changed since.
+   *  It counts for the keys of its own bucket and prefix. */
+  readonly initial?: Preloaded | undefined;
+}
+
 /** Returns the records whose keys begin with the prefix. The component renders again after each change, whoever made it. */
-export function useRecords<S, P extends string = string>(bucket: Bucket<S>, prefix?: P): Watched<Under<S, P>> {
-  return useFollowed(bucket, prefix ?? "", NOTHING, underPrefix) as Watched<Under<S, P>>;
+export function useRecords<S, P extends string = string>(
+  bucket: Bucket<S>,
+  prefix?: P,
+  { initial }: FollowOptions = {},
+): Watched<Under<S, P>> {
+  return useFollowed(bucket, prefix ?? "", NOTHING, underPrefix, initial) as Watched<Under<S, P>>;
 }
 
 /** Returns one record; undefined until it has arrived, or if there is none. */
-export function useRecord<S, K extends keyof S & string>(bucket: Bucket<S>, key: K): ValueOf<S[K]> | undefined {
-  return useFollowed(bucket, key, undefined, ofKey) as ValueOf<S[K]> | undefined;
+export function useRecord<S, K extends keyof S & string>(
+  bucket: Bucket<S>,
+  key: K,
+  { initial }: FollowOptions = {},
+): ValueOf<S[K]> | undefined {
+  return useFollowed(bucket, key, undefined, ofKey, initial) as ValueOf<S[K]> | undefined;
 }
 
 const NOTHING: Seen = { records: new Map(), isLive: false };
@@ -24,27 +40,45 @@ function useFollowed<T>(
   prefix: string,
   nothing: T,
   pick: (seen: Seen, prefix: string, last: T) => T,
+  given: Preloaded | undefined,
 ): T {
-  const shown = useRef<{ readonly value: T; readonly by?: unknown }>({ value: nothing });
+  const initial = useInitial(bucket as AnyBucket, prefix, given);
+  const first = useMemo(
+    () => (initial ? pick({ records: new Map(initial.entries), isLive: false }, prefix, nothing) : nothing),
+    [initial, prefix, nothing, pick],
+  );
+  const shown = useRef<{ readonly value: T; readonly by?: unknown }>({ value: first });
   const subscribe = useCallback(
     (onChange: () => void) => {
-      shown.current = { value: nothing, by: subscribe };
+      shown.current = { value: first, by: subscribe };
       const look = (seen: Seen): void => {
         const { value } = shown.current;
         const next = pick(seen, prefix, value);
         shown.current = { value: next, by: subscribe };
         if (next !== value) onChange();
       };
-      return follow({ bucket: bucket as Follower["bucket"], prefix, look });
+      return followFrom(bucket as AnyBucket, { prefix, look }, initial);
     },
-    [bucket, prefix, nothing, pick],
+    [bucket, prefix, first, pick, initial],
   );
   return useSyncExternalStore(
     subscribe,
     // What the last key had is not shown as this one's.
-    () => (shown.current.by === subscribe ? shown.current.value : nothing),
-    () => nothing,
+    () => (shown.current.by === subscribe ? shown.current.value : first),
+    () => first,
   );
+}
+
+/** Returns what was given when the component began to follow these records. A later one may be older than what shows. */
+function useInitial(bucket: AnyBucket, prefix: string, given: Preloaded | undefined): Preloaded | undefined {
+  if (given && !(Array.isArray(given.entries) && typeof given.prefix === "string"))
+    throw new TypeError("initial must be what preload has resolved with");
+  const kept = useRef<readonly [AnyBucket, string, Preloaded | undefined]>(undefined);
+  if (kept.current?.[0] !== bucket || kept.current[1] !== prefix) {
+    const fits = given && given.bucket === bucket.source().bucket && prefix.startsWith(given.prefix);
+    kept.current = [bucket, prefix, fits ? given : undefined];
+  }
+  return kept.current[2];
 }
 
 function ofKey({ records }: Seen, key: string): unknown {
@@ -76,11 +110,19 @@ export interface QueriedRows<R> {
 
 const NO_ROWS: QueriedRows<never> = { rows: [], isLive: false };
 
-/** Returns the rows of a SELECT. The component renders again whenever they change. */
-export function useQuery<R = Row>(starling: Sender, sql: string, params: readonly Param[] = []): QueriedRows<R> {
+/** Returns the rows of a SELECT. The component renders again whenever they change.
+ *  @param initial the rows that the server has read for the component's first statement and parameters */
+export function useQuery<R = Row>(
+  starling: Sender,
+  sql: string,
+  params: readonly Param[] = [],
+  { initial }: { readonly initial?: readonly R[] | undefined } = {},
+): QueriedRows<R> {
   const shown = useRef<{ readonly now: QueriedRows<R>; readonly by?: unknown }>({ now: NO_ROWS });
   // Each render makes the array anew.
   const asked = JSON.stringify(params);
+  const [start] = useState({ sql, asked, now: initial ? { rows: initial, isLive: false } : NO_ROWS });
+  const first: QueriedRows<R> = start.sql === sql && start.asked === asked ? start.now : NO_ROWS;
   const subscribe = useCallback(
     (onChange: () => void) => {
       const end = new AbortController();
@@ -89,7 +131,7 @@ export function useQuery<R = Row>(starling: Sender, sql: string, params: readonl
         shown.current = { now: next, by: subscribe };
         onChange();
       };
-      show(NO_ROWS);
+      show(first);
       const onError = (error: Error): void => show({ ...shown.current.now, isLive: false, error });
       void (async () => {
         for await (const { rows } of live<R>(starling, sql, JSON.parse(asked), { signal: end.signal, onError }))
@@ -97,12 +139,12 @@ export function useQuery<R = Row>(starling: Sender, sql: string, params: readonl
       })().catch(onError);
       return () => end.abort();
     },
-    [starling, sql, asked],
+    [starling, sql, asked, first],
   );
   return useSyncExternalStore(
     subscribe,
     // What another statement, or other parameters had, is not shown as this one's.
-    () => (shown.current.by === subscribe ? shown.current.now : NO_ROWS),
-    () => NO_ROWS,
+    () => (shown.current.by === subscribe ? shown.current.now : first),
+    () => first,
   );
 }

@@ -118,6 +118,29 @@ describe("the package", () => {
     expect(run(app, process.execPath, "program.mjs")).toBe("object,object,function,function,object,object\n");
   });
 
+  it("has the entries for devices and servers, with their types, and with the errors of the client", () => {
+    const program = [
+      'import { connect, StarlingError as OnlineError } from "starlingdb/client";',
+      'import { StarlingError } from "starlingdb/client/offline";',
+      'import { select } from "starlingdb/client/offline/select";',
+      'import { removeCopies } from "starlingdb/client/offline/sign-out";',
+      'import { openSqlite } from "starlingdb/client/offline/sqlite";',
+      'import { storageOn } from "starlingdb/client/offline/storage";',
+      'import { checkStorage } from "starlingdb/client/offline/test-kit";',
+      'import { preload } from "starlingdb/client/preload";',
+      "// @ts-expect-error: a path is no database",
+      'const errors = [openSqlite("copies.db"), removeCopies({ person: "" })].map((one) => one.catch((error) => error));',
+      'const late = preload(connect({ nodes: [] }).bucket("shop"), "", { signal: AbortSignal.abort() });',
+      "const isOnline = await late.catch((error) => error instanceof OnlineError);",
+      "const areOffline = (await Promise.all(errors)).every((error) => error instanceof StarlingError);",
+      "console.log([isOnline, areOffline, typeof select, typeof storageOn, typeof checkStorage].join());",
+    ];
+    writeFileSync(join(app, "device.mts"), program.join("\n"));
+    const rules = ["--strict", "--module", "nodenext", "--target", "es2023"];
+    run(app, process.execPath, join(ROOT, "node_modules/typescript/bin/tsc"), ...rules, "device.mts");
+    expect(run(app, process.execPath, "device.mjs")).toBe("true,true,function,function,function\n");
+  });
+
   it("runs the example of gossip/README.md, which is shorter than 30 lines, as the page says", async () => {
     const [, example = ""] = /```js\n([\s\S]*?)```/.exec(readFileSync(join(ROOT, "gossip/README.md"), "utf8")) ?? [];
     expect(example.trim().split("\n").length).toBeLessThan(30);

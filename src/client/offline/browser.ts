@@ -1,10 +1,27 @@
 // The device of a browser: IndexedDB, a Web Lock and a BroadcastChannel, all under the name of the copy.
 
+import { refused } from "../json.ts";
 import type { Device, Edit, News, Stored } from "./device.ts";
+import type { OfflineStorage } from "./storage/types.ts";
 
 const TABLES = ["copy", "queue"];
 
+/** Where copies are kept unless an application names another storage. */
+export const browserStorage: OfflineStorage = {
+  open: openBrowser,
+  async names() {
+    checkBrowser();
+    return (await indexedDB.databases()).flatMap(({ name }) => name ?? []);
+  },
+};
+
+function checkBrowser(): void {
+  if (!globalThis.navigator?.locks || !globalThis.indexedDB)
+    throw refused("a copy needs a storage, or a browser and https or localhost");
+}
+
 export async function openBrowser(name: string): Promise<Device> {
+  checkBrowser();
   const opening = indexedDB.open(name, 1);
   // A later version must never delete `queue`.
   opening.onupgradeneeded = () => {
@@ -35,7 +52,17 @@ export async function openBrowser(name: string): Promise<Device> {
             (target as IDBRequest).result || writing.abort();
         const [first] = changes.map(([table, key, value]) => {
           const store = writing.objectStore(table);
-          return value ? store.put(value, table === "copy" ? key : undefined) : key ? store.delete(key) : store.clear();
+          try {
+            return value
+              ? store.put(value, table === "copy" ? key : undefined)
+              : key
+                ? store.delete(key)
+                : store.clear();
+          } catch (error) {
+            // Else the changes before this one would be committed.
+            writing.abort();
+            throw error;
+          }
         });
         writing.oncomplete = () => resolve(first?.result);
         writing.onabort = () => (writing.error ? reject(writing.error) : resolve(null));

@@ -5,20 +5,31 @@ import type { Options } from "../transport.ts";
 import type { Keys, NamedBucket, Register } from "../types.ts";
 import { openBrowser } from "./browser.ts";
 import { openOn } from "./offline.ts";
+import type { OfflineStorage } from "./storage/types.ts";
 import type { Offline, OfflineOptions } from "./types.ts";
 
 export { StarlingError } from "../errors.ts";
 export type { Counter, Flag, MapOf, Register, SetOf } from "../types.ts";
 export type { Status } from "./device.ts";
+export type { OfflineStorage } from "./storage/types.ts";
 export type * from "./types.ts";
 
+export interface OpenOptions extends OfflineOptions {
+  /** Where the copy is kept, such as `await openSqlite(database)`. The default is the browser's IndexedDB. */
+  readonly storage?: OfflineStorage | undefined;
+}
+
 /** Opens the person's copy of a bucket. Resolves when the disk is read; it waits for no node. */
-export async function openOffline<S>(bucket: NamedBucket<S>, options: OfflineOptions): Promise<Offline<S>> {
-  const { person, issuer = "", prefix = "" } = options;
-  if (!person || !globalThis.navigator?.locks || !globalThis.indexedDB)
-    throw refused("a copy needs a person, a browser, and https or localhost");
-  const name = JSON.stringify(["starling", issuer, person, bucket.source().bucket, prefix]);
-  return openOn(await openBrowser(name), bucket, options);
+export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOptions): Promise<Offline<S>> {
+  const { person, issuer = "", prefix = "", storage } = options;
+  if (!person) throw refused("a copy needs a person");
+  const source = bucket.source();
+  const name = JSON.stringify(["starling", issuer, person, source.bucket, prefix]);
+  const device = await (storage ? storage.open(name, source.options) : openBrowser(name));
+  return openOn(device, bucket, options).catch((error: unknown) => {
+    device.close();
+    throw error;
+  });
 }
 
 /** The same as `connect` of `starlingdb/client`, for applications that use buckets only through `openOffline`. They need not load

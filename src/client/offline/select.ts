@@ -1,0 +1,60 @@
+// `starlingdb/client/offline/select`: filters and order on the records of a copy.
+
+import { StarlingError } from "../errors.ts";
+
+export type SortKey = string | number | boolean | Date | null | undefined;
+
+type Pair = readonly [key: string, value: unknown];
+
+export interface Selection<E extends Pair> {
+  /** Keeps the records for which this returns something true. */
+  readonly where?: ((value: E[1], key: E[0]) => unknown) | undefined;
+  /** Returns what a record is sorted by. In an array, later elements decide between equals. The default is the key. */
+  readonly orderBy?: ((value: E[1], key: E[0]) => SortKey | readonly SortKey[]) | undefined;
+  readonly descending?: boolean | undefined;
+}
+
+const KINDS = ["boolean", "number", "string"];
+
+/** Filters and sorts entries, such as those of `copy.entries(prefix)`. Equal ones keep their order, and those without a value to
+ *  sort by come last. */
+export function select<E extends Pair>(entries: Iterable<E>, selection: Selection<E>): E[] {
+  checkSelection(selection);
+  const { where, orderBy = (_, key) => key, descending } = selection;
+  const kept = [...entries].filter(([key, value]) => !where || where(value, key));
+  const sorted = kept.map((entry) => ({ entry, by: [orderBy(entry[1], entry[0])].flat() }));
+  sorted.sort(({ by: a }, { by: b }) => {
+    let order = 0;
+    for (let at = 0; order === 0 && at < Math.max(a.length, b.length); at++) order = compare(a[at], b[at], descending);
+    return order;
+  });
+  return sorted.map(({ entry }) => entry);
+}
+
+/** An option that was ignored would give a wrong list without a word. */
+function checkSelection(selection: object): void {
+  if (typeof selection !== "object") throw badOption("a selection is an object, such as { where: (value) => … }");
+  const kinds: Record<string, string> = { where: "function", orderBy: "function", descending: "boolean" };
+  for (const [name, value] of Object.entries(selection)) {
+    if (!kinds[name]) throw badOption(`a selection has where, orderBy and descending, but no ${name}`);
+    if (value !== undefined && typeof value !== kinds[name]) throw badOption(`${name} must be a ${kinds[name]}`);
+  }
+}
+
+function badOption(message: string): StarlingError {
+  return new StarlingError("bad-option", message, 0);
+}
+
+/** Others may have written a value of any kind, so all kinds have a place in the order. */
+function compare(a: SortKey, b: SortKey, descending = false): number {
+  const [kindA, kindB] = [kindOf(a), kindOf(b)];
+  if (kindA < 0 || kindB < 0) return Number(kindA < 0) - Number(kindB < 0);
+  const order = kindA - kindB || Number((a as string) > (b as string)) - Number((a as string) < (b as string));
+  return descending ? -order : order;
+}
+
+function kindOf(value: unknown): number {
+  // No record holds a Date, so the function has made it, and means it to be sorted.
+  if (value instanceof Date) return Number.isNaN(value.getTime()) ? -1 : KINDS.indexOf("number");
+  return Number.isNaN(value) ? -1 : KINDS.indexOf(typeof value);
+}

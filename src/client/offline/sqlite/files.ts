@@ -1,0 +1,54 @@
+// The files that waiting edits attach. They are kept in pieces, so that none is ever in memory as a whole.
+
+import { StarlingError } from "../../errors.ts";
+import type { FileBytes } from "../device.ts";
+import type { Database, Sql } from "./database.ts";
+
+// A part of the format of the file.
+const PIECE_BYTES = 1 << 20;
+
+/** Copies a file, unless an edit of the copy has it already. Each piece is a transaction, so that other copies go on meanwhile. */
+export async function storeFile({ sql }: Database, copy: number, upload: string, file: FileBytes): Promise<void> {
+  if ((await sql("SELECT 1 FROM attachments WHERE copy = ? AND upload = ? LIMIT 1", copy, upload)).length > 0) return;
+  for (let from = 0; from < file.size; from += PIECE_BYTES) {
+    const to = Math.min(file.size, from + PIECE_BYTES);
+    const slice = file.slice(from, to);
+    if (!slice.arrayBuffer)
+      throw new StarlingError("unsupported", "this Blob has no arrayBuffer(): attach its bytes instead", 0);
+    const bytes = new Uint8Array(await slice.arrayBuffer());
+    if (bytes.length !== to - from)
+      throw new StarlingError("bad-value", `the file doesn't have the ${file.size} bytes that its size says`, 0);
+    await sql("INSERT OR REPLACE INTO pieces VALUES (?, ?, ?, ?)", copy, upload, from / PIECE_BYTES, bytes);
+  }
+}
+
+/** Returns a file that reads its pieces when they are asked for. */
+export function storedFile({ sql }: Database, copy: number, upload: string, size: number): FileBytes {
+  const read = async (from: number, to: number): Promise<ArrayBuffer> => {
+    const bytes = new Uint8Array(Math.max(0, to - from));
+    for (let at = from; at < to; ) {
+      const n = Math.floor(at / PIECE_BYTES);
+      const [row] = await sql<{ bytes: ArrayLike<number> }>(
+        "SELECT bytes FROM pieces WHERE copy = ? AND upload = ? AND n = ?",
+        copy,
+        upload,
+        n,
+      );
+      const piece = new Uint8Array(row?.bytes ?? []).subarray(at - n * PIECE_BYTES, to - n * PIECE_BYTES);
+      if (piece.length === 0) throw new Error("this file has left the device with its last edit");
+      bytes.set(piece, at - from);
+      at += piece.length;
+    }
+    return bytes.buffer;
+  };
+  return { size, slice: (from, to) => ({ arrayBuffer: () => read(from, Math.min(to, size)) }) };
+}
+
+/** Deletes the files of a copy that no edit attaches. */
+export async function sweepFiles(sql: Sql, copy: number): Promise<void> {
+  await sql(
+    "DELETE FROM pieces WHERE copy = ? AND upload NOT IN (SELECT upload FROM attachments WHERE copy = ?)",
+    copy,
+    copy,
+  );
+}

@@ -1,0 +1,140 @@
+// The lock, the channel and the timers of copies whose store one process has to itself.
+
+import { StarlingError } from "../../errors.ts";
+import type { Device, News } from "../device.ts";
+import { checkRuntime } from "./runtime.ts";
+import { type InTurn, makeTurns } from "./turns.ts";
+import type { Disk, Disks, OfflineStorage } from "./types.ts";
+
+/** One open of a copy. */
+interface Tab {
+  hear?: (news: News) => void;
+  readonly timers: Set<ReturnType<typeof setTimeout>>;
+  /** Passes the lock on, if this tab has it. */
+  unlock?: () => void;
+}
+
+/** What all opens of a copy share. */
+interface Shared {
+  readonly tabs: Set<Tab>;
+  readonly withLock: InTurn;
+  /** The calls of all tabs take turns, so that no write comes between the check of a removal and its deletion. */
+  readonly inTurn: InTurn;
+  /** The reads of such a check can't wait for their turn, but the disk still gets one call at a time. */
+  readonly onDisk: InTurn;
+  /** Undefined before the first open, and after a removal. */
+  disk?: Disk | undefined;
+}
+
+/** Makes a storage of a store that no other process uses. A copy can be open several times in this process. */
+export function storageOn(disks: Disks): Required<OfflineStorage> {
+  const copies = new Map<string, Shared>();
+  let closing: Promise<void> | undefined;
+  const checkOpen = (): void => {
+    if (closing) throw new StarlingError("closed", "this storage is closed", 0);
+  };
+  const close = async (): Promise<void> => {
+    for (const shared of copies.values()) endAll(shared);
+    for (const { inTurn } of copies.values()) await inTurn(() => {});
+    await disks.close?.();
+  };
+  return {
+    async open(name, options) {
+      checkOpen();
+      checkRuntime(options);
+      const shared = copies.get(name) ?? {
+        tabs: new Set(),
+        onDisk: makeTurns(),
+        withLock: makeTurns(),
+        inTurn: makeTurns(),
+      };
+      copies.set(name, shared);
+      return shared.inTurn(async () => {
+        shared.disk ??= await disks.open(name);
+        checkOpen();
+        return deviceOf(shared, shared.disk);
+      });
+    },
+    async names() {
+      checkOpen();
+      return disks.names();
+    },
+    close: () => (closing ??= close()),
+  };
+}
+
+function deviceOf(shared: Shared, disk: Disk): Device {
+  const { tabs, onDisk, withLock, inTurn } = shared;
+  const tab: Tab = { timers: new Set() };
+  tabs.add(tab);
+  const ifOpen = <T>(work: () => Promise<T>): Promise<T> => (tabs.has(tab) ? work() : Promise.reject(closed()));
+  const ifThere = <T>(work: () => Promise<T>): Promise<T> =>
+    onDisk(() => (shared.disk === disk ? work() : Promise.reject(closed())));
+  let isChecking = false;
+  const afterWrites = <T>(work: () => Promise<T>): Promise<T> =>
+    ifOpen(() => (isChecking ? ifThere(work) : inTurn(() => ifThere(work))));
+  return {
+    read: () => afterWrites(() => disk.read()),
+    queued: (after) => afterWrites(() => disk.queued(after)),
+    write: (changes, ifQueued) => ifOpen(() => inTurn(() => ifThere(() => disk.write(changes, ifQueued)))),
+    remove: (check) =>
+      ifOpen(() =>
+        inTurn(async () => {
+          isChecking = true;
+          try {
+            await check();
+          } finally {
+            isChecking = false;
+          }
+          await ifThere(() => disk.remove());
+          shared.disk = undefined;
+          endAll(shared);
+        }),
+      ),
+    close: () => end(shared, tab),
+    lock: (lead) =>
+      void withLock(async () => {
+        if (!tabs.has(tab)) return;
+        await new Promise<void>((resolve) => {
+          tab.unlock = resolve;
+          void lead().finally(resolve);
+        });
+      }),
+    tell(news) {
+      for (const other of tabs.has(tab) ? tabs : [])
+        if (other !== tab) void Promise.resolve().then(() => tabs.has(other) && other.hear?.(news));
+    },
+    listen(hear) {
+      tab.hear = hear;
+    },
+    nowMs: Date.now,
+    after(ms, call) {
+      if (!tabs.has(tab)) return () => {};
+      const timer = setTimeout(() => tab.timers.delete(timer) && call(), ms);
+      tab.timers.add(timer);
+      return () => void (tab.timers.delete(timer) && clearTimeout(timer));
+    },
+    random: Math.random,
+    newName: () =>
+      Array.from(crypto.getRandomValues(new Uint8Array(16)), (byte) => byte.toString(16).padStart(2, "0")).join(""),
+  };
+}
+
+/** No timer is left, so that a program can exit. */
+function end({ tabs }: Shared, tab: Tab): void {
+  tabs.delete(tab);
+  for (const timer of tab.timers) clearTimeout(timer);
+  tab.timers.clear();
+  tab.unlock?.();
+}
+
+function endAll(shared: Shared): void {
+  for (const tab of [...shared.tabs]) {
+    end(shared, tab);
+    tab.hear?.({ isClosed: true });
+  }
+}
+
+function closed(): StarlingError {
+  return new StarlingError("closed", "this copy is closed", 0);
+}

@@ -1,0 +1,11 @@
+/** Runs a piece of work when all earlier ones have ended, whether they failed or not. */
+export type InTurn = <T>(work: () => Promise<T> | T) => Promise<T>;
+
+export function makeTurns(): InTurn {
+  let last: Promise<unknown> = Promise.resolve();
+  return (work) => {
+    const result = last.then(work);
+    last = result.catch(() => {});
+    return result;
+  };
+}

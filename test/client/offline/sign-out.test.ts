@@ -1,0 +1,57 @@
+import { readFileSync } from "node:fs";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { connect, type OpenOptions, openOffline } from "../../../src/client/offline/index.ts";
+import { removeCopies } from "../../../src/client/offline/sign-out.ts";
+import { openSqlite } from "../../../src/client/offline/sqlite/index.ts";
+import { served } from "../served.ts";
+import type { Shop } from "./kit.ts";
+import { connectionTo, newFile } from "./sqlite-files.ts";
+
+async function device() {
+  const file = newFile();
+  const storage = await openSqlite(connectionTo(file));
+  onTestFinished(() => storage.close());
+  const away = connect({ nodes: ["http://eu"], fetch: () => Promise.reject(new TypeError("fetch failed")) });
+  const open = (options: OpenOptions, bucket = away.bucket<Shop>("shop")) =>
+    openOffline(bucket, { ...options, storage });
+  return { file, storage, open };
+}
+
+test("a sign-out deletes all copies of the person or none, and leaves no trace in the file", async () => {
+  const { file, storage, open } = await device();
+  const counts = await open({ person: "ada", prefix: "count/" });
+  const notes = await open({ person: "ada", prefix: "note/", issuer: "work" });
+  const others = [await open({ person: "bob" }), await open({ person: "ada", issuer: "school" })];
+  await notes.at("note/1").set("a secret");
+  notes.close();
+  expect(readFileSync(file).includes("a secret")).toBe(true);
+  const whose = { person: "ada", issuer: "work", storage };
+  await expect(removeCopies(whose)).rejects.toMatchObject({
+    slug: "unsent",
+    problem: { copies: [{ bucket: "shop", prefix: "note/", edits: 1 }] },
+  });
+  await counts.at("count/1").edit((it) => it.increment());
+  expect(await storage.names()).toHaveLength(4);
+  expect((await removeCopies({ ...whose, evenIfUnsent: true })).map(({ prefix }) => prefix)).toEqual([
+    "count/",
+    "note/",
+  ]);
+  await expect.poll(() => [counts, ...others].map(({ status }) => status)).toEqual(["closed", "offline", "offline"]);
+  expect([readFileSync(file).includes("a secret"), readFileSync(`${file}-journal`).length]).toEqual([false, 0]);
+  expect(await removeCopies({ person: "ada", storage })).toHaveLength(1);
+  await expect(removeCopies({ person: "", storage })).rejects.toMatchObject({ slug: "bad-value" });
+});
+
+test("two opens of a copy share their edits, without the globals of browsers; after that, a sign-out needs no force", async () => {
+  const { storage, open } = await device();
+  const shop = (await served()).starling.bucket<Shop>("shop");
+  for (const name of ["navigator", "BroadcastChannel"]) vi.stubGlobal(name, undefined);
+  onTestFinished(() => void vi.unstubAllGlobals());
+  const [first, second] = [await open({ person: "ada" }, shop), await open({ person: "ada" }, shop)];
+  await Promise.all([first, second].map((copy) => copy.at("count/1").edit((it) => it.increment())));
+  first.close();
+  await second.at("count/1").edit((it) => it.increment());
+  await second.arrived();
+  expect([await shop.at("count/1").get(), second.at("count/1").now]).toEqual([3, 3]);
+  expect(await removeCopies({ person: "ada", storage })).toEqual([{ bucket: "shop", prefix: "" }]);
+});

@@ -1,0 +1,29 @@
+// The program of offline-sqlite.test.ts. It edits without end, and prints the key of each edit that is on its disk.
+// Without a name for its edits, it sends what waits, prints what it shows, and ends by itself.
+
+import { writeSync } from "node:fs";
+import { setTimeout as sleep } from "node:timers/promises";
+import sqlite3 from "sqlite3";
+import { type Counter, connect, openOffline } from "../../src/client/offline/index.ts";
+import { openSqlite } from "../../src/client/offline/sqlite/index.ts";
+
+const [file = "", node = "", run] = process.argv.slice(2);
+const storage = await openSqlite(new sqlite3.Database(file));
+const bucket = connect({ nodes: [node], timeoutMs: 60_000 }).bucket<Record<string, Counter>>("kills");
+const copy = await openOffline(bucket, { person: "ada", storage });
+
+for (let n = 0; run; n++) {
+  const key = `edit/${run}/${n}`;
+  await copy.edit((at) => {
+    at(key).increment();
+    at("all").increment();
+  });
+  writeSync(1, `${key} ${copy.status}\n`);
+  await sleep(Math.random() * 10);
+}
+
+await copy.arrived();
+while (copy.status !== "live") await sleep(10);
+writeSync(1, JSON.stringify({ all: copy.at("all").now, refused: copy.refused }));
+copy.close();
+await storage.close();

@@ -1,0 +1,56 @@
+import { execFile, spawn } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
+import { fileURLToPath } from "node:url";
+import { promisify } from "node:util";
+import { expect, onTestFinished, test } from "vitest";
+import { type Counter, connect } from "../../src/client/index.ts";
+import { RealCluster, until } from "./cluster.ts";
+
+// A program with a copy in SQLite, a real node, and kill -9.
+
+const KILLS = Number(process.env.E2E_OFFLINE_KILLS ?? 5);
+const PROGRAM = fileURLToPath(new URL("../../dist/test/e2e/offline-sqlite.child.js", import.meta.url));
+
+test(`each edit counts once through ${KILLS} kills`, { timeout: 120_000 + KILLS * 10_000 }, async () => {
+  const cluster = await RealCluster.make(["eu"], { secured: false });
+  onTestFinished(() => cluster.stopAll());
+  await cluster.startAll();
+  await cluster.founded();
+  const { url } = cluster.node("eu");
+  const args = [PROGRAM, join(cluster.dir, "copies.db"), url];
+  const finish = (): Promise<{ stdout: string }> => promisify(execFile)(process.execPath, args, { timeout: 100_000 });
+  const confirmed: string[] = [];
+  let killedLive = 0;
+  for (let run = 0; run < KILLS; run++) {
+    const child = spawn(process.execPath, [...args, String(run)], { stdio: ["ignore", "pipe", "inherit"] });
+    const ended = once(child, "close");
+    let printed = "";
+    child.stdout.on("data", (part) => (printed += part));
+    try {
+      // Every fourth kill may come while the program starts, or repairs the file.
+      if (run % 4 < 3)
+        await until("the copy is live", async () => printed.includes("live") || child.exitCode !== null, 60_000);
+      if (run === 0) await expect(finish()).rejects.toThrow("has this file open");
+      await sleep(Math.random() * 400);
+    } finally {
+      child.kill("SIGKILL");
+    }
+    expect(await ended).toEqual([null, "SIGKILL"]);
+    confirmed.push(...(printed.match(/edit\S+/g) ?? []));
+    killedLive += Number(printed.includes("live"));
+  }
+  const shown: unknown = JSON.parse((await finish()).stdout);
+  const bucket = connect({ nodes: [url], timeoutMs: 60_000 }).bucket<Record<string, Counter>>("kills");
+  const counts = new Map<string, number>();
+  for await (const [key, count] of bucket.entries("edit/")) counts.set(key, count);
+  expect(confirmed.filter((key) => !counts.has(key))).toEqual([]);
+  expect([...counts].filter(([, count]) => count !== 1)).toEqual([]);
+  // A kill can come between the write of one edit and its line.
+  expect(counts.size - confirmed.length).toBeLessThanOrEqual(KILLS);
+  expect([await bucket.at("all").get(), shown]).toEqual([counts.size, { all: counts.size, refused: [] }]);
+  console.log(
+    `${KILLS} kills, ${killedLive} while live: ${confirmed.length} edits confirmed, ${counts.size} counted once`,
+  );
+});

@@ -1,0 +1,40 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+import { expect, onTestFinished, test } from "vitest";
+import { BROWSER, bundled, openProfile, serveFiles } from "./offline-browser.ts";
+
+test.skipIf(BROWSER === "")(
+  "IndexedDB passes the test kit, and a sign-out reaches other tabs (skipped without chromium)",
+  { timeout: 120_000 },
+  async () => {
+    const site = await serveFiles({
+      "/": '<!doctype html><script type="module" src="page.js"></script>',
+      "/page.js": await bundled(fileURLToPath(new URL("offline-storage.child.ts", import.meta.url))),
+    });
+    const profile = mkdtempSync(join(tmpdir(), "starling-profile-"));
+    const browser = await openProfile(profile);
+    onTestFinished(async () => {
+      await browser.close();
+      site.close();
+      rmSync(profile, { recursive: true, force: true });
+    });
+    const [page, other] = [browser.pages()[0] ?? (await browser.newPage()), await browser.newPage()];
+    for (const one of [page, other]) await one.goto(site.url);
+    expect(await page.evaluate("checkStorage(() => browserStorage)")).toHaveLength(15);
+
+    await other.evaluate(`(async () => {
+      indexedDB.open("of the application");
+      window.copies = [await copyOf("ada", "carts"), await copyOf("ada", "notes"), await copyOf("bob", "notes")];
+      await copies[1].at("a").set(1);
+    })()`);
+    const states = (): Promise<unknown> => other.evaluate("copies.map((copy) => copy.status)");
+    expect(await page.evaluate('removeCopies({ person: "ada" }).catch((error) => error.slug)')).toBe("unsent");
+    expect(await states()).toEqual(["offline", "offline", "offline"]);
+    expect(await page.evaluate('removeCopies({ person: "ada", evenIfUnsent: true })')).toHaveLength(2);
+    expect(await states()).toEqual(["closed", "closed", "offline"]);
+    const left = (await page.evaluate("browserStorage.names()")) as string[];
+    expect(left.sort()).toEqual(['["starling","","bob","notes",""]', "of the application"]);
+  },
+);
