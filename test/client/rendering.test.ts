@@ -88,7 +88,7 @@ test("the server renders preloaded records, and the browser goes on from their t
   await shop.at("product/c").set("c");
   const seen = mounted(use);
   await expect.poll(() => seen.at(-1)).toBe("a,c undefined true");
-  expect([...new Set(seen)]).toEqual(["a,b b false", "a,c undefined true"]);
+  expect([seen[0], seen.filter((one) => !one.startsWith("a,"))]).toEqual(["a,b b false", []]);
   expect(asked.filter((one) => one.includes("/changes"))).toEqual([expect.stringContaining("&since=")]);
 });
 

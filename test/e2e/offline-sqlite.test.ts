@@ -5,8 +5,9 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
-import { type Counter, connect } from "../../src/client/index.ts";
+import { connect } from "../../src/client/index.ts";
 import { RealCluster, until } from "./cluster.ts";
+import type { Kills } from "./offline-sqlite.child.ts";
 
 // A program with a copy in SQLite, a real node, and kill -9.
 
@@ -28,12 +29,14 @@ test(`each edit counts once through ${KILLS} kills`, { timeout: 120_000 + KILLS 
     const ended = once(child, "close");
     let printed = "";
     child.stdout.on("data", (part) => (printed += part));
+    const edits = 1 + Math.random() * 20;
+    const isSending = (): boolean => printed.split("live").length > edits;
     try {
       // Every fourth kill may come while the program starts, or repairs the file.
       if (run % 4 < 3)
-        await until("the copy is live", async () => printed.includes("live") || child.exitCode !== null, 60_000);
+        await until("the copy sends", async () => isSending() || child.exitCode !== null, 60_000);
       if (run === 0) await expect(finish()).rejects.toThrow("has this file open");
-      await sleep(Math.random() * 400);
+      await sleep(Math.random() * 300);
     } finally {
       child.kill("SIGKILL");
     }
@@ -42,7 +45,7 @@ test(`each edit counts once through ${KILLS} kills`, { timeout: 120_000 + KILLS 
     killedLive += Number(printed.includes("live"));
   }
   const shown: unknown = JSON.parse((await finish()).stdout);
-  const bucket = connect({ nodes: [url], timeoutMs: 60_000 }).bucket<Record<string, Counter>>("kills");
+  const bucket = connect({ nodes: [url], timeoutMs: 60_000 }).bucket<Kills>("kills");
   const counts = new Map<string, number>();
   for await (const [key, count] of bucket.entries("edit/")) counts.set(key, count);
   expect(confirmed.filter((key) => !counts.has(key))).toEqual([]);
@@ -50,7 +53,13 @@ test(`each edit counts once through ${KILLS} kills`, { timeout: 120_000 + KILLS 
   // A kill can come between the write of one edit and its line.
   expect(counts.size - confirmed.length).toBeLessThanOrEqual(KILLS);
   expect([await bucket.at("all").get(), shown]).toEqual([counts.size, { all: counts.size, refused: [] }]);
+  const withFiles = [...counts.keys()].filter((key) => key.endsWith("/10"));
+  for (const key of withFiles) {
+    const path = `kills/file/${key.split("/")[1]}`;
+    const bytes = Buffer.from(await (await fetch(`${url}/v1/files/${path}`)).arrayBuffer());
+    expect(bytes.equals(Buffer.alloc(1_200_000, key)), path).toBe(true);
+  }
   console.log(
-    `${KILLS} kills, ${killedLive} while live: ${confirmed.length} edits confirmed, ${counts.size} counted once`,
+    `${KILLS} kills, ${killedLive} while live: ${confirmed.length} edits confirmed, ${counts.size} counted once, ${withFiles.length} with a file`,
   );
 });

@@ -5,23 +5,19 @@ import type { Device, Edit, News, Stored } from "./device.ts";
 import type { OfflineStorage } from "./storage/types.ts";
 
 const TABLES = ["copy", "queue"];
+const NO_BROWSER = "a copy needs a storage, or a browser with https or localhost";
 
 /** Where copies are kept unless an application names another storage. */
 export const browserStorage: OfflineStorage = {
   open: openBrowser,
   async names() {
-    checkBrowser();
+    if (!globalThis.indexedDB) throw refused(NO_BROWSER);
     return (await indexedDB.databases()).flatMap(({ name }) => name ?? []);
   },
 };
 
-function checkBrowser(): void {
-  if (!globalThis.navigator?.locks || !globalThis.indexedDB)
-    throw refused("a copy needs a storage, or a browser and https or localhost");
-}
-
 export async function openBrowser(name: string): Promise<Device> {
-  checkBrowser();
+  if (!globalThis.navigator?.locks || !globalThis.indexedDB) throw refused(NO_BROWSER);
   const opening = indexedDB.open(name, 1);
   // A later version must never delete `queue`.
   opening.onupgradeneeded = () => {

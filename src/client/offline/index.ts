@@ -26,10 +26,12 @@ export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOption
   const source = bucket.source();
   const name = JSON.stringify(["starling", issuer, person, source.bucket, prefix]);
   const device = await (storage ? storage.open(name, source.options) : openBrowser(name));
-  return openOn(device, bucket, options).catch((error: unknown) => {
+  try {
+    return await openOn(device, bucket, options);
+  } catch (error) {
     device.close();
     throw error;
-  });
+  }
 }
 
 /** The same as `connect` of `starlingdb/client`, for applications that use buckets only through `openOffline`. They need not load
