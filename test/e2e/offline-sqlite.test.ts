@@ -33,8 +33,7 @@ test(`each edit counts once through ${KILLS} kills`, { timeout: 120_000 + KILLS 
     const isSending = (): boolean => printed.split("live").length > edits;
     try {
       // Every fourth kill may come while the program starts, or repairs the file.
-      if (run % 4 < 3)
-        await until("the copy sends", async () => isSending() || child.exitCode !== null, 60_000);
+      if (run % 4 < 3) await until("the copy sends", async () => isSending() || child.exitCode !== null, 60_000);
       if (run === 0) await expect(finish()).rejects.toThrow("has this file open");
       await sleep(Math.random() * 300);
     } finally {

@@ -2,13 +2,11 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { expect, onTestFinished, test } from "vitest";
+import { describe, expect, onTestFinished, test } from "vitest";
 import { BROWSER, bundled, openProfile, serveFiles } from "./offline-browser.ts";
 
-test.skipIf(BROWSER === "")(
-  "IndexedDB passes the test kit, and a sign-out reaches other tabs (skipped without chromium)",
-  { timeout: 120_000 },
-  async () => {
+describe.skipIf(BROWSER === "")("IndexedDB (skipped without chromium)", () => {
+  test("it passes the test kit, and a sign-out reaches other tabs", { timeout: 120_000 }, async () => {
     const site = await serveFiles({
       "/": '<!doctype html><script type="module" src="page.js"></script>',
       "/page.js": await bundled(fileURLToPath(new URL("offline-storage.child.ts", import.meta.url))),
@@ -36,5 +34,5 @@ test.skipIf(BROWSER === "")(
     expect(await states()).toEqual(["closed", "closed", "offline"]);
     const left = (await page.evaluate("browserStorage.names()")) as string[];
     expect(left.sort()).toEqual(['["starling","","bob","notes",""]', "of the application"]);
-  },
-);
+  });
+});

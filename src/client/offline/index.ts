@@ -25,13 +25,7 @@ export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOption
   if (!person) throw refused("a copy needs a person");
   const source = bucket.source();
   const name = JSON.stringify(["starling", issuer, person, source.bucket, prefix]);
-  const device = await (storage ? storage.open(name, source.options) : openBrowser(name));
-  try {
-    return await openOn(device, bucket, options);
-  } catch (error) {
-    device.close();
-    throw error;
-  }
+  return openOn(await (storage ? storage.open(name, source.options) : openBrowser(name)), bucket, options);
 }
 
 /** The same as `connect` of `starlingdb/client`, for applications that use buckets only through `openOffline`. They need not load

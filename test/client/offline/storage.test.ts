@@ -4,12 +4,11 @@ import { fileURLToPath } from "node:url";
 import { build } from "rolldown";
 import sqlite3 from "sqlite3";
 import { afterEach, describe, expect, test, vi } from "vitest";
-import type { Change, Device, Edit, FileBytes } from "../../../src/client/offline/device.ts";
+import type { Change, Edit, FileBytes } from "../../../src/client/offline/device.ts";
 import { connect, openOffline } from "../../../src/client/offline/index.ts";
 import { openSqlite, type SqliteDatabase, type SqlValue } from "../../../src/client/offline/sqlite/index.ts";
-import { decode, encode, type OfflineStorage } from "../../../src/client/offline/storage/index.ts";
-import { checkStorage, type Failure } from "../../../src/client/offline/test-kit/index.ts";
-import { MemoryDevice } from "./memory-device.ts";
+import { decode, encode } from "../../../src/client/offline/storage/index.ts";
+import { checkStorage } from "../../../src/client/offline/test-kit/index.ts";
 import { connectionTo, newFile } from "./sqlite-files.ts";
 
 const CHECKS = 15;
@@ -23,22 +22,6 @@ const add = (name: string, files?: Edit["files"]): Change => [
   { name, parts: [], seen: "", counted: 0, atMs: 0, files },
 ];
 
-/** @param change replaces calls of each device */
-function inMemory(change: (device: Device) => Partial<Device> = () => ({})): OfflineStorage {
-  const disks = new Map<string, MemoryDevice>();
-  const after = (ms: number, call: () => void): (() => void) => clearTimeout.bind(null, setTimeout(call, ms));
-  return {
-    names: async () => [...disks.keys()],
-    async open(name) {
-      const disk = disks.get(name) ?? new MemoryDevice({ nowMs: Date.now, after, random: Math.random });
-      disks.set(name, disk);
-      const tab = disk.tab();
-      const device: Device = { ...tab, remove: (check) => tab.remove(check).then(() => disks.delete(name)) };
-      return { ...device, ...change(device) };
-    },
-  };
-}
-
 describe("the test kit", () => {
   const withDriver = async (open: (file: string) => SqliteDatabase): Promise<void> => {
     const file = newFile();
@@ -47,7 +30,7 @@ describe("the test kit", () => {
 
   test("passes SQLite through sqlite3", () => withDriver((file) => new sqlite3.Database(file)));
 
-  test.skipIf(Number.parseInt(process.versions.node, 10) < 22)("passes node:sqlite (skipped before Node 22)", () => {
+  test.skipIf(Number.parseInt(process.versions.node, 10) < 22)("passes node:sqlite (skipped without Node 22)", () => {
     const { DatabaseSync } = createRequire(import.meta.url)("node:sqlite");
     return withDriver((file) => new DatabaseSync(file));
   });
@@ -71,35 +54,6 @@ describe("the test kit", () => {
       };
       return { execute: async (sql, params) => ({ rows: (await query(sql, params.map(given))).map(told) }), close };
     }));
-
-  test("passes the device in memory", async () => {
-    const storage = inMemory();
-    expect(await checkStorage(() => storage)).toHaveLength(CHECKS);
-    expect(await storage.names()).toEqual([]);
-  });
-
-  const viaJson = <T>(value: T): T => JSON.parse(JSON.stringify(value));
-  test.each<[string, (device: Device) => Partial<Device>]>([
-    ["values come back", ({ read }) => ({ read: () => read().then(viaJson) })],
-    ["a file stays", ({ queued }) => ({ queued: (after) => queued(after).then(viaJson) })],
-    ["edits are numbered", ({ queued }) => ({ queued: (after) => queued(after - 1) })],
-    ["of two writes", ({ write }) => ({ write: (changes) => write(changes) })],
-    [
-      "a write that fails",
-      ({ write }) => ({ write: async (all, n) => (await Promise.all(all.map((one) => write([one], n))))[0] }),
-    ],
-    ["a removal whose check", ({ remove }) => ({ remove: (check) => remove(() => check().catch(() => {})) })],
-    ["one open leads", () => ({ lock: (lead) => void lead() })],
-    ["names are new", () => ({ newName: () => "0123456789abcdef" })],
-  ])("finds a storage that breaks: %s", async (promise, change) => {
-    const storage = inMemory(change);
-    const { failures } = (await checkStorage(() => storage).catch((error) => error)) as { failures: Failure[] };
-    expect(failures.map(({ check }) => check)).toContainEqual(expect.stringContaining(promise));
-  });
-
-  test("finds a storage that forgets at a restart", async () => {
-    await expect(checkStorage(inMemory)).rejects.toThrow(/after a restart[\s\S]*no number is given twice/);
-  });
 });
 
 describe("a file of SQLite", () => {

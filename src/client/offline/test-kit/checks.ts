@@ -163,7 +163,9 @@ export const CHECKS: Readonly<Record<string, (trial: Trial) => Promise<void>>> =
     const hearing = new Promise((resolve) => other.listen((news) => heard.push(news) === told.length && resolve(0)));
     const end = await new Promise<() => void>((led) => device.lock(() => new Promise((resolve) => led(resolve))));
     let isLeading = false;
-    const leading = new Promise((resolve) => other.lock(async () => resolve((isLeading = true))));
+    const leading = new Promise<void>((resolve) => other.lock(async () => resolve())).then(() => {
+      isLeading = true;
+    });
     for (const news of told) device.tell(news);
     await hearing;
     await device.write([add("a")]);
