@@ -38,7 +38,7 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/security/pki": ["authority/*"],
   "src/db": ["db/{ranges,records}", "http/{atomic,batch,conflicts,deleting,kv,listing,session}"],
   "src/db/sql": ["queries/{erasing,homes,pure,queries,rules}"],
-  "src/client": ["client/{answers,repeating,tokens,values}", "client/offline/copy"],
+  "src/client": ["client/{answers,repeating,tokens,values}", "client/offline/{copy,sign-out,test-kit}"],
   "src/api/console": ["console/*"],
   "src/api/consul": ["gateways/{dns-names,services-fan-out}"],
   "src/api/editors": ["documents/{many-open,readers}"],
