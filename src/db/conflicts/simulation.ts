@@ -11,7 +11,6 @@ import type { JournalRecord, OpeningPlace, RowKey } from "../../storage/store.ts
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { hashOf, type LocalShard, onRelease, stateOf } from "../local-shard.ts";
 import { PAGE_BYTES } from "../ranges/scan.ts";
-import { forReaders } from "../values/file-values.ts";
 import { toJson, type View } from "../values/json.ts";
 import { besideShown } from "../values/record-line.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
@@ -219,5 +218,5 @@ function answerOf(row: Row, policy: Policy): View {
   if (shown === null) return null;
   const conflicts = policy.name === "siblings" ? conflictsOf(row, policy) : [];
   if (conflicts.length === 0) return shownView(shown);
-  return { latest: shownView(shown), siblings: besideShown({ conflicts }, forReaders) };
+  return { latest: shownView(shown), siblings: besideShown({ conflicts }) };
 }

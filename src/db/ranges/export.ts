@@ -13,6 +13,7 @@ import { type Entry, pagesOver, type Scan, type ScanPage } from "../router/merge
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
+import { asStored } from "../values/file-values.ts";
 import { expiryOf, recordLine } from "../values/record-line.ts";
 import { countRecords } from "./bucket-counts.ts";
 import { documentLine } from "./document-lines.ts";
@@ -137,5 +138,7 @@ function lineOf(local: LocalShard, row: RowKey & ReadResult): string | null | Pr
   const facts = local.recordViewOf(row, row);
   if (!facts) return null;
   const expiry = expiryOf(facts, local.plane.state?.buckets.get(row.bucket)?.ttlMs !== undefined);
-  return facts.shown.type === "document" ? documentLine(local, row, facts, expiry) : recordLine(row, facts, expiry);
+  return facts.shown.type === "document"
+    ? documentLine(local, row, facts, expiry)
+    : recordLine(row, facts, expiry, asStored);
 }

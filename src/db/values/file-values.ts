@@ -57,6 +57,12 @@ export function referenceTo({ $file, size, type, name }: FileReference): FileRef
   return { $file, size, type, ...(name !== undefined && { name }) };
 }
 
+/** Turns a stored value into the one that is sent. */
+export type ValueForm = (stored: Content) => Content;
+
+/** An export has the manifests of files, so that a restore can bring them back. */
+export const asStored: ValueForm = (stored) => stored;
+
 /** A value as readers get it: the manifest of a file becomes the JSON of its reference, which names no chunk and no key. */
 export function forReaders(content: Content): Content {
   const file = fileIn(content);

@@ -6,11 +6,12 @@ import type { WriteRequest } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { checkBucket } from "../keys.ts";
 import { parseExpiresMs, parseTtlMs } from "../records/ttl.ts";
+import { forReaders, type ValueForm } from "./file-values.ts";
 import { isObject, type JsonObject, member, toJson, type View } from "./json.ts";
 import { deeper } from "./ops.ts";
 import type { RecordView } from "./record-view.ts";
 import { assignFrom, typedView, typeOf, writeTyped } from "./typed-values.ts";
-import { type Content, exactValue } from "./values.ts";
+import { exactValue } from "./values.ts";
 
 // The lines of import and export (docs/reference/import-format.md, Import and export format):
 //   {"bucket","key","type"?,"value","contentType"?,"siblings"?,"conflict"?,"ttl"?,"expires"?}
@@ -151,12 +152,13 @@ export function recordLine(
   { bucket, key }: RowKey,
   facts: RecordView,
   expiry: Expiry = { expires: facts.expires },
+  form: ValueForm = forReaders,
 ): string {
   return toJson({
     bucket,
     key,
-    ...typedView(facts.shown),
-    siblings: besideShown(facts),
+    ...typedView(facts.shown, form),
+    siblings: besideShown(facts, form),
     conflict: facts.conflict ?? undefined,
     ...expiry,
   });
@@ -165,9 +167,9 @@ export function recordLine(
 /** The concurrent register values that don't show. */
 export function besideShown(
   { conflicts }: Pick<RecordView, "conflicts">,
-  as: (stored: Content) => Content = (stored) => stored,
+  form: ValueForm = forReaders,
 ): View[] | undefined {
-  const siblings = conflicts.filter((one) => !isHidden(one, conflicts)).flatMap((one) => siblingViews(one, as));
+  const siblings = conflicts.filter((one) => !isHidden(one, conflicts)).flatMap((one) => siblingViews(one, form));
   return siblings.length > 0 ? siblings : undefined;
 }
 
@@ -183,9 +185,9 @@ function isHidden({ path }: Conflict, all: readonly Conflict[]): boolean {
 }
 
 /** The values that don't show. Clients can't write a clash of types, so an export only marks it. */
-function siblingViews({ kind, path, siblings, shown }: Conflict, as: (stored: Content) => Content): View[] {
+function siblingViews({ kind, path, siblings, shown }: Conflict, form: ValueForm): View[] {
   if (kind === "clash") return [];
   return siblings
     .filter(({ cells }) => shown === null || !cells.includes(shown))
-    .map((sibling) => ({ path: path.length > 0 ? path : undefined, ...exactValue(as(sibling)) }));
+    .map((sibling) => ({ path: path.length > 0 ? path : undefined, ...exactValue(form(sibling)) }));
 }

@@ -3,6 +3,7 @@ import { decodeElement, encodeElement, LINE_TYPES, MAX_ADDS, MAX_STEP, slotTypeO
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { assertNever, InputError, InternalError } from "../../core/kernel/assert.ts";
 import { isHoldType } from "../../replica/escrow/hold.ts";
+import type { ValueForm } from "./file-values.ts";
 import { isObject, type JsonObject, member, RawJson, type View } from "./json.ts";
 import { boundsFrom, deeper } from "./ops.ts";
 import {
@@ -137,10 +138,10 @@ type Typed = {
   readonly max?: View;
 };
 
-export function typedView(shown: Shown): Typed {
+export function typedView(shown: Shown, form: ValueForm): Typed {
   switch (shown.type) {
     case "register":
-      return { type: "register", ...exactValue(shown) };
+      return { type: "register", ...exactValue(form(shown)) };
     case "counter":
       return { type: "counter", value: shown.value, ...boundsView(shown) };
     case "flag":
@@ -150,14 +151,17 @@ export function typedView(shown: Shown): Typed {
     case "document":
       return { type: "document", value: { engine: shown.engine } };
     case "map":
-      return { type: "map", value: new Map([...shown.fields].map(([field, inside]) => [field, fieldView(inside)])) };
+      return {
+        type: "map",
+        value: new Map([...shown.fields].map(([field, inside]) => [field, fieldView(inside, form)])),
+      };
   }
 }
 
 /** A register stands as plain JSON if that keeps it exactly, unless it would look like a typed field. */
-function fieldView(shown: Shown): View {
-  if (shown.type !== "register") return typedView(shown);
-  const exact = exactValue(shown);
+function fieldView(shown: Shown, form: ValueForm): View {
+  if (shown.type !== "register") return typedView(shown, form);
+  const exact = exactValue(form(shown));
   const isBare = exact.contentType === undefined && !looksTyped(exact.value);
   return isBare ? exact.value : { type: "register", ...exact };
 }
