@@ -175,6 +175,21 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
     works("changes records in the console");
   });
 
+  test("records that fail their schema show below the conflicts, until they are mended", async () => {
+    const schema = `${cluster.node("eu").url}/v1/schemas/shop?prefix=lamp`;
+    await put("eu", "lamp", { price: "low" });
+    const body = JSON.stringify({ properties: { price: { type: "number" } } });
+    await fetch(schema, { method: "PUT", headers: { "content-type": "application/json" }, body });
+    await page.goto("about:blank");
+    await open("eu", "#/conflicts");
+    const row = page.getByRole("row", { name: /shop\/lamp/ });
+    expect(await row.innerText()).toContain("field price must be number");
+    await put("eu", "lamp", { price: 9 });
+    await page.getByRole("button", { name: "Check again" }).click();
+    await expect.poll(main, SLOW).toContain("Checked 1 record against its schema: none is invalid.");
+    await fetch(schema, { method: "DELETE" });
+  });
+
   test("each node shows the last hour of all nodes", async () => {
     await open("us", "#/nodes");
     const curve = (name: string): Promise<number> => page.getByRole("img", { name }).count();
