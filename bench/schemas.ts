@@ -87,7 +87,8 @@ async function compare(writer: Writer, name: string, writeOf: (bucket: string, n
   const plainUs: number[] = [];
   const checkedUs: number[] = [];
   for (const bucket of [PLAIN, CHECKED]) await writer.spentUs(KEYS, (n) => writeOf(bucket, n));
-  // Round 0 warms up. The buckets change places, so that neither always pays for the other's flush.
+  // Round 0 warms up: V8 compiles for the first 20,000 writes, so smaller rounds measure the compiler.
+  // The buckets change places, so that neither always pays for the other's flush.
   for (let round = 0; round <= SIZE.rounds; round++) {
     progress(`${name}: round ${round} of ${SIZE.rounds}`);
     for (const bucket of round % 2 === 0 ? [PLAIN, CHECKED] : [CHECKED, PLAIN]) {

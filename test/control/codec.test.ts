@@ -15,10 +15,10 @@ import {
 } from "../../src/core/metadata/codec.ts";
 import { HOMES_MAX, SHARDS_MAX, SHARDS_OF_NODE_MAX } from "../../src/core/metadata/homes.ts";
 import { ISSUERS_MAX } from "../../src/core/metadata/issuers.ts";
+import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../src/core/metadata/record-schemas.ts";
 import { MAX } from "../../src/core/metadata/schemas.ts";
 import { type ControlState, LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { COLUMNS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../src/core/metadata/tables.ts";
-import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../src/core/metadata/record-schemas.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../src/core/metadata/texts.ts";
 import { Cluster, FOUNDING, foundersOf, hashOfText, instanceOf, nodeNamed } from "./cluster.ts";
 

@@ -108,6 +108,7 @@ describe("a schema", () => {
     const ops = [
       update("n", { op: "increment", by: 2 }),
       update("tags", { op: "add", elements: ["x"] }),
+      update("__proto__", { op: "assign", value: { hidden: true } }),
       update("on", { op: "enable" }),
       update("deep", update("json", { op: "assign", value: { a: [1.5] } })),
       update("bytes", { op: "assign", $b64: "/w==" }),

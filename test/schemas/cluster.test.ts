@@ -15,6 +15,8 @@ it("a schema reaches each node and outlasts a restart, and a scan names the shar
     await c.kernel.sleep(1_000);
     const clients = [edge, ...c.names.map((node) => clientAt(c, node))];
     expect(keysIn(...(await pagesOf(clients, "/v1/invalid-records?limit=5")))).toEqual(KEYS);
+    for (const ask of clients)
+      expect(await ask("PUT /v1/kv/homed/new", {})).toMatchObject({ status: 422, json: { schema: "homed" } });
 
     const left = KEYS.filter((key) => !holdersOfKey(c, key).includes("eu2"));
     c.crash("eu2", "machine");
@@ -37,4 +39,25 @@ it("a node outside a home that refuses it shows none of its invalid records, and
     expect((await outside("GET /v1/invalid-records")).json).toMatchObject({ items: [], leftOut: ["eu"] });
     expect((await outside("GET /v1/invalid-records?bucket=homed")).status).toBe(421);
     expect(keysIn(await inside("GET /v1/invalid-records"))).toEqual(["k"]);
+  }));
+
+it("a file is checked as its manifest, and a node in a cut checks by the schema that it knows", () =>
+  withHome(1, {}, async (c) => {
+    const [eu, us] = [clientAt(c, "eu1"), clientAt(c, OUTSIDE)];
+    const photo = { required: ["$file"], properties: { size: { maximum: 4 }, type: { pattern: "^image/" } } };
+    await us("PUT /v1/schemas/app", { properties: { photo } });
+    const attach = (bytes: string, type: string): ReturnType<typeof us> =>
+      us("PUT /v1/files/app/k?field=photo", bytes, { "content-type": type });
+    expect((await attach("12345", "image/png")).json).toMatchObject({ status: 422, field: "photo.size" });
+    expect((await attach("1234", "text/html")).json).toMatchObject({ status: 422, field: "photo.type" });
+    expect((await attach("1234", "image/png")).status).toBeLessThan(300);
+
+    c.cutRegion("us");
+    await c.kernel.sleep(10_000);
+    expect((await eu("PUT /v1/schemas/app", { required: ["photo"] })).status).toBe(200);
+    expect((await us("PUT /v1/kv/app/in-cut", {})).status).toBe(204);
+    c.heal();
+    await c.kernel.sleep(15_000);
+    expect(keysIn(await eu("GET /v1/invalid-records"))).toEqual(["in-cut"]);
+    expect((await us("PUT /v1/kv/app/later", {})).status).toBe(422);
   }));

@@ -1,3 +1,4 @@
+// biome-ignore lint/style/noRestrictedImports: it loads code, as an import does, and the simulator runs it unchanged
 import { createRequire } from "node:module";
 import type { Ajv, CodeKeywordDefinition, _ as code } from "ajv";
 import type { FormatsPlugin } from "ajv-formats";
@@ -16,9 +17,9 @@ export interface AjvLibrary {
   readonly formats: FormatsPlugin;
 }
 
-export type { Ajv, CodeKeywordDefinition };
 export type { ErrorObject, Options, ValidateFunction } from "ajv";
 export type { FormatName } from "ajv-formats";
+export type { Ajv, CodeKeywordDefinition };
 
 export function loadAjv(): AjvLibrary {
   const { Ajv, _ } = require("ajv");

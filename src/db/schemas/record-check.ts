@@ -44,13 +44,19 @@ function jsonOf(shown: Shown): unknown {
       return shown.elements.map(elementView);
     case "document":
       return { engine: shown.engine };
-    case "map": {
-      const fields: [string, unknown][] = [];
-      for (const [name, inside] of shown.fields) fields.push([name, jsonOf(inside)]);
-      // Unlike an assignment, this makes `__proto__` a field like any other.
-      return Object.fromEntries(fields);
-    }
+    case "map":
+      return mapJson(shown.fields);
   }
+}
+
+function mapJson(fields: ReadonlyMap<string, Shown>): Record<string, unknown> {
+  const object: Record<string, unknown> = {};
+  for (const [name, inside] of fields) {
+    // An assignment to this name would set the prototype, and hide the field from the schema.
+    if (name === "__proto__") Object.defineProperty(object, name, { value: jsonOf(inside), enumerable: true });
+    else object[name] = jsonOf(inside);
+  }
+  return object;
 }
 
 function registerJson(content: Content): unknown {
