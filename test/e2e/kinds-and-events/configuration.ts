@@ -6,7 +6,7 @@ import { ENCRYPTED_BUCKET, type Site } from "./site.ts";
 
 // The rows of those fields of the agreed configuration that an operator sets and sees.
 
-type Row = Pick<Kind, "plant" | "observe" | "planted" | "stage">;
+type Row = Pick<Kind, "plant" | "observe" | "planted" | "stage" | "isUnreleased">;
 
 export const HOME = "eu";
 
@@ -40,6 +40,7 @@ const ROWS: Partial<Record<keyof ControlState, Row>> = {
     planted: { policy: { show: "lww" }, history: [{ policy: { show: "fww" } }] },
   },
   schemas: {
+    isUnreleased: true,
     plant: (site) => each(site, `PUT /v1/schemas/${PLAIN}?prefix=checked/`, { type: "string" }, { type: "number" }),
     observe: async (site) => ({
       schema: (await site.json(`GET /v1/schemas/${PLAIN}?prefix=checked/`)).schema,

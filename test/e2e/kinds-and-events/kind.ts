@@ -18,6 +18,8 @@ export interface Kind {
   readonly cells: Cells;
   /** The bucket that an event moves, drops or restores. */
   readonly bucket?: string;
+  /** True if the last release doesn't have it, so that no upgrade begins with it. */
+  readonly isUnreleased?: boolean;
   /** `after` if absent. */
   readonly stage?: Stage;
   readonly plant: (site: Site) => Promise<unknown>;

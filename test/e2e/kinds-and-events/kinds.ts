@@ -6,5 +6,6 @@ import { RECORDS } from "./records.ts";
 /** The rows of data. Those of the configuration stand in ../../kinds-and-events/fields.ts. */
 export const DATA: readonly Kind[] = [...RECORDS, ...GATEWAYS];
 export const KINDS: readonly Kind[] = [...DATA, ...CONFIGURATION];
+export const RELEASED_KINDS: readonly Kind[] = KINDS.filter(({ isUnreleased }) => !isUnreleased);
 
 export const BUCKETS: readonly string[] = [...new Set(DATA.flatMap(({ bucket }) => bucket ?? []))];

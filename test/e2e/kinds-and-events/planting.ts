@@ -7,8 +7,8 @@ import { Site } from "./site.ts";
 
 export type Observed = ReadonlyMap<Kind, unknown>;
 
-async function plantAt(site: Site, stage: Stage): Promise<void> {
-  for (const kind of KINDS) if ((kind.stage ?? "after") === stage) await kind.plant(site);
+async function plantAt(site: Site, stage: Stage, kinds: readonly Kind[]): Promise<void> {
+  for (const kind of kinds) if ((kind.stage ?? "after") === stage) await kind.plant(site);
 }
 
 export async function founded(cluster: LifeCluster): Promise<Site> {
@@ -27,13 +27,13 @@ export async function joined(first: Site, id: string): Promise<Site> {
 }
 
 /** Two nodes write while the other one is stopped. Afterwards only the first one is left. */
-async function plantApart(first: Site): Promise<void> {
+async function plantApart(first: Site, kinds: readonly Kind[]): Promise<void> {
   const second = await joined(first, "eu2");
   await second.stop();
-  await plantAt(first, "apart");
+  await plantAt(first, "apart", kinds);
   await first.stop();
   await first.cluster.start("eu2");
-  await plantAt(second, "apart");
+  await plantAt(second, "apart", kinds);
   await first.start();
   const hasBoth = async (): Promise<boolean> => (await first.json("GET /v1/conflicts")).conflicts.length > 0;
   await until("the first node has both writes", hasBoth, ANSWER_MS);
@@ -44,18 +44,18 @@ async function plantApart(first: Site): Promise<void> {
 }
 
 /** Founds a cluster of one node that has every kind of state. Returns what a user sees of each. */
-export async function plantAll(cluster: LifeCluster): Promise<[Site, Observed]> {
+export async function plantAll(cluster: LifeCluster, kinds = KINDS): Promise<[Site, Observed]> {
   const site = await founded(cluster);
-  await plantApart(site);
+  await plantApart(site, kinds);
   await site.must(`PUT /v1/buckets/${PLAIN}`, { ttl: "2h" });
-  await plantAt(site, "before");
+  await plantAt(site, "before", kinds);
   await site.must(`DELETE /v1/buckets/${PLAIN}`);
   await site.must(`PUT /v1/buckets/${EXPIRING}`, DEFAULT_TTL);
-  await plantAt(site, "after");
-  await plantAt(site, "last");
+  await plantAt(site, "after", kinds);
+  await plantAt(site, "last", kinds);
   const observed = new Map<Kind, unknown>();
-  for (const kind of KINDS) observed.set(kind, kind.isObservedOnce ? kind.planted : await kind.observe(site));
-  const byName = (of: (kind: Kind) => unknown): object => Object.fromEntries(KINDS.map((one) => [one.name, of(one)]));
+  for (const kind of kinds) observed.set(kind, kind.isObservedOnce ? kind.planted : await kind.observe(site));
+  const byName = (of: (kind: Kind) => unknown): object => Object.fromEntries(kinds.map((one) => [one.name, of(one)]));
   expect(byName((kind) => observed.get(kind))).toMatchObject(byName((kind) => kind.planted));
   return [site, observed];
 }

@@ -4,7 +4,7 @@ import { EVENT_NAMES, type EventName } from "../../kinds-and-events/cells.ts";
 import { earlierRelease } from "../earlier-release.ts";
 import { LifeCluster } from "../life.ts";
 import { RUN } from "./events.ts";
-import { KINDS } from "./kinds.ts";
+import { KINDS, RELEASED_KINDS } from "./kinds.ts";
 import { type Observed, plantAll } from "./planting.ts";
 import { Site } from "./site.ts";
 
@@ -24,7 +24,7 @@ afterAll(() => original.stopAll());
 async function prepared(cluster: LifeCluster, event: EventName): Promise<[Site, Observed]> {
   if (event === "upgrade") {
     cluster.main = await earlierRelease(LAST_RELEASE);
-    return plantAll(cluster);
+    return plantAll(cluster, RELEASED_KINDS);
   }
   const site = await Site.add(cluster, "eu1");
   cpSync(planted[0].node.dataDir, site.node.dataDir, { recursive: true });
@@ -42,7 +42,8 @@ describe.each(EVENT_NAMES)("%s", (event) => {
   });
   afterAll(() => cluster.stopAll());
 
-  it.each(KINDS.map((kind) => [kind.name, kind] as const))("%s", async (_, kind) => {
+  const kinds = event === "upgrade" ? RELEASED_KINDS : KINDS;
+  it.each(kinds.map((kind) => [kind.name, kind] as const))("%s", async (_, kind) => {
     const cell = kind.cells[event];
     if (cell.is === "left out") expect(await kind.observe(site)).not.toEqual(before.get(kind));
     else expect(await kind.observe(site)).toEqual(before.get(kind));
