@@ -12,6 +12,7 @@ import { UNFOUNDED } from "../../src/core/metadata/apply.ts";
 import { decodeControl, decodeState, encodeControl, encodeState } from "../../src/core/metadata/codec.ts";
 import { dropBucket, endDrop } from "../../src/core/metadata/drop-commands.ts";
 import { moveBucket, reportMove } from "../../src/core/metadata/move-commands.ts";
+import type { AccessRole } from "../../src/core/metadata/schemas.ts";
 import { SETTING_COMMANDS } from "../../src/core/metadata/setting-commands.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
@@ -61,11 +62,18 @@ function restoredInto(before: ControlState): [ControlState, string] {
 }
 
 const { defaultKey: _, ...WITHOUT_DEFAULT_KEY } = FULL_STATE;
+const released = <T extends Pick<AccessRole, "grants">>(role: T): T => ({
+  ...role,
+  grants: role.grants.map(({ fields: _, ...grant }) => grant),
+});
 /** Without the fields that 09f2954 doesn't have. */
 const RELEASED_STATE: ControlState = {
   ...WITHOUT_DEFAULT_KEY,
   followers: new Map(),
   schemas: new Map(),
+  roles: new Map(
+    [...FULL_STATE.roles].map(([name, role]) => [name, { ...released(role), history: role.history.map(released) }]),
+  ),
   homes: new Map([...FULL_STATE.homes].slice(0, 1).map(([name, { publicHash: _, ...home }]) => [name, home])),
   moves: new Map([...FULL_STATE.moves].map(([bucket, { isReady: _, ...move }]) => [bucket, move])),
   sharding: { made: 3, version: 11, mapVersion: 10, reads: "by-load" },

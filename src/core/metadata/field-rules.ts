@@ -11,7 +11,7 @@ export const EFFECTS = ["create", "update", "delete"] as const;
 export type Effect = (typeof EFFECTS)[number];
 
 export function isEffect(verb: string): verb is Effect {
-  return EFFECTS.some((effect) => effect === verb);
+  return verb === "create" || verb === "update" || verb === "delete";
 }
 
 export const FIELDS_OF_RULE_MAX = 8;

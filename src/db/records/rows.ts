@@ -1,6 +1,6 @@
-import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
+import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
 import { homeOf } from "../../core/metadata/homes.ts";

@@ -1,12 +1,12 @@
 import type { Row } from "../../../crdt/index.ts";
-import type { Policy } from "../../core/conflicts/policy.ts";
+import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown } from "../../core/conflicts/projection.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import type { Effect } from "../../core/metadata/field-rules.ts";
 import type { Judge, WriteEffect, WriteRequest } from "../../replica/api.ts";
 import type { Principal, WriteRule } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { LocalShard } from "../local-shard.ts";
+import type { DatabaseDeps } from "../deps.ts";
 import { validatorOf } from "../schemas/validator.ts";
 import type { ReadMembers } from "./field-values.ts";
 import { whyNotChanged, whyNotDeleted } from "./fields.ts";
@@ -20,7 +20,7 @@ type Validator = (shown: Shown) => void;
 /** Undefined if the caller may write anything at this key, and no schema applies. The caller has passed `mustRecord`.
  *  @param verb `resolve` for a write that settles a conflict, or undoes that */
 export function judgeOf(
-  local: Pick<LocalShard, "plane" | "policies">,
+  local: Pick<DatabaseDeps, "plane"> & { readonly policies: Policies },
   caller: Principal,
   key: RowKey,
   verb: "write" | "resolve" = "write",

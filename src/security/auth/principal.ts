@@ -1,4 +1,4 @@
-import { z } from "zod";
+import { z } from "@hono/zod-openapi";
 import { InputError } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { EFFECTS, fieldRuleSchema, isEffect } from "../../core/metadata/field-rules.ts";
