@@ -39,9 +39,7 @@ export async function openStage(): Promise<Stage> {
     const isCut = phase === "cut";
     document.body.dataset.phase = phase;
     button.querySelector("span")?.replaceChildren(isCut ? "Join again" : `Cut ${here.name} off`);
-    const sentence = sentenceOf(phase, isSame, [here.name, there.name]);
-    // Screen readers say it again whenever it is set.
-    if (status.textContent !== sentence) status.textContent = sentence;
+    say(sentenceOf(phase, isSame, [here.name, there.name]));
     for (const [at, one] of news.entries())
       elementOf(`#side-${at} .news`).textContent = isCut && one !== "" ? `${one} only here` : "";
   };
@@ -103,6 +101,12 @@ function sideOf(region: Region, at: number): Side {
   name?.replaceChildren(region.name);
   address?.replaceChildren(region.url.replace("http://", ""));
   return { ...region, element: elementOf(`#side-${at} .content`) };
+}
+
+/** Sets the line of state. */
+export function say(sentence: string): void {
+  // Screen readers say it again whenever it is set.
+  if (elementOf("#status").textContent !== sentence) elementOf("#status").textContent = sentence;
 }
 
 export function elementOf<E extends HTMLElement = HTMLElement>(selector: string): E {

@@ -7,14 +7,15 @@ import { type Bucket, connect } from "starlingdb/client";
 import { type Offline, openOffline, type RefusedEdit, type Sync } from "starlingdb/client/offline";
 import { useEntries, useOffline, useSync } from "starlingdb/client/offline/react";
 import { useRecords } from "starlingdb/client/react";
-import { elementOf } from "../stage.ts";
-import { findPlaces, flipSwitch, isSwitchedOff, signedIn, signIn, switchedFetch, tokensOf } from "./session.ts";
-import { keysOf, PRODUCTS, Shelf, type Shop, TextForm, take } from "./shelf.tsx";
+import { connectSwitch, findPlaces, signedIn, signIn, switchedFetch, tokensOf } from "../session.ts";
+import { elementOf, say } from "../stage.ts";
+import { TextForm } from "../text-form.tsx";
+import { keysOf, PRODUCTS, Shelf, type Shop, take } from "./shelf.tsx";
 
 // The service worker keeps the page itself. The records don't pass through it.
 void navigator.serviceWorker.register("/examples/sw.js", { scope: "/examples/offline" });
 
-const { regions, issuer } = await findPlaces().catch(lookAgain);
+const { regions, issuer } = await findPlaces();
 const [here = "", there = ""] = regions.map(({ url }) => url);
 const person = signedIn();
 for (const [at, name] of ["This device", "Another device"].entries()) {
@@ -22,10 +23,7 @@ for (const [at, name] of ["This device", "Another device"].entries()) {
   elementOf(`#side-${at} .address`).textContent = `${person ?? "nobody"} in ${regions[at]?.name}`;
 }
 const left = createRoot(elementOf("#side-0 .content"));
-const button = elementOf<HTMLButtonElement>("#cut");
-button.addEventListener("click", flipSwitch);
-for (const event of ["online", "offline", "storage"]) addEventListener(event, showSwitch);
-showSwitch();
+const button = connectSwitch();
 
 if (person === null) {
   say("Sign in under any name: the issuer of this cluster is for trials, and asks for no password.");
@@ -143,22 +141,6 @@ async function deliver(): Promise<void> {
   );
 }
 
-function showSwitch(): void {
-  document.body.dataset.phase = isSwitchedOff() ? "cut" : "together";
-  elementOf("#cut span").textContent = isSwitchedOff() ? "Go online" : "Go offline";
-}
-
-function say(sentence: string): void {
-  // Screen readers say it again whenever it is set.
-  if (elementOf("#status").textContent !== sentence) elementOf("#status").textContent = sentence;
-}
-
 function sayError({ message }: Error): void {
   say(`That did not work: ${message}`);
-}
-
-function lookAgain({ message }: Error): Promise<never> {
-  say(`Waiting: ${message} …`);
-  setTimeout(() => location.reload(), 1_000);
-  return new Promise(() => {});
 }

@@ -3,6 +3,7 @@
 import type { Counter, EditOf, MapOf, Register } from "starlingdb/client";
 import { ProductList } from "../shop/product-list.tsx";
 import { FIRST_DELIVERY } from "../shop/products.ts";
+import { TextForm } from "../text-form.tsx";
 
 /** The role `customer` may change the stock, and its own cart. */
 export interface Shop {
@@ -46,27 +47,5 @@ export function Shelf({ stockOf, cart, note = "", onTake, onNote, children }: Sh
       <TextForm key={note} label="Note for the delivery" value={note} action="Save" onText={onNote} />
       {children}
     </>
-  );
-}
-
-interface TextFormProps {
-  readonly label: string;
-  readonly value: string;
-  readonly action: string;
-  readonly onText: (text: string) => void;
-}
-
-export function TextForm({ label, value, action, onText }: TextFormProps) {
-  return (
-    <form
-      className="row"
-      onSubmit={(event) => {
-        event.preventDefault();
-        onText(String(new FormData(event.currentTarget).get("text")).trim());
-      }}
-    >
-      <input name="text" aria-label={label} placeholder={label} defaultValue={value} required />
-      <button type="submit">{action}</button>
-    </form>
   );
 }

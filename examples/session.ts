@@ -1,6 +1,7 @@
 // What the page must remember to open without a connection: who is signed in, where the nodes and the issuer are, and the switch.
 
-import { findRegions, type Region } from "../regions.ts";
+import { findRegions, type Region } from "./regions.ts";
+import { elementOf, say } from "./stage.ts";
 
 export interface Places {
   readonly regions: readonly Region[];
@@ -18,9 +19,15 @@ export async function findPlaces(): Promise<Places> {
     return places;
   };
   const known = localStorage.getItem("places");
-  if (known === null) return look();
+  if (known === null) return look().catch(lookAgain);
   look().catch(() => {}); // there is no connection
   return JSON.parse(known) as Places;
+}
+
+function lookAgain({ message }: Error): Promise<never> {
+  say(`Waiting: ${message} …`);
+  setTimeout(() => location.reload(), 1_000);
+  return new Promise(() => {});
 }
 
 /** The trial issuer gives a token for any name. A real application calls the library of its issuer here. */
@@ -45,12 +52,26 @@ export function signIn(person: string | null): void {
   location.reload();
 }
 
-export function isSwitchedOff(): boolean {
+/** Lets the button between the devices switch the left one's network. */
+export function connectSwitch(): HTMLButtonElement {
+  const button = elementOf<HTMLButtonElement>("#cut");
+  button.addEventListener("click", flipSwitch);
+  for (const event of ["online", "offline", "storage"]) addEventListener(event, showSwitch);
+  showSwitch();
+  return button;
+}
+
+function showSwitch(): void {
+  document.body.dataset.phase = isSwitchedOff() ? "cut" : "together";
+  elementOf("#cut span").textContent = isSwitchedOff() ? "Go online" : "Go offline";
+}
+
+function isSwitchedOff(): boolean {
   return localStorage.getItem("switch") === "off";
 }
 
 /** The events are those of a browser whose network comes or goes. */
-export function flipSwitch(): void {
+function flipSwitch(): void {
   localStorage.setItem("switch", isSwitchedOff() ? "on" : "off");
   dispatchEvent(new Event(isSwitchedOff() ? "offline" : "online"));
 }
