@@ -33,6 +33,13 @@ const EXAMPLES = [
     title: "One cart, two devices",
     lead: "The left device keeps the shop in your browser. Take it offline, change the note and take the last nest box on both devices, reload the page, and go online again.",
   },
+  {
+    file: "teams.html",
+    script: "teams",
+    source: "teams/main.tsx",
+    title: "One team, two persons",
+    lead: "Found a team on the left, invite the person on the right, and add a bird. Take the left device offline, attach a photo, give the bird another name on both devices, and go online again.",
+  },
 ];
 
 function bundle(input, { jsx, alias = {} }) {

@@ -1,9 +1,9 @@
 import { spawnSync } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Browser, chromium, type Page } from "playwright-core";
+import { type Browser, chromium, type Locator, type Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { MAIN } from "./cluster.ts";
 import { type DevCluster, freeBase, startDev } from "./dev-cluster.ts";
@@ -11,6 +11,7 @@ import { type DevCluster, freeBase, startDev } from "./dev-cluster.ts";
 // People touch the pages that `npm start` serves: on both sides of a cut, and after it.
 
 const CHROMIUM = spawnSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).stdout.trim();
+const PHOTO = fileURLToPath(new URL("../../docs/images/shop-cut.png", import.meta.url));
 const SLOW = { timeout: 60_000 };
 
 describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () => {
@@ -104,6 +105,52 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
       expect(await side(at, "Nest box")).toMatch(/2 left\s+−\s+3/);
       expect(await page.innerText(`#side-${at} .cart`)).toMatch(/4 things in the cart\s+€ 90\.00/);
     }
+  }, 180_000);
+
+  test("a person invites another, attaches a photo offline, settles a conflict that names both, and removes him", async () => {
+    const [ada, bob] = [page.locator("#side-0"), page.locator("#side-1")];
+    const enter = async (side: Locator, label: string, text: string): Promise<void> => {
+      await side.getByLabel(label).fill(text);
+      await side.getByLabel(label).press("Enter");
+    };
+    await open("/examples/teams");
+    await enter(ada, "Your name", "ada");
+    await enter(bob, "Your name", "bob");
+    await ada.getByText("Found a team").click();
+    await enter(ada, "A bird that you saw", "blackbird");
+    await enter(ada, "Name of a new member", "bob");
+    await bob.getByText("Seen by ada").waitFor();
+
+    await page.click("#cut");
+    await ada.getByText("ada is offline").waitFor();
+    await ada.locator("[type=file]").setInputFiles(PHOTO);
+    await ada.locator(".photo img").waitFor();
+    await enter(ada, "Species", "starling");
+    await enter(bob, "Species", "thrush");
+    await ada.getByText("2 changes wait").waitFor();
+    await page.click("#cut");
+    const widthOfPhoto = (): Promise<number> =>
+      bob.locator(".photo img").evaluate((image) => Number(Reflect.get(image, "naturalWidth")));
+    await expect.poll(widthOfPhoto, SLOW).toBe(readFileSync(PHOTO).readUInt32BE(16));
+    for (const side of [ada, bob])
+      await expect
+        .poll(async () => (await side.locator(".conflict button").allTextContents()).sort(), SLOW)
+        .toEqual([
+          expect.stringMatching(/^starling, says ada at \d/),
+          expect.stringMatching(/^thrush, says bob at \d/),
+        ]);
+    if (process.env.E2E_SCREENSHOT) await page.screenshot({ path: process.env.E2E_SCREENSHOT, fullPage: true });
+    await bob.getByText("starling, says ada").click();
+    await expect.poll(() => page.locator(".conflict").count(), SLOW).toBe(0);
+    expect(await ada.getByLabel("Species").inputValue()).toBe("starling");
+
+    // The browser reports each refusal that follows.
+    expect(complaints).toEqual([]);
+    await bob.getByText("Delete").click();
+    await expect.poll(() => bob.locator(".refused").innerText(), SLOW).toContain("author");
+    await ada.getByText("Remove bob").click();
+    await bob.getByText("Nobody has invited you yet").waitFor();
+    expect(complaints.splice(0).filter((text) => !text.includes("status of 422"))).toEqual([]);
   }, 180_000);
 
   test("the browser had nothing to complain of", () => {

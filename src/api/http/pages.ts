@@ -59,7 +59,6 @@ const BASE = [
   "default-src 'none'",
   "script-src 'self'",
   "style-src 'self'",
-  "img-src 'self'",
   "base-uri 'none'",
   "form-action 'none'",
   "frame-ancestors 'none'",
@@ -69,7 +68,7 @@ const BASE = [
  *  may also connect to other nodes, to tell them which nodes it cuts off. */
 function ofConsole(api: Api): string {
   const connect = api.config.dev ? connectOf(api) : "connect-src 'self'";
-  return [...BASE, connect, "require-trusted-types-for 'script'", "trusted-types 'none'"].join("; ");
+  return [...BASE, "img-src 'self'", connect, "require-trusted-types-for 'script'", "trusted-types 'none'"].join("; ");
 }
 
 /** The examples' content security policy. Editors colour other people's cursors with style attributes, so these are allowed;
@@ -77,7 +76,9 @@ function ofConsole(api: Api): string {
 function ofExamples(api: Api): string {
   // The shop signs persons in at the trial issuer.
   const issuers = [...(api.plane.state?.issuers.values() ?? [])].flatMap(({ url }) => TRIAL_ISSUER.exec(url) ?? []);
-  return [...BASE, "style-src-attr 'unsafe-inline'", [connectOf(api), ...issuers].join(" ")].join("; ");
+  // The teams show photos that they have downloaded.
+  const images = "img-src 'self' blob:";
+  return [...BASE, images, "style-src-attr 'unsafe-inline'", [connectOf(api), ...issuers].join(" ")].join("; ");
 }
 
 /** The addresses of this node and of the cluster's other nodes. */

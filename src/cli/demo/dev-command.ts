@@ -169,7 +169,7 @@ function tellReady(out: Output, { plan }: DevCluster, issuer: string | null, too
     const flag = base.endsWith(":7001") ? "" : ` --node ${base}`;
     out.lines([
       `ready in ${formatSpan(tookMs)}.`,
-      `To touch: ${out.color.green(`${base}/examples/`)}   a text and a shop in two regions that you can cut apart; a shop that works offline`,
+      `To touch: ${out.color.green(`${base}/examples/`)}   a text and a shop in two regions that you can cut apart; a shop and a team that work offline`,
       `To operate: ${out.color.green(`${base}/console/`)}   nodes, conflicts, policies, records`,
       ...(issuer ? [`To sign in: ${issuer}/token?name=ada   for trials only: it takes any name`] : []),
       "In another terminal:",
