@@ -1,7 +1,5 @@
 import { type Cell, startsWith } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
-import type { Shown } from "../../core/conflicts/projection.ts";
-import { FILE_TYPE } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { forReaders } from "../values/file-values.ts";
 import { toJson, type View } from "../values/json.ts";
@@ -15,25 +13,12 @@ export function recordEvent({ bucket, key }: RowKey, facts: RecordView, revision
   return toJson({
     bucket,
     key,
-    ...typedView(withoutManifests(facts.shown)),
+    ...typedView(facts.shown, forReaders),
     siblings: siblingsWithAuthors(facts),
     conflict: facts.conflict ?? undefined,
     expires: facts.expires,
     revision,
   });
-}
-
-/** A manifest names chunks, and may have the key that seals them. */
-function withoutManifests(shown: Shown): Shown {
-  if (!hasFile(shown)) return shown;
-  if (shown.type === "register") return { ...shown, ...forReaders(shown) };
-  if (shown.type !== "map") return shown;
-  return { type: "map", fields: new Map([...shown.fields].map(([name, inside]) => [name, withoutManifests(inside)])) };
-}
-
-function hasFile(shown: Shown): boolean {
-  if (shown.type === "map") for (const inside of shown.fields.values()) if (hasFile(inside)) return true;
-  return shown.type === "register" && shown.contentType === FILE_TYPE;
 }
 
 /** Each sibling says who wrote it and when, and the same of the value that shows in its place. All of this
@@ -47,10 +32,7 @@ function siblingsWithAuthors({ conflicts }: Pick<RecordView, "conflicts">): View
     const above = clashes.filter(({ path }) => startsWith(conflict.path, path));
     const shown = conflict.shown ? authorOf(conflict.shown) : undefined;
     return conflict.siblings.flatMap((sibling) =>
-      (
-        besideShown({ conflicts: [...above, { ...conflict, siblings: [{ ...sibling, ...forReaders(sibling) }] }] }) ??
-        []
-      ).map((view) => ({
+      (besideShown({ conflicts: [...above, { ...conflict, siblings: [sibling] }] }) ?? []).map((view) => ({
         ...(view as { readonly [name: string]: View }),
         ...authorOf(latest(sibling.cells)),
         shown,
