@@ -137,10 +137,10 @@ function unpackWhenRead(code, id) {
   return code.replace(read.call, `require("zlib").brotliDecompressSync(${read.call})`);
 }
 
-/** The bundler follows calls of `require` only if the module hasn't made that function itself. */
+/** The bundler follows calls of `require` only if the module hasn't declared that name itself. */
 function bundleWhatIsRequired(code, id) {
   if (!id.endsWith(join("src", "db", "schemas", "ajv.ts"))) return null;
-  const made = "const require = createRequire(import.meta.url);";
+  const made = 'import { requireAjv as require } from "../../package.ts";';
   if (!code.includes(made)) throw new Error(`${id} no longer has the line ${made}`);
   return code.replace(made, "");
 }

@@ -37,3 +37,8 @@ export function readPages(folder: "console" | "examples"): [string, Uint8Array][
   const names = existsSync(path) ? readdirSync(path) : [];
   return names.map((name) => [`${folder}/${basename(name, PACKED)}`, read(join(path, name))]);
 }
+
+/** Loads a part of Ajv without waiting, in a checkout. The installed package has Ajv in its bundle. */
+export function requireAjv(name: "ajv" | "ajv/dist/2020.js" | "ajv-formats"): ReturnType<NodeJS.Require> {
+  return createRequire(import.meta.url)(name);
+}

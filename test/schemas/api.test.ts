@@ -108,7 +108,6 @@ describe("a schema", () => {
     const ops = [
       update("n", { op: "increment", by: 2 }),
       update("tags", { op: "add", elements: ["x"] }),
-      update("__proto__", { op: "assign", value: { hidden: true } }),
       update("on", { op: "enable" }),
       update("deep", update("json", { op: "assign", value: { a: [1.5] } })),
       update("bytes", { op: "assign", $b64: "/w==" }),
@@ -126,6 +125,9 @@ describe("a schema", () => {
       ],
     });
     expect(await ask(node, `POST ${APP}/try`, true)).toMatchObject({ checked: 4, items: [] });
+    await ask(node, "POST /v1/ops/odd/map", { ops: [update("__proto__", { op: "assign", value: {} })] });
+    const closed = await ask(node, "POST /v1/schemas/odd/try", { additionalProperties: false });
+    expect(closed.items).toMatchObject([{ field: "__proto__" }]);
   });
 });
 

@@ -1,13 +1,10 @@
-// biome-ignore lint/style/noRestrictedImports: it loads code, as an import does, and the simulator runs it unchanged
-import { createRequire } from "node:module";
 import type { Ajv, CodeKeywordDefinition, _ as code } from "ajv";
 import type { FormatsPlugin } from "ajv-formats";
+// bin/bundle.mjs removes the next line, so that the bundler follows the calls of `require`.
+import { requireAjv as require } from "../../package.ts";
 
 // Loads Ajv when the first schema is compiled, so that a program without schemas never does. `import()` would not do, because a write is
 // checked inside its transaction, which can't wait.
-
-// bin/bundle.mjs removes the next line, so that the bundler follows the calls below.
-const require = createRequire(import.meta.url);
 
 export type Draft = "draft-07" | "2020-12";
 
