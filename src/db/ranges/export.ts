@@ -13,7 +13,7 @@ import { type Entry, pagesOver, type Scan, type ScanPage } from "../router/merge
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
-import { asStored } from "../values/file-values.ts";
+import { asStored, forReaders, type ValueForm } from "../values/file-values.ts";
 import { expiryOf, recordLine } from "../values/record-line.ts";
 import { countRecords } from "./bucket-counts.ts";
 import { documentLine } from "./document-lines.ts";
@@ -119,9 +119,10 @@ export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, ScanPage> = {
     const { rows, next } = await own.scan(after === undefined ? range : { ...range, after });
     mustLiveHere(local, range.bucket);
     const entries: Entry[] = [];
+    const form = caller.may("read", range.bucket) ? asStored : forReaders;
     let bytes = 0;
     for (const row of rows) {
-      const made = lineOf(local, row);
+      const made = lineOf(local, row, form);
       const line = made instanceof Promise ? await made : made;
       if (line === null) continue;
       entries.push([row.key, line]);
@@ -134,11 +135,11 @@ export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, ScanPage> = {
 };
 
 /** The line of a row, without the line break; null if the row shows nothing. Only a document must be waited for. */
-function lineOf(local: LocalShard, row: RowKey & ReadResult): string | null | Promise<string | null> {
+function lineOf(local: LocalShard, row: RowKey & ReadResult, form: ValueForm): string | null | Promise<string | null> {
   const facts = local.recordViewOf(row, row);
   if (!facts) return null;
   const expiry = expiryOf(facts, local.plane.state?.buckets.get(row.bucket)?.ttlMs !== undefined);
   return facts.shown.type === "document"
     ? documentLine(local, row, facts, expiry)
-    : recordLine(row, facts, expiry, asStored);
+    : recordLine(row, facts, expiry, form);
 }
