@@ -1,0 +1,118 @@
+import { expect, it } from "vitest";
+import { content } from "../objects/client.ts";
+import { sweepAll } from "../objects/homes-kit.ts";
+import { readUntil } from "../rules/shop.ts";
+import { nodesIn } from "../sim/homes.ts";
+import { inField, quiet, referenceOf, withFiles } from "./kit.ts";
+
+const BYTES = content("a");
+const PHOTO = referenceOf("a", BYTES.length);
+const ALONE = { nodes: nodesIn({ eu: 1 }) };
+
+it("a download takes ranges and tags, and no file can run a script or write a header", () =>
+  withFiles(async ([eu]) => {
+    const name = encodeURIComponent('é"\r\n;.png');
+    const put = `PUT /v1/files/b/k?field=a&field=b&name=${name}`;
+    for (const _ of [1, 2]) expect(await eu.tries(put, BYTES, { "idempotency-key": "once" })).toBe("204");
+    const get = (headers: Record<string, string> = {}, method = "GET") =>
+      eu.ask(`${method} /v1/files/b/k?field=a&field=b`, undefined, headers);
+    const whole = await get();
+    const etag = whole.headers.get("etag") ?? "";
+    expect([whole.bytes, etag]).toEqual([BYTES, expect.stringMatching(/^"[\w-]+"$/)]);
+    expect(Object.fromEntries(whole.headers)).toMatchObject({
+      "content-type": "image/png",
+      "content-security-policy": "sandbox",
+      "x-content-type-options": "nosniff",
+      "content-disposition": `inline; filename="_____.png"; filename*=UTF-8''%c3%a9%22%0d%0a%3b.png`,
+    });
+    const ranges: [Record<string, string>, number, string | null][] = [
+      [{ range: "bytes=1-2" }, 206, "bytes 1-2/5000"],
+      [{ range: "bytes=-3", "if-range": etag }, 206, "bytes 4997-4999/5000"],
+      [{ range: "bytes=4999-9999" }, 206, "bytes 4999-4999/5000"],
+      [{ range: "bytes=1-2", "if-range": '"other"' }, 200, null],
+      [{ range: "bytes=2-1" }, 200, null],
+      [{ range: "bytes=5000-" }, 416, "bytes */5000"],
+      [{ "if-none-match": etag }, 304, null],
+    ];
+    for (const [asked, ...wanted] of ranges) {
+      const { status, headers } = await get(asked);
+      expect([asked, status, headers.get("content-range")]).toEqual([asked, ...wanted]);
+    }
+    expect((await get({}, "HEAD")).headers.get("content-length")).toBe("5000");
+    expect(await eu.tries("GET /v1/files/b/k?field=a")).toBe("404 unknown-file");
+
+    const served: [string, string][] = [
+      ["image/svg+xml", "attachment image/svg+xml"],
+      ["text/html", "attachment text/html"],
+      ["image/png;a=b,text/html", "inline image/png"],
+      ["video/webm;codecs=vp8,opus", "inline video/webm"],
+    ];
+    for (const [type, wanted] of served) {
+      await eu.ask("PUT /v1/files/b/typed", BYTES, { "content-type": type });
+      const { headers } = await eu.ask("GET /v1/files/b/typed");
+      expect(`${headers.get("content-disposition")} ${headers.get("content-type")}`).toBe(wanted);
+    }
+  }, ALONE));
+
+it("readers get no manifest, and what they write back keeps the file or is refused", () =>
+  withFiles(async ([eu], c) => {
+    await eu.attach("b/k", "a", BYTES);
+    for (const path of ["kv/b/k", "kv/b/k?view=record", "kv/b?values", "history/b/k", "explain/b/k"]) {
+      const { text } = await eu.ask(`GET /v1/${path}`);
+      expect([path, text.includes("$file"), /pieces|\$b64/.test(text)]).toEqual([path, true, false]);
+    }
+    const changes = (await c.request("eu1", { method: "GET", path: "/v1/changes?bucket=b" })).body?.getReader();
+    expect(await readUntil(changes, /event: token/)).toContain(`"value":${JSON.stringify({ photo: PHOTO })}`);
+    await changes?.cancel();
+    const patch = { "content-type": "application/merge-patch+json" };
+    expect(await eu.tries("PUT /v1/kv/b/k", { photo: PHOTO })).toBe("400 file-in-value");
+    expect(await eu.tries("PATCH /v1/kv/b/k", { photo: PHOTO, title: "t" }, patch)).toBe("200");
+    expect(await eu.tries("PATCH /v1/kv/b/k", { photo: { caption: "c" } }, patch)).toBe("400 bad-value");
+    expect((await eu.ask("PATCH /v1/kv/b/k", { photo: { name: "m" } }, patch)).json.photo).toEqual({
+      ...PHOTO,
+      name: "m",
+    });
+    const moved = [
+      { op: "removeField", field: "photo" },
+      inField("cover", { op: "assign", value: { ...PHOTO, name: "n" } }),
+    ];
+    expect(await eu.ops("b/k", ...moved)).toBe("200");
+    expect(await eu.tries("PUT /v1/kv/b/other", PHOTO)).toBe("409 file-gone");
+    expect(await eu.tries("PUT /v1/kv/b/other", { $file: "a name like any other" })).toBe("204");
+    await sweepAll(c);
+    expect((await eu.ask("GET /v1/files/b/k?field=cover")).bytes).toEqual(BYTES);
+
+    const exported = (await eu.ask("GET /v1/export?bucket=b&prefix=k")).text;
+    await eu.ask("DELETE /v1/kv/b/k");
+    expect((await eu.ask("POST /v1/import", exported)).json).toMatchObject({ written: 1 });
+    expect(await eu.has("b/k", "a", BYTES)).toBe(true);
+    await eu.ask("DELETE /v1/kv/b/k");
+    await sweepAll(c);
+    expect((await eu.ask("POST /v1/import", exported)).text).toContain("file-gone");
+    expect(await eu.tries("GET /v1/kv/b/k")).toBe("404 deleted");
+  }, ALONE));
+
+it("both files of a conflict can be read, a settling keeps one, and an undo needs the bytes of the other", () =>
+  withFiles(async ([eu, us], c) => {
+    const other = content("b");
+    c.cutRegion("eu");
+    await eu.attach("b/k", "a", BYTES);
+    await us.attach("b/k", "b", other);
+    c.heal();
+    await quiet(c);
+    expect([await us.has("b/k", "a", BYTES), await eu.has("b/k", "b", other)]).toEqual([true, true]);
+    const settle = async (resolution: object): Promise<string> => {
+      const { conflict } = (await eu.ask("GET /v1/kv/b/k?view=record")).json;
+      expect((await eu.ask(`GET /v1/conflicts/${conflict}`)).text).not.toContain("pieces");
+      expect(await eu.tries(`POST /v1/conflicts/${conflict}/resolve`, resolution)).toBe("200");
+      return `POST /v1/conflicts/${conflict}/undo`;
+    };
+    const undo = await settle({ values: [{ path: ["photo"], value: PHOTO }] });
+    expect([await eu.has("b/k", "a", BYTES), await eu.has("b/k", "b", other)]).toEqual([true, false]);
+    expect([await eu.tries(undo, {}), await eu.has("b/k", "b", other)]).toEqual(["200", true]);
+    const again = await settle({ take: "shown" });
+    await quiet(c);
+    await sweepAll(c);
+    expect(await eu.tries(again, {})).toBe("409 file-gone");
+    expect(await us.tries("GET /v1/files/b/k?field=photo")).toBe("200");
+  }));
