@@ -101,7 +101,7 @@ it("XML with more than any call needs is refused before it is built", () =>
     expect(await refusalOf("&lt;".repeat(1e6))).toMatch(/^400 MalformedXML .*65536 characters/);
   }));
 
-it("a start looks at one record of an ordinary bucket, and at all records of a bucket of objects", () =>
+it("a start looks at two records of an ordinary bucket, and at all records of a bucket of objects", () =>
   alone(async (at, c) => {
     await at.ask("PUT /box/k", content("a"));
     for (let n = 0; n < 5; n++) await c.request("eu", { method: "PUT", path: `/v1/kv/plain/${n}`, body: "1" });
@@ -111,7 +111,10 @@ it("a start looks at one record of an ordinary bucket, and at all records of a b
     await c.start("eu");
     await c.kernel.sleep(10_000);
     const limitsIn = (name: string) => scan.mock.calls.flatMap(([bucket, , limit]) => (bucket === name ? [limit] : []));
-    expect([limitsIn("plain"), limitsIn("box")]).toEqual([[1], [1, 250, 250]]);
+    expect([limitsIn("plain"), limitsIn("box")]).toEqual([
+      [1, 1],
+      [1, 250, 250],
+    ]);
   }));
 
 it("a cluster without objects begins no work on chunks when lifecycle rules are due", () =>

@@ -47,13 +47,14 @@ export async function* scanReferences(
 async function isOfObjects(parts: SurveyParts, bucket: string): Promise<boolean> {
   const { storedRecords } = parts.replica;
   await pause(parts);
-  const [[first], own, [mark]] = await Promise.all([
+  const [[first], own] = await Promise.all([
     storedRecords.page(bucket, undefined, 1),
     storedRecords.read({ bucket, key: BUCKET_KEY }),
-    storedRecords.page(bucket, FILES_MARKS, 1),
   ]);
-  if (mark?.key.startsWith(FILES_MARKS)) return true;
-  return own.cells.size > 0 || (first !== undefined && mayHaveBodies(first.row));
+  if (own.cells.size > 0 || (first !== undefined && mayHaveBodies(first.row))) return true;
+  // Any record may have a file, so the first upload leaves a mark in its bucket.
+  const [mark] = await storedRecords.page(bucket, FILES_MARKS, 1);
+  return mark?.key.startsWith(FILES_MARKS) ?? false;
 }
 
 async function pause(parts: SurveyParts): Promise<void> {

@@ -46,6 +46,7 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
         "The field of the document that has the text. For a file: its field in the record, repeated for each depth.",
     }),
   file: z.string().openapi({ description: "The id of a file, as in `$file`." }),
+  name: z.string().openapi({ description: "The name of the file, which a download suggests." }),
   part: z.int().min(0).openapi({ description: "The number of the part, from 0." }),
   upload: z
     .string()
