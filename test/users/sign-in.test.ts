@@ -260,6 +260,14 @@ test("no claim leads persons of two issuers to the same records", async () => {
     expect(await setRole("guest", `read:b/${rule}`), rule).toMatchObject(SHARED);
   for (const rule of ["b/cart/{iss}/{email}/", "b/mail/{email}", "c/mail/{email}/", "b/post/{email}/"])
     expect(await setRole("guest", `read:${rule}`), rule).toMatchObject({ role: "guest" });
+  const signing = (keyPattern: string, field: string): object => ({
+    grants: [{ verb: "create", bucketPrefix: "b", keyPattern, fields: [{ field, is: "{sub}" }] }],
+  });
+  await ask(DISK, "PUT", "/v1/roles/customer", signing("notes/", "author"));
+  expect(await ask(DISK, "PUT", "/v1/roles/guest", signing("notes/", "author"))).toMatchObject(SHARED);
+  for (const apart of [signing("notes/", "guest"), signing("guests/", "author")])
+    expect(await ask(DISK, "PUT", "/v1/roles/guest", apart)).toMatchObject({ role: "guest" });
+  await setRole("customer", "write:b/mail/{email}/ write:b/cart/{iss}/{sub}/");
   // What an earlier version has agreed on stops no other change.
   const said = { by: "test", reason: null, ifVersion: null };
   await node.plane.propose({ kind: "set-role", role: "guest", grants: grantsOf("read:b/mail/{email}/"), ...said });

@@ -1,3 +1,4 @@
+import { UNCHANGED } from "./field-rules.ts";
 import { partsOfPattern, setSegmentsOf } from "./key-patterns.ts";
 import type { AccessRole } from "./schemas.ts";
 import { type ControlState, sorted } from "./state.ts";
@@ -16,6 +17,8 @@ interface Rule {
   /** Null stands for a claim, which may be any segment. */
   readonly segments: readonly (string | null)[];
   readonly isPrefix: boolean;
+  /** The fields that must equal a claim, by which a person signs a record. */
+  readonly signed: readonly string[];
 }
 
 export type Rights = Pick<ControlState, "issuers"> & {
@@ -34,7 +37,12 @@ export function newlyShared(before: Rights, after: Rights): string | null {
     const inSameSets = others.find((rule) => nameSameSets(rule, added));
     if (inSameSets)
       return `${both(inSameSets)} could pass for each other in the same sets: give each issuer its own prefixes for sets and for records`;
-    const other = others.find((rule) => mayMeet(rule, added));
+    const signsAlike = others.find(
+      (rule) => mayMeet(rule, added) && rule.signed.some((one) => added.signed.includes(one)),
+    );
+    if (signsAlike)
+      return `${both(signsAlike)} could pass for each other in the same field: give each issuer its own keys, as by a segment {iss}, or its own field`;
+    const other = others.find((rule) => hasClaim(rule) && hasClaim(added) && mayMeet(rule, added));
     if (other) return `${both(other)} could get the same records: add a segment {iss} at the same place of each rule`;
   }
   return null;
@@ -43,14 +51,20 @@ export function newlyShared(before: Rights, after: Rights): string | null {
 function rulesOf({ issuers, roles }: Rights): Rule[] {
   return sorted(issuers).flatMap(({ issuer, roles: own }) =>
     own.flatMap((role) =>
-      (roles.get(role)?.grants ?? []).flatMap(({ bucketPrefix: bucket, keyPattern: pattern = "" }) => {
+      (roles.get(role)?.grants ?? []).flatMap(({ bucketPrefix: bucket, keyPattern: pattern = "", fields = [] }) => {
         const segments = segmentsOf(pattern, issuer);
         const isPrefix = segments.at(-1) === "";
         if (isPrefix) segments.pop();
-        return segments.includes(null) ? [{ issuer, role, bucket, pattern, segments, isPrefix }] : [];
+        const signed = fields.flatMap(({ field, is }) => (is === UNCHANGED || is === "{iss}" ? [] : [field]));
+        const rule = { issuer, role, bucket, pattern, segments, isPrefix, signed };
+        return hasClaim(rule) || signed.length > 0 ? [rule] : [];
       }),
     ),
   );
+}
+
+function hasClaim({ segments }: Rule): boolean {
+  return segments.includes(null);
 }
 
 function segmentsOf(pattern: string, issuer: string): (string | null)[] {
@@ -77,8 +91,8 @@ function nameSameSets(a: Rule, b: Rule): boolean {
   return a.bucket === b.bucket && prefixesOf(a).some((prefix) => prefixesOf(b).includes(prefix));
 }
 
-function idOf({ issuer, bucket, pattern }: Rule): string {
-  return `${issuer} ${bucket}/${pattern}`;
+function idOf({ issuer, bucket, pattern, signed }: Rule): string {
+  return `${issuer} ${signed.join()} ${bucket}/${pattern}`;
 }
 
 function textOf({ role, bucket, pattern }: Rule): string {
