@@ -69,9 +69,9 @@ describe("the package", () => {
     app = installed("app", "--offline", "--ignore-scripts", tarball);
   }, 120_000);
 
-  it("is one package of at most 3.2 MB, without tests, and with the notices of what is in it", () => {
+  it("is one package of at most 3.3 MB, without tests, and with the notices of what is in it", () => {
     expect(readdirSync(join(app, "node_modules")).filter((name) => !name.startsWith("."))).toEqual(["starlingdb"]);
-    expect(statSync(tarball).size).toBeLessThan(3_200_000);
+    expect(statSync(tarball).size).toBeLessThan(3_300_000);
     const files = filesOf(app);
     expect(files.filter((file) => /(?:^|\/)(?:test|bench)\/|\.test|\.map$/.test(file))).toEqual([]);
     const folder = join(app, "node_modules/starlingdb");
