@@ -258,7 +258,9 @@ test("of a device's queue, only the edit that breaks a rule is refused", () =>
     await page.edit((it) => it.e2?.increment());
     phone.connect();
     await c.kernel.sleep(10_000);
-    expect(phone.copy.refused).toMatchObject([{ slug: "forbidden-field", detail: expect.stringContaining("note") }]);
+    expect(phone.copy.refused).toMatchObject([
+      { slug: "forbidden-field", field: "note", detail: expect.stringContaining("note") },
+    ]);
     expect((await team.admin("GET /v1/kv/app/dev-page-1")).json).toEqual({ e1: 1, e2: 1 });
     phone.kill();
   }));

@@ -190,6 +190,7 @@ export interface Edit {
 export interface Refusal {
   readonly slug: string;
   readonly detail: string;
+  readonly field?: string | undefined;
   /** The record that was the reason. */
   readonly key?: string | undefined;
   /** The name of a batch that may have counted. If the feed tells it, the edit is no longer refused. */

@@ -86,7 +86,7 @@ class OfflineCopy {
     // Work that a restore has lost joins the queue after the edits that build on it.
     const edits = this.#copy.queue.filter(({ refusal }) => refusal).sort((a, b) => a.atMs - b.atMs);
     return edits.map((edit) => {
-      const { slug, detail } = edit.refusal as Refusal;
+      const { slug, detail, field } = edit.refusal as Refusal;
       const end = async (isAgain: boolean): Promise<void> => {
         // A second click finds it gone.
         const now = this.#copy.queue.find(({ name }) => name === edit.name);
@@ -96,7 +96,7 @@ class OfflineCopy {
         if (isAgain && refusal) throw refused(refusal.detail, refusal.slug);
         await this.#write(isAgain ? next.parts : [], now.files, { ...now, ...next });
       };
-      return { ...viewOf(edit), slug, detail, again: () => end(true), dismiss: () => end(false) };
+      return { ...viewOf(edit), slug, detail, field, again: () => end(true), dismiss: () => end(false) };
     });
   }
 

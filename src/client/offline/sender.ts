@@ -360,7 +360,12 @@ export class Sender {
       await this.#note({ sent: undefined });
       throw error;
     }
-    return this.#end(edits, { slug, detail, key: joined(edits)[problem.item as number]?.key });
+    return this.#end(edits, {
+      slug,
+      detail,
+      field: problem.field as string | undefined,
+      key: joined(edits)[problem.item as number]?.key,
+    });
   }
 
   /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */

@@ -94,6 +94,8 @@ export interface RefusedEdit extends UnsentEdit {
   /** The reason, such as `out-of-bounds` or `forbidden`. With `outcome-unknown`, the edit may have counted. */
   readonly slug: string;
   readonly detail: string;
+  /** The field that a schema or a rule has refused. */
+  readonly field: string | undefined;
   /** Puts the edit at the end of the queue. It still replaces only what its author had seen; after `seen-lost` and `restored`, what
    *  shows now. */
   again(): Promise<void>;
