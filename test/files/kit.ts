@@ -1,4 +1,5 @@
 import { expect } from "vitest";
+import { parts as partsSchema } from "../../src/api/http/files/schemas.ts";
 import { PART_BYTES } from "../../src/db/values/file-values.ts";
 import { type Settings, withPorts } from "../gateways/ports.ts";
 import type { Reply } from "../homes/records-kit.ts";
@@ -59,7 +60,8 @@ export class FileClient {
   }
 
   async parts(record: string, name: string): Promise<number[]> {
-    return (await this.ask(`GET /v1/uploads/${record}?upload=${idOf(name)}`)).json.parts;
+    const { json } = await this.ask(`GET /v1/uploads/${record}?upload=${idOf(name)}`);
+    return partsSchema.strict().parse(json).parts;
   }
 
   ops(record: string, ...ops: object[]): Promise<string> {
