@@ -2,22 +2,22 @@ import type { TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
 import { simulatedIssuer, trustIn } from "../users/persons.ts";
 import type { Answer, Ask, Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
-import { mayDo, type Person, RULE_SETS, type RuleSet } from "./checkers/rules.ts";
+import { CREWS, type Deed, mayDo, type Person, RULE_SETS, type RuleSet } from "./checkers/rules.ts";
 import { bearer } from "./cluster.ts";
-import { type Customer, PROMISED, recordPath } from "./customer.ts";
+import { CHANGING, Crews, LASTING, type Possible } from "./crews.ts";
+import { type Customer, opsPath, PROMISED, recordPath } from "./customer.ts";
 import { pick } from "./workload.ts";
 
 const ROLE = "person";
 const ISSUER = "people";
 /** One name begins with another. */
-const PERSONS: readonly Person[] = [
+const PERSONS: readonly Signed[] = [
   { name: "ada", groups: ["red"] },
   { name: "adam", groups: ["red", "blue"] },
 ];
 const KEYS = [
   ...PERSONS.flatMap(({ name }) => [`files/${name}/1`, `files/${name}/2`, `card/${name}`]),
-  "team/red/1",
-  "team/blue/1",
+  ...[...CHANGING, LASTING].flatMap((team) => [`team/${team}/1`, `team/${team}/2`]),
   "files/ada",
 ];
 const THINK_MS = 900;
@@ -27,6 +27,14 @@ const SKEW_MS = 1_000;
 /** Tokens name their times in whole seconds. */
 const MARGIN_MS = SKEW_MS + 1_000;
 
+type Signed = Omit<Person, "crews">;
+type Action = "read" | "put" | "delete";
+
+/** By what an answer is judged. */
+interface Basis extends Possible {
+  readonly rules: RuleSet;
+}
+
 /** What a node knows when it is asked, and by which it must decide. */
 interface Known {
   readonly rules: RuleSet;
@@ -34,18 +42,20 @@ interface Known {
   readonly wallMs: number;
 }
 
-/** Persons who sign in at an issuer, under rules that change, with tokens that expire. */
+/** Persons who sign in at an issuer, under rules that change, with tokens that expire, and who join and leave teams. */
 export class Persons implements Customer {
   readonly #asker: Asker;
   readonly #hasSoundClocks: boolean;
   readonly #issuer: TrialIssuer;
+  readonly #crews: Crews;
   readonly #devices: readonly Device[];
   readonly #wrong: (readonly [invariant: string, text: string])[] = [];
   #issuerMs = 0;
 
-  constructor(asker: Asker, hasSoundClocks: boolean) {
+  constructor(asker: Asker, hasSoundClocks: boolean, isForgetful: boolean) {
     this.#asker = asker;
     this.#hasSoundClocks = hasSoundClocks;
+    this.#crews = new Crews(asker, isForgetful);
     this.#issuer = simulatedIssuer(asker.cluster.kernel, () => this.#issuerMs);
     this.#devices = PERSONS.map((person) => ({ person, jwt: "", madeMs: 0, since: null, copy: new Set() }));
   }
@@ -61,10 +71,15 @@ export class Persons implements Customer {
         if (cluster.kernel.nowMs >= untilMs) throw new Error(`no node took ${ask.path}`);
         await cluster.kernel.sleep(200);
       }
+    await this.#crews.prepare();
+    // A short run may end before the first change. Below feature level 4 some rules are refused.
+    await this.#setRules();
   }
 
   async work(untilMs: number): Promise<void> {
-    await Promise.all([this.#changeRules(untilMs), ...this.#devices.map((device) => this.#use(device, untilMs))]);
+    const names = PERSONS.map(({ name }) => name);
+    const uses = this.#devices.map((device) => this.#use(device, untilMs));
+    await Promise.all([this.#changeRules(untilMs), this.#crews.change(names, untilMs), ...uses]);
   }
 
   async #changeRules(untilMs: number): Promise<void> {
@@ -72,20 +87,26 @@ export class Persons implements Customer {
     const { kernel } = cluster;
     for (const spanMs = untilMs - kernel.nowMs; kernel.nowMs + spanMs / 4 < untilMs; ) {
       await kernel.sleep(1 + (rng.unit() * spanMs) / 4);
-      const body = { grants: pick(RULE_SETS, rng).grants };
-      await this.#asker.once(pick(this.#asker.nodes, rng), { method: "PUT", path: `/v1/roles/${ROLE}`, body });
+      await this.#setRules();
     }
+  }
+
+  async #setRules(): Promise<void> {
+    const { nodes, rng } = this.#asker;
+    const body = { grants: pick(RULE_SETS, rng).grants };
+    await this.#asker.once(pick(nodes, rng), { method: "PUT", path: `/v1/roles/${ROLE}`, body });
   }
 
   async #use(device: Device, untilMs: number): Promise<void> {
     const { cluster, rng } = this.#asker;
     while (cluster.kernel.nowMs < untilMs) {
       await cluster.kernel.sleep(1 + rng.below(THINK_MS));
-      const [node, key, what] = [pick(this.#asker.nodes, rng), pick(KEYS, rng), rng.below(8)];
+      const [node, key, what] = [pick(this.#asker.nodes, rng), pick(KEYS, rng), rng.below(9)];
       if (device.jwt === "") this.#signIn(device, node);
       if (what < 4) await this.#one(device, node, key, pick(["GET", "PUT", "PUT", "PUT", "DELETE"], rng));
       else if (what === 4) await this.#batch(device, node, key);
       else if (what === 5) await this.#many(device, node, pick(LISTS, rng));
+      else if (what === 6) await this.#changeCrew(device, node);
       else await this.#follow(device, node, rng.below(FOLLOW_MS));
     }
   }
@@ -127,29 +148,43 @@ export class Persons implements Customer {
     return status === 401 ? null : before.rules;
   }
 
-  async #ask(device: Device, node: string, ask: Ask): Promise<(Answer & { readonly rules: RuleSet }) | null> {
+  async #ask(device: Device, node: string, ask: Ask, key = CREWS): Promise<(Answer & Basis) | null> {
+    const watched = await this.#crews.watch(node, device.person.name, key);
     const before = this.#knownAt(node);
     const answer = await this.#asker.once(node, { ...ask, headers: bearer(device.jwt) });
+    const possible = watched();
     const rules = answer && this.#rulesOf(device, node, before, answer.status);
-    return answer && rules && { ...answer, rules };
+    return answer && rules && { ...answer, ...possible, rules };
   }
 
   #note(invariant: string, text: string): void {
     this.#wrong.push([invariant, `${text}, at ${Math.round(this.#asker.cluster.kernel.nowMs)} ms`]);
   }
 
-  #judge({ person }: Device, rules: RuleSet, verb: "read" | "write", key: string, status: number): void {
-    if (status < 500 && mayDo(rules, person, verb, key) === (status === 403))
+  #judge({ person }: Device, { rules, crews, isPresent }: Basis, verb: Action, key: string, status: number): void {
+    const deeds = isPresent.map((is): Deed => (verb !== "put" ? verb : is ? "update" : "create"));
+    const verdicts = crews.flatMap((own) => deeds.map((deed) => mayDo(rules, { ...person, crews: own }, deed, key)));
+    if (status < 500 && !verdicts.includes(status !== 403))
       this.#note(
         "rules decide",
-        `${person.name} got ${status} to ${verb} ${key} under rules ${RULE_SETS.indexOf(rules)}`,
+        `${person.name} got ${status} to ${verb} ${key} under rules ${RULE_SETS.indexOf(rules)}, in crews ${crews.join(" or ")}`,
       );
   }
 
   async #one(device: Device, node: string, key: string, method: string): Promise<void> {
     const body = method === "PUT" ? { body: device.person.name } : {};
-    const answer = await this.#ask(device, node, { method, path: recordPath(key), ...body });
-    if (answer) this.#judge(device, answer.rules, method === "GET" ? "read" : "write", key, answer.status);
+    const answer = await this.#ask(device, node, { method, path: recordPath(key), ...body }, key);
+    const verb = method === "GET" ? "read" : method === "PUT" ? "put" : "delete";
+    if (answer) this.#judge(device, answer, verb, key, answer.status);
+  }
+
+  /** A person invites or removes somebody, or leaves. No rule set tells the verbs apart on the sets. */
+  async #changeCrew(device: Device, node: string): Promise<void> {
+    const { rng } = this.#asker;
+    const key = CREWS + pick(CHANGING, rng);
+    const body = { ops: [{ op: pick(["add", "remove"], rng), elements: [pick(PERSONS, rng).name] }] };
+    const answer = await this.#ask(device, node, { method: "POST", path: opsPath(key), body }, key);
+    if (answer) this.#judge(device, answer, "put", key, answer.status);
   }
 
   async #batch(device: Device, node: string, key: string): Promise<void> {
@@ -158,11 +193,11 @@ export class Persons implements Customer {
       { action: "put", bucket: PROMISED, key, value: 1 },
       { action: "get", bucket: PROMISED, key: other },
     ];
-    const answer = await this.#ask(device, node, { method: "POST", path: "/v1/batch", body: { items } });
+    const answer = await this.#ask(device, node, { method: "POST", path: "/v1/batch", body: { items } }, key);
     if (answer?.status !== 200) return;
     const [put, get] = JSON.parse(answer.text).results;
-    this.#judge(device, answer.rules, "write", key, put.status);
-    this.#judge(device, answer.rules, "read", other, get.status);
+    this.#judge(device, answer, "put", key, put.status);
+    this.#judge(device, answer, "read", other, get.status);
   }
 
   /** Returns the keys that the answer names; null if there was none. */
@@ -171,13 +206,13 @@ export class Persons implements Customer {
     if (answer?.status === 403) this.#note("rules decide", `${device.person.name} got 403 for ${path}`);
     if (answer?.status !== 200) return null;
     const keys = keysIn(answer.text);
-    this.#mustBeOwn(device, answer.rules, keys, path);
+    this.#mustBeOwn(device, answer, keys, path);
     return keys;
   }
 
-  #mustBeOwn({ person }: Device, rules: RuleSet, keys: Iterable<string>, where: string): void {
+  #mustBeOwn({ person }: Device, { rules, crews }: Basis, keys: Iterable<string>, where: string): void {
     for (const key of keys)
-      if (!mayDo(rules, person, "read", key))
+      if (!crews.some((own) => mayDo(rules, { ...person, crews: own }, "read", key)))
         this.#note(
           "rules hide records",
           `${where} shows ${key} to ${person.name} under rules ${RULE_SETS.indexOf(rules)}`,
@@ -187,12 +222,14 @@ export class Persons implements Customer {
   /** Goes on with the device's copy, whatever the rules were when it last did. False if the node didn't take it. */
   async #follow(device: Device, node: string, ms: number): Promise<boolean> {
     const { cluster } = this.#asker;
+    const watched = await this.#crews.watch(node, device.person.name, CREWS);
     const before = this.#knownAt(node);
     const path = `/v1/changes?bucket=${PROMISED}${device.since === null ? "" : `&since=${device.since}`}`;
     const headers = { accept: "application/x-ndjson", ...bearer(device.jwt) };
     const response = await cluster
       .request(node, { method: "GET", path, headers }, { timeoutMs: 5_000 })
       .catch(() => null);
+    const possible = watched();
     const rules = response && this.#rulesOf(device, node, before, response.status);
     const reader = response?.body?.getReader();
     const over = cluster.kernel.sleep(ms).then(() => null);
@@ -202,19 +239,19 @@ export class Persons implements Customer {
       if (next === null || next.done) break;
       const lines = (text + Buffer.from(next.value).toString()).split("\n");
       text = lines.pop() ?? "";
-      for (const line of lines) if (line !== "") this.#take(device, rules, line);
+      for (const line of lines) if (line !== "") this.#take(device, { ...possible, rules }, line);
     }
     void reader?.cancel().catch(() => {}); // it may be broken already
     return isTaken;
   }
 
-  #take(device: Device, rules: RuleSet, line: string): void {
+  #take(device: Device, basis: Basis, line: string): void {
     const { kind, token, data } = JSON.parse(line);
     if (kind === "snapshot") device.copy.clear();
     if (kind === "snapshot" || kind === "token") device.since = token ?? null;
     if (kind === "record") device.copy.add(data.key);
     if (kind === "deleted") device.copy.delete(data.key);
-    this.#mustBeOwn(device, rules, kind === "token" ? device.copy : keysIn(line), "a stream of changes");
+    this.#mustBeOwn(device, basis, kind === "token" ? device.copy : keysIn(line), "a stream of changes");
   }
 
   /** All nodes have the same: each person must now find all records that the rules cover. */
@@ -224,7 +261,8 @@ export class Persons implements Customer {
       const node = pick(nodes, rng);
       const known = this.#knownAt(node);
       const { items } = (await cluster.getJson(node, ALL)) as { items: { key: string }[] };
-      const own = items.map(({ key }) => key).filter((key) => known && mayDo(known.rules, device.person, "read", key));
+      const person = { ...device.person, crews: await this.#crews.of(node, device.person.name) };
+      const own = items.map(({ key }) => key).filter((key) => known && mayDo(known.rules, person, "read", key));
       this.#signIn(device, node);
       const listed = await this.#many(device, node, ALL);
       this.#signIn(device, node);
@@ -242,7 +280,7 @@ export class Persons implements Customer {
 }
 
 interface Device {
-  readonly person: Person;
+  readonly person: Signed;
   /** Empty once a node has refused it. */
   jwt: string;
   madeMs: number;

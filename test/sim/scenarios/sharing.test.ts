@@ -14,6 +14,9 @@ import { Phone } from "../phone.ts";
 /** The keys of teams begin with what phones copy. */
 const TEAMS = "dev-page-team/";
 
+/** Long enough for links to be given up. */
+const CUT_MS = Number(process.env.SHARING_CUT_MS ?? 30_000);
+
 async function withTeams(c: SimCluster, bucket: string) {
   const [node = ""] = c.names;
   const admin = clientAt(c, node);
@@ -99,8 +102,6 @@ it.each([
     { nodes: nodesIn({ eu: 2, us: 1 }) },
   ),
 );
-
-const CUT_MS = Number(process.env.SHARING_CUT_MS ?? 45_000);
 
 it("outside of a home, a node shows its own writes of sets, keeps them in a cut, and says 503 until it has read them", () =>
   withHome(2, {}, async (c) => {
