@@ -18,6 +18,7 @@ import type { Pass, Sink, Source } from "./source.ts";
 const PASSING: readonly string[] = ["moved", "bucket-closed", "has-a-home", "no-holder", "not-serving", "store-closed"];
 const PATIENCE_MS = 8_000;
 const AGAIN_MS = 200;
+const RELOAD_MS = 1_000;
 
 export interface MirrorListener {
   /** Returns false if the view has nothing of the record now. @param row null if the record is gone */
@@ -91,8 +92,10 @@ export class BucketMirror {
   }
 
   /** Waits until the listener has what a session has written to these keys. */
-  catchUp(keys: readonly string[], session: string): Promise<void> {
-    return this.#source?.catchUp(keys, session) ?? Promise.resolve();
+  async catchUp(keys: readonly string[], session: string): Promise<void> {
+    const work = (source: Source): Promise<void> => source.catchUp(keys, session);
+    // The first attempt needs no other shard than those of the keys.
+    if (this.#source) await work(this.#source).catch(() => this.#patiently(work));
   }
 
   /** Resolves when the listener has the changes. Those of one shard count together, and the shard of the first one is written first.
@@ -158,7 +161,16 @@ export class BucketMirror {
     this.#source = home
       ? new HomeSource(router, mirrored, shardsOf(home), sink)
       : new EverywhereSource(new Rows(router.everywhere), mirrored, sink);
-    void this.#source.whole().catch(ignoreTransient);
+    this.#load(this.#source);
+  }
+
+  /** A listener that was whole before a move has no reason to call `whole` again. Readers of a home try again by themselves. */
+  #load(source: Source): void {
+    if (source !== this.#source || this.#isStopped) return;
+    void source.whole().catch((error: unknown) => {
+      ignoreTransient(error);
+      if (!this.hasHome) this.#router.everywhere.env.timers.after(RELOAD_MS, () => this.#load(source));
+    });
   }
 
   #take(key: string, row: Row, pass: Pass): void {

@@ -135,7 +135,11 @@ export class Access {
   }
 
   #untilSetsAreKnown(shown: Credential): Promise<void> | null {
-    const principal = this.memberships.areAllKnown ? null : this.#find(shown);
+    if (this.memberships.areAllKnown) return null;
+    const wasKnown = this.#known.has(shown);
+    const principal = this.#find(shown);
+    // Only `login` makes a token known, because an address that has sent many wrong ones may try no other.
+    if (!wasKnown) this.#known.delete(shown);
     const unknown = (principal && lookupsOf(principal)?.unknown) ?? [];
     if (unknown.length === 0) return null;
     return Promise.all(unknown.map((sets) => this.memberships.untilKnown(sets))).then(() => {});

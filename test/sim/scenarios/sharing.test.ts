@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { alike, inCluster } from "../../control-plane/clusters.ts";
 import { withFollower } from "../../followers/kit.ts";
-import { type Ask, clientAt, OUTSIDE, withHome } from "../../homes/records-kit.ts";
+import { type Ask, clientAt, holdersOfKey, numbered, OUTSIDE, withHome } from "../../homes/records-kit.ts";
 import { simulatedIssuer, trustIn } from "../../users/persons.ts";
 import { adding, removing, teamRules } from "../../users/teams.ts";
 import { bearer, type SimCluster } from "../cluster.ts";
@@ -138,6 +138,39 @@ it("outside of a home, a node shows its own writes of sets, keeps them in a cut,
     c.heal();
     await c.kernel.sleep(5_000);
     expect([await write(ada, "red"), await write(ada, "blue")]).toEqual([204, 403]);
+  }));
+
+it("a node shows its own write of a set although another holder feeds it", () =>
+  inCluster(4, async (c) => {
+    for (const region of ["eu", "us"]) c.kernel.links.setQuality("ap", region, { delayMs: 200, jitterMs: 1 });
+    await founded(c);
+    await setHome(c, "far", { buckets: ["app"], regions: { eu: 1, ap: 1 }, shards: 1 });
+    const { as, change, write } = await withTeams(c, "app");
+    const ada = as("ada", "us");
+    // The feed fails over to the far holder and stays there, while writes return to the near one.
+    c.crash("eu");
+    await c.kernel.sleep(10_000);
+    await c.startAll();
+    await c.kernel.sleep(15_000);
+    expect((await change(ada, "red", adding("ada"))).headers.get("starling-node")).toBe("eu");
+    expect(await write(ada, "red")).toBe(204);
+    await ada("POST /v1/batch", { items: [{ action: "ops", bucket: "app", key: "members/red", ...removing("ada") }] });
+    expect(await write(ada, "red")).toBe(403);
+  }));
+
+it("a set that was deleted in a cut gives no right after it, although another shard stays away", () =>
+  withHome(5, { regions: { eu: 1 }, shards: 2 }, async (c) => {
+    const { admin, as, change, write } = await withTeams(c, "homed");
+    const team = numbered(20).find((name) => holdersOfKey(c, `members/${name}`).includes("eu1")) ?? "";
+    const ada = as("ada", OUTSIDE);
+    await change(ada, team, adding("ada"));
+    c.cutRegion("us");
+    await c.kernel.sleep(CUT_MS);
+    expect((await admin(`DELETE /v1/kv/homed/members/${team}`)).status).toBe(204);
+    c.crash("eu2");
+    c.heal();
+    await c.kernel.sleep(5_000);
+    expect(await write(ada, team)).toBe(403);
   }));
 
 it("a node that may not serve the bucket names those that do, and serves the member's other buckets", () =>
