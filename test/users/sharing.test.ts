@@ -1,6 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { levelNeeded } from "../../src/core/metadata/commands.ts";
 import { newlyShared, type Rights } from "../../src/core/metadata/issuer-overlap.ts";
+import { grantOf } from "../../src/security/auth/grant-text.ts";
 import { type Grant, RULES_OF_PATTERN_MAX } from "../../src/security/auth/key-rules.ts";
 import { exchange, type Json, until } from "../http/harness.ts";
 import { DISK, readUntil, Shop } from "../rules/shop.ts";
@@ -42,6 +43,28 @@ test("one write invites a member, and one removes the member with a reason", asy
   });
   await shop.admin("DELETE", "/v1/kv/shop/members/red");
   expect(await may(ada, "team/red/x")).toBe(false);
+});
+
+test("under the manual's role anybody founds a team, only its owners invite, and the last one can't leave", async () => {
+  const rights = [
+    "create:shop/owners/",
+    "update:shop/owners/{sub in owners/}",
+    "write:shop/members/{sub in owners/}",
+    "read:shop/members/{sub in members/}",
+    "write:shop/team/{sub in members/}/",
+  ];
+  const { shop, ada, bob, may } = await teams(rights.map((right) => grantOf(right) as Grant));
+  const steps: [string, string, unknown, number][] = [
+    [ada, "members/red", adding("ada"), 403],
+    [ada, "owners/red", adding("ada"), 200],
+    [bob, "owners/red", adding("bob"), 403],
+    [ada, "members/red", adding("ada", "bob"), 200],
+    [bob, "members/red", adding("eve"), 403],
+    [ada, "owners/red", removing("ada"), 403],
+  ];
+  for (const [token, key, body, status] of steps)
+    expect((await shop.ask(token, { method: "POST", path: `/v1/ops/shop/${key}`, body })).status, key).toBe(status);
+  expect(await may(bob, "team/red/x")).toBe(true);
 });
 
 test("any claim can be an element, as it is, and so can the label of a token", async () => {

@@ -95,8 +95,8 @@ it.each([
       expect(away.copy.refused).toMatchObject([
         { slug: "forbidden", detail: expect.stringContaining('"bob" is not in the set members/') },
       ]);
-      expect((await admin(`GET /v1/kv/app/${blue}?r=all`)).json.tags).toEqual(["late"]);
-      expect((await admin(`GET /v1/kv/app/${red}?r=all`)).json.tags).toBeUndefined();
+      expect((await clientAt(c, "us1")(`GET /v1/kv/app/${blue}`)).json.tags).toEqual(["late"]);
+      expect((await clientAt(c, "us1")(`GET /v1/kv/app/${red}`)).json).toEqual({ e1: 1 });
       for (const phone of phones) phone.kill();
     },
     { nodes: nodesIn({ eu: 2, us: 1 }) },

@@ -1,7 +1,7 @@
+import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Memberships } from "../../../security/auth/memberships.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { HttpRequest } from "../../listener/request.ts";
-import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { targetOf } from "../request/target.ts";
 
 const SESSION = "starling-session";
