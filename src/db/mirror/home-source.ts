@@ -74,12 +74,14 @@ export class HomeSource implements Source {
   /** The write may have gone to another holder than the one that feeds this node. */
   async catchUp(keys: readonly string[], session: string): Promise<void> {
     const router = this.#router;
+    // The id of a request names one node's request.
+    const context = { ...OWN, requestId: `mirror-${router.everywhere.replica.node}` };
     const numbers = new Set(keys.map((key) => router.shardOf({ bucket: this.#bucket, key }).number));
     await Promise.all(
       this.#readers
         .filter(({ shard }) => numbers.has(shard.number))
         .map((reader) =>
-          reader.atHolder((node) => router.one(reader.shard, AWAIT_SESSION, OWN, { session }, { node })),
+          reader.atHolder((node) => router.one(reader.shard, AWAIT_SESSION, context, { session }, { node })),
         ),
     );
   }
