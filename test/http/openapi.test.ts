@@ -35,6 +35,7 @@ describe("the API describes itself", () => {
         "no-such-bucket",
         "no-such-token",
         "no-such-role",
+        "no-such-schema",
         "no-such-table",
         "no-such-limits",
         "no-such-text",

@@ -39,12 +39,10 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
       "Lists each edit separately. Otherwise, edits that were made one soon after the other are listed together.",
   }),
   evenAlive: flag.openapi({ description: "Also removes a member that is alive, as gossip sees it." }),
-  field: z
-    .string()
-    .openapi({
-      description:
-        "The field of the document that has the text. For a file: its field in the record, repeated for each depth.",
-    }),
+  field: z.string().openapi({
+    description:
+      "The field of the document that has the text. For a file: its field in the record, repeated for each depth.",
+  }),
   file: z.string().openapi({ description: "The id of a file, as in `$file`." }),
   name: z.string().openapi({ description: "The name of the file, which a download suggests." }),
   part: z.int().min(0).openapi({ description: "The number of the part, from 0." }),
