@@ -3,7 +3,7 @@ import { content } from "../objects/client.ts";
 import { sweepAll } from "../objects/homes-kit.ts";
 import { readUntil } from "../rules/shop.ts";
 import { nodesIn } from "../sim/homes.ts";
-import { inField, quiet, referenceOf, withFiles } from "./kit.ts";
+import { type FileClient, inField, quiet, referenceOf, withFiles } from "./kit.ts";
 
 const BYTES = content("a");
 const PHOTO = referenceOf("a", BYTES.length);
@@ -115,4 +115,15 @@ it("both files of a conflict can be read, a settling keeps one, and an undo need
     await sweepAll(c);
     expect(await eu.tries(again, {})).toBe("409 file-gone");
     expect(await us.tries("GET /v1/files/b/k?field=photo")).toBe("200");
+  }));
+
+it("an Idempotency-Key stands for the bytes of a file, at each node", () =>
+  withFiles(async ([eu, us], c) => {
+    const put = (client: FileClient, bytes: Uint8Array): Promise<string> =>
+      client.tries("PUT /v1/files/b/k?field=photo", bytes, { "idempotency-key": "once" });
+    expect(await put(eu, BYTES)).toBe("204");
+    await quiet(c);
+    for (const client of [eu, us])
+      expect([await put(client, content("b")), await put(client, BYTES)]).toEqual(["422 other-body", "204"]);
+    expect((await us.ask("GET /v1/files/b/k?field=photo")).bytes).toEqual(BYTES);
   }));

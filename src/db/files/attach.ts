@@ -2,14 +2,17 @@ import type { BackOp, Op, Row } from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { equalBytes, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
+import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { ignoreTransient, type WriteRequest } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
+import { otherBody } from "../../replica/idempotency/deduplication.ts";
 import { FILE_TYPE, MANIFEST_TYPE, piecesIn } from "../../storage/blobs/manifest.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { bodyOfPieces } from "../objects/chunker.ts";
 import {
+  attachedIn,
   checkReference,
   type FileManifest,
   type FileReference,
@@ -28,6 +31,11 @@ const LISTED_PARTS = 20;
 /** The files of a record, those of concurrent values included. */
 export function filesIn({ cells }: Row): FileManifest[] {
   return [...cells.values()].flatMap(({ content }) => (content.kind === "register" && fileIn(content)) || []);
+}
+
+/** The digest of a file, from those of its parts in their order. */
+export function digestOfParts(sha256: Sha256, digests: readonly string[]): string {
+  return toBase64Url(sha256(utf8(digests.join())).slice(0, DIGEST_BYTES));
 }
 
 /** Puts manifests in the place of the references in one write. A manifest comes only from an upload of the caller or from the record
@@ -110,9 +118,12 @@ export class Attaching {
       await this.#mustHaveChunks(content, row);
       return null;
     }
-    const reference = referenceIn(content.bytes);
-    if (!reference) throw new InputError("bad-value", `a value of type ${FILE_TYPE} is a file: attach an upload`);
-    return this.#uploaded(checkReference(reference), row);
+    const attached = attachedIn(content.bytes);
+    if (!attached) throw new InputError("bad-value", `a value of type ${FILE_TYPE} is a file: attach an upload`);
+    const file = await this.#uploaded(checkReference(attached), row);
+    // Requests with one Idempotency-Key share an upload, so another one may have replaced its parts.
+    if ((attached.digest ?? file.digest) !== file.digest) throw otherBody();
+    return file;
   }
 
   /** For a manifest from an export, a backup or the journal of conflicts. */
@@ -151,8 +162,10 @@ export class Attaching {
     this.bringsChunks ||= reference.size > 0;
     if (namesake && usable.size === 0) return this.#kept(reference, row);
     const parts = wholeOf(reference, usable);
-    const digests = utf8(parts.map(({ digest }) => digest).join());
-    const digest = toBase64Url(local.env.sha256(digests).slice(0, DIGEST_BYTES));
+    const digest = digestOfParts(
+      local.env.sha256,
+      parts.map((part) => part.digest),
+    );
     if (namesake && namesake.digest !== digest)
       throw new InputError(
         "file-exists",

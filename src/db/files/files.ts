@@ -24,7 +24,7 @@ import {
   PARTS_MAX,
 } from "../values/file-values.ts";
 import { deeper } from "../values/ops.ts";
-import { filesIn } from "./attach.ts";
+import { digestOfParts, filesIn } from "./attach.ts";
 import { FILES_LEVEL, type Upload } from "./staging.ts";
 import { ADD_PART, ADMIT_PART, END_UPLOAD, LIST_PARTS } from "./upload-ops.ts";
 
@@ -60,8 +60,8 @@ export class Files {
     router.serve(END_UPLOAD);
   }
 
-  /** Resolves when the part is on a holder's disk. */
-  async putPart(context: Context, upload: Upload, part: number, bytes: Uint8Array): Promise<void> {
+  /** Resolves when the part is on a holder's disk, with its digest. */
+  async putPart(context: Context, upload: Upload, part: number, bytes: Uint8Array): Promise<string> {
     if (part >= PARTS_MAX) throw fileTooLarge();
     if (bytes.length === 0) throw new InputError("bad-part", "a part has at least one byte: an empty file has no part");
     const key = await this.#ask(ADMIT_PART, context, { ...upload, part, size: bytes.length });
@@ -71,6 +71,7 @@ export class Files {
       const body = await lease.write(inSlices(bytes), { key: key ?? undefined, mayInline: false });
       await this.#ask(ADD_PART, context, { ...upload, added: { part, digest, body } }, () => lease.gather());
     });
+    return digest;
   }
 
   /** The numbers of the parts that need not be sent again. */
@@ -90,12 +91,14 @@ export class Files {
     path.reduce<readonly string[]>((above, field) => deeper(above, field), []);
     this.#mustTake(context, upload);
     let [size, part] = [0, 0];
+    const digests: string[] = [];
     try {
       for await (const bytes of inParts(source)) {
-        await this.putPart(context, upload, part++, bytes);
+        digests.push(await this.putPart(context, upload, part++, bytes));
         size += bytes.length;
       }
-      const change = [{ path, slot: { op: "assign", ...fileContent({ ...described, size }) } }] as const;
+      const digest = digestOfParts(this.#router.everywhere.env.sha256, digests);
+      const change = [{ path, slot: { op: "assign", ...fileContent({ ...described, size, digest }) } }] as const;
       return await this.#records.write(context, { ...options, change });
     } finally {
       // A repeated request leaves its upload behind, too. One that can't be removed now expires.

@@ -22,6 +22,11 @@ export interface FileReference {
   readonly name?: string | undefined;
 }
 
+/** A file that a write attaches. A node that has had all its bytes names their digest, so that the write's fingerprint depends on them. */
+export interface AttachedFile extends FileReference {
+  readonly digest?: string | undefined;
+}
+
 export interface FileManifest extends FileReference {
   /** A hash of the bytes, whichever key seals them. */
   readonly digest: string;
@@ -39,6 +44,7 @@ const referenceSchema = z.strictObject({
   type: z.string(),
   name: z.string().optional(),
 });
+const attachedSchema = referenceSchema.extend({ digest: z.string().optional() });
 const manifestSchema = referenceSchema
   .extend({ digest: z.string().regex(/^[\w-]{1,64}$/), body: bodySchema })
   .refine(({ size, body }) => size === body.size);
@@ -46,6 +52,11 @@ const manifestSchema = referenceSchema
 /** Null for any other JSON, also if it has a member `$file`. */
 export function asReference(json: unknown): FileReference | null {
   return referenceSchema.safeParse(json).data ?? null;
+}
+
+/** Null for any other JSON. */
+export function attachedIn(bytes: Uint8Array): AttachedFile | null {
+  return jsonIn(bytes, attachedSchema);
 }
 
 /** Null for any other value. */
@@ -70,7 +81,7 @@ export function forReaders(content: Content): Content {
 }
 
 /** A reference is the value only until the write is at its replica, which puts the manifest in its place (db/files/attach.ts). */
-export function fileContent(file: FileReference | FileManifest): Content {
+export function fileContent(file: AttachedFile | FileManifest): Content {
   return { contentType: FILE_TYPE, bytes: utf8(JSON.stringify(file)) };
 }
 
