@@ -206,6 +206,36 @@ test("in a cut, a context removes nothing that the node can't judge, and merging
     }
   }));
 
+test("a delete leaves no part of a record that its node can see to be broken, and what a cut leaves can be deleted", () =>
+  withTeam(async (team) => {
+    const { c } = team;
+    await team.allow(MEMBER);
+    const [bob, cy] = [team.person("bob"), team.person("cy", "us")];
+    const contextOf = async (key: string): Promise<Record<string, string>> => ({
+      "starling-context": (await bob(`GET /v1/kv/app/${key}`)).headers.get("starling-context") ?? "",
+    });
+    const approve = async (key: string): Promise<void> =>
+      expect(await said(cy(`PATCH /v1/kv/app/${key}`, { approvedBy: "cy" }, PATCH))).toBe("ok");
+    await team.import(...["seen", "cut"].map((key) => ({ bucket: "app", key, type: "map", value: BOBS })));
+    await c.converged();
+    const stale = await contextOf("seen");
+    await approve("seen");
+    await c.converged();
+    expect(await said(bob("DELETE /v1/kv/app/seen", undefined, stale))).toBe("409 partial-delete");
+    await team.must("PUT /v1/schemas/app", { required: ["title"] });
+    expect(await said(team.admin("DELETE /v1/kv/app/seen", undefined, stale))).toBe("409 partial-delete");
+    expect(await team.must("GET /v1/kv/app/seen")).toEqual({ ...BOBS, approvedBy: "cy" });
+    expect(await said(bob("DELETE /v1/kv/app/seen", undefined, await contextOf("seen")))).toBe("ok");
+
+    c.cutRegion("us");
+    expect(await said(bob("DELETE /v1/kv/app/cut"))).toBe("ok");
+    await approve("cut");
+    c.heal();
+    await c.converged();
+    expect(await team.must("GET /v1/kv/app/cut")).toEqual({ approvedBy: "cy" });
+    expect(await said(bob("DELETE /v1/kv/app/cut"))).toBe("ok");
+  }));
+
 test("a document needs create and update without conditions, and no schema", () =>
   withTeam(async (team) => {
     const ada = team.person("ada");

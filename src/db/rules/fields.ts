@@ -35,16 +35,35 @@ export function whyNotChanged(
   return null;
 }
 
-/** Null if the conditions allow this record to be deleted. */
+/** Null if the conditions allow this record to be deleted. A record without the field, as a merge can leave it, belongs to nobody. */
 export function whyNotDeleted(fields: readonly FilledField[], row: Row, read: ReadMembers): ProblemError | null {
-  if (row.cells.size === 0) return null;
   for (const rule of fields) {
     if (rule.is === UNCHANGED) continue;
     const values = [...valuesAt(row, rule.field.split("."), read)];
-    if (values.length === 0 || !values.every((one) => isClaimed(rule, one)))
+    if (!values.every((one) => isClaimed(rule, one)))
       return refusal(rule, `must be ${claimText(rule)} for the caller to delete the record, or to give it an end`);
   }
   return null;
+}
+
+/** Null unless a delete takes a field that its conditions ask for, and leaves other values. */
+export function whyNotLeft(
+  fields: readonly FilledField[],
+  before: Row,
+  left: Row,
+  read: ReadMembers,
+): ProblemError | null {
+  const has = (row: Row, field: string): boolean => valuesAt(row, field.split("."), read).size > 0;
+  const lost = fields.find(({ field, is }) => is !== UNCHANGED && has(before, field) && !has(left, field));
+  return lost ? partialDelete(`they would lack the field ${lost.field}`) : null;
+}
+
+export function partialDelete(why: string): ProblemError {
+  return new ProblemError(
+    "partial-delete",
+    `the record has values that the writer of this delete has not seen. These would stay, and ${why}: look at the record, and decide again`,
+    { status: 409 },
+  );
 }
 
 /** A whole number stands for its digits, as in keys. */

@@ -9,7 +9,7 @@ import type { RowKey } from "../../storage/store.ts";
 import type { DatabaseDeps } from "../deps.ts";
 import { validatorOf } from "../schemas/validator.ts";
 import type { ReadMembers } from "./field-values.ts";
-import { whyNotChanged, whyNotDeleted } from "./fields.ts";
+import { partialDelete, whyNotChanged, whyNotDeleted, whyNotLeft } from "./fields.ts";
 import { outcomesOf } from "./outcomes.ts";
 
 // The one check of what a client writes: the verbs of its rules, their conditions on fields, and the schema. Only the node that takes the
@@ -57,6 +57,7 @@ class RecordJudge implements Judge {
     const isDelete = ops.length > 0 && ops.every((op) => "removeAll" in op && op.path.length === 0);
     if (isDelete || after.cells.size === 0) {
       if (isDelete || before.cells.size > 0) this.#mustDelete(bucket, before);
+      if (after.cells.size > 0) this.#mustLeaveWhole(bucket, effect);
       return;
     }
     let known: readonly Row[] | undefined;
@@ -79,10 +80,27 @@ class RecordJudge implements Judge {
     this.#must("delete", bucket, ({ fields }) => whyNotDeleted(fields, row, read), why);
   }
 
+  /** What a delete leaves is a record like any other. Its writer can still look again, while a merge could not refuse it. */
+  #mustLeaveWhole(bucket: string, { before, after }: WriteEffect): void {
+    if ([...before.cells.keys()].every((dot) => after.cells.has(dot))) return;
+    const read: ReadMembers = new Map();
+    // A rule that doesn't allow the delete must neither excuse it nor give the reason.
+    const rules = this.#rules?.filter(({ fields }) => !whyNotDeleted(fields, before, read));
+    if (rules) this.#must("delete", bucket, ({ fields }) => whyNotLeft(fields, before, after, read), "", rules);
+    const refusal = refusalIn(() => this.#validate?.(present(project(after, this.#policy), "the row has values")));
+    if (refusal) throw partialDelete(`they would be invalid, because ${refusal.message}`);
+  }
+
   /** Rights add up: one rule that allows all of the write is enough. Otherwise the first rule says why not. */
-  #must(verb: Effect, bucket: string, refusalOf: (rule: WriteRule) => Error | null, why = ""): void {
+  #must(
+    verb: Effect,
+    bucket: string,
+    refusalOf: (rule: WriteRule) => Error | null,
+    why = "",
+    rules = this.#rules,
+  ): void {
     let first: Error | undefined;
-    for (const rule of this.#rules ?? []) {
+    for (const rule of rules ?? []) {
       if (rule.verb !== verb && rule.verb !== "write") continue;
       const refusal = refusalOf(rule);
       if (!refusal) return;
