@@ -127,3 +127,26 @@ it("an Idempotency-Key stands for the bytes of a file, at each node", () =>
       expect([await put(client, content("b")), await put(client, BYTES)]).toEqual(["422 other-body", "204"]);
     expect((await us.ask("GET /v1/files/b/k?field=photo")).bytes).toEqual(BYTES);
   }));
+
+it("only a file passes a schema as one, and a reference can't be copied field by field", () =>
+  withFiles(async ([eu]) => {
+    const assign = (field: string, value: unknown): object => inField(field, { op: "assign", value });
+    const asMap = (members: object): object =>
+      inField("photo", ...Object.entries(members).map(([field, value]) => assign(field, value)));
+    const other = { ...PHOTO, $file: "abc" };
+    expect(await eu.ops("b/k", asMap(PHOTO))).toBe("400 bad-value");
+    expect(await eu.tries("PUT /v1/kv/b/k", JSON.stringify(PHOTO).replace("$", "\\u0024"))).toBe("409 file-gone");
+    expect(await eu.tries("PUT /v1/schemas/b", { required: ["photo"] })).toBe("200");
+    expect([await eu.ops("b/json", assign("photo", other)), await eu.ops("b/map", asMap(other))]).toEqual([
+      "200",
+      "200",
+    ]);
+
+    expect(await eu.tries("PUT /v1/schemas/b", { properties: { photo: { required: ["$file"] } } })).toBe("200");
+    for (const op of [assign("photo", other), asMap(other)]) expect(await eu.ops("b/k", op)).toBe("422 invalid-record");
+    expect(await eu.tries("PUT /v1/kv/b/k", { photo: other })).toBe("422 invalid-record");
+    await eu.attach("b/k", "a", BYTES);
+    expect(await eu.ops("b/k", assign("photo", { ...PHOTO, name: "n" }))).toBe("200");
+    const { items } = (await eu.ask("GET /v1/invalid-records")).json;
+    expect(items).toMatchObject(["json", "map"].map((key) => ({ key, field: "photo" })));
+  }, ALONE));

@@ -21,7 +21,7 @@ import {
   PART_BYTES,
 } from "../values/file-values.ts";
 import type { Content } from "../values/values.ts";
-import { mayNameFile, referenceIn } from "./references.ts";
+import { mayNameFile, referenceIn, refusingCopies, setsFileField } from "./references.ts";
 import { chunksOfFiles, FILES_LEVEL, type Part, Staging, tryToHold } from "./staging.ts";
 
 const DIGEST_BYTES = 16;
@@ -61,7 +61,9 @@ export class Attaching {
   /** The write as the replica takes it. A refusal is left to its guard, which runs after the search for a receipt: a request that has
    *  counted must succeed again, although its upload is gone. */
   async resolved(): Promise<WriteRequest> {
-    const request = this.#request;
+    const fields = this.#hasLevel ? this.#request.ops.filter(setsFileField) : [];
+    const request =
+      fields.length > 0 ? { ...this.#request, judge: refusingCopies(this.#request.judge, fields) } : this.#request;
     try {
       const { row } = await this.#local.replica.read(request);
       const ops: (Op | BackOp)[] = [];
@@ -80,6 +82,11 @@ export class Attaching {
   /** To be called when the write is made. An upload that can't be removed now expires. */
   async endUploads(): Promise<void> {
     for (const { staging, row } of this.#used) await staging.end(row).catch(ignoreRefusal);
+  }
+
+  /** Before this level no record has a file, so `$file` is a name like any other. */
+  get #hasLevel(): boolean {
+    return (this.#local.plane.state?.featureLevel ?? 0) >= FILES_LEVEL;
   }
 
   async #resolve(op: Op | BackOp, row: Row): Promise<Op | BackOp> {
@@ -103,9 +110,7 @@ export class Attaching {
       throw new InputError("forbidden", `only who may write all of ${bucket} may write the manifests of S3's objects`);
     }
     if (isJsonType(content.contentType)) {
-      // Before this level no record has a file, so `$file` is a name like any other.
-      const hasLevel = (this.#local.plane.state?.featureLevel ?? 0) >= FILES_LEVEL;
-      const reference = hasLevel ? referenceIn(content.bytes) : null;
+      const reference = this.#hasLevel ? referenceIn(content.bytes) : null;
       return reference && this.#kept(checkReference(reference), row);
     }
     chunksOfFiles(this.#local);

@@ -8,13 +8,13 @@ import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { Attaching } from "./attach.ts";
-import { mayNameFile } from "./references.ts";
+import { mayNameFile, setsFileField } from "./references.ts";
 import { chunksOfFiles } from "./staging.ts";
 
 // The way of clients' values to their replica. A write without files goes straight on. Marks for idempotency are made before, from what
 // the client has sent, so they don't depend on an upload that is gone by the time of a repetition.
 
-const namesFile = ({ ops }: WriteRequest): boolean => ops.some(mayNameFile);
+const namesFile = ({ ops }: WriteRequest): boolean => ops.some(mayNameFile) || ops.some(setsFileField);
 
 /** Like `replica.write`. */
 export function writeWithFiles(local: LocalShard, context: Context, request: WriteRequest): Promise<WriteResult> {

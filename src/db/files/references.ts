@@ -1,24 +1,59 @@
 import { z } from "zod";
-import type { BackOp, Op } from "../../../crdt/index.ts";
+import type { BackOp, Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
+import type { Judge } from "../../replica/api.ts";
 import { FILE_TYPE, jsonIn, MANIFEST_TYPE } from "../../storage/blobs/manifest.ts";
+import { valuesAt } from "../rules/field-values.ts";
 import { asReference, FILE_ID, type FileReference } from "../values/file-values.ts";
 import { isObject } from "../values/json.ts";
 
 // Finds the files that a client's write names: those it attaches, and those it has read and writes back.
 
 const DOLLAR = 0x24;
+const BACKSLASH = 0x5c;
 const MEMBER = '"$file"';
+/** JSON can spell each character of that name as an escape. */
+const ESCAPED = /\\u00(?:24|6[569c])/i;
 
-/** False for nearly all operations, at the price of one search for a byte. */
+/** False for nearly all operations, at the price of two searches for a byte. */
 export function mayNameFile(op: Op | BackOp): boolean {
   if ("back" in op) return op.back.some((content) => content.kind === "register" && content.contentType === FILE_TYPE);
   if (!("slot" in op) || op.slot.op !== "assign") return false;
   const { contentType, bytes } = op.slot;
   if (contentType === FILE_TYPE || contentType === MANIFEST_TYPE) return true;
-  if (!bytes.includes(DOLLAR) || !isJsonType(contentType)) return false;
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).includes(MEMBER);
+  const hasEscapes = bytes.includes(BACKSLASH);
+  if (!(hasEscapes || bytes.includes(DOLLAR)) || !isJsonType(contentType)) return false;
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  return text.includes(MEMBER) || (hasEscapes && ESCAPED.test(text.toString("latin1")));
+}
+
+/** True for an operation that sets a map's field `$file`. */
+export function setsFileField(op: Op | BackOp): op is Op {
+  return "slot" in op && op.slot.op === "assign" && op.path.at(-1) === "$file";
+}
+
+/** Adds to a write's judge that it must not copy a reference field by field. A map that has such fields already stays writable. */
+export function refusingCopies(judge: Judge | undefined, fields: readonly Op[]): Judge {
+  const check: Judge["check"] = (request, effect) => {
+    judge?.check(request, effect);
+    for (const { path } of fields) {
+      const known = idsAt(effect.before, path);
+      if (idsAt(effect.after, path).some((id) => !known.includes(id)))
+        throw new InputError(
+          "bad-value",
+          "a map with the fields $file, size and type would look like a file that has no bytes: attach an upload, or assign the reference as one value",
+        );
+    }
+  };
+  return { asksWhatGoes: judge?.asksWhatGoes ?? false, check };
+}
+
+/** The ids of files in a field `$file`, as JSON, if its map also has the other members of a reference. */
+function idsAt(row: Row, path: readonly string[]): string[] {
+  const valuesOf = (name: string): string[] => [...valuesAt(row, [...path.slice(0, -1), name], new Map())];
+  const ids = valuesOf("$file").filter((json) => json.startsWith('"') && FILE_ID.test(json.slice(1, -1)));
+  return ids.length > 0 && valuesOf("size").length > 0 && valuesOf("type").length > 0 ? ids : [];
 }
 
 /** Also true for a reference that its reader has changed. Stored as JSON, it would look like a file that has no bytes. */

@@ -10,7 +10,7 @@ export interface Violation {
 }
 
 /** Clients choose the names of fields, and operators the lists of allowed values. */
-const CHARS_MAX = 256;
+export const CHARS_MAX = 256;
 
 export function violationText({ field, why }: Violation): string {
   return `${field === "" ? "the record" : `field ${field}`} ${why}`;
