@@ -68,6 +68,7 @@ it("readers get no manifest, and what they write back keeps the file or is refus
     expect(await eu.tries("PUT /v1/kv/b/k", { photo: PHOTO })).toBe("400 file-in-value");
     expect(await eu.tries("PATCH /v1/kv/b/k", { photo: PHOTO, title: "t" }, patch)).toBe("200");
     expect(await eu.tries("PATCH /v1/kv/b/k", { photo: { caption: "c" } }, patch)).toBe("400 bad-value");
+    expect(await eu.tries("PATCH /v1/kv/b/k", { photo: { $file: "abc" } }, patch)).toBe("400 bad-value");
     expect((await eu.ask("PATCH /v1/kv/b/k", { photo: { name: "m" } }, patch)).json.photo).toEqual({
       ...PHOTO,
       name: "m",

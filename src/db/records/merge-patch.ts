@@ -7,7 +7,7 @@ import { project, type Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
-import { forReaders } from "../values/file-values.ts";
+import { asReference, fileIn, forReaders } from "../values/file-values.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../values/json.ts";
 import { deeper } from "../values/ops.ts";
 import { type Content, contentFrom, JSON_TYPE } from "../values/values.ts";
@@ -51,7 +51,7 @@ function opsOf(shown: Shown | null, patch: unknown, merges: (readonly string[])[
   }
   const json = jsonOf(shown);
   if (json) {
-    const value = merged(parseToStore(json.bytes), patch);
+    const value = keepingFile(shown, merged(parseToStore(json.bytes), patch));
     if (isObject(patch)) merges.push([]);
     return [{ path: [], slot: { op: "assign", contentType: json.contentType, bytes: utf8(JSON.stringify(value)) } }];
   }
@@ -81,9 +81,19 @@ function fieldOps(
     if (isObject(value) && inside?.type === "map") return fieldOps(inside.fields, value, at, merges);
     const json = jsonOf(inside);
     if (isObject(value) && json) merges.push(at);
-    const next = isObject(value) ? merged(json && parseToStore(json.bytes), value) : value;
+    const next = isObject(value) ? keepingFile(inside, merged(json && parseToStore(json.bytes), value)) : value;
     return [{ path: at, slot: { op: "assign", ...contentFrom(next, JSON_TYPE) } }];
   });
+}
+
+/** A patch may change the reference of a file. It must not turn it into JSON that still reads like one. */
+function keepingFile(before: Shown | undefined, after: unknown): unknown {
+  const isFalse = isObject(after) && Object.hasOwn(after, "$file") && !asReference(after);
+  if (!isFalse || before?.type !== "register" || !fileIn(before)) return after;
+  throw new InputError(
+    "bad-value",
+    "a file has the members $file (its id), size, type and perhaps name, and no others: this patch would leave no file",
+  );
 }
 
 /** Merges as RFC 7386, section 2, says. It never sets a member by assignment, because `__proto__` is a name like any other. */
