@@ -27,6 +27,11 @@ describe("a schema that couldn't have its effect is refused by name", () => {
     [{ properties: { a: { $async: true, type: "string" } } }, /\$async/],
     [{ $schema: "http://json-schema.org/draft-04/schema#" }, /draft-04.*only draft-07 and 2020-12/],
     [{ if: { type: "string" } }, /"if" without "then"/],
+    [{ properties: { a: { type: "string", minimum: 1 } } }, /#\/properties\/a\/minimum checks only numbers/],
+    [
+      { anyOf: [{ items: { type: ["array", "null"], maxLength: 1 } }] },
+      /anyOf\/0\/items\/maxLength checks only strings/,
+    ],
     [{ pattern: "(" }, /is no regular expression/],
     [{ pattern: "^(?!x)" }, /lookahead/],
     [{ patternProperties: { "(a)\\1": { type: "string" } } }, /backreference/],

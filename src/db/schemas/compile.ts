@@ -2,6 +2,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { isObject, type JsonObject, member } from "../values/json.ts";
 import { type Ajv, type Draft, loadAjv, type Options, type ValidateFunction } from "./ajv.ts";
 import { beginCheck, STEPS_MAX, TooCostly } from "./budget.ts";
+import { idleKeywordIn } from "./idle-keywords.ts";
 import { adaptKeywords, FORMATS } from "./keywords.ts";
 import { Pattern } from "./pattern.ts";
 import { type Violation, violationOf } from "./violation.ts";
@@ -66,6 +67,8 @@ export function vetSchema(text: string): void {
     throw bad(`this is no schema of ${draft}: #${first?.instancePath} ${why}`);
   }
   const check = compileSchema(text);
+  const idle = idleKeywordIn(schema);
+  if (idle) throw bad(idle);
   if ([null, true, 0, "", [], {}].some((value) => check(value) === ENDLESS))
     throw bad("a $ref leads back to itself without going into a field or an element");
 }
