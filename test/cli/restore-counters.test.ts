@@ -51,6 +51,7 @@ test("a counter that is refused, or that has expired meanwhile, is not missed", 
   expect(await restore({ write: async () => "full", read })).toEqual({
     refusedCount: 1,
     firstRefusal: "full",
+    refusedKeys: ["n"],
     differing: [],
   });
   expect(

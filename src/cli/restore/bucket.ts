@@ -41,7 +41,7 @@ import {
   versioningText,
 } from "./s3-settings.ts";
 import { type RestoredSettings, restoreSettings, settingsText, unsureText } from "./settings.ts";
-import { writeChanges } from "./writes.ts";
+import { foreseenRefusals, writeChanges } from "./writes.ts";
 
 /** One run of `restore --bucket`. */
 interface Job extends Context, Pick<OpenedArchive, "archive" | "places" | "cluster"> {
@@ -176,7 +176,9 @@ async function bringBack(
     job.out.note(
       "the bucket had no such records at that time: if they were deleted before it, name an earlier time with --at",
     );
+  const foreseen = dryRun && isWriting ? await foreseenRefusals(client, bucket, changes) : null;
   const failures = [
+    ...(foreseen ? [foreseen] : []),
     ...(lacking.length > 0 ? [lackingText(lacking, "are left out")] : []),
     ...(differing.length > 0 ? [differingText(differing)] : []),
   ];

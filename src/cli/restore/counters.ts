@@ -24,6 +24,8 @@ export interface CounterTarget {
 export interface Written {
   readonly refusedCount: number;
   readonly firstRefusal: string | null;
+  /** The keys of at least the first refused records. */
+  readonly refusedKeys: readonly string[];
   /** The keys of records whose counters don't show what was written. */
   readonly differing: readonly string[];
 }
@@ -68,7 +70,12 @@ export class CounterWrites {
       }
       left = dropped;
     }
-    return { refusedCount: refusals.size, firstRefusal: refusals.values().next().value ?? null, differing };
+    return {
+      refusedCount: refusals.size,
+      firstRefusal: refusals.values().next().value ?? null,
+      refusedKeys: [...refusals.keys()],
+      differing,
+    };
   }
 }
 

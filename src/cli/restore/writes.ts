@@ -1,5 +1,6 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { Scope } from "../../cluster/backup/restore/restorer.ts";
+import { present } from "../../core/kernel/assert.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import type { SealedLines } from "../framework/temporary.ts";
@@ -9,10 +10,13 @@ import { importBlocks } from "../import/stream.ts";
 import { formatCount } from "../output/format.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import type { CounterTarget, Written } from "./counters.ts";
+import type { ExportLine } from "./export-diff.ts";
 import { catchUpWith, livingLines, requestPatiently } from "./live-cluster.ts";
-import type { Changes } from "./plan.ts";
+import { type Changes, Named } from "./plan.ts";
 
 const ITEMS_AT_ONCE = 500;
+/** The answer to an import has the errors of so many lines. */
+const LINES_TRIED_AT_ONCE = 100;
 /** A batch ends with the item that takes it beyond this size. */
 const BATCH_CHARS = 2 ** 19;
 /** How long reading back waits for what another restore wrote at other nodes. */
@@ -37,16 +41,50 @@ export async function writeChanges(
   const refusedCount = plain.refusedCount + counters.refusedCount;
   if (refusedCount === 0) return counters.differing;
   const written = counts["bring back"] + counts["set back"] - refusedCount;
+  const refused = new Named();
+  for (const key of [...plain.refusedKeys, ...counters.refusedKeys]) refused.add(key);
   throw new CliError(
     EXIT.failed,
-    `${formatCount(refusedCount)} records were refused, ${formatCount(written)} are back, and ${formatCount(deletions.length)} were deleted. The first refusal: ${plain.firstRefusal ?? counters.firstRefusal}`,
+    `${formatCount(refusedCount)} records were refused (${refused}), ${formatCount(written)} are back, and ${formatCount(deletions.length)} were deleted. The first refusal: ${plain.firstRefusal ?? counters.firstRefusal}`,
   );
 }
 
+/** For a dry run in a bucket with a schema, which may refuse what the backup has. Names the records that `writeChanges` would fail to
+ *  write; null if none is known. */
+export async function foreseenRefusals(
+  client: NodeClient,
+  bucket: string,
+  { lines, counterWrites, deletions }: Changes,
+): Promise<string | null> {
+  // A node that doesn't know schemas may not know dry runs either.
+  const listed = await client.request("GET", "/v1/schemas", { allow: [403, 404] });
+  const { schemas } = (await listed.json()) as Partial<ResponseOf<"GET /v1/schemas">>;
+  if (!schemas?.some((schema) => schema.bucket === bucket)) return null;
+  const deleted = new Set(deletions);
+  const refused = new Named();
+  let first: string | undefined;
+  for (const some of [lines, counterWrites.lines])
+    for await (const batch of batchesOf(some.lines(), LINES_TRIED_AT_ONCE)) {
+      const options = { body: batch.join("\n"), headers: { "content-type": "application/x-ndjson" } };
+      const response = await requestPatiently(client, "POST", "/v1/import?dryRun", options);
+      for (const { line, slug, detail } of ((await response.json()) as ResponseOf<"POST /v1/import">).errors) {
+        const { key } = JSON.parse(present(batch[line - 1], "the line was sent")) as ExportLine;
+        // A real restore has brought the chunks, and deleted a record of another type, before it writes.
+        if (slug === "file-gone" || deleted.has(key)) continue;
+        refused.add(key);
+        first ??= detail;
+      }
+    }
+  return first === undefined
+    ? null
+    : `${formatCount(refused.count)} of these records would be refused (${refused}). The first refusal: ${first}`;
+}
+
 async function importAll(client: NodeClient, lines: SealedLines, reason: string): Promise<Written> {
-  if (lines.isEmpty) return { refusedCount: 0, firstRefusal: null, differing: [] };
+  if (lines.isEmpty) return { refusedCount: 0, firstRefusal: null, refusedKeys: [], differing: [] };
   const { refusedCount, refused } = await importBlocks(client, lineBlocks(lines.blocks()), { streams: 2, reason });
-  return { refusedCount, firstRefusal: refused[0]?.reason ?? null, differing: [] };
+  const refusedKeys = refused.flatMap(({ key }) => key ?? []);
+  return { refusedCount, firstRefusal: refused[0]?.reason ?? null, refusedKeys, differing: [] };
 }
 
 function targetOf(client: NodeClient, { bucket, prefix }: Scope, reason: string): CounterTarget {
@@ -81,12 +119,15 @@ async function sendItems(
   }
 }
 
-async function* batchesOf(items: Iterable<string> | AsyncIterable<string>): AsyncGenerator<readonly string[]> {
+async function* batchesOf(
+  items: Iterable<string> | AsyncIterable<string>,
+  itemsMax = ITEMS_AT_ONCE,
+): AsyncGenerator<readonly string[]> {
   let [batch, chars]: [string[], number] = [[], 0];
   for await (const item of items) {
     batch.push(item);
     chars += item.length;
-    if (batch.length < ITEMS_AT_ONCE && chars < BATCH_CHARS) continue;
+    if (batch.length < itemsMax && chars < BATCH_CHARS) continue;
     yield batch;
     [batch, chars] = [[], 0];
   }
