@@ -1,6 +1,6 @@
 import { changesOf, watch } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
-import { refused, toJson } from "./json.ts";
+import { checkSpelling, refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
 import { Record } from "./record.ts";
 import { type Op, record } from "./recorder.ts";
@@ -38,7 +38,8 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
       const drafts: Omit<Item, "action">[] = [];
       const files = record(
         (begin) =>
-          change((key, { onlyIf, ttl: own } = {}) => {
+          change((key, { onlyIf, ttl: own, ...others } = {}) => {
+            checkSpelling(others);
             const { ops, edit } = begin();
             drafts.push({ bucket, key, ops, ...(own !== undefined && { ttl: own }), ...conditionOf(onlyIf) });
             return edit;

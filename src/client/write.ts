@@ -1,4 +1,5 @@
 import { utf8Header } from "./headers.ts";
+import { checkSpelling, refused } from "./json.ts";
 import type { Placed, Transport } from "./transport.ts";
 import type { Condition, WriteOptions } from "./types.ts";
 
@@ -7,6 +8,7 @@ export const WITHOUT_VALUE = { prefer: "return=minimal" };
 
 /** Sends a write with its options. @param ask its path must end so that a query parameter can follow */
 export function write(transport: Transport, ask: Placed, options: WriteOptions = {}): Promise<Response> {
+  checkSpelling(options);
   const { reason, durable, w = durable, ttl, idempotencyKey, onlyIf } = options;
   const { ifMatch, ifNoneMatch } = conditionOf(onlyIf);
   const headers = {
@@ -28,6 +30,8 @@ export function conditionOf(onlyIf: Condition | undefined): {
   readonly ifNoneMatch?: string;
 } {
   if (onlyIf === undefined) return {};
+  if (typeof onlyIf === "string" && onlyIf !== "present" && onlyIf !== "absent")
+    throw refused('onlyIf is "present", "absent" or what a read has returned', "bad-option");
   const tag = typeof onlyIf === "string" ? null : onlyIf.tag;
   if (tag) return { ifMatch: tag };
   return onlyIf === "present" ? { ifMatch: "*" } : { ifNoneMatch: "*" };

@@ -1,7 +1,7 @@
 // What applications call.
 
 import { StarlingError } from "../errors.ts";
-import { refused, toJson } from "../json.ts";
+import { checkSpelling, refused, toJson } from "../json.ts";
 import { type Files, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
@@ -243,6 +243,7 @@ function viewOf({ parts, atMs, refusal }: Edit): UnsentEdit {
 
 /** An edit that ignored `durable` would seem to have met it. */
 function checkNoOptions(options: object): void {
+  checkSpelling(options);
   const name = ["durable", "w", "idempotencyKey", "reason"].find((one) => Reflect.get(options, one));
   if (name) throw refused(`${name} needs the online client`, "bad-option");
 }
