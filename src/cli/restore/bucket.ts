@@ -41,7 +41,7 @@ import {
   versioningText,
 } from "./s3-settings.ts";
 import { type RestoredSettings, restoreSettings, settingsText, unsureText } from "./settings.ts";
-import { foreseenRefusals, writeChanges } from "./writes.ts";
+import { DELETES_NOTHING, foreseenRefusals, writeChanges } from "./writes.ts";
 
 /** One run of `restore --bucket`. */
 interface Job extends Context, Pick<OpenedArchive, "archive" | "places" | "cluster"> {
@@ -178,7 +178,7 @@ async function bringBack(
     );
   const foreseen = dryRun && isWriting ? await foreseenRefusals(client, bucket, changes) : null;
   const failures = [
-    ...(foreseen ? [foreseen] : []),
+    ...(foreseen ? [changes.deletions.length > 0 ? `${foreseen}. ${DELETES_NOTHING}` : foreseen] : []),
     ...(lacking.length > 0 ? [lackingText(lacking, "are left out")] : []),
     ...(differing.length > 0 ? [differingText(differing)] : []),
   ];

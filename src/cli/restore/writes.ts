@@ -22,14 +22,20 @@ const BATCH_CHARS = 2 ** 19;
 /** How long reading back waits for what another restore wrote at other nodes. */
 const READ_BACK_MS = 2_000;
 
+export const DELETES_NOTHING = "This restore would also delete records, so nothing is written";
+
 /** Makes the changes of `restore --bucket` in the living cluster. Returns the keys of records whose counters don't show what was written.
  *  Throws a CliError if some changes are refused. */
 export async function writeChanges(
   client: NodeClient,
   scope: Scope,
-  { counts, deletions, lines, counterWrites, additions }: Changes,
+  changes: Changes,
   reason: string,
 ): Promise<readonly string[]> {
+  const { counts, deletions, lines, counterWrites, additions } = changes;
+  // A refused record can be restored later, but a deleted one may be in no backup.
+  const foreseen = deletions.length > 0 ? await foreseenRefusals(client, scope.bucket, changes) : null;
+  if (foreseen) throw new CliError(EXIT.failed, `${foreseen}. ${DELETES_NOTHING}`);
   const deletes = deletions.map((key) => JSON.stringify({ action: "delete", bucket: scope.bucket, key }));
   await sendItems(client, deletes, reason, "a record can't be deleted");
   await sendItems(client, additions.lines(), reason, "a version of an object can't be added");
@@ -49,8 +55,8 @@ export async function writeChanges(
   );
 }
 
-/** For a dry run in a bucket with a schema, which may refuse what the backup has. Names the records that `writeChanges` would fail to
- *  write; null if none is known. */
+/** A schema may refuse what the backup has. In a bucket with one, this names the records that `writeChanges` would fail to write; null if
+ *  none is known. */
 export async function foreseenRefusals(
   client: NodeClient,
   bucket: string,
@@ -65,19 +71,26 @@ export async function foreseenRefusals(
   let first: string | undefined;
   for (const some of [lines, counterWrites.lines])
     for await (const batch of batchesOf(some.lines(), LINES_TRIED_AT_ONCE)) {
-      const options = { body: batch.join("\n"), headers: { "content-type": "application/x-ndjson" } };
+      const keys = batch.map((line) => (JSON.parse(line) as ExportLine).key);
+      // A real restore first deletes a record of another type. Here it is in the way, so the line is tried at a key beside it.
+      const tried = keys.map((key, at) => {
+        const line = present(batch[at], "it has a key");
+        const member = `"key":${JSON.stringify(key)}`;
+        return deleted.has(key) ? line.replace(member, () => `${member.slice(0, -1)}~"`) : line;
+      });
+      const options = { body: tried.join("\n"), headers: { "content-type": "application/x-ndjson" } };
       const response = await requestPatiently(client, "POST", "/v1/import?dryRun", options);
       for (const { line, slug, detail } of ((await response.json()) as ResponseOf<"POST /v1/import">).errors) {
-        const { key } = JSON.parse(present(batch[line - 1], "the line was sent")) as ExportLine;
-        // A real restore has brought the chunks, and deleted a record of another type, before it writes.
-        if (slug === "file-gone" || deleted.has(key)) continue;
+        const key = present(keys[line - 1], "the line was sent");
+        // A real restore brings the chunks before it writes.
+        if (slug === "file-gone" || (deleted.has(key) && slug !== "invalid-record")) continue;
         refused.add(key);
         first ??= detail;
       }
     }
   return first === undefined
     ? null
-    : `${formatCount(refused.count)} of these records would be refused (${refused}). The first refusal: ${first}`;
+    : `${formatCount(refused.count)} records of the backup would be refused (${refused}). The first refusal: ${first}`;
 }
 
 async function importAll(client: NodeClient, lines: SealedLines, reason: string): Promise<Written> {
