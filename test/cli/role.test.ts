@@ -124,3 +124,15 @@ test("the node itself refuses failing cases, outdated versions and malformed rul
     10_240 + MAX.roleHistoryBytes,
   );
 });
+
+test("role set warns of a condition whose field the records won't have", async () => {
+  const shop = new Shop(0);
+  shop.node.replica.owners.featureLevel = 4;
+  await shop.admin("PUT", "/v1/schemas/shop?prefix=team/", { properties: { by: true }, additionalProperties: false });
+  const role = commandsFor(shop);
+  const said = async (right: string): Promise<string> => (await role(`set member ${right} --dry-run`))[1];
+  expect(await said("update(bye=unchanged):shop/team/{groups}/")).toContain("allows no field bye");
+  expect(await said("update(/by=unchanged):shop/cart/")).toContain("the slash in /by");
+  for (const right of ["update(by=unchanged):shop/team/", "update(bye=unchanged):shop/"])
+    expect(await said(right)).not.toContain("may not guard");
+});

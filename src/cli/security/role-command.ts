@@ -6,6 +6,7 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import { readIfThere } from "../node/cluster-file.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
+import { idleConditions } from "./idle-conditions.ts";
 
 // `starling role`: edits roles, and tries their rules on test cases, so that a mistake shows before it applies.
 
@@ -97,6 +98,7 @@ async function setRole(
   };
   const path = `${pathOf(role)}${dryRun ? "?dryRun" : ""}` as const;
   const answer = await client.json("PUT", path, { grants, cases }, { headers });
+  for (const warning of await idleConditions(client, grants)) out.note(warning);
   out.result(answer, () => {
     if (cases) out.line(`all ${cases.length} cases hold`);
     if (!dryRun) return out.line(`${role} may ${grants.map(grantText).join(", ")} (version ${answer.version})`);
