@@ -1,5 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { SCHEMA_BYTES_MAX, SCHEMA_VERSIONS_MAX } from "../../src/core/metadata/record-schemas.ts";
+import { keptOf } from "../../src/db/ranges/drops.ts";
 import { PAGE_RECORDS } from "../../src/db/schemas/invalid-records.ts";
 import { validatorOf } from "../../src/db/schemas/validator.ts";
 import { exchange, type Json, makeNode, type Node } from "../http/harness.ts";
@@ -184,4 +185,13 @@ test("setting and trying take the right to set policies, and a trial also the ri
   expect(await statuses("clerk", "write:app read:app")).toEqual([403, 403]);
   expect(await statuses("blind", "policy:app read:app/own/")).toEqual([200, 403]);
   expect(await statuses("both", "policy:app read:app")).toEqual([200, 200]);
+});
+
+test("a drop names the schema that stays", async () => {
+  const node = makeNode();
+  const kept = (): string[] | null => node.plane.state && keptOf(node.plane.state, "app");
+  await ask(node, `PUT ${APP}?prefix=a/`, NUMBER);
+  expect(kept()).toEqual(["schema"]);
+  await ask(node, `DELETE ${APP}?prefix=a/`);
+  expect(kept()).toEqual([]);
 });

@@ -3,6 +3,7 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isEncrypted } from "../../core/metadata/default-key.ts";
 import { withoutExemption } from "../../core/metadata/default-key-commands.ts";
 import { type Drop, dropOf, type EndedDrop } from "../../core/metadata/drops.ts";
+import { presentSchema } from "../../core/metadata/record-schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
 import { type LocalShard, stateOf } from "../local-shard.ts";
 import type { View } from "../values/json.ts";
@@ -74,13 +75,15 @@ function membersAway(away: DropSurvey["away"]): ProblemError {
 
 /** What belongs to the bucket's name, and applies to a later bucket of that name too. */
 export function keptOf(state: ControlState, bucket: string): string[] {
-  const { bucketKeys, defaultKey, policies, pins, tables } = state;
+  const { bucketKeys, defaultKey, policies, pins, schemas, tables } = state;
   const hasKey = isEncrypted(withoutExemption(state, bucket), bucket);
   const hasPolicy = [...policies.values()].some((one) => one.bucket === bucket && one.policy !== null);
+  const hasSchema = [...schemas.values()].some((one) => one.bucket === bucket && presentSchema(one));
   return [
     ...(hasKey ? [bucketKeys.has(bucket) ? "key" : "the encryption of new buckets"] : []),
     ...(defaultKey && !hasKey ? ["storage in plain text"] : []),
     ...(hasPolicy ? ["policy"] : []),
+    ...(hasSchema ? ["schema"] : []),
     ...(pins.has(bucket) ? ["pin"] : []),
     ...sorted(tables).flatMap(({ table, declaration }) => (declaration.bucket === bucket ? [`table ${table}`] : [])),
   ];
