@@ -21,8 +21,8 @@ export const ofTheDevices: readonly Mutant[] = [
     "if (namesIn(row).includes(name.repeat(2)))",
   ]),
   inFile("src/db/records/seen-batch.ts")("mark-in-another-batch", drawn(7), [
-    "const outcomes = await local.replica.writeAll(named, true);",
-    "if (mark) await local.replica.writeAll(named.slice(0, 1), true);\n  const outcomes = await local.replica.writeAll(named, true);",
+    "const outcomes = await writeAllWithFiles(local, context, named, true);",
+    "if (mark) await local.replica.writeAll(named.slice(0, 1), true);\n  const outcomes = await writeAllWithFiles(local, context, named, true);",
   ]),
   sender(
     "blind-after-reload",
