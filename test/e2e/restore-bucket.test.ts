@@ -285,7 +285,7 @@ test("after a home is removed, a restore says that records leave its region, and
 
   const removedMs = Date.now();
   await printed("backup", "now");
-  const into = ["--into", join(cluster.dir, "new"), "--node.region", "eu", "--tokens"];
+  const into = ["--into", join(cluster.dir, "new"), "--node.region", "eu", "--tokens", "--security.key_file", keyFile];
   const said = await printed("restore", "--from", backups, "--at", at, ...into);
   expect(Date.parse(/withdrawn after (\S+Z)/.exec(said)?.[1] ?? ""), said).toBeGreaterThan(removedMs);
 });
