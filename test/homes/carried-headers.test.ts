@@ -4,9 +4,9 @@ import { CARRIED_HEADERS } from "../../src/api/http/forward/tunnel.ts";
 
 const API = new URL("../../src/api/", import.meta.url);
 
-/** The code that runs only at the node that a client has asked: it admits the client, or answers about the cluster. */
+/** The code that runs only at the node that a client has asked: it admits the client, streams a file, or answers about the cluster. */
 const AT_ENTRY =
-  /^(?:http\/(?:startup\/|security\/|cluster\/|placement\/|app\.ts|handler\/control\.ts)|listener\/(?!body\.ts|request\.ts))/;
+  /^(?:http\/(?:startup\/|security\/|cluster\/|placement\/|app\.ts|files\/downloads\.ts|handler\/control\.ts)|listener\/(?!body\.ts|request\.ts))/;
 /** Headers that other code reads, and that a holder must not get. */
 const NOT_CARRIED = [
   // The node that a device has asked compresses what all holders tell.
