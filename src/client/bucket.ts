@@ -1,6 +1,6 @@
 import { changesOf, watch } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
-import { checkSpelling, refused, toJson } from "./json.ts";
+import { checkMisplaced, checkSpelling, refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
 import { Record } from "./record.ts";
 import { type Op, record } from "./recorder.ts";
@@ -33,14 +33,23 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
   const name = encodeURIComponent(bucket);
   return {
     source: () => ({ bucket, options: transport.options }),
-    at: (key: string) => new Record(transport, bucket, key),
+    at: (key: string, misplaced?: unknown) => {
+      checkMisplaced(misplaced);
+      return new Record(transport, bucket, key);
+    },
     edit: async (change: Change, { ttl, ...options }: WriteOptions = {}) => {
+      if (options.onlyIf) throw refused("a condition is for one record: pass it to at(key, { onlyIf })", "bad-option");
       const drafts: Omit<Item, "action">[] = [];
+      const begun = new Map<string, { readonly ops: readonly Op[]; readonly edit: object }>();
       const files = record(
         (begin) =>
           change((key, { onlyIf, ttl: own, ...others } = {}) => {
             checkSpelling(others);
+            // Nodes check each item against the schema, so the changes of one record travel in one.
+            const earlier = onlyIf === undefined && own === undefined ? begun.get(key) : undefined;
+            if (earlier && earlier.ops[0]?.op !== "delete") return earlier.edit;
             const { ops, edit } = begin();
+            begun.set(key, { ops, edit });
             drafts.push({ bucket, key, ops, ...(own !== undefined && { ttl: own }), ...conditionOf(onlyIf) });
             return edit;
           }),

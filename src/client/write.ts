@@ -30,9 +30,8 @@ export function conditionOf(onlyIf: Condition | undefined): {
   readonly ifNoneMatch?: string;
 } {
   if (onlyIf === undefined) return {};
-  if (typeof onlyIf === "string" && onlyIf !== "present" && onlyIf !== "absent")
-    throw refused('onlyIf is "present", "absent" or what a read has returned', "bad-option");
-  const tag = typeof onlyIf === "string" ? null : onlyIf.tag;
+  const tag = onlyIf === "present" || onlyIf === "absent" ? null : onlyIf?.tag;
+  if (tag === undefined) throw refused('onlyIf is "present", "absent" or what read() has returned', "bad-option");
   if (tag) return { ifMatch: tag };
   return onlyIf === "present" ? { ifMatch: "*" } : { ifNoneMatch: "*" };
 }

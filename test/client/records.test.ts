@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import type { Change, Counter, MapOf, Register } from "../../src/client/index.ts";
+import { type Change, type Counter, connect, type MapOf, type Register } from "../../src/client/index.ts";
 import { served } from "./served.ts";
 
 interface Shop {
@@ -114,4 +114,39 @@ test("an import takes rows and lines, and says which were refused and why, by th
   expect(asked).toEqual(["POST /v1/import?firstLine=1", "POST /v1/import?firstLine=1001"]);
   expect(await starling.import('{"bucket":"b","key":"text","value":13}\n')).toMatchObject({ written: 1, refused: 0 });
   expect(await starling.bucket("b").at("text").get()).toBe(13);
+});
+
+test("a condition that could not hold where it stands is refused, and nothing is written", async () => {
+  // biome-ignore lint/suspicious/noExplicitAny: these are the mistakes of programs without types
+  const shop: any = (await served()).starling.bucket("shop");
+  const onlyIf = "present";
+  const mistakes = [
+    () => shop.edit((at: typeof shop) => at("notice").set("a"), { onlyIf }),
+    () => shop.edit((at: typeof shop) => at("notice").set("a", { onlyIf })),
+    () => shop.edit((at: typeof shop) => at("notice").delete({ onlyIf })),
+    async () => shop.at("notice", { onlyIf }).set("a"),
+    () => shop.at("notice").set("a", { onlyIf: { title: "what get() returned" } }),
+  ];
+  for (const mistake of mistakes) await expect(mistake()).rejects.toMatchObject({ slug: "bad-option" });
+  expect(await shop.at("notice").get()).toBeUndefined();
+  await shop.at("notice").edit((it: typeof shop) => it.set({ ttl: "a value" }));
+});
+
+test("the changes of one record in an edit travel in one item, so that a schema sees them together", async () => {
+  const bodies: string[] = [];
+  const answer: typeof fetch = async (_, init) => {
+    bodies.push(String(init?.body));
+    return Response.json({ results: [] }, { headers: { "starling-node": "eu" } });
+  };
+  await connect({ nodes: ["http://localhost"], fetch: answer })
+    .bucket<Shop>("shop")
+    .edit((at) => {
+      at("seat/1").by.set("ada");
+      at("sold").increment();
+      at("seat/1").times.increment();
+    });
+  expect(JSON.parse(bodies.at(-1) ?? "").items).toMatchObject([
+    { key: "seat/1", ops: [{ field: "by" }, { field: "times" }] },
+    { key: "sold" },
+  ]);
 });

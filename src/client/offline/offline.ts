@@ -1,7 +1,7 @@
 // What applications call.
 
 import { StarlingError } from "../errors.ts";
-import { checkSpelling, refused, toJson } from "../json.ts";
+import { checkMisplaced, checkSpelling, refused, toJson } from "../json.ts";
 import { type Files, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
@@ -100,7 +100,8 @@ class OfflineCopy {
     });
   }
 
-  at(key: string): object {
+  at(key: string, misplaced?: unknown): object {
+    checkMisplaced(misplaced);
     const copy = this.#copy;
     const edit = (
       change: (value: { set(value: unknown): void; delete(): void }) => unknown,
