@@ -28,7 +28,7 @@ beforeAll(async () => {
   tls = writeCertificate(nodes.get("plain")?.dir ?? "");
   await nodes.get("plain")?.start("plain", SETTINGS);
   await nodes.get("https")?.start("https", { ...SETTINGS, STARLING_SECURITY_CLIENT_CA: tls.authority });
-}, 120_000);
+});
 
 afterAll(async () => {
   for (const cluster of nodes.values()) await cluster.stopAll();
@@ -94,7 +94,7 @@ for (const kind of KINDS.filter(({ name }) => name !== "varnishd")) {
         proxy = await ProxyProcess.start(kind, [node], { ...tls, ca });
         host = `${NAME}:${new URL(proxy.url).port}`;
         page = `https://${host}`;
-      }, 60_000);
+      });
       afterAll(() => proxy?.stop());
 
       it("a browser's login holds for the node's own pages, in a cookie that no plain text carries", async () => {

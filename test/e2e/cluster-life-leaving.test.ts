@@ -13,7 +13,7 @@ beforeAll(async () => {
   eu = await cluster.found("eu");
   await cluster.autopilot(eu);
   for (const id of ["us", "ap", "us2"]) await cluster.join(id, eu);
-}, 120_000);
+});
 afterEach(async () => load?.stop());
 afterAll(() => cluster.stopAll());
 
@@ -87,9 +87,7 @@ async function leavesUnderLoad(id: string, ...command: string[]): Promise<void> 
 }
 
 describe("under load", () => {
-  test("maintenance takes a node out of the balancers' lists and back; its data goes on", {
-    timeout: 60_000,
-  }, async () => {
+  test("maintenance takes a node out of the balancers' lists and back; its data goes on", async () => {
     const us = cluster.node("us");
     const clients = await underLoad("us");
     await cluster.printed(eu, "maintenance", "on", "us");
@@ -110,11 +108,11 @@ describe("under load", () => {
     await nothingIsLost(clients);
   });
 
-  test("a drain: the node hands over, leaves, and ends with 0; no request fails", { timeout: 90_000 }, async () => {
+  test("a drain: the node hands over, leaves, and ends with 0; no request fails", async () => {
     await leavesUnderLoad("us2", "drain", "us2");
   });
 
-  test("a decommission: likewise, of one that has just come", { timeout: 90_000 }, async () => {
+  test("a decommission: likewise, of one that has just come", async () => {
     await cluster.join("ap2", eu);
     await leavesUnderLoad("ap2", "decommission", "ap2", "--cluster", "birds");
   });

@@ -13,7 +13,7 @@ let eu: LifeNode;
 beforeAll(async () => {
   eu = await cluster.found("eu");
   await cluster.autopilot(eu);
-}, 60_000);
+});
 afterAll(() => cluster.stopAll());
 
 interface Readiness {
@@ -65,7 +65,7 @@ describe("a join token", () => {
     expect(await agreedAt(eu)).toEqual(before);
     expect(before).toMatchObject({ members: ["eu", "us", "w1"] });
     await cluster.printed(eu, "leave", "w1", "--cluster", "birds");
-  }, 120_000);
+  });
 });
 
 describe("a node that joined, and reaches nobody", () => {
@@ -93,7 +93,7 @@ describe("a node that joined, and reaches nobody", () => {
     const { cluster: of, members: now } = (await cluster.config(ap)).config;
     expect(of).toMatchObject((await cluster.config(eu)).config.cluster);
     expect(Object.keys(now).sort()).toEqual(Object.keys(members).sort());
-  }, 90_000);
+  });
 });
 
 describe("the directory of a node that was removed", () => {
@@ -130,7 +130,7 @@ describe("the directory of a node that was removed", () => {
     for (const id of ["eu", "us", "ap"]) expect(await get(cluster.node(id), "of-us2")).toBe('"v"');
     await cluster.kill("us2");
     cluster.nodes.delete("us2");
-  }, 90_000);
+  });
 });
 
 describe("another cluster's node", () => {
@@ -149,7 +149,7 @@ describe("another cluster's node", () => {
     expect(Object.keys(of.config.members)).toEqual(["eel"]);
     expect(await agreedAt(eu)).toEqual(before);
     await fish.kill("eel");
-  }, 60_000);
+  });
 
   describe.skipIf(ALL_SECURED)("by its settings (skipped where certificates keep it out)", () => {
     test.each([
@@ -184,7 +184,7 @@ describe("another cluster's node", () => {
     await fish.start("eel");
     await until("it leads its own cluster as before", async () => (await fish.leader()).id === "eel", 20_000);
     expect(Object.keys((await fish.config(fish.node("eel"))).config.members)).toEqual(["eel"]);
-  }, 60_000);
+  });
 });
 
 describe("cluster.bootstrap_expect", () => {
@@ -221,5 +221,5 @@ describe("cluster.bootstrap_expect", () => {
     } finally {
       await three.stopAll();
     }
-  }, 90_000);
+  });
 });

@@ -25,7 +25,7 @@ async function hasAllPolicies(node: LifeNode): Promise<boolean> {
 }
 
 describe("a cluster that began with one node", () => {
-  test("lets four in by token; each has the data before it owns any", { timeout: 120_000 }, async () => {
+  test("lets four in by token; each has the data before it owns any", async () => {
     const eu = await cluster.found("eu");
     await cluster.autopilot(eu);
     for (let i = 0; i < KEYS; i++) expect(await put(eu, `before-${i}`, `v${i}`)).toBe(204);
@@ -41,13 +41,11 @@ describe("a cluster that began with one node", () => {
         await until(`${node.id} has what ${id} took`, async () => (await get(node, `at-${id}`)) === `"${id}"`, 10_000);
   });
 
-  test("comes to five voters", { timeout: 60_000 }, async () => {
+  test("comes to five voters", async () => {
     expect((await cluster.voters(5)).sort()).toEqual(["ap", "eu", "eu2", "us", "us2"]);
   });
 
-  test(`loses its leader to kill -9, ${ROUNDS} times, and no configuration that was agreed`, {
-    timeout: 120_000,
-  }, async () => {
+  test(`loses its leader to kill -9, ${ROUNDS} times, and no configuration that was agreed`, async () => {
     for (let round = 0; round < ROUNDS; round++) {
       const leader = await cluster.leader();
       let done = false;
@@ -72,9 +70,7 @@ describe("a cluster that began with one node", () => {
     expect(written.size).toBeGreaterThan(2 * ROUNDS);
   });
 
-  test("with three voters has one in each region, and another one in place of a dead one", {
-    timeout: 90_000,
-  }, async () => {
+  test("with three voters has one in each region, and another one in place of a dead one", async () => {
     await cluster.autopilot(await cluster.leader(), { votersMax: 3 });
     const three = await cluster.voters(3);
     expect(three.map((id) => cluster.node(id).region).sort()).toEqual(["ap", "eu", "us"]);
@@ -95,7 +91,7 @@ describe("a data directory that was emptied but for cluster.json", () => {
   const small = new LifeCluster();
   afterAll(() => small.stopAll());
 
-  test("is filled again from the peers, also the founder's", { timeout: 120_000 }, async () => {
+  test("is filled again from the peers, also the founder's", async () => {
     const eu = await small.found("eu");
     await small.autopilot(eu);
     const us = await small.join("us", eu);
@@ -134,9 +130,7 @@ describe("a member whose whole data directory is gone", () => {
     expect(existsSync(node.dataDir)).toBe(false);
   };
 
-  test("founds nothing, the founder neither: it waits for its disk, or to be let in again", {
-    timeout: 120_000,
-  }, async () => {
+  test("founds nothing, the founder neither: it waits for its disk, or to be let in again", async () => {
     const eu = await small.found("eu");
     await small.autopilot(eu);
     const us = await small.join("us", eu);
@@ -165,7 +159,7 @@ describe("a cluster whose gossip has a label", () => {
   const labelled = new LifeCluster();
   afterAll(() => labelled.stopAll());
 
-  test("tells it to who joins, who needs no setting for it", { timeout: 60_000 }, async () => {
+  test("tells it to who joins, who needs no setting for it", async () => {
     const eu = await labelled.found("eu", "birds", "--gossip.label", "flock");
     const us = await labelled.join("us", eu);
     await until("us is ready", () => labelled.isReady(us), 20_000);

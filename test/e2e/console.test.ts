@@ -279,7 +279,7 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
         violations: [],
       });
     }
-  }, 120_000);
+  });
 
   test("a node that asks who looks lets in who has a token, until they log out", async () => {
     const guarded = await RealCluster.make(["eu"], '[security]\nclients = "tokens"');

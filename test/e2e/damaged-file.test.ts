@@ -38,7 +38,7 @@ describe("damage in one node's file, outside its rows", () => {
     expect(put.status).toBe(200);
     await cluster.converged();
     await until("ap's log is cut", async () => (await cutPartitions()) > 40, 60_000);
-  }, 120_000);
+  });
   afterAll(() => cluster.stopAll());
 
   async function cutPartitions(): Promise<number> {
@@ -66,7 +66,7 @@ describe("damage in one node's file, outside its rows", () => {
     await cluster.converged();
   }
 
-  it("of saved sums: the node starts with the digest it had, and asks its peers", { timeout: 120_000 }, async () => {
+  it("of saved sums: the node starts with the digest it had, and asks its peers", async () => {
     const [sound] = await cluster.digests();
     await cluster.kill("ap", "SIGTERM");
     await sql(ap, "UPDATE sums SET sealed = zeroblob(length(sealed)) WHERE partition IN (3, 5)");
@@ -87,7 +87,7 @@ describe("damage in one node's file, outside its rows", () => {
     await cluster.start("ap");
   });
 
-  it("of an index: the node builds it again, and goes on", { timeout: 60_000 }, async () => {
+  it("of an index: the node builds it again, and goes on", async () => {
     await cluster.kill("ap", "SIGTERM");
     await breakTree(ap, "rows_by_key");
     await cluster.start("ap");
@@ -145,12 +145,10 @@ describe("damage in the file of a node that is alone", () => {
   beforeAll(async () => {
     cluster = await RealCluster.make(["eu"], SHORT_HISTORY);
     await cluster.startAll();
-  }, 60_000);
+  });
   afterAll(() => cluster.stopAll());
 
-  it("is named and given up by `starling repair --accept`, which the audit log notes", {
-    timeout: 90_000,
-  }, async () => {
+  it("is named and given up by `starling repair --accept`, which the audit log notes", async () => {
     const eu = cluster.node("eu");
     const statusOf = async (key: string): Promise<number> => (await fetch(`${eu.url}/v1/kv/b/${key}`)).status;
     const starling = (...words: string[]) => promisify(execFile)(process.execPath, [MAIN, "--node", eu.url, ...words]);
@@ -170,7 +168,7 @@ describe("damage in the file of a node that is alone", () => {
     expect(audited).toMatchObject({ what: "repair.accepted", leaves: 1, lost: 1, buckets: ["b"] });
   });
 
-  it("is no reason to delete the only copy that there is", { timeout: 60_000 }, async () => {
+  it("is no reason to delete the only copy that there is", async () => {
     await cluster.kill("eu", "SIGTERM");
     await sql(cluster.node("eu"), "UPDATE counters SET value = value + 1");
     const from = cluster.log("eu").length;

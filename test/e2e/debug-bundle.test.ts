@@ -11,9 +11,7 @@ afterAll(() => cluster.stopAll());
 /** Keys, tokens and the salt, as they stand in files: the long words of a text. */
 const wordsIn = (text: string): string[] => text.match(/[\w+/=-]{20,}/g) ?? [];
 
-test("`debug bundle` writes one file about each node, in which none of its secrets is", {
-  timeout: 120_000,
-}, async () => {
+test("`debug bundle` writes one file about each node, in which none of its secrets is", async () => {
   const key = randomBytes(32).toString("base64");
   const keyFile = join(cluster.dir, "keys");
   writeFileSync(keyFile, `patients ${key}\n`);

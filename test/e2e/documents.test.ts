@@ -82,7 +82,7 @@ test("open editors follow what the command line puts and undoes, and it shows wh
   await all("Agenda\n- tea\n");
   expect(await starling("get", "notes", "today", "--at", last.to)).toBe("Agenda\n- tea\n- bread\n");
   expect(await starling("history", "notes", "today")).toContain(": no bread");
-}, 180_000);
+});
 
 test("once the key of an encrypted bucket is destroyed, its values are in no directory, log, copy or export", async () => {
   const ask = async (node: string, path: string, init: RequestInit = {}): Promise<string> => {
@@ -130,4 +130,4 @@ test("once the key of an encrypted bucket is destroyed, its values are in no dir
   expect(filesWith("a-public-canary", cluster.node("eu").dataDir)).toContain("data.db");
   expect(filesWith("a-secret-canary", cluster.dir)).toEqual([]);
   expect(readFileSync(keyFile, "utf8")).toMatch(/^patients destroyed *\n$/);
-}, 60_000);
+});

@@ -151,7 +151,7 @@ test("a client of each kind may come with a document of several MiB", async () =
       .toBeGreaterThan(bytes.length);
   works("documents of several MiB");
   await closeClients();
-}, 120_000);
+});
 
 test(`an edit that was acknowledged is there after kill -9, ${KILLS} of ${KILLS} times`, async () => {
   const kept: string[] = [];

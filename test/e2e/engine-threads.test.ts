@@ -15,4 +15,4 @@ test("an edit that keeps a library busy is refused; the second time nobody else'
     second: "too-heavy",
     kept: { text: "small" },
   });
-}, 120_000);
+});

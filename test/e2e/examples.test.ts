@@ -84,7 +84,7 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
     expect(await textOf(0)).toBe(await textOf(1));
     expect(await textOf(0)).toMatch(/boats at noon\n/);
     expect(await textOf(0)).toMatch(/the lighthouse\n/);
-  }, 180_000);
+  });
 
   test("a cart that was filled on both sides of a cut has everything when it heals, and the stock knows", async () => {
     const side = (at: number, name: string): Promise<string> =>
@@ -105,7 +105,7 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
       expect(await side(at, "Nest box")).toMatch(/2 left\s+−\s+3/);
       expect(await page.innerText(`#side-${at} .cart`)).toMatch(/4 things in the cart\s+€ 90\.00/);
     }
-  }, 180_000);
+  });
 
   test("a person invites another, attaches a photo offline, settles a conflict that names both, and removes him", async () => {
     const [ada, bob] = [page.locator("#side-0"), page.locator("#side-1")];
@@ -151,7 +151,7 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
     await ada.getByText("Remove bob").click();
     await bob.getByText("Nobody has invited you yet").waitFor();
     expect(complaints.splice(0).filter((text) => !text.includes("status of 422"))).toEqual([]);
-  }, 180_000);
+  });
 
   test("the browser had nothing to complain of", () => {
     expect(complaints).toEqual([]);

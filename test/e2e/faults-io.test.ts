@@ -68,9 +68,7 @@ describe.skipIf(lacking)("input/output errors under load (skipped without Linux 
       });
     });
 
-  it("an fsync that fails while Raft's log is copied out of its WAL stops the process, too", {
-    timeout: 90_000,
-  }, async () => {
+  it("an fsync that fails while Raft's log is copied out of its WAL stops the process, too", async () => {
     const victim = cluster.node("eu");
     let asked = 0;
     await expectStop(victim, "fsync 1+ /consensus.sqlite$", async () => {
@@ -81,9 +79,7 @@ describe.skipIf(lacking)("input/output errors under load (skipped without Linux 
     await startOnSoundDisk(victim);
   });
 
-  it("a quota that is used up leaves a node its reads, also when it starts, until there is room", {
-    timeout: 90_000,
-  }, async () => {
+  it("a quota that is used up leaves a node its reads, also when it starts, until there is room", async () => {
     const victim = cluster.node("us");
     const put = async (value: string): Promise<number> => {
       const answer = await fetch(`${victim.url}/v1/kv/quota/k`, json("PUT", value));

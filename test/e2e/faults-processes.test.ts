@@ -9,7 +9,7 @@ let cluster: RealCluster;
 beforeAll(async () => {
   cluster = await RealCluster.make(["eu", "us", "ap"]);
   await cluster.startAll();
-}, 60_000);
+});
 afterAll(() => cluster.stopAll());
 
 /** Whom all of these take for the leader; null: not one, or not the same. */
@@ -20,9 +20,7 @@ async function leaderOf(nodes: readonly RealNode[]): Promise<string | null> {
 }
 
 describe("a new cluster whose nodes are ready", () => {
-  it("does without the one that founded it, at once and after a restart of the others", {
-    timeout: 120_000,
-  }, async () => {
+  it("does without the one that founded it, at once and after a restart of the others", async () => {
     const [founder] = cluster.nodes.filter(({ name }) => cluster.log(name).includes("cluster.founded"));
     const others = cluster.nodes.filter((node) => node !== founder);
     const hasLeader = async (): Promise<boolean> => {

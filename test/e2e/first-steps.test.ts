@@ -61,7 +61,7 @@ test("two nodes with the 26 variables form one cluster, a third is added, and tw
       (await starlingWith({ ...remote, STORAGE_PATH }, ["config", "check", ...advertised], ANSWER_MS)).stdout,
     ).toContain(bind);
   expect(await cluster.starling(ap, "cluster", "leave", "ap")).toMatchObject(refused(4, "last node"));
-}, 180_000);
+});
 
 test("a secured cluster adds a node by its secret or on loopback, and none that has another cluster", async () => {
   const cluster = new LifeCluster(true);
@@ -89,4 +89,4 @@ test("a secured cluster adds a node by its secret or on loopback, and none that 
   await says(ap, "belongs to no cluster yet");
   expect(await add(ap)).toMatchObject({ code: 0 });
   for (const { dataDir } of [us, ap]) expect(existsSync(join(dataDir, "admin-token"))).toBe(true);
-}, 180_000);
+});

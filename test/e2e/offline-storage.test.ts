@@ -6,7 +6,7 @@ import { describe, expect, onTestFinished, test } from "vitest";
 import { BROWSER, bundled, openProfile, serveFiles } from "./offline-browser.ts";
 
 describe.skipIf(BROWSER === "")("IndexedDB (skipped without chromium)", () => {
-  test("it passes the test kit, and a sign-out reaches other tabs", { timeout: 120_000 }, async () => {
+  test("it passes the test kit, and a sign-out reaches other tabs", async () => {
     const site = await serveFiles({
       "/": '<!doctype html><script type="module" src="page.js"></script>',
       "/page.js": await bundled(fileURLToPath(new URL("offline-storage.child.ts", import.meta.url))),

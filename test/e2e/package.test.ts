@@ -67,7 +67,7 @@ describe("the package", () => {
   // Nothing is asked of a registry, and no script runs.
   beforeAll(() => {
     app = installed("app", "--offline", "--ignore-scripts", tarball);
-  }, 120_000);
+  });
 
   it("is one package of at most 3.3 MB, without tests, and with the notices of what is in it", () => {
     expect(readdirSync(join(app, "node_modules")).filter((name) => !name.startsWith("."))).toEqual(["starlingdb"]);

@@ -19,7 +19,7 @@ beforeAll(async () => {
   const isReady = async ({ url }: { readonly url: string }): Promise<boolean> =>
     (await fetch(`${url}/health/ready`)).ok;
   await until("all ready", async () => (await Promise.all(cluster.nodes.map(isReady))).every(Boolean), 60_000);
-}, 180_000);
+});
 
 afterAll(() => cluster?.stopAll());
 
@@ -36,7 +36,7 @@ for (const kind of KINDS)
 
     beforeAll(async () => {
       proxy = await ProxyProcess.start(kind, cluster.nodes);
-    }, 60_000);
+    });
 
     afterAll(() => proxy?.stop());
 

@@ -12,7 +12,7 @@ describe("three of five voters killed", () => {
   beforeAll(async () => {
     cluster = await RealCluster.make([...SURVIVORS, ...GONE]);
     await cluster.startAll();
-  }, 60_000);
+  });
   afterAll(() => cluster.stopAll());
 
   /** A leader, and five voters, as every node sees it. */
@@ -71,5 +71,5 @@ describe("three of five voters killed", () => {
     const policies = (await (await fetch(`${cluster.node("n1").url}/v1/policies?consistent`)).json()) as unknown;
     expect(JSON.stringify(policies)).not.toContain("meanwhile");
     await cluster.converged();
-  }, 60_000);
+  });
 });

@@ -72,7 +72,7 @@ describe("three members in processes that are killed", () => {
     await rm(folder, { recursive: true, force: true });
   });
 
-  it(`have every acknowledged word once, in one order, after ${KILLS} kills`, { timeout: 180_000 }, async () => {
+  it(`have every acknowledged word once, in one order, after ${KILLS} kills`, async () => {
     const ports = await freePorts(NAMES.length);
     const rng = seededRng(11);
     const start = async (name: string): Promise<void> => {

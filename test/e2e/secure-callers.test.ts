@@ -94,7 +94,7 @@ beforeAll(async () => {
   const formerDisk = fileOf(former, "admin-token");
   wrongTokens = { expired: expired.secret, revoked: revoked.secret, "another cluster's": other.secret, formerDisk };
   before = await stateOf(eu);
-}, 180_000);
+});
 afterAll(() => Promise.all([birds.stopAll(), fish.stopAll()]));
 
 const UNKNOWN = "this token is unknown here, expired or revoked: ask an administrator for another";
@@ -160,7 +160,7 @@ test("no route, event streams and live queries included, is open to any of them"
     expect(detail).toMatch(/^"till" lacks the right to [a-z]+ on (all buckets|any bucket|bucket b): an administrator /);
   }
   expect(await stateOf(eu)).toBe(before);
-}, 120_000);
+});
 
 /** What becomes of an editor's connection: the problem that it gets, or null. */
 function connected(path: string, token?: string, { origin, url = eu.url }: { origin?: string; url?: string } = {}) {
@@ -216,7 +216,7 @@ test("nor is an editor's socket", async () => {
   await refused(FOREIGN.detail, disk, { origin: EVIL });
   await refused(HTTPS_ONLY.detail, disk, { url: eu.url.replace("https", "http") });
   expect(await stateOf(eu)).toBe(before);
-}, 60_000);
+});
 
 test("nor the port for clients of Postgres", async () => {
   const ssl = { ca: fileOf(eu, "security/authority.crt") };
@@ -237,7 +237,7 @@ test("nor the port for clients of Postgres", async () => {
   for (const token of ["", ...Object.values(wrongTokens)]) expect(await asked(token)).toContain(UNKNOWN);
   expect(await asked(powerless)).toContain("no such table: things");
   expect(await stateOf(eu)).toBe(before);
-}, 60_000);
+});
 
 /** What a member answers to a hello. */
 function greeted(hello: Hello, pem: string | null): Promise<string> {
@@ -273,7 +273,7 @@ test("nor the port for peers, who say that they are us", async () => {
     expect([traffic, await greeted(hello, own)]).toEqual([traffic, answer]);
   }
   expect(await stateOf(eu)).toBe(before);
-}, 60_000);
+});
 
 test("nor gossip, by UDP or TCP", async () => {
   const [keys, others] = [eu, eel].map((node) => fileOf(node, "security/gossip.keys").split(","));
@@ -281,4 +281,4 @@ test("nor gossip, by UDP or TCP", async () => {
   expect(await by(keys)).toEqual({ udp: true, tcp: true });
   for (const wrong of [[], others]) expect(await by(wrong)).toEqual({ udp: false, tcp: false });
   expect(await stateOf(eu)).toBe(before);
-}, 60_000);
+});

@@ -182,7 +182,7 @@ beforeAll(async () => {
   await add("us", 2, "--peer.advertise", `127.0.2.9:${port}`);
   await add("ap", 3);
   await letIn("us", eu);
-}, 120_000);
+});
 afterAll(async () => {
   await cluster.stopAll();
   proxy.close();
@@ -193,7 +193,7 @@ describe("a cluster with an authority of its own", () => {
     const ap = await letIn("ap", cluster.node("us"));
     for (const file of ["node.pem", "gossip.keys"])
       expect(statSync(join(ap.dataDir, "security", file)).mode & 0o777).toBe(0o600);
-  }, 60_000);
+  });
 
   test("a node that clients call by another name than before gets a certificate for that", async () => {
     const ap = cluster.node("ap");
@@ -201,7 +201,7 @@ describe("a cluster with an authority of its own", () => {
     await start("ap", ["--client.names", "ap.example"]);
     const pem = (): string => readFileSync(join(ap.dataDir, "security/node.pem"), "utf8");
     await until("it has one", async () => isFor(["ap.example"], certificatesIn(pem())[0] ?? ""), 20_000);
-  }, 60_000);
+  });
 
   test("what is written in one region is read in another, and nobody on the way can read it", async () => {
     const [eu, us] = [cluster.node("eu"), cluster.node("us")];
@@ -210,7 +210,7 @@ describe("a cluster with an authority of its own", () => {
     const bytes = Buffer.concat(overheard);
     expect(bytes.length).toBeGreaterThan(CANARY.length);
     expect(bytes.includes("canary")).toBe(false);
-  }, 30_000);
+  });
 
   test("health and metrics say when the certificate expires", async () => {
     const eu = cluster.node("eu");
@@ -266,7 +266,7 @@ describe("a cluster with an authority of its own", () => {
     await until("ap has what was written meanwhile", isThere, 20_000);
     const said = [eu, us].map(({ said: all }, i) => all.slice(before[i]));
     expect(said.join("").match(/"member":"(?:eu|us)","event":"gossip.member-dead"/g)).toBeNull();
-  }, 90_000);
+  });
 
   test("a node with a certificate of another authority is refused, and both sides say why", async () => {
     const [eu, eel] = [cluster.node("eu"), await add("eel", 4)];
@@ -279,7 +279,7 @@ describe("a cluster with an authority of its own", () => {
     await says(eel, /its certificate is not of the authority that this node trusts/);
     await says(eu, /it broke off the TLS handshake: it may not trust this node's certificate/);
     await cluster.kill("eel");
-  }, 60_000);
+  });
 
   test("a former member is refused, though its certificate is good", async () => {
     const [eu, ap] = [cluster.node("eu"), cluster.node("ap")];
@@ -294,7 +294,7 @@ describe("a cluster with an authority of its own", () => {
     await start("ap");
     await says(eu, /ap is no member of birds any more \(removed, by /);
     await until("it has ended", async () => ap.process === null, 30_000);
-  }, 90_000);
+  });
 
   test("one that slept through a change of authority, too, finds out, and says so", async () => {
     const [eu, ap] = [cluster.node("eu"), cluster.node("ap")];
@@ -308,7 +308,7 @@ describe("a cluster with an authority of its own", () => {
     await until("its health says so", isSaid, 30_000);
     await until("it has ended", async () => ap.process === null, 30_000);
     expect(ap.said).toContain(why);
-  }, 120_000);
+  });
 });
 
 describe("a cluster that began in plain text", () => {
@@ -354,5 +354,5 @@ describe("a cluster that began in plain text", () => {
     expect((await ask(at, "GET", "/v1/kv/b/k", undefined, ca)).text).toBe("1");
     const { checks } = JSON.parse((await ask(at, "GET", "/cluster/health", undefined, ca)).text);
     expect(checks).toContainEqual({ name: "links", ok: true, detail: "all up" });
-  }, 120_000);
+  });
 });

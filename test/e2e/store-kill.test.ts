@@ -45,9 +45,7 @@ describe("a SQLite store whose process is killed", () => {
   });
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  it(`keeps every acknowledged commit, and all or nothing of the next, over ${KILLS} kills`, {
-    timeout: 120_000,
-  }, async () => {
+  it(`keeps every acknowledged commit, and all or nothing of the next, over ${KILLS} kills`, async () => {
     const dataDir = join(folder, "data");
     const rng = seededRng(7);
     let kept = 0;

@@ -39,9 +39,7 @@ afterAll(async () => {
   vi.unstubAllEnvs();
 });
 
-test("a write at w=quorum shows its route, commit, wait and push, and that the other node applied it; never the key", {
-  timeout: 120_000,
-}, async () => {
+test("a write at w=quorum shows its route, commit, wait and push, and that the other node applied it; never the key", async () => {
   const eu = await cluster.found("eu");
   await cluster.join("us", eu);
   const { port } = collector.address() as AddressInfo;

@@ -82,9 +82,7 @@ function writing(): { stop(): Promise<{ readonly failed: readonly string[]; read
   };
 }
 
-test("one command upgrades all nodes, the leader last, without a failed request; then the same goes back", {
-  timeout: 180_000,
-}, async () => {
+test("one command upgrades all nodes, the leader last, without a failed request; then the same goes back", async () => {
   const eu = await cluster.found("eu");
   await cluster.autopilot(eu);
   await cluster.join("us", eu);
@@ -126,7 +124,7 @@ test("one command upgrades all nodes, the leader last, without a failed request;
   expect((await upgradeRun(eu)).stdout).toMatch(/^2 nodes are only restarted, and still run/);
 });
 
-test("it stops at the first node that isn't well, and says how to go on and back", { timeout: 60_000 }, async () => {
+test("it stops at the first node that isn't well, and says how to go on and back", async () => {
   const eu = cluster.node("eu");
   const failed = await cluster.starling(eu, "upgrade", "run", "--with", "exit 7", "--pause", "0s");
   expect(failed).toMatchObject({

@@ -38,9 +38,7 @@ async function checked(asked: LifeNode, line: RegExp): Promise<{ code: number | 
 const ofThisVersion = (id: string): RegExp => new RegExp(`${id}\\talive\\t\\d\\S+\\t1–${NOW}\\n`);
 const ofTheNext = (id: string): RegExp => new RegExp(`${id}\\talive\\t\\d\\S+\\+20200101\\.fffffff\\t1–${NEXT}\\n`);
 
-test("is undone on the same files until it is finalized, which all members have to know", {
-  timeout: 180_000,
-}, async () => {
+test("is undone on the same files until it is finalized, which all members have to know", async () => {
   const eu = await cluster.found("eu");
   const us = await cluster.join("us", eu);
   expect(await put(eu, "k", "before")).toBe(204);
