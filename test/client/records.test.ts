@@ -134,7 +134,7 @@ test("a condition that could not hold where it stands is refused, and nothing is
 
 test("the changes of one record in an edit travel in one item, so that a schema sees them together", async () => {
   const bodies: string[] = [];
-  const answer: typeof fetch = async (_, init) => {
+  const answer = async (_: unknown, init?: RequestInit): Promise<Response> => {
     bodies.push(String(init?.body));
     return Response.json({ results: [] }, { headers: { "starling-node": "eu" } });
   };
