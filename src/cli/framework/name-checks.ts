@@ -71,6 +71,7 @@ const LINES: Readonly<Record<When, readonly string[]>> = {
     "kv add",
     "kv set-field",
     "kv ops",
+    "kv attach",
     "doc put",
     "bucket create",
     "import",
