@@ -64,7 +64,9 @@ export class Client {
   }
 
   ask(request: string, body?: Sent["body"], headers: Sent["headers"] = {}): Promise<Reply> {
-    return askAt(this.#cluster, this.node, PORT, request, { headers, ...(body !== undefined && { body }) });
+    // Real clients give an empty PUT a length, too.
+    const sent = body ?? (request.startsWith("PUT") ? "" : undefined);
+    return askAt(this.#cluster, this.node, PORT, request, { headers, ...(sent !== undefined && { body: sent }) });
   }
 
   async tries(request: string, body?: Sent["body"], headers?: Sent["headers"]): Promise<string> {

@@ -2,9 +2,10 @@ import { expect, it } from "vitest";
 import { VERSIONS_MAX } from "../../src/api/s3/records/objects.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { CHUNK_BYTES } from "../../src/storage/blobs/manifest.ts";
+import { askAt } from "../gateways/ports.ts";
 import { sendJson } from "../sim/homes.ts";
 import { withBox } from "./box.ts";
-import { type Client, content, md5, outcomeOf, settled, textsOf } from "./client.ts";
+import { type Client, content, md5, outcomeOf, PORT, settled, textsOf } from "./client.ts";
 
 const TWO_IN_EU = { nodes: ["eu1", "eu2", "us1"].map((name) => ({ name, region: name.slice(0, 2) })) };
 const MIB = CHUNK_BYTES;
@@ -295,6 +296,7 @@ it("bad requests get the code that names their cause, and change nothing", () =>
     ];
     for (const [expected, ...request] of table)
       expect([request[0], await eu.tries(...request)]).toEqual([request[0], expected]);
+    expect(outcomeOf(await askAt(c, "eu", PORT, "PUT /box/k"))).toBe("411 MissingContentLength");
     expect(await eu.versions("/box")).toEqual([]);
   }));
 

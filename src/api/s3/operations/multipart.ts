@@ -75,7 +75,7 @@ function storePart(exchange: RequestContext, upload: Upload, bytes: ChecksummedB
 
 export async function putPart(exchange: RequestContext): Promise<BufferedResponse> {
   const upload = await uploadOf(exchange);
-  const bytes = exchange.payload(upload.checksum);
+  const bytes = exchange.payload(upload.checksum).asUpload();
   const part = await storePart(exchange, upload, bytes);
   return emptyAnswer(200, { etag: quoted(part), ...checksumHeaders(part.checksum) });
 }

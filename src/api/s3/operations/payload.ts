@@ -25,6 +25,7 @@ export class ChecksummedBody implements AsyncIterable<Uint8Array> {
   readonly #source: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
   readonly #md5: Hasher;
   readonly #other: { readonly name: ChecksumName; readonly hasher: Hasher } | undefined;
+  isEmpty = true;
   md5: Uint8Array = EMPTY_BYTES;
   checksum: Checksum | undefined;
 
@@ -40,6 +41,7 @@ export class ChecksummedBody implements AsyncIterable<Uint8Array> {
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Uint8Array> {
     for await (const bytes of this.#source) {
+      this.isEmpty &&= bytes.length === 0;
       this.#md5.update(bytes);
       this.#other?.hasher.update(bytes);
       yield bytes;
@@ -58,6 +60,7 @@ export class ChecksummedBody implements AsyncIterable<Uint8Array> {
 export class Payload extends ChecksummedBody {
   readonly #request: S3Request;
   readonly #trailers: ReadonlyMap<string, string>;
+  #isUpload = false;
 
   /** @param name the checksum to compute; by default the one that the client sends. Null: the headers' checksums are not about the body */
   constructor(hashing: Cryptography, request: S3Request, check: ChunkVerifier | null, name?: ChecksumName | null) {
@@ -74,8 +77,16 @@ export class Payload extends ChecksummedBody {
     this.#trailers = trailers;
   }
 
+  /** Refuses a request that has neither bytes nor a length, because a forgotten body would replace an object with nothing. */
+  asUpload(): this {
+    this.#isUpload = true;
+    return this;
+  }
+
   protected override verify(): void {
     const { headers, query } = this.#request;
+    if (this.#isUpload && this.isEmpty && !headers.has("content-length") && !headers.has("transfer-encoding"))
+      throw s3Error("MissingContentLength", "the request has no body: to store no bytes, send Content-Length: 0");
     const md5 = headers.get("content-md5");
     if (md5 !== undefined && md5 !== toBase64(this.md5))
       throw s3Error("BadDigest", "the body doesn't fit its Content-MD5");

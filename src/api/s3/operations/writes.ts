@@ -46,7 +46,7 @@ export function store(exchange: RequestContext, bytes: ChecksummedBody): Promise
 }
 
 export async function putObject(exchange: RequestContext): Promise<BufferedResponse> {
-  return emptyAnswer(200, await store(exchange, exchange.payload()));
+  return emptyAnswer(200, await store(exchange, exchange.payload().asUpload()));
 }
 
 export interface Source {

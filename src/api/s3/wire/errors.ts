@@ -16,6 +16,7 @@ const STATUS: Readonly<Record<string, number>> = {
   BucketAlreadyExists: 409,
   BucketNotEmpty: 409,
   ConditionalRequestConflict: 409,
+  MissingContentLength: 411,
   PreconditionFailed: 412,
   InvalidRange: 416,
   NotImplemented: 501,
