@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
-import { randomBytes } from "node:crypto";
+import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { BUCKET_KEY } from "../../src/storage/blobs/manifest.ts";
@@ -291,11 +291,31 @@ test("after a home is removed, a restore says that records leave its region, and
 });
 
 // This can't be undone, so it comes last.
-test("commands say that all new buckets are encrypted, and name the plain ones", async () => {
+test("commands say that all new buckets are encrypted, and name the plain ones; a restore encrypts objects", async () => {
   await fill("older", 1, 1);
+  const put = (address: string, body: string): Promise<string> => textAt(address, { method: "PUT", body });
+  const secret = (name: string, bytes = 5_000): string => `SECRET ${name} `.padEnd(bytes, "SECRET ");
+  await printed("home", "set", "scanned", "--buckets", "scans", "--regions", "eu=1", "--shards", "2");
   await textAt(`${s3}/scans`, { method: "PUT" });
-  await textAt(`${s3}/scans/large`, { method: "PUT", body: "x".repeat(5_000) });
-  await textAt(`${s3}/scans/small`, { method: "PUT", body: "x" });
+  await put(`${s3}/scans?versioning`, "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>");
+  const first = await fetch(`${s3}/scans/large`, { method: "PUT", body: secret("first") });
+  const firstVersion = `${s3}/scans/large?versionId=${first.headers.get("x-amz-version-id")}`;
+  await put(`${s3}/scans/large`, secret("second"));
+  await put(`${s3}/scans/small`, "x");
+  const upload = /<UploadId>(.*?)</.exec(await textAt(`${s3}/scans/parts?uploads`, { method: "POST" }))?.[1];
+  let parts = "";
+  for (const [number, bytes] of [
+    [1, 5 * 2 ** 20 + 1],
+    [2, 100],
+  ]) {
+    const address = `${s3}/scans/parts?uploadId=${upload}&partNumber=${number}`;
+    const { headers } = await fetch(address, { method: "PUT", body: secret("part", bytes) });
+    parts += `<Part><PartNumber>${number}</PartNumber><ETag>${headers.get("etag")}</ETag></Part>`;
+  }
+  const completion = `<CompleteMultipartUpload>${parts}</CompleteMultipartUpload>`;
+  await textAt(`${s3}/scans/parts?uploadId=${upload}`, { method: "POST", body: completion });
+  const file = `${url}/v1/files/scans/ada?field=photo`;
+  await put(file, secret("file"));
   writeFileSync(keyFile, `* ${randomBytes(32).toString("base64")}\n`, { flag: "a" });
   expect(await printed("bucket", "encrypt")).toMatch(/^2 .*either a bucket or --all-new/);
   expect(await printed("bucket", "rewrap", "--all-new")).toMatch(/^1 .*not encrypted/);
@@ -305,14 +325,37 @@ test("commands say that all new buckets are encrypted, and name the plain ones",
   expect(await printed("bucket", "ls")).toMatch(/older\tplain\n.*all others\)\tencrypted/s);
 
   // After a drop the name counts as new, but the backup has plain chunks.
-  const droppedAndRestored = async (...more: string[]): Promise<string> => {
-    await printed("backup", "now");
-    await printed("bucket", "drop", "scans", "--confirm", "scans");
-    return restore("scans", "--security.key_file", keyFile, ...more);
-  };
-  const named = /^0 .*in plain text: scans\/large\n.*bytes of these 1 objects.*upload them again/s;
-  expect(await droppedAndRestored("--dry-run")).toMatch(named);
-  expect(await restore("scans")).toMatch(named);
-  await textAt(`${s3}/scans/large`, { method: "PUT", body: "x".repeat(5_000) });
-  expect(await droppedAndRestored()).toMatch(/^0 3 records are brought back(?!.*plain text)/s);
+  const addresses = [`${s3}/scans/large`, firstVersion, `${s3}/scans/parts`, `${s3}/scans/parts?partNumber=2`, file];
+  const served = (): Promise<string[]> =>
+    Promise.all(
+      addresses.map(async (address) => {
+        const response = await fetch(address);
+        const text = await response.text();
+        return `${response.ok} ${text.length} ${hash("sha256", text)} ${response.headers.get("etag")}`;
+      }),
+    );
+  const chunks = (): string[] =>
+    readdirSync(cluster.dir, { recursive: true, withFileTypes: true })
+      .filter((entry) => entry.isFile() && !entry.parentPath.startsWith(backups) && /^[0-9a-f]{60,}$/.test(entry.name))
+      .map((entry) => join(entry.parentPath, entry.name));
+  const before = await served();
+  expect(before.join()).not.toContain("false");
+  await printed("backup", "now");
+  await printed("bucket", "drop", "scans", "--confirm", "scans");
+  // The dropped chunks wait for the garbage collector, and would hide plain ones that come back.
+  expect(chunks().length).toBeGreaterThan(8);
+  for (const path of chunks()) rmSync(path);
+  expect(await restore("scans")).toMatch(/^0 5 records are brought back/);
+  expect(await served()).toEqual(before);
+  const exported = await textAt(`${url}/v1/export?bucket=scans`);
+  expect(await restore("scans", "--exact")).toMatch(/^0 0 records are brought back, 0 are set back, 0 are deleted/);
+  expect(await textAt(`${url}/v1/export?bucket=scans`)).toBe(exported);
+  // Versions that are added to a living object take another way than whole records.
+  await textAt(firstVersion, { method: "DELETE" });
+  await textAt(`${s3}/scans/large`, { method: "DELETE" });
+  expect(await restore("scans")).toMatch(/^0 1 records are brought back/);
+  expect(await served()).toEqual(before);
+  expect(await restore("scans", "--changed")).toMatch(/^0 0 records are brought back, 0 are set back/);
+  expect(chunks().length).toBeGreaterThan(8);
+  expect(chunks().filter((path) => readFileSync(path).includes("SECRET"))).toEqual([]);
 });

@@ -6,7 +6,7 @@ import type { ObjectRecord } from "../../cluster/backup/restore/objects.ts";
 import type { BackupRestorer, Past, Scope } from "../../cluster/backup/restore/restorer.ts";
 import type { UncertainSettings } from "../../cluster/backup/restore/uncertain-config.ts";
 import { type Home, homeOf } from "../../core/metadata/homes.ts";
-import { BUCKET_KEY, OWN_KEYS } from "../../storage/blobs/manifest.ts";
+import { type Body, BUCKET_KEY, OWN_KEYS } from "../../storage/blobs/manifest.ts";
 import { type OpenedArchive, openArchive } from "../backup/archive-options.ts";
 import { backUp } from "../backup/backup-now.ts";
 import { effectiveSettings } from "../config/config-sources.ts";
@@ -17,8 +17,9 @@ import { inTemporaryDirectory } from "../framework/temporary.ts";
 import { formatCount } from "../output/format.ts";
 import { preview } from "../output/output.ts";
 import { terminal } from "../output/prompt.ts";
-import { columnsOf, type Difference, differences, type ExportLine } from "./export-diff.ts";
+import { columnsOf, type Difference, differences, type ExportLine, isSame } from "./export-diff.ts";
 import { coverMoment } from "./fresh-backup.ts";
+import { withoutSealing } from "./line-bodies.ts";
 import { catchUpWith, livingLines } from "./live-cluster.ts";
 import {
   askOf,
@@ -31,7 +32,7 @@ import {
 } from "./options.ts";
 import { type Changes, isReplacing, Named, RestorePlan } from "./plan.ts";
 import { pastOf } from "./point-in-time.ts";
-import { confirmExposure, type Exposure } from "./protection.ts";
+import { confirmExposure, type Exposure, isEncryptedNow } from "./protection.ts";
 import {
   bucketRecordOf,
   changedSettings,
@@ -40,6 +41,7 @@ import {
   type Versioning,
   versioningText,
 } from "./s3-settings.ts";
+import { Sealing, withoutPlainBodies } from "./sealing.ts";
 import { type RestoredSettings, restoreSettings, settingsText, unsureText } from "./settings.ts";
 import { DELETES_NOTHING, foreseenRefusals, writeChanges } from "./writes.ts";
 
@@ -55,6 +57,12 @@ interface Compared {
   readonly objects: readonly ObjectRecord[];
   readonly s3Settings: readonly string[];
   readonly versioning: Versioning | null;
+}
+
+/** How a plan treats the records that name chunks. */
+interface ObjectRules {
+  readonly leftOut?: ReadonlySet<ObjectRecord>;
+  readonly bodyFor?: ((object: ObjectRecord, body: Body) => Body) | undefined;
 }
 
 /** How long to wait for other nodes, so that this one has what they have. */
@@ -133,7 +141,7 @@ async function bringBack(
   asOf: string,
   dir: string,
 ): Promise<void> {
-  const { options, restoring, client } = job;
+  const { options, client } = job;
   const { bucket, dryRun = false } = options;
   if (!past.isKnown)
     throw new CliError(
@@ -143,18 +151,24 @@ async function bringBack(
   await catchUp(job);
   const wasEmpty = !(await hasRecords(past.lines(), options));
   if (wasEmpty) await mustAllowEmpty(job, asOf);
-  let { changes, objects, versioning, s3Settings } = await compare(job, past, join(dir, "lines"));
+  const sealing = new Sealing();
+  const noting = { bodyFor: sealing.note.bind(sealing) };
+  let { changes, objects, versioning, s3Settings } = await compare(job, past, join(dir, "lines"), noting);
+  const hasPlain = objects.some(({ bodies }) => bodies.some(({ key }) => key === undefined));
+  const isSealing = hasPlain && (await isEncryptedNow(client, bucket, options));
+  if (isSealing) sealing.mustBePossible();
   await mustMeanCluster(job, changes);
   await mustMeanNewest(job, changes, asOf);
   const isWriting = changes.counts["bring back"] + changes.counts["set back"] > 0;
-  const exposure = isWriting ? await confirmExposure(job, { bucket, home: job.home, objects }, options) : {};
-  const lacking = await restoring.chunks(dryRun ? [] : objects, askOf(client));
-  if (lacking.length > 0) {
+  const exposure = isWriting ? await confirmExposure(job, { bucket, home: job.home }, options) : {};
+  const lacking = dryRun ? [] : await sendChunks(job, objects, isSealing ? sealing : null);
+  if (lacking.length > 0 || (isSealing && !dryRun)) {
     // No record is written whose chunks the cluster doesn't hold.
     const leftOut = new Set(past.objects);
     for (const object of objects) leftOut.delete(object);
     for (const object of lacking) leftOut.add(object);
-    ({ changes } = await compare(job, past, join(dir, "fewer-lines"), leftOut));
+    const bodyFor = isSealing ? sealing.sealed.bind(sealing) : undefined;
+    ({ changes } = await compare(job, past, join(dir, "final-lines"), { leftOut, bodyFor }));
   }
   const reason = `restored from a backup as of ${asOf}`;
   const differing = dryRun ? [] : await writeChanges(client, scopeOf(options), changes, reason);
@@ -183,6 +197,22 @@ async function bringBack(
     ...(differing.length > 0 ? [differingText(differing)] : []),
   ];
   if (failures.length > 0) throw new CliError(EXIT.failed, failures.join("; "));
+}
+
+/** Returns the records that would lack some chunks. */
+async function sendChunks(
+  { restoring, client }: Job,
+  objects: readonly ObjectRecord[],
+  sealing: Sealing | null,
+): Promise<readonly ObjectRecord[]> {
+  const ask = askOf(client);
+  if (!sealing) return restoring.chunks(objects, ask);
+  const lacking = [
+    ...(await restoring.chunks(objects.map(withoutPlainBodies), ask)),
+    ...(await sealing.send(restoring.env, ask)),
+  ];
+  const keys = new Set(lacking.map(({ key }) => key));
+  return objects.filter(({ key }) => keys.has(key));
 }
 
 function differingText(keys: readonly string[]): string {
@@ -261,19 +291,23 @@ async function compare(
   { client, out, options }: Job,
   past: Past,
   path: string,
-  leftOut: ReadonlySet<ObjectRecord> = new Set(),
+  { leftOut, bodyFor }: ObjectRules,
 ): Promise<Compared> {
   const { record } = options;
   const { bucket, prefix } = scopeOf(options);
-  const plan = new RestorePlan(options, path);
   const now = livingLines(client, bucket, prefix);
   const isPrinted = options.dryRun === true && !out.json;
   const byKey = new Map(past.objects.map((object) => [object.key, object]));
+  const plan = new RestorePlan(options, path, (key, body) => {
+    const object = byKey.get(key);
+    return object && bodyFor ? bodyFor(object, body) : body;
+  });
   const objects: ObjectRecord[] = [];
   let isFirst = true;
   const take = (difference: Difference): void => {
     const object = byKey.get(difference.key);
-    if ((object && leftOut.has(object)) || plan.add(difference) === "keep") return;
+    if (object && (leftOut?.has(object) || isOnlySealed(difference))) return;
+    if (plan.add(difference) === "keep") return;
     if (object) objects.push(object);
     if (!isPrinted) return;
     if (isFirst) out.row(["key", "now", "then"]);
@@ -287,6 +321,10 @@ async function compare(
   // Objects need the record of their bucket.
   if (own && !isWhole && plan.counts["bring back"] > 0) take(own);
   return { changes: plan, objects, versioning: changedVersioning(own), s3Settings: changedSettings(own) };
+}
+
+function isOnlySealed({ now, was }: Difference): boolean {
+  return now !== null && was !== null && isSame(was, withoutSealing(now, was));
 }
 
 function tell(

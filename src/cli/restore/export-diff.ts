@@ -53,7 +53,7 @@ export function hasExpired({ text }: ExportLine): boolean {
   return expires !== undefined && Date.parse(expires) <= Date.now();
 }
 
-function isSame(a: ExportLine, b: ExportLine): boolean {
+export function isSame(a: ExportLine, b: ExportLine): boolean {
   return a.text === b.text || comparable(a) === comparable(b);
 }
 

@@ -1,8 +1,9 @@
-import { BUCKET_KEY, OWN_KEYS } from "../../storage/blobs/manifest.ts";
+import { type Body, BUCKET_KEY, OWN_KEYS } from "../../storage/blobs/manifest.ts";
 import { SealedLines } from "../framework/temporary.ts";
 import { preview } from "../output/output.ts";
 import { CounterWrites, hasBounds, hasCounters } from "./counters.ts";
 import { type Difference, type ExportLine, hasExpired } from "./export-diff.ts";
+import { lineWith, manifestWith, withoutSealing } from "./line-bodies.ts";
 import type { RestoreOptions } from "./options.ts";
 import { additionsFor, annotationResets, opsOf } from "./versions.ts";
 
@@ -56,6 +57,9 @@ export interface Changes {
   readonly additions: SealedLines;
 }
 
+/** The body to write into the record with this key, in the place of one that the backup has. */
+export type BodyFor = (key: string, body: Body) => Body;
+
 const HOLD_TYPE = "application/vnd.starling.hold+json";
 
 /** True if the options let a restore replace or delete records. */
@@ -80,9 +84,11 @@ export class RestorePlan implements Changes {
   readonly counterWrites: CounterWrites;
   readonly additions: SealedLines;
   readonly #options: RestoreOptions;
+  readonly #bodyFor: BodyFor;
 
   /** @param path the paths of this plan's temporary files begin with it */
-  constructor(options: RestoreOptions, path: string) {
+  constructor(options: RestoreOptions, path: string, bodyFor: BodyFor = (_, body) => body) {
+    this.#bodyFor = bodyFor;
     this.#options = options;
     this.lines = new SealedLines(path);
     this.counterWrites = new CounterWrites(`${path}-counters`);
@@ -107,10 +113,14 @@ export class RestorePlan implements Changes {
     const { exact, bucket } = this.#options;
     if (!was || !now || exact) return null;
     const setsBack = isReplacing(this.#options);
-    const additions = additionsFor(was, now, setsBack);
+    const additions = additionsFor(was, withoutSealing(now, was), setsBack);
     if (!additions) return null;
     const resets = annotationResets(was, now);
-    for (const ops of [...additions.versions.map(opsOf), ...(setsBack ? resets : [])])
+    const versions = additions.versions.map((version) => ({
+      ...version,
+      manifest: manifestWith(version.manifest, (body) => this.#bodyFor(key, body)),
+    }));
+    for (const ops of [...versions.map(opsOf), ...(setsBack ? resets : [])])
       this.additions.add(JSON.stringify({ action: "ops", bucket, key, ops }));
     if (additions.step === "keep" || (resets.length > 0 && !setsBack)) this.kept.add(key);
     if (additions.step !== "none") return additions.step;
@@ -137,8 +147,9 @@ export class RestorePlan implements Changes {
     if (hasBounds(was)) this.counters.add(key);
     if (isHold(was)) this.holds.add(key);
     if (was.mayClash) this.clashes.add(key);
+    const text = lineWith(was.text, (body) => this.#bodyFor(key, body));
     // Otherwise the record would get the bucket's present default, or keep an expiry time that it got later.
-    const line = was.namesExpiry ? was.text : `${was.text.slice(0, -1)},"ttl":"none"}`;
+    const line = was.namesExpiry ? text : `${text.slice(0, -1)},"ttl":"none"}`;
     if (hasCounters(was)) this.counterWrites.add(key, line, isDeleted ? null : now);
     else this.lines.add(line);
     return step;

@@ -1,17 +1,15 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
-import type { ObjectRecord } from "../../cluster/backup/restore/objects.ts";
 import { regionChangesOfBucket } from "../../cluster/placement/balancer/residency.ts";
 import { type Home, type HomeMap, homeOf } from "../../core/metadata/homes.ts";
 import type { Pin } from "../../core/metadata/moves.ts";
 import type { Context } from "../framework/context.ts";
+import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { type ConfirmOptions, confirm } from "../homes/home-confirm.ts";
-import { formatCount } from "../output/format.ts";
 import { requestPatiently } from "./live-cluster.ts";
-import { namesOf } from "./options.ts";
 
-// `restore --bucket` writes to where the bucket lives now, and sends chunks as the backup has them. So records can leave their regions,
-// and an encrypted bucket can get plain chunks.
+// `restore --bucket` writes into the bucket as it is now, whose protection may be another one than in the backup: it may live in other
+// regions, or be encrypted.
 
 type LivingConfig = ResponseOf<"GET /v1/config">["config"];
 
@@ -20,13 +18,11 @@ interface Writes {
   readonly bucket: string;
   /** The bucket's home at the restored moment; null if it lived everywhere. */
   readonly home: Home | null;
-  readonly objects: readonly ObjectRecord[];
 }
 
 /** A list that would be empty is absent. */
 export interface Exposure {
   readonly regionChanges?: readonly string[];
-  readonly plainObjects?: readonly string[];
 }
 
 const FORBIDDEN = 403;
@@ -34,33 +30,33 @@ const FORBIDDEN = 403;
 /** Says on standard error what these writes expose. If records leave a region, asks at a terminal, and throws unless the answer is yes. */
 export async function confirmExposure(
   context: Context,
-  { bucket, home, objects }: Writes,
+  { bucket, home }: Writes,
   { dryRun = false, yes = false }: ConfirmOptions,
 ): Promise<Exposure> {
-  const plain = objects.filter(({ bodies }) => bodies.some(({ key }) => key === undefined));
-  if (home === null && plain.length === 0) return {};
+  if (home === null) return {};
   const config = await livingConfig(context.client);
   if (config === null) {
     const lack = "warning: this token may not read the configuration, so the command can't tell whether";
-    const regions = home?.regions.map(({ region }) => region).join(", ");
+    const regions = home.regions.map(({ region }) => region).join(", ");
     if (regions) context.out.note(`${lack} the records of bucket ${bucket} will still be stored only in ${regions}`);
-    if (plain.length > 0) context.out.note(`${lack} objects come back in plain text into an encrypted bucket`);
     return {};
   }
-  const plainObjects = isEncryptedIn(config, bucket) ? namesOf(plain) : [];
-  tellPlain(context, plainObjects, dryRun);
   const regionChanges = regionChangesOfBucket(bucket, home, homeOf(homesIn(config), bucket));
   await confirm(context, Promise.resolve({ regionChanges }), { yes: yes || dryRun });
-  return { ...(regionChanges.length > 0 && { regionChanges }), ...(plainObjects.length > 0 && { plainObjects }) };
+  return regionChanges.length > 0 ? { regionChanges } : {};
 }
 
-/** All of them are named, because no command tells them from encrypted objects afterwards. */
-function tellPlain({ out }: Context, names: readonly string[], isDryRun: boolean): void {
-  if (names.length === 0) return;
-  for (const name of names) out.note(`in plain text: ${name}`);
-  out.note(
-    `warning: the bucket is encrypted, but the bytes of these ${formatCount(names.length)} objects ${isDryRun ? "would come" : "come"} back ` +
-      "in plain text, as the backup has them. To encrypt them, download them, upload them again, and delete their older versions",
+/** Throws if the token may not ask, because a guess could put plain chunks into an encrypted bucket. A dry run sends none, so it goes on. */
+export async function isEncryptedNow(
+  client: NodeClient,
+  bucket: string,
+  { dryRun = false }: ConfirmOptions,
+): Promise<boolean> {
+  const config = await livingConfig(client);
+  if (config !== null || dryRun) return config !== null && isEncryptedIn(config, bucket);
+  throw new CliError(
+    EXIT.failed,
+    `this token may not read the configuration, so the command can't tell whether the bytes of objects must be encrypted for bucket ${bucket}: use a token with the role admin. Nothing is written`,
   );
 }
 

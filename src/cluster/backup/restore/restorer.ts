@@ -70,6 +70,11 @@ export class BackupRestorer {
     this.#start = start;
   }
 
+  /** What a command needs to seal chunks. */
+  get env(): Pick<Env, "aead" | "timers"> {
+    return this.#env;
+  }
+
   /** The plan for a whole cluster. */
   async plan(archive: Archive, atMs: number, choice: Choice = { region: "" }): Promise<ClusterPlan> {
     return (await BucketLocations.of(archive, atMs)).planned((survey) => planCluster(survey, choice));
