@@ -30,7 +30,8 @@ servers() {
   server hkp "$STARLING_HKP_BIND" "proxy_ssl on;"
   server consul "$STARLING_CONSUL_BIND" "proxy_ssl on;"
 }
-trap 'configured -s quit; exit' TERM INT
+# The image of nginx is stopped with QUIT, and a container's first process ignores each signal that it doesn't trap.
+trap 'configured -s quit; exit 0' QUIT TERM INT
 known=
 while :; do
   now=$(servers)
