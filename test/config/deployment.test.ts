@@ -1,6 +1,8 @@
-import { readdirSync, readFileSync } from "node:fs";
+import { spawnSync } from "node:child_process";
+import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
 import { environmentName, SETTING_NAMES, SETTINGS, type SettingName } from "../../src/runtime/config/settings.ts";
 
@@ -62,3 +64,39 @@ it.each(["compose.yaml", "two-regions.yaml"])(
     expect(gatewaysIn(text.replace(/# (?=STARLING_|- 127)/g, ""))).toHaveLength(5);
   },
 );
+
+/** Runs `./health` with a Compose that answers `starling wait NODE` with the shell command `wait`, in which `$node` is that node. */
+function health(wait: string, ...nodes: string[]) {
+  const folder = mkdtempSync(join(tmpdir(), "starling-health-"));
+  onTestFinished(() => rmSync(folder, { recursive: true }));
+  const compose = join(folder, "compose");
+  writeFileSync(
+    compose,
+    `case "$*" in
+      *" cluster status") echo "the nodes" ;;
+      *" wait "*) until [ "$1" = wait ]; do shift; done; node=$2; ${wait} ;;
+      *) exit 64 ;;
+    esac`,
+  );
+  return spawnSync("examples/containers/health", nodes, {
+    env: { PATH: process.env.PATH, COMPOSE: `sh ${compose}`, WAIT_SECONDS: "0" },
+    encoding: "utf8",
+    timeout: 10_000,
+  });
+}
+
+const READY = 'echo "$node is alive, linked and complete (1 ms)"';
+
+it("./health shows the cluster once eu is ready", () => {
+  expect(health(READY)).toMatchObject({ status: 0, stdout: "eu is alive, linked and complete (1 ms)\nthe nodes\n" });
+});
+
+it.each([
+  ["Compose fails", "echo no link >&2; exit 1", [], "eu"],
+  ["Compose ends with 0 although the command failed, as podman-compose does", "echo no link >&2", [], "eu"],
+  ["only the first node is ready", `if [ $node = eu ]; then ${READY}; else echo no link; fi`, ["eu", "us"], "us"],
+])("./health fails and says why if %s", (_, wait, nodes, late) => {
+  const { status, stderr } = health(wait, ...nodes);
+  expect(status).toBe(1);
+  expect(stderr).toContain(`no link\n${late} is not ready`);
+});
