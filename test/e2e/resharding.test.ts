@@ -3,6 +3,7 @@ import { type Counter, connect, type Register } from "../../src/client/index.ts"
 import { json, RealCluster, until } from "./cluster.ts";
 import { starlingWith } from "./command.ts";
 import { pause } from "./faults.ts";
+import { leanFetch } from "./lean-fetch.ts";
 
 // A home gets more shards while clients write at a fixed rate. In the end it has exactly what their ledger says.
 
@@ -11,11 +12,13 @@ const RATE = Number(process.env.E2E_RESHARD_RATE ?? 20);
 const IS_FULL = process.env.E2E_RESHARD_RATE !== undefined;
 const COPIES = Number(process.env.E2E_RESHARD_COPIES ?? (IS_FULL ? 2 : 1));
 const NODES = ["eu1", "eu2", "eu3"].slice(0, IS_FULL ? 3 : 2);
-const [BEFORE_MS, AFTER_MS] = IS_FULL ? [20_000, 10_000] : [1_000, 500];
+/** Nodes reach their speed only once V8 has compiled their code. */
+const [WARM_UP_MS, BEFORE_MS, AFTER_MS] = IS_FULL ? [50_000, 10_000, 10_000] : [0, 1_000, 500];
 const [FROM, TO] = IS_FULL ? [4, 16] : [1, 2];
 const WITHIN_MS = 100_000;
 const BUCKETS = ["eu-orders", "eu-people"];
-const WRITERS = Math.ceil(RATE / 10);
+/** Each writer waits for its answers, so few writers would slow down with the nodes. */
+const WRITERS = IS_FULL ? RATE : 2;
 
 type Records = { readonly [key: `count/${string}`]: Counter; readonly [key: `item/${string}`]: Register<number> };
 
@@ -42,6 +45,7 @@ async function starling(line: string): Promise<string> {
 class Load {
   readonly ledger = new Map<string, number>();
   readonly startedMs = performance.now();
+  readonly #client = connect({ nodes: cluster.nodes.map(({ url }) => url), timeoutMs: 30_000, fetch: leanFetch });
   isOver = false;
   writes = 0;
   longestMs = 0;
@@ -49,7 +53,7 @@ class Load {
   /** A writer that was held up catches up with its schedule. */
   async write(id: number): Promise<void> {
     const name = BUCKETS[id % BUCKETS.length] ?? "";
-    const bucket = connect({ nodes: cluster.nodes.map(({ url }) => url), timeoutMs: 30_000 }).bucket<Records>(name);
+    const bucket = this.#client.withSession().bucket<Records>(name);
     for (let n = 0; !this.isOver; n++) {
       await pause(Math.max(0, this.startedMs + (1_000 * (n * WRITERS + id)) / RATE - performance.now()));
       const [item, count] = [`item/${id}-${Math.floor(n / 3)}`, `count/${n % 50}`] as const;
@@ -99,13 +103,14 @@ async function stored(node: string): Promise<Record<string, unknown>> {
   return Object.fromEntries(records.map(({ bucket, key, value, conflict }) => [`${bucket} ${key}`, conflict ?? value]));
 }
 
-test(`a home goes from ${FROM} to ${TO} shards at ${RATE} writes a second`, { timeout: 2 * WITHIN_MS }, async () => {
+test(`a home goes from ${FROM} to ${TO} shards at ${RATE} writes a second`, { timeout: 3 * WITHIN_MS }, async () => {
   await starling(`home set eu --buckets eu- --regions eu=${COPIES} --shards ${FROM}`);
   const table = json("PUT", { bucket: "eu-people", columns: [{ name: "n", type: "integer", path: [] }] });
   if (!IS_FULL) expect((await ask("/v1/tables/people", "eu1", table)).ok).toBe(true);
   const load = new Load();
   const writing = Promise.all(Array.from({ length: WRITERS }, (_, id) => load.write(id)));
   const reshard = async (): Promise<string> => {
+    await pause(WARM_UP_MS);
     const before = await load.during(pause(BEFORE_MS));
     const during = await load.during(resharded(load));
     return `before: ${before}; resharding: ${during}; after: ${await load.during(pause(AFTER_MS))}`;
