@@ -55,10 +55,13 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
 class OfflineCopy {
   readonly #copy: Copy;
   readonly #newLink: () => Link;
+  /** The refused edits that `arrived` has reported, or that an earlier run of the application has left. */
+  #reported: readonly Edit[];
 
   constructor(copy: Copy, newLink: () => Link) {
     this.#copy = copy;
     this.#newLink = newLink;
+    this.#reported = copy.queue.filter(({ refusal }) => refusal && refusal.slug !== "upgrade-failed");
   }
 
   get version(): number {
@@ -168,13 +171,18 @@ class OfflineCopy {
 
   arrived(): Promise<void> {
     const copy = this.#copy;
-    const names = new Set(copy.unsent.map(({ name }) => name));
+    const refusedNow = (): Edit[] => copy.queue.filter(({ refusal, repeats }) => refusal && !repeats);
+    // A refusal may come before the call, and must not pass for an arrival.
+    const names = new Set([...copy.unsent, ...refusedNow()].map(({ name }) => name));
+    for (const { name } of this.#reported) names.delete(name);
     const isMine = ({ name }: Edit): boolean => names.has(name);
     return new Promise((resolve, reject) => {
       const look = (): void => {
         const refusal = copy.queue.find((edit) => edit.refusal && isMine(edit))?.refusal;
-        if (refusal) reject(new StarlingError(refusal.slug, refusal.detail, 0));
-        else if (copy.isClosed) reject(closed());
+        if (refusal) {
+          this.#reported = refusedNow();
+          reject(new StarlingError(refusal.slug, refusal.detail, 0));
+        } else if (copy.isClosed) reject(closed());
         // A node of an earlier release tells no clock. Only its answer, and not its feed, says that removals have missed.
         else if ((copy.sending.sent && !copy.sending.clock ? copy.queue : copy.unsent).some(isMine)) return;
         resolve();

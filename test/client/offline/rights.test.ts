@@ -139,3 +139,13 @@ test("a name beyond ASCII is the same person in a token", async () => {
   session.token = issuer.token("zoë>?~");
   expect((await kit.opened({ person: "zoë>?~" })).isLoaded).toBe(true);
 });
+
+test("`arrived` rejects once for an edit that was refused before the call", async () => {
+  const { kit } = await customers();
+  const copy = await kit.opened();
+  await copy.at("cart/bob/1").edit((it) => it.milk.increment());
+  await kit.until(copy, () => copy.refused.length === 1);
+  await expect(copy.arrived()).rejects.toMatchObject({ slug: "forbidden" });
+  await expect(copy.arrived()).resolves.toBeUndefined();
+  await expect((await kit.opened()).arrived()).resolves.toBeUndefined();
+});
