@@ -227,7 +227,8 @@ export class Leader {
       if (isWhole) for (const key of copy.records.keys()) if (!told.has(key)) told.set(key, { key });
       const last = copy.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)));
       const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : (last?.n ?? 0));
-      const departed = noteOwn(copy, told, counted);
+      // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token.
+      const departed = noteOwn(copy, told, counted, isWhole && copy.place.token !== "");
       const records = [...told.values()].filter((record) => {
         const old = copy.records.get(record.key);
         return old ? JSON.stringify(record) !== JSON.stringify(old) : record.type;

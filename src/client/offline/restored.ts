@@ -34,8 +34,9 @@ function afterExpiry(own: readonly OwnOp[]): OwnOp[] {
   return last ? [{ ...last, op: { op: "delete" }, ttl: undefined }] : [];
 }
 
-/** Notes in each record that the feed tells what this device has done to it. Returns these notes for records that have left the copy. */
-export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): Told[] {
+/** Notes in each record that the feed tells what this device has done to it. Returns these notes for records that have left the copy.
+ *  @param mayLackRights the person may have lost the right to read these records, so no value of theirs may stay on the disk */
+export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number, mayLackRights: boolean): Told[] {
   const departed = new Map(copy.place.departed?.map((record) => [record.key, record]));
   const before = (key: string): Told => copy.records.get(key) ?? departed.get(key) ?? { key };
   for (const [key, record] of told) {
@@ -59,6 +60,7 @@ export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number): T
   }
   let room = OWN_MAX;
   return [...departed.values()]
+    .filter(({ own = [] }) => !mayLackRights || own.every(isDelete))
     .reverse()
     .filter(({ own = [] }) => {
       room -= own.length;

@@ -76,6 +76,8 @@ test.each(["online", "offline"])(
     const { kit, setRole } = await customers();
     await kit.shop.at("cart/ada/1").edit((it) => it.note.set("a secret"));
     const copy = await kit.opened();
+    await copy.at("cart/ada/3").edit((it) => it.note.set("a secret of her own"));
+    await kit.settled(copy);
     if (when === "offline") await kit.goOffline(copy);
     await setRole(CUSTOMER.filter(({ verb }) => verb === "read"));
     await copy.at("cart/ada/2").edit((it) => it.note.set("my words"));
