@@ -5,7 +5,6 @@ import type { Timer, Timers } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Judge, ReplicaApi, ReplicaEvent } from "../api.ts";
 import { StoreFailedError, Unavailable } from "../api.ts";
-import { REVIVER } from "./edits.ts";
 import type { Engine, EngineName } from "./engine.ts";
 import { type Engines, engineOf } from "./engines.ts";
 import { Room, type RoomHost } from "./room.ts";
@@ -143,9 +142,7 @@ export class Documents implements Engines {
         const dots = [...parts.values()].filter(isOwn).map(({ dot }) => dot);
         return documentValue(dots, parts).parts.filter(isOwn);
       },
-      write: ({ guard, ...request }) => {
-        // The node keeps whole what it had accepted before.
-        const isRevival = request.author === REVIVER.author && request.reason === REVIVER.reason;
+      write: ({ guard, isRevival, ...request }) => {
         const judge = isRevival ? undefined : this.judgeOf(request);
         return replica.write({
           ...request,

@@ -7,13 +7,22 @@ import type { Engine } from "./engine.ts";
 // Batches of document edits, so that fast typing doesn't cost a log entry for each key.
 
 /** The author of an edit. With `mark` the edit counts once, and gets a log entry of its own. */
-export type Editor = Pick<WriteRequest, "author" | "reason" | "requestId" | "mark" | "hasOwnValues" | "life">;
+export type Editor = Pick<
+  EditRequest,
+  "author" | "reason" | "requestId" | "mark" | "hasOwnValues" | "life" | "isRevival"
+>;
+
+export interface EditRequest extends WriteRequest {
+  /** The node keeps whole what it had accepted before, so no rule or schema checks this write. */
+  readonly isRevival?: true;
+}
 
 /** The author of restored text: it is used when a document was deleted while somebody edited it, because other people wrote the
  *  rest of the text. */
 export const REVIVER: Editor = {
   author: "starling",
   reason: "kept whole: an edit came that its deletion had not seen",
+  isRevival: true,
 };
 
 /** Edits that become one log entry: one author made them while the entry before was being written. */
@@ -41,7 +50,7 @@ export function requestOf(
   at: { readonly key: RowKey; readonly engine: Engine },
   update: Uint8Array,
   by: Editor,
-): WriteRequest {
+): EditRequest {
   const ops = [{ path: [], slot: { op: "edit" as const, engine: at.engine.name, update } }];
   return { ...at.key, ...by, seen: "blind", ops };
 }

@@ -3,7 +3,7 @@ import { dotKey, isDocument } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { WriteRequest, WriteResult } from "../api.ts";
+import type { WriteResult } from "../api.ts";
 import {
   checkSize,
   type DocumentDisk,
@@ -14,7 +14,15 @@ import {
   revive,
   spokenOf,
 } from "./document-state.ts";
-import { type EditBatch, type Editor, GoneError, mayShareEntry, REVIVER, requestOf } from "./edits.ts";
+import {
+  type EditBatch,
+  type Editor,
+  type EditRequest,
+  GoneError,
+  mayShareEntry,
+  REVIVER,
+  requestOf,
+} from "./edits.ts";
 import { type Engine, isComplete, isNoBase, type OpenDocument, updatesOf } from "./engine.ts";
 
 // The editing session of one document: it applies edits, persists them, and then broadcasts them to the viewers.
@@ -22,7 +30,7 @@ import { type Engine, isComplete, isNoBase, type OpenDocument, updatesOf } from 
 export interface RoomHost extends DocumentDisk {
   readonly limits: { readonly documentBytes: number };
   mayEdit(): void;
-  write(request: WriteRequest): Promise<WriteResult>;
+  write(request: EditRequest): Promise<WriteResult>;
   /** Called before each use of a room's memory. Throws Unavailable if the node has no place for one more document. */
   enter(room: Room): void;
   left(room: Room): void;
