@@ -2,7 +2,8 @@ import { spend } from "./budget.ts";
 import { type Assertion, badPattern, parsePattern, type Term } from "./pattern-syntax.ts";
 
 // Matches regular expressions by Thompson's construction, in time that is linear in the text. JavaScript's own engine backtracks: with
-// a pattern as plain as ^(\w+ ?)*$, forty characters from a client would stop a node for hours.
+// a pattern as plain as ^(\w+ ?)*$, forty characters from a client would stop a node for hours. RE2 would not do: its `\s` and its dot
+// mean other characters than JSON Schema's, and it counts no steps for the budget.
 
 /** A counted repetition has states for each of its rounds. */
 export const STATES_MAX = 10_000;
