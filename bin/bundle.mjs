@@ -41,7 +41,7 @@ const OF_THE_APPLICATION = ["react"];
 /** These entries take their errors from the entry that they are used with, so that `instanceof StarlingError` holds. */
 const ERRORS_FROM = [
   [/^client\/offline\//, "../offline.js"],
-  [/^client\/preload$/, "../client.js"],
+  [/^client\/(?:preload|query)$/, "../client.js"],
 ];
 
 /** Files that start as threads. Each comes out beside the code that starts it, so that this finds it everywhere:

@@ -1,6 +1,7 @@
 import { changesOf, watch } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
-import { checkMisplaced, checkSpelling, refused, toJson } from "./json.ts";
+import { refused, toJson } from "./json.ts";
+import { checkMisplaced, checkPrefix, checkWriteOptions } from "./options.ts";
 import { withUploads } from "./online-files.ts";
 import { Record } from "./record.ts";
 import { type Op, record } from "./recorder.ts";
@@ -44,7 +45,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
       const files = record(
         (begin) =>
           change((key, { onlyIf, ttl: own, ...others } = {}) => {
-            checkSpelling(others);
+            checkWriteOptions(others);
             // Nodes check each item against the schema, so the changes of one record travel in one.
             const earlier = onlyIf === undefined && own === undefined ? begun.get(key) : undefined;
             if (earlier && earlier.ops[0]?.op !== "delete") return earlier.edit;
@@ -79,6 +80,7 @@ async function* entriesOf(
   prefix = "",
   options?: ReadOptions,
 ): AsyncGenerator<[string, unknown], void> {
+  checkPrefix(prefix);
   const path = `/v1/kv/${bucket}?values&limit=1000&prefix=${encodeURIComponent(prefix)}`;
   for (let next = ""; ; ) {
     const page = await transport.read({ method: "GET", path: path + next }, options);

@@ -1,5 +1,6 @@
 // How the bytes of files travel, for the online and the offline client.
 
+import { checkNames } from "./options.ts";
 import { StarlingError } from "./errors.ts";
 import { refused } from "./json.ts";
 import { pathOf } from "./record-path.ts";
@@ -71,6 +72,7 @@ export interface Download {
 /** Checks what an application asks for, and returns the request. */
 export function downloadOf(bucket: string, key: string, file: AttachedFile, options: DownloadOptions): Download {
   if (typeof file?.$file !== "string") throw refused("download needs a file as a record shows it");
+  checkNames(options, "from to signal");
   const { from = 0, to: end = file.size } = options;
   const to = Math.min(end, file.size);
   const isWhole = from === 0 && to === file.size;

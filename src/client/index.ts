@@ -1,5 +1,6 @@
 // `starlingdb/client`: the client library for Node.js, browsers and workers. It needs only `fetch`.
 
+import { CONNECT_OPTIONS, checkSpelling } from "./options.ts";
 import { bucketOf } from "./bucket.ts";
 import { type Imported, type ImportOptions, type ImportRow, importRows } from "./import.ts";
 import type { Ask, Options } from "./transport.ts";
@@ -57,5 +58,6 @@ export class Starling {
 }
 
 export function connect(options: Options): Starling {
+  checkSpelling(options, CONNECT_OPTIONS);
   return new Starling(new Transport(options));
 }

@@ -53,24 +53,6 @@ export function refused(message: string, slug = "bad-value"): StarlingError {
   return new StarlingError(slug, `${message}. Nothing was sent`, 0);
 }
 
-/** Throws if the options of a write were passed to a call that takes none. */
-export function checkMisplaced(argument: unknown): void {
-  const { onlyIf, ttl } = Object(argument) as { onlyIf?: unknown; ttl?: unknown };
-  if (onlyIf || ttl) throw refused("onlyIf and ttl belong to the edit, or to at(key, …) inside it", "bad-option");
-}
-
-/** A write that ignored `onlyif` or `ifMatch` would seem to have met it. Other unknown names pass, since programs may hand on objects that
- *  have more than options. */
-export function checkSpelling(options: object): void {
-  for (const [name, value] of Object.entries(options))
-    if (
-      value !== undefined &&
-      /^(?:only|if|ttl|expir|idem|dura)/i.test(name) &&
-      !/^(?:onlyIf|ttl|idempotencyKey|durable)$/.test(name)
-    )
-      throw refused(`there is no option ${name}`, "bad-option");
-}
-
 function nameOf(value: unknown): string {
   if (typeof value === "bigint") return `${value}n`;
   return typeof value === "number" || !value ? `${value}` : `a ${(value as object).constructor?.name}`;

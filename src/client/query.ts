@@ -1,5 +1,6 @@
 // `starlingdb/client/query`: SQL over a cluster's tables. It is a separate entry point, because most applications don't need it.
 
+import { checkSpelling, READ_OPTIONS } from "./options.ts";
 import { lastingLines, type Sender } from "./reconnect.ts";
 import type { Ask, ReadOptions } from "./transport.ts";
 
@@ -34,8 +35,10 @@ export async function query<R = Row>(
   starling: Sender,
   sql: string,
   params: readonly Param[] = [],
-  { maxStaleness }: Pick<ReadOptions, "maxStaleness"> = {},
+  options: Pick<ReadOptions, "maxStaleness"> = {},
 ): Promise<R[]> {
+  checkSpelling(options, READ_OPTIONS);
+  const { maxStaleness } = options;
   const bound = maxStaleness === undefined ? "" : `?maxStaleness=${encodeURIComponent(maxStaleness)}`;
   const response = await starling.send(askFor(`/v1/query${bound}`, sql, params));
   const { columns, rows } = (await response.json()) as { columns: Columns; rows: Values[] };

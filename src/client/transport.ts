@@ -1,3 +1,4 @@
+import { checkSpelling, READ_OPTIONS } from "./options.ts";
 import { NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
@@ -127,11 +128,9 @@ export class Transport {
   /** Reads everything that this session has seen; with `evenIfOlder`, as much of it as a node has.
    *  @param ask its path must end so that a query parameter can follow
    *  @param isWhole false if the caller reads the answer as a stream */
-  async read(
-    given: Placed,
-    { evenIfOlder = this.options.evenIfOlder, maxStaleness }: ReadOptions = {},
-    isWhole = true,
-  ): Promise<Response> {
+  async read(given: Placed, options: ReadOptions = {}, isWhole = true): Promise<Response> {
+    checkSpelling(options, READ_OPTIONS);
+    const { evenIfOlder = this.options.evenIfOlder, maxStaleness } = options;
     const bound = maxStaleness === undefined ? "" : `&maxStaleness=${encodeURIComponent(maxStaleness)}`;
     const ask = { ...given, path: given.path + bound };
     const one = { isWhole };

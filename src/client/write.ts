@@ -1,5 +1,6 @@
 import { utf8Header } from "./headers.ts";
-import { checkSpelling, refused } from "./json.ts";
+import { refused } from "./json.ts";
+import { checkWriteOptions } from "./options.ts";
 import type { Placed, Transport } from "./transport.ts";
 import type { Condition, WriteOptions } from "./types.ts";
 
@@ -8,8 +9,9 @@ export const WITHOUT_VALUE = { prefer: "return=minimal" };
 
 /** Sends a write with its options. @param ask its path must end so that a query parameter can follow */
 export function write(transport: Transport, ask: Placed, options: WriteOptions = {}): Promise<Response> {
-  checkSpelling(options);
+  checkWriteOptions(options);
   const { reason, durable, w = durable, ttl, idempotencyKey, onlyIf } = options;
+  if (idempotencyKey === "") throw refused("an empty idempotencyKey names no write", "bad-option");
   const { ifMatch, ifNoneMatch } = conditionOf(onlyIf);
   const headers = {
     "content-type": "application/json",

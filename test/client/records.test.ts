@@ -132,6 +132,25 @@ test("a condition that could not hold where it stands is refused, and nothing is
   await shop.at("notice").edit((it: typeof shop) => it.set({ ttl: "a value" }));
 });
 
+test("an option with a typo or without an effect is refused, and an object may have more than options", async () => {
+  // biome-ignore lint/suspicious/noExplicitAny: these are the mistakes of programs without types
+  const [shop, connecting]: any[] = [(await served()).starling.bucket("shop"), connect];
+  const notice = shop.at("notice");
+  const mistakes = [
+    ...["tokn", "tokens", "Token", "tokem", "toekn"].map((name) => async () => connecting({ nodes: [], [name]: "t" })),
+    () => notice.get({ maxstaleness: "1s" }),
+    () => notice.set("a", { raeson: "why" }),
+    () => notice.set("a", { idempotencyKey: "" }),
+    () => notice.edit((it: typeof shop) => it.attach(new Blob(["a"]), { contentType: "text/plain" })),
+    () => notice.download({ $file: "a", size: 9 }, { start: 0, end: 1 }),
+    () => shop.entries({ prefix: "n" }).next(),
+    () => shop.changes({ prefx: "n" }).next(),
+  ];
+  for (const mistake of mistakes) await expect(mistake()).rejects.toMatchObject({ slug: "bad-option" });
+  expect(await notice.get({ user: "ada" })).toBeUndefined();
+  expect(connecting({ nodes: [], node: "eu", timeout: 1, port: 80 }).session).toBeUndefined();
+});
+
 test("the changes of one record in an edit travel in one item, so that a schema sees them together", async () => {
   const bodies: string[] = [];
   const answer = async (_: unknown, init?: RequestInit): Promise<Response> => {

@@ -43,7 +43,13 @@ test("a selection orders values of all kinds, keeps equals in order, and puts mi
   expect(keysOf({ where: Number, orderBy: (value, key) => [new Date(Number(value)), -key.charCodeAt(0)] })).toBe(
     "fdea",
   );
-  for (const wrong of [{ where: { done: true } }, { orderBy: "due" }, { limit: 1 }, () => true])
+  for (const wrong of [
+    { where: { done: true } },
+    { orderBy: "due" },
+    { limit: 1 },
+    () => true,
+    { where: async () => false },
+  ])
     expect(() => keysOf(wrong as never)).toThrow(expect.objectContaining({ slug: "bad-option" }));
 });
 

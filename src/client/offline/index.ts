@@ -1,5 +1,6 @@
 // `starlingdb/client/offline`: a part of a bucket on the device, which can be read and edited without a connection.
 
+import { CONNECT_OPTIONS, checkPrefix, checkSpelling } from "../options.ts";
 import { refused } from "../json.ts";
 import type { Options } from "../transport.ts";
 import type { Keys, NamedBucket, Register } from "../types.ts";
@@ -23,6 +24,8 @@ export interface OpenOptions extends OfflineOptions {
 export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOptions): Promise<Offline<S>> {
   const { person, issuer = "", prefix = "", storage } = options;
   if (!person) throw refused("a copy needs a person");
+  checkSpelling(options, "prefix issuer version upgrade storage");
+  checkPrefix(prefix);
   const source = bucket.source();
   const name = JSON.stringify(["starling", issuer, person, source.bucket, prefix]);
   return openOn(await (storage ? storage.open(name, source.options) : openBrowser(name)), bucket, options);
@@ -33,5 +36,6 @@ export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOption
 export function connect(options: Pick<Options, "nodes" | "token" | "timeoutMs" | "headers" | "fetch">): {
   bucket<S extends Keys<S> = { readonly [key: string]: Register<unknown> }>(name: string): NamedBucket<S>;
 } {
+  checkSpelling(options, CONNECT_OPTIONS);
   return { bucket: (bucket) => ({ source: () => ({ bucket, options }) }) };
 }

@@ -1,7 +1,8 @@
 // What applications call.
 
 import { StarlingError } from "../errors.ts";
-import { checkMisplaced, checkSpelling, refused, toJson } from "../json.ts";
+import { refused, toJson } from "../json.ts";
+import { checkMisplaced, checkPrefix, checkWriteOptions } from "../options.ts";
 import { type Files, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
@@ -13,16 +14,17 @@ import { download } from "./download.ts";
 import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
-import { checkParts, upgraded } from "./upgrade.ts";
+import { checkParts, isOfUpgrade, upgraded } from "./upgrade.ts";
 
 type Change = (at: (key: string, options?: OfflineEditOptions) => never) => unknown;
 
 /** Opens a copy on any device. Resolves when the disk is read; it waits for no node. */
 export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options: OfflineOptions): Promise<Offline<S>> {
   const { version = 0 } = options;
-  if (!Number.isInteger(version) || version < 0) {
+  // Without a version, no edit would ever be older, and so none would be rewritten.
+  if (!Number.isInteger(version) || version < 0 || (options.upgrade && options.version === undefined)) {
     device.close();
-    throw refused("version must be a whole number from 0 on", "bad-option");
+    throw refused("version must be a whole number from 0 on, and upgrade needs one", "bad-option");
   }
   const copy = new Copy(device, options);
   const newLink = (): Link => new Link(device, bucket.source(), options);
@@ -61,7 +63,7 @@ class OfflineCopy {
   constructor(copy: Copy, newLink: () => Link) {
     this.#copy = copy;
     this.#newLink = newLink;
-    this.#reported = copy.queue.filter(({ refusal }) => refusal && refusal.slug !== "upgrade-failed");
+    this.#reported = copy.queue.filter(({ refusal }) => refusal && !isOfUpgrade(refusal));
   }
 
   get version(): number {
@@ -133,6 +135,7 @@ class OfflineCopy {
   }
 
   entries(prefix = ""): unknown[] {
+    checkPrefix(prefix);
     const keys = this.#copy.keys().filter((key) => key.startsWith(prefix));
     const entries = keys.sort().map((key) => [key, this.#copy.shown(key).value]);
     return entries.filter(([, value]) => value !== undefined);
@@ -213,7 +216,7 @@ class OfflineCopy {
     await copy.device.remove(async () => {
       // A tab may have ended before it told of its last edit.
       copy.take({ edits: await copy.device.queued(copy.sending.answered) });
-      if (!evenIfUnsent && copy.unsent.length + this.refused.length > 0)
+      if (evenIfUnsent !== true && copy.unsent.length + this.refused.length > 0)
         throw new StarlingError("unsent", "this copy has unsent or refused edits", 0);
       this.close();
     });
@@ -252,7 +255,7 @@ function viewOf({ parts, atMs, refusal }: Edit): UnsentEdit {
 
 /** An edit that ignored `durable` would seem to have met it. */
 function checkNoOptions(options: object): void {
-  checkSpelling(options);
+  checkWriteOptions(options);
   const name = ["durable", "w", "idempotencyKey", "reason"].find((one) => Reflect.get(options, one));
   if (name) throw refused(`${name} needs the online client`, "bad-option");
 }

@@ -21,8 +21,8 @@ const KINDS = ["boolean", "number", "string"];
 export function select<E extends Pair>(entries: Iterable<E>, selection: Selection<E>): E[] {
   checkSelection(selection);
   const { where, orderBy = (_, key) => key, descending } = selection;
-  const kept = [...entries].filter(([key, value]) => !where || where(value, key));
-  const sorted = kept.map((entry) => ({ entry, by: [orderBy(entry[1], entry[0])].flat() }));
+  const kept = [...entries].filter(([key, value]) => !where || atOnce(where(value, key)));
+  const sorted = kept.map((entry) => ({ entry, by: [atOnce(orderBy(entry[1], entry[0]))].flat() }));
   sorted.sort(({ by: a }, { by: b }) => {
     let order = 0;
     for (let at = 0; order === 0 && at < Math.max(a.length, b.length); at++) order = compare(a[at], b[at], descending);
@@ -39,6 +39,12 @@ function checkSelection(selection: object): void {
     if (!kinds[name]) throw badOption(`a selection has where, orderBy and descending, but no ${name}`);
     if (value !== undefined && typeof value !== kinds[name]) throw badOption(`${name} must be a ${kinds[name]}`);
   }
+}
+
+/** A promise would count as true, and as equal to each other one. */
+function atOnce<T>(returned: T): T {
+  if (returned instanceof Promise) throw badOption("where and orderBy can't be async functions");
+  return returned;
 }
 
 function badOption(message: string): StarlingError {

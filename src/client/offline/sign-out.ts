@@ -1,5 +1,6 @@
 // `starlingdb/client/offline/sign-out`: leaves nothing of a person's copies on the device.
 
+import { checkNames } from "../options.ts";
 import { StarlingError } from "../errors.ts";
 import { browserStorage } from "./browser.ts";
 import { Copy } from "./copy.ts";
@@ -25,10 +26,11 @@ export interface CopyName {
 export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> {
   const { person, storage = browserStorage, evenIfUnsent } = options;
   if (!person) throw new StarlingError("bad-value", "removeCopies needs a person", 0);
+  checkNames(options, "person issuer storage evenIfUnsent");
   const copies: (readonly [CopyName, Device])[] = [];
   const check = async (): Promise<void> => {
     const waiting: (CopyName & { readonly edits: number })[] = [];
-    for (const [copy, device] of evenIfUnsent ? [] : copies) {
+    for (const [copy, device] of evenIfUnsent === true ? [] : copies) {
       const edits = await countWaiting(device, person);
       if (edits > 0) waiting.push({ ...copy, edits });
     }

@@ -1,10 +1,18 @@
 // Rewrites the edits that an older version of the application has left.
 
+import { checkNames } from "../options.ts";
+import { placeOf, removes } from "./edit-context.ts";
 import { refused, toJson } from "../json.ts";
 import type { Op } from "../recorder.ts";
 import { joined } from "./batch.ts";
-import type { Edit, Part } from "./device.ts";
+import type { Edit, Part, Refusal } from "./device.ts";
 import type { OfflineOptions } from "./types.ts";
+
+/** A removal takes only what its author saw, so at another place it would succeed and do nothing. */
+const MOVED = {
+  slug: "seen-lost",
+  detail: "upgrade has moved a removal to a place whose values its author has not seen",
+};
 
 /** Returns the edit as this version would have made it, or else with a refusal. Its name stays, so that a mark still finds it. */
 export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOptions): Edit {
@@ -15,6 +23,7 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
     const parts = JSON.parse(toJson(upgrade(JSON.parse(toJson(edit.parts)), from) ?? [])) as Part[];
     if (!(parts.length > 0 && parts.every(({ ops }) => ops.length > 0 && ops.every(isOnePlace))))
       throw new Error("upgrade must return records with operations, and one in each update");
+    for (const part of parts) checkNames(part, "key ops ttl onlyIf");
     checkParts(parts, prefix);
     const sights = parts.map(({ key, ops }) => {
       const at = edit.parts.findIndex((part) => part.key === key);
@@ -23,12 +32,31 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
       const changed = ops.map((op) => saw?.[at]?.changed[old.indexOf(toJson(op))]);
       return { revision: undefined, sawMore: undefined, ...saw?.[at], changed };
     });
-    return { ...edit, parts, version, saw: saw && sights };
+    const before = removalsOf(edit.parts);
+    const isMoved = before.length > 0 && removalsOf(parts).some((place) => !before.includes(place));
+    // These refusals say that the edit may have counted, or have it act on what shows anyway.
+    const isDecided = /unknown|restored/.test(refusal?.slug ?? "");
+    return { ...edit, parts, version, saw: saw && sights, ...(isMoved && !isDecided && { refusal: MOVED }) };
   } catch (cause) {
     const detail = `this edit of version ${from} can't be upgraded: ${cause}`;
     // An earlier refusal may say that the edit has counted.
     return { ...edit, refusal: refusal ?? { slug: "upgrade-failed", detail } };
   }
+}
+
+/** Such a refusal may have come about when the copy was opened, before the application could hear of it. */
+export function isOfUpgrade({ slug, detail }: Refusal): boolean {
+  return slug === "upgrade-failed" || detail === MOVED.detail;
+}
+
+/** The places at which these parts remove values without leaving a new one, which would show as a conflict. */
+function removalsOf(parts: readonly Part[]): string[] {
+  return parts.flatMap(({ key, ops }) =>
+    ops.flatMap((op) => {
+      const [{ op: name }, path] = placeOf(op);
+      return removes(op) && name !== "assign" ? toJson([key, path]) : [];
+    }),
+  );
 }
 
 function isOnePlace({ op, ops }: Op): boolean {

@@ -55,3 +55,18 @@ test("two opens of a copy share their edits, without the globals of browsers; af
   expect([await shop.at("count/1").get(), second.at("count/1").now]).toEqual([3, 3]);
   expect(await removeCopies({ person: "ada", storage })).toEqual([{ bucket: "shop", prefix: "" }]);
 });
+
+test("a mistake in the options opens no copy, and deletes none", async () => {
+  const { storage, open } = await device();
+  const person = "ada";
+  for (const wrong of [{ verison: 2 }, { prefx: "note/" }, { prefix: {} }, { upgrade: () => [] }])
+    await expect(open({ person, ...wrong } as never)).rejects.toMatchObject({ slug: "bad-option" });
+  const copy = await open({ person });
+  await copy.at("note/1").set("unsent");
+  const evenIfUnsent = "false" as never;
+  await expect(copy.remove({ evenIfUnsent })).rejects.toMatchObject({ slug: "unsent" });
+  await expect(removeCopies({ person, storage, evenIfUnsent })).rejects.toMatchObject({ slug: "unsent" });
+  await expect(removeCopies({ person, storage, isuer: "work" } as never)).rejects.toMatchObject({ slug: "bad-option" });
+  expect(() => copy.entries({ prefix: "note/" } as never)).toThrow("a prefix must be a string");
+  expect(copy.unsent).toHaveLength(1);
+});

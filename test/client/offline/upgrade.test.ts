@@ -63,6 +63,7 @@ test.each<[string, OfflineOptions["upgrade"]]>([
   ["throws", () => JSON.parse("")],
   ["returns nothing", () => []],
   ["is async", (async (parts: unknown) => parts) as never],
+  ["misspells a condition", (parts) => parts.map((part) => ({ ...part, onlyif: "present" }))],
   ["leaves the prefix", (parts) => parts.map((part) => ({ ...part, key: "note/a" }))],
 ])("if upgrade %s, the edit is refused and kept for a later version", async (_, upgrade) => {
   const kit = await leftBehind("count/a");
@@ -77,6 +78,24 @@ test.each<[string, OfflineOptions["upgrade"]]>([
   await fixed.refused[0]?.again();
   await kit.settled(fixed);
   expect(Object.fromEntries(fixed.entries())).toEqual({ "count/b": 1, "count/new/a": 1 });
+});
+
+test("a removal that upgrade moves to another key is refused, and `again` removes what shows there", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("count/a").edit((it) => it.increment());
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  await old.at("count/a").delete();
+  old.tab.kill();
+  await kit.shop.at("count/new/a").edit((it) => it.increment());
+  const copy = await kit.open(V2);
+  await kit.goOnline(copy);
+  await kit.until(copy, () => copy.at("count/new/a").now === 1);
+  expect(slugsOf(copy)).toEqual(["seen-lost"]);
+  await expect(copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
+  await copy.refused[0]?.again();
+  await kit.settled(copy);
+  expect(await kit.shop.at("count/new/a").get()).toBeUndefined();
 });
 
 test("the edits of an old tab are rewritten by the new one that leads, and replace only what their author saw", async () => {

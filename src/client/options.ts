@@ -1,0 +1,50 @@
+// Refuses options that would be ignored, since the call would then seem to have met them.
+
+import { refused } from "./json.ts";
+
+export const CONNECT_OPTIONS = "nodes timeoutMs evenIfOlder session token headers fetch";
+export const READ_OPTIONS = "evenIfOlder maxStaleness";
+
+/** Throws if an option has another name than these, which spaces separate. */
+export function checkNames(options: object | undefined, names: string): void {
+  checkEach(options, (name) => !names.split(" ").includes(name));
+}
+
+/** Throws if an option's name is one of these with a typo. Other names pass, since programs that were written for earlier releases may
+ *  hand on objects that have more than options. */
+export function checkSpelling(options: object | undefined, names: string): void {
+  checkEach(options, (name) => names.split(" ").some((meant) => !(meant in Object(options)) && isTypo(name, meant)));
+}
+
+/** The same for a write, which also refuses the names that other databases have for conditions and expiry. */
+export function checkWriteOptions(options: object): void {
+  const isOwn = /^(?:onlyIf|ttl|idempotencyKey|durable)$/;
+  checkEach(options, (name) => /^(?:only|if|ttl|expir|idem|dura)/i.test(name) && !isOwn.test(name));
+  checkSpelling(options, "onlyIf idempotencyKey durable reason");
+}
+
+/** Throws if the options of a write were passed to a call that takes none. */
+export function checkMisplaced(argument: unknown): void {
+  const { onlyIf, ttl } = Object(argument) as { onlyIf?: unknown; ttl?: unknown };
+  if (onlyIf || ttl) throw refused("onlyIf and ttl belong to the edit, or to at(key, …) inside it", "bad-option");
+}
+
+/** As a text, `{ prefix }` would match no key. */
+export function checkPrefix(prefix: unknown): void {
+  if (typeof prefix === "object") throw refused("a prefix must be a string", "bad-option");
+}
+
+function checkEach(options: object | undefined, isWrong: (name: string) => boolean): void {
+  for (const [name, value] of Object.entries(options ?? {}))
+    if (value !== undefined && isWrong(name)) throw refused(`there is no option ${name}`, "bad-option");
+}
+
+/** True if the names differ only in case, in one letter, or in the order of two. */
+function isTypo(name: string, meant: string): boolean {
+  const [a, b] = [name.toLowerCase(), meant.toLowerCase()];
+  let at = 0;
+  while (at < a.length && a[at] === b[at]) at++;
+  const isSameFrom = (inA: number, inB: number): boolean => a.slice(at + inA) === b.slice(at + inB);
+  const isSwapped = a[at] === b[at + 1] && a[at + 1] === b[at] && isSameFrom(2, 2);
+  return isSameFrom(1, 1) || isSameFrom(0, 1) || isSameFrom(1, 0) || isSwapped;
+}
