@@ -14,8 +14,8 @@ const notHere = (): never => {
 };
 const PARTS = { version: "", main: "", runNode: notHere, waitFor: notHere, recover: notHere, openRestoring: notHere };
 
-/** Runs `starling role …` against the shop's node, and returns the exit code and all that was printed. */
-function commandsFor(shop: Shop): (line: string) => Promise<[number, string]> {
+/** Runs `starling role …`, or another command, against the shop's node, and returns the exit code and all that was printed. */
+function commandsFor(shop: Shop, command = "role"): (line: string) => Promise<[number, string]> {
   let printed = "";
   vi.spyOn(NodeClient.prototype, "json").mockImplementation((method, path, data, options) =>
     shop.admin(method, path, data, options?.headers),
@@ -28,7 +28,7 @@ function commandsFor(shop: Shop): (line: string) => Promise<[number, string]> {
   onTestFinished(() => void vi.restoreAllMocks());
   return async (line) => {
     printed = "";
-    return [await runProgram([process.execPath, "starling", "role", ...line.split(" ")], PARTS), printed];
+    return [await runProgram([process.execPath, "starling", command, ...line.split(" ")], PARTS), printed];
   };
 }
 
@@ -135,4 +135,18 @@ test("role set warns of a condition whose field the records won't have", async (
   expect(await said("update(/by=unchanged):shop/cart/")).toContain("the slash in /by");
   for (const right of ["update(by=unchanged):shop/team/", "update(bye=unchanged):shop/"])
     expect(await said(right)).not.toContain("may not guard");
+});
+
+test("a star in a right or in a stored prefix is accepted, with a warning that names the form that was probably meant", async () => {
+  const shop = new Shop(0);
+  const role = commandsFor(shop);
+  expect(await role("set r write:app/claim/*")).toEqual([0, expect.stringContaining("write 'write:app/claim/'")]);
+  expect((await role("set r read:app/*"))[1]).toContain("For all keys, write 'read:app/'");
+  expect((await role("set r read:app/claim/*/total"))[1]).toContain("can fill a segment");
+  expect((await role("set r write:app/claim/"))[1]).not.toContain("wildcard");
+  const warned = [0, expect.stringContaining("write --prefix 'claim/'")];
+  expect(await commandsFor(shop, "policy")("set app lww --prefix claim/*")).toEqual(warned);
+  const table = commandsFor(shop, "table");
+  vi.spyOn(NodeClient.prototype, "json").mockResolvedValue({ version: 1 });
+  expect(await table("set claims --column title --prefix claim/*")).toEqual(warned);
 });

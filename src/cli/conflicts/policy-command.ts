@@ -4,6 +4,7 @@ import { POLICY_NAMES } from "../../core/conflicts/policy-names.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { prefixWarnings } from "../framework/wildcards.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
@@ -122,6 +123,7 @@ function setCommand(): Command {
         ...(options.r !== undefined && { r: options.r }),
       };
       const answer = await client.json("PUT", path, policy, { headers });
+      for (const warning of prefixWarnings(options.prefix)) out.note(warning);
       out.result(answer, () => out.line(`${keys} has policy ${textOf(policy)} (version ${answer.version})`));
     });
   return withExamples(

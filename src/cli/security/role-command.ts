@@ -3,6 +3,7 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type WrittenGrant as Grant, grantOf, grantText } from "../../security/auth/grant-text.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { rightWarnings } from "../framework/wildcards.ts";
 import { readIfThere } from "../node/cluster-file.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
@@ -98,7 +99,8 @@ async function setRole(
   };
   const path = `${pathOf(role)}${dryRun ? "?dryRun" : ""}` as const;
   const answer = await client.json("PUT", path, { grants, cases }, { headers });
-  for (const warning of await idleConditions(client, grants)) out.note(warning);
+  for (const warning of [...grants.flatMap(rightWarnings), ...(await idleConditions(client, grants))])
+    out.note(warning);
   out.result(answer, () => {
     if (cases) out.line(`all ${cases.length} cases hold`);
     if (!dryRun) return out.line(`${role} may ${grants.map(grantText).join(", ")} (version ${answer.version})`);
