@@ -85,6 +85,10 @@ test("a change whose cases fail is refused, a dry run changes nothing, and an ea
   expect(await rights()).toEqual([CUSTOMER, "read", CUSTOMER].map(grantsOf));
   expect((await role("history customer"))[1]).toMatch(/disk\s+back to version \d+.*disk\s+hurry\s+read\s/s);
   expect((await role("revert customer 99999"))[0]).toBe(3);
+  writeFileSync(file, "\ufeffzoë write shop/cart/zoë/x allow\r\n", "utf16le");
+  expect(await role(`try customer --expect ${file}`)).toEqual([0, expect.stringContaining("all 1 cases hold")]);
+  writeFileSync(file, "zoë write shop/cart/zoë/x allow\n", "latin1");
+  expect(await role(`try customer --expect ${file}`)).toEqual([2, expect.stringContaining("line 1 is no UTF-8")]);
   writeFileSync(file, "ada write shop/x\n");
   expect(await role(`try customer --expect ${file}`)).toEqual([2, expect.stringContaining("line 1")]);
 });

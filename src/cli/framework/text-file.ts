@@ -30,6 +30,12 @@ function naming<T>(file: string | 0, read: () => T): T {
   }
 }
 
+/** Returns the text of a file in UTF-8 or UTF-16, without its byte order mark; null if there is no such file. */
+export function textIfThere(file: string): string | null {
+  const bytes = bytesIfThere(file);
+  return bytes === null ? null : naming(file, () => textOf(bytes));
+}
+
 /** Returns the text of a TOML file, which is always UTF-8. */
 export function tomlOf(path: string, bytes: Uint8Array): string {
   return naming(path, () => {

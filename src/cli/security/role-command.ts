@@ -3,8 +3,8 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type WrittenGrant as Grant, grantOf, grantText } from "../../security/auth/grant-text.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { textIfThere } from "../framework/text-file.ts";
 import { rightWarnings } from "../framework/wildcards.ts";
-import { readIfThere } from "../node/cluster-file.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
 import { idleConditions } from "./idle-conditions.ts";
@@ -254,7 +254,7 @@ function claimsOf(words: readonly string[], where = "--claim"): Case["claims"] {
 
 /** One case a line: `who verb record allow|deny [claim=value …]`. A word with spaces stands in double quotes. */
 function casesIn(file: string): Case[] {
-  const text = readIfThere(file);
+  const text = textIfThere(file);
   if (text === null) throw new CliError(EXIT.usage, `there is no file ${file}`);
   const cases = text.split("\n").flatMap((line, at): Case[] => {
     if (/^\s*(?:#|$)/.test(line)) return [];
