@@ -40,7 +40,7 @@ test.each([
   ["create:app", "write shop/"],
   ["write(a={sub}):app", "given on keys"],
   ["read(a={sub}):app/", "only write, create, update and delete can have conditions"],
-  ["create(a=unchanged):app/", "condition on updates"],
+  ["delete(a=unchanged):app/", "no condition on deletes"],
   ["write(a=ada):app/", "must be unchanged, or a claim"],
   ["write(a..b={sub}):app/", "must name a field"],
   [many(FIELDS_OF_RULE_MAX + 1), "8"],
@@ -61,6 +61,7 @@ test("a trial knows the verbs, and says the conditions", async () => {
   expect(await tried("update(author=unchanged):app/", "write")).toMatch(
     /^allow: .*only to update; no update may change author/,
   );
+  expect(await tried("create(by=unchanged):app/", "create")).toMatch(/^allow: .*; a new record must not have by$/);
   expect(await tried("update:app/", "create")).toBe("deny: gives no right to create");
   expect(await tried("create:app/", "resolve")).toBe("deny: gives no right to resolve");
   expect(await tried("write:app", "delete")).toMatch(/^allow/);

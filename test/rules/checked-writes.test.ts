@@ -122,6 +122,22 @@ test("no type, spelling or depth hides a field from its rule", () =>
     expect(await said(ada("PATCH /v1/kv/app/c", { a: 2, b: 2 }, PATCH))).toBe("422 forbidden-field a");
   }));
 
+test("unchanged keeps a field out of a new record under create, but not under write", () =>
+  withTeam(async (team) => {
+    await team.allow("create(approvedBy=unchanged):app/");
+    const ada = team.person("ada");
+    const approved = { ...BOBS, approvedBy: "ada" };
+    expect((await ada("PUT /v1/kv/app/a", approved)).json.detail).toBe(
+      "field approvedBy must be absent in a new record",
+    );
+    expect(await said(ada("POST /v1/ops/app/a", { ops: [assign("approvedBy", "ada")] }))).toBe(APPROVER);
+    expect(await imported(ada, { key: "a", value: BOBS, siblings: [{ value: approved }] })).toBe("forbidden-field");
+    expect(await said(ada("PUT /v1/kv/app/a", BOBS))).toBe("ok");
+    expect(await said(ada("PUT /v1/kv/app/b", { ...BOBS, approvedBy: null }))).toBe("ok");
+    await team.allow("write(approvedBy=unchanged):app/");
+    expect(await said(ada("PUT /v1/kv/app/c", approved))).toBe("ok");
+  }));
+
 test("an end, a prefix and a hold need the right to delete, and a repeated request is not judged again", () =>
   withTeam(async (team) => {
     await team.allow("create:app/ update:app/");

@@ -260,12 +260,9 @@ export const grantSchema = z
   .refine(({ verb, fields }) => !fields || verb === "write" || isEffect(verb), {
     error: "only write, create, update and delete can have conditions on fields",
   })
-  .refine(
-    ({ verb, fields }) => !(verb === "create" || verb === "delete") || !fields?.some(({ is }) => is === UNCHANGED),
-    {
-      error: "unchanged is a condition on updates: give it to update or write",
-    },
-  )
+  .refine(({ verb, fields }) => verb !== "delete" || !fields?.some(({ is }) => is === UNCHANGED), {
+    error: "unchanged is no condition on deletes: give it to create, update or write",
+  })
   .refine((grant) => !grant.fields || utf8(JSON.stringify(grant)).length <= RULE_BYTES_MAX, {
     error: `a rule with conditions on fields has at most ${RULE_BYTES_MAX} bytes as JSON`,
   })

@@ -2,6 +2,7 @@ import type { Row } from "../../../crdt/index.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { UNCHANGED } from "../../core/metadata/field-rules.ts";
 import type { FilledField } from "../../security/auth/key-rules.ts";
+import type { WriteRule } from "../../security/auth/principal.ts";
 import { type ReadMembers, valuesAt } from "./field-values.ts";
 
 // Pure: decides a rule's conditions on fields. A write changes a field if it brings a value that no sibling had there, or if a value that
@@ -10,19 +11,21 @@ import { type ReadMembers, valuesAt } from "./field-values.ts";
 /** Null if the conditions allow a write that creates or updates a record.
  *  @param outcomes the record if the write's values win */
 export function whyNotChanged(
-  fields: readonly FilledField[],
+  { verb, fields }: WriteRule,
   before: Row,
   outcomes: () => readonly Row[],
   read: ReadMembers,
 ): ProblemError | null {
   for (const rule of fields) {
-    if (rule.is === UNCHANGED && before.cells.size === 0) continue;
+    // Under `write`, such a field is set once, when its record is created. Under `create`, it stays as it was: absent.
+    if (rule.is === UNCHANGED && verb === "write" && before.cells.size === 0) continue;
     const path = rule.field.split(".");
     const old = valuesAt(before, path, read);
     for (const row of outcomes()) {
       const now = valuesAt(row, path, read);
       const [gained, lost] = [[...now].filter((one) => !old.has(one)), [...old].filter((one) => !now.has(one))];
       if (gained.length + lost.length === 0) continue;
+      if (rule.is === UNCHANGED && verb === "create") return refusal(rule, "must be absent in a new record");
       if (rule.is === UNCHANGED) return refusal(rule, "must stay as it is, and this write would change it");
       if (!gained.every((one) => isClaimed(rule, one))) return refusal(rule, `can only be set to ${claimText(rule)}`);
       if (!lost.every((one) => isClaimed(rule, one)))

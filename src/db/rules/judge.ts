@@ -68,7 +68,7 @@ class RecordJudge implements Judge {
     if (this.#rules) {
       const read: ReadMembers = new Map();
       const verb = before.cells.size === 0 ? "create" : "update";
-      this.#must(verb, bucket, ({ fields }) => whyNotChanged(fields, before, outcomes, read));
+      this.#must(verb, bucket, (rule) => whyNotChanged(rule, before, outcomes, read));
       if (effect.endsSooner) this.#mustDelete(bucket, verb === "create" ? after : before, ENDS);
     }
     if (this.#validate && after !== before) this.#mustBeValid(this.#validate, effect, outcomes());

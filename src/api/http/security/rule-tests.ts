@@ -116,6 +116,7 @@ function explained(grant: Grant, { as, claims: given, verb, record }: Case): { a
 function limitsText(grant: FilledGrant | undefined, asked: Verb): string {
   if (!grant || asked === "read") return "";
   const fields = (grant.fields ?? []).flatMap(({ field, is, values, problem }) => {
+    if (is === UNCHANGED && grant.verb === "create") return [`a new record must not have ${field}`];
     if (is === UNCHANGED) return asked === "create" || asked === "delete" ? [] : [`no update may change ${field}`];
     const own = values?.slice(0, NAMED_MAX).map((value) => JSON.stringify(value));
     if (!own) return [`${field} can't be ${asked === "delete" ? "the caller's" : "changed"}: ${problem}`];
