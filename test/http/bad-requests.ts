@@ -123,6 +123,11 @@ export const BAD_REQUESTS: readonly Case[] = [
     gets: [400, "bad-reason"],
   },
   {
+    name: "an idempotency key that is empty",
+    call: ["DELETE", "/v1/kv/b/text", { headers: { "idempotency-key": "" } }],
+    gets: [400, "bad-idempotency-key"],
+  },
+  {
     name: "an idempotency key that is too long",
     call: ["DELETE", "/v1/kv/b/text", { headers: { "idempotency-key": "1".repeat(129) } }],
     gets: [400, "bad-idempotency-key"],
