@@ -7,8 +7,10 @@ import { NodeClient } from "../../src/cli/framework/http-client.ts";
 import { SealedLines } from "../../src/cli/framework/temporary.ts";
 import { keepOwnCluster, makeOwnCluster } from "../../src/cli/node/cluster-file.ts";
 import { columnsOf, type Difference, differences } from "../../src/cli/restore/export-diff.ts";
+import { mustAgreeToRights, noteReturning, ReturningMembers } from "../../src/cli/restore/memberships.ts";
 import { timeOf } from "../../src/cli/restore/options.ts";
 import { RestorePlan } from "../../src/cli/restore/plan.ts";
+import { livingSets } from "../../src/cli/restore/protection.ts";
 import { restoreSettings } from "../../src/cli/restore/settings.ts";
 import { mustStandAlone } from "../../src/cli/restore/shards.ts";
 import { beginRestore, endRestore, mustBeWhole, undoRestore } from "../../src/cli/restore/unfinished-marker.ts";
@@ -153,6 +155,23 @@ describe("what a restore does with records that aren't as they were", () => {
     for (const one of await compared({}, { ann, bob: register(1) })) plan.add(one);
     expect([plan.deletions, plan.overwritten, `${plan.liveHolds}`]).toEqual([["bob"], 1, "ann"]);
   });
+});
+
+test("for a token that may not read the roles, each set counts that a role could name, and only a yes restores it", async () => {
+  const refusing = Object.assign(new NodeClient("127.0.0.1:1"), {
+    request: async () => Response.json({ slug: "forbidden" }, { status: 403 }),
+  });
+  const members = new ReturningMembers(await livingSets(refusing));
+  const set = (...value: unknown[]): object => ({ type: "set", value });
+  const many = Array.from({ length: 100 }, (_, i) => i);
+  const was = { "a/b": set("ada", 7, "\u009b2J"), "a/c": set(...many), "a/d": register(["x"]), plain: set("x") };
+  for (const one of await compared(was, { "a/b": set("ada", "7") })) members.add("b", one);
+  const notes: string[] = [];
+  noteReturning({ note: (text) => notes.push(text) }, members, "back");
+  expect([notes[0], notes[1], notes.at(-1)]).toEqual(["back (101):", '  "\\x9b2J" in b/a/b', "  and 1 more"]);
+  for (const ask of [null, async () => ""]) await expect(mustAgreeToRights({}, ask)).rejects.toThrow("--yes");
+  await mustAgreeToRights({}, async () => "y");
+  await mustAgreeToRights({ dryRun: true }, null);
 });
 
 test("lines in a temporary file come back as they were, and the file has none of them", async () => {

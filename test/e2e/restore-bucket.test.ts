@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
-import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { BUCKET_KEY } from "../../src/storage/blobs/manifest.ts";
@@ -288,6 +288,33 @@ test("after a home is removed, a restore says that records leave its region, and
   const into = ["--into", join(cluster.dir, "new"), "--node.region", "eu", "--tokens", "--security.key_file", keyFile];
   const said = await printed("restore", "--from", backups, "--at", at, ...into);
   expect(Date.parse(/withdrawn after (\S+Z)/.exec(said)?.[1] ?? ""), said).toBeGreaterThan(removedMs);
+});
+
+test("members who were removed from sets that a role names come back only with a yes", async () => {
+  const edit = (key: string, op: string, ...elements: string[]): Promise<string> =>
+    textAt(`${url}/v1/ops/club/${key}`, json("POST", { ops: [{ op, elements }] }));
+  expect(await printed("role", "set", "member", "write:club/team/{sub in members/}/")).toMatch(/^0 /);
+  await edit("members/red", "add", "ada", "cy");
+  for (const key of ["members/till", "tags/red"]) await edit(key, "add", "tess");
+  await printed("backup", "now");
+  const at = await moment();
+  await edit("members/red", "remove", "cy");
+  for (const key of ["members/till", "tags/red"]) await edit(key, "remove", "tess");
+  await printed("backup", "now");
+
+  const dataDir = join(cluster.dir, "club");
+  const into = ["restore", "--from", backups, "--at", at, "--into", dataDir, "--security.key_file", keyFile];
+  expect(await printed(...into)).toMatch(
+    /^1 .*sets under club\/members\/\..*\(2\):\n {2}"cy" in club\/members\/red\n {2}"tess" in club\/members\/till\n.*--yes/s,
+  );
+  expect(existsSync(dataDir)).toBe(false);
+
+  expect(await restore("club", "--at", at)).toMatch(/^1 .*\(1\):\n {2}"tess" in club\/members\/till\n.*--yes/s);
+  expect(await countOf("club")).toBe(1);
+  expect(await restore("club", "--at", at, "--changed", "--yes", "--json")).toMatch(
+    /^0 .*"memberships":\{"count":2,"first":\[\{"bucket":"club","key":"members\/red","member":"cy"\}/s,
+  );
+  expect(await countOf("club")).toBe(3);
 });
 
 // This can't be undone, so it comes last.

@@ -21,6 +21,7 @@ import { columnsOf, type Difference, differences, type ExportLine, isSame } from
 import { coverMoment } from "./fresh-backup.ts";
 import { withoutSealing } from "./line-bodies.ts";
 import { catchUpWith, livingLines } from "./live-cluster.ts";
+import { type NamedSets, type Returning, ReturningMembers } from "./memberships.ts";
 import {
   askOf,
   asOfText,
@@ -32,7 +33,7 @@ import {
 } from "./options.ts";
 import { type Changes, isReplacing, Named, RestorePlan } from "./plan.ts";
 import { pastOf } from "./point-in-time.ts";
-import { confirmExposure, type Exposure, isEncryptedNow } from "./protection.ts";
+import { confirmExposure, confirmMemberships, type Exposure, isEncryptedNow, livingSets } from "./protection.ts";
 import {
   bucketRecordOf,
   changedSettings,
@@ -55,6 +56,7 @@ interface Compared {
   readonly changes: Changes;
   /** The records to write that name chunks. */
   readonly objects: readonly ObjectRecord[];
+  readonly members: Returning;
   readonly s3Settings: readonly string[];
   readonly versioning: Versioning | null;
 }
@@ -153,7 +155,14 @@ async function bringBack(
   if (wasEmpty) await mustAllowEmpty(job, asOf);
   const sealing = new Sealing();
   const noting = { bodyFor: sealing.note.bind(sealing) };
-  let { changes, objects, versioning, s3Settings } = await compare(job, past, join(dir, "lines"), noting);
+  const named = await livingSets(client);
+  let { changes, objects, members, versioning, s3Settings } = await compare(
+    job,
+    past,
+    join(dir, "lines"),
+    named,
+    noting,
+  );
   const hasPlain = objects.some(({ bodies }) => bodies.some(({ key }) => key === undefined));
   const isSealing = hasPlain && (await isEncryptedNow(client, bucket, options));
   if (isSealing) sealing.mustBePossible();
@@ -161,6 +170,7 @@ async function bringBack(
   await mustMeanNewest(job, changes, asOf);
   const isWriting = changes.counts["bring back"] + changes.counts["set back"] > 0;
   const exposure = isWriting ? await confirmExposure(job, { bucket, home: job.home }, options) : {};
+  const rights = await confirmMemberships(job, members, named, options);
   const lacking = dryRun ? [] : await sendChunks(job, objects, isSealing ? sealing : null);
   if (lacking.length > 0 || (isSealing && !dryRun)) {
     // No record is written whose chunks the cluster doesn't hold.
@@ -168,7 +178,14 @@ async function bringBack(
     for (const object of objects) leftOut.delete(object);
     for (const object of lacking) leftOut.add(object);
     const bodyFor = isSealing ? sealing.sealed.bind(sealing) : undefined;
-    ({ changes } = await compare(job, past, join(dir, "final-lines"), { leftOut, bodyFor }));
+    const final = await compare(job, past, join(dir, "final-lines"), named, { leftOut, bodyFor });
+    // Sending chunks can take long, and nobody has agreed to undo a removal of that time.
+    if (final.members.count > members.count)
+      throw new CliError(
+        EXIT.failed,
+        "members were removed from sets while this restore ran: repeat it. No record is written",
+      );
+    ({ changes } = final);
   }
   const reason = `restored from a backup as of ${asOf}`;
   const differing = dryRun ? [] : await writeChanges(client, scopeOf(options), changes, reason);
@@ -178,6 +195,7 @@ async function bringBack(
     asOf,
     suspects: past.suspects,
     ...exposure,
+    ...rights,
     ...(settings && { settings }),
     ...(versioning && { versioning }),
     ...(s3Settings.length > 0 && { s3Settings }),
@@ -291,6 +309,7 @@ async function compare(
   { client, out, options }: Job,
   past: Past,
   path: string,
+  named: readonly NamedSets[] | null,
   { leftOut, bodyFor }: ObjectRules,
 ): Promise<Compared> {
   const { record } = options;
@@ -303,11 +322,13 @@ async function compare(
     return object && bodyFor ? bodyFor(object, body) : body;
   });
   const objects: ObjectRecord[] = [];
+  const members = new ReturningMembers(named);
   let isFirst = true;
   const take = (difference: Difference): void => {
     const object = byKey.get(difference.key);
     if (object && (leftOut?.has(object) || isOnlySealed(difference))) return;
     if (plan.add(difference) === "keep") return;
+    members.add(bucket, difference);
     if (object) objects.push(object);
     if (!isPrinted) return;
     if (isFirst) out.row(["key", "now", "then"]);
@@ -320,7 +341,7 @@ async function compare(
   const own = await bucketRecordOf(client, past);
   // Objects need the record of their bucket.
   if (own && !isWhole && plan.counts["bring back"] > 0) take(own);
-  return { changes: plan, objects, versioning: changedVersioning(own), s3Settings: changedSettings(own) };
+  return { changes: plan, objects, members, versioning: changedVersioning(own), s3Settings: changedSettings(own) };
 }
 
 function isOnlySealed({ now, was }: Difference): boolean {

@@ -12,8 +12,8 @@ import { restoreShards } from "./shards.ts";
 
 /** By the option that chooses what to restore: the other options that belong to it. */
 const BELONG = {
-  into: ["at", "tokens", "reopen", "later", "without"],
-  shards: ["at", "reopen"],
+  into: ["at", "tokens", "reopen", "later", "without", "dryRun", "yes"],
+  shards: ["at", "reopen", "yes"],
   bucket: ["at", "prefix", "record", "changed", "exact", "dryRun", "yes"],
   offer: [],
 } as const satisfies Record<string, readonly (keyof RestoreOptions)[]>;
@@ -33,8 +33,8 @@ const OPTIONS: readonly (readonly [string, string])[] = [
   ["--record <key>", "with --bucket: only this record, also if it was changed since"],
   ["--changed", "with --bucket: also set back records that were changed since"],
   ["--exact", "with --bucket: as it was. Records that were changed are set back, later ones are deleted"],
-  ["--dry-run", "with --bucket: only print what would change. This may ask for a backup, too"],
-  ["--yes", "with --bucket: don't ask at a terminal before data leaves a region"],
+  ["--dry-run", "with --bucket: only print what would change, which may ask for a backup. With --into: only check"],
+  ["--yes", "don't ask before removed members get rights back by sets, or data leaves a region"],
   ["--offer", "give the living cluster (--node) the changes that only the backups have"],
 ];
 

@@ -12,6 +12,7 @@ import { foundSecurity } from "../node/credential-files.ts";
 import { mustNameNoCluster } from "../node/join-commands.ts";
 import { formatCount } from "../output/format.ts";
 import { type Output, preview } from "../output/output.ts";
+import type { SetFacts } from "./later-sets.ts";
 import {
   asOfText,
   lackingText,
@@ -48,6 +49,10 @@ export async function restoreInto(
   const { values } = effective;
   const dataDir = options.into;
   const name = values["cluster.name"] ?? from.name;
+  // Loaded only here: all other commands should start at once.
+  const { confirmLaterSets } = await import("./later-sets.ts");
+  const sets = await confirmLaterSets(out, { restoring, archive, plans: [plan, ...plan.shards] }, options);
+  if (options.dryRun) return tellDryRun(out, plan, dataDir, sets);
   beginRestore(dataDir);
   try {
     const authority = isSecured ? await foundSecurity(dataDir, values, name) : null;
@@ -73,6 +78,7 @@ export async function restoreInto(
       // Programs of earlier releases read this list. The configuration is copied, so nothing of it can be refused.
       refused: [],
       leftOut,
+      ...sets,
       ...(plan.unsure && { unsure: plan.unsure.entries }),
       authority,
       ...(lacking.length > 0 && { lackingObjects: namesOf(lacking) }),
@@ -108,6 +114,18 @@ export async function restoreInto(
     undoRestore(dataDir);
     throw error;
   }
+}
+
+/** A dry run makes no data, so it knows only what the plan and the sets show. */
+function tellDryRun(out: Output, plan: ClusterPlan, dataDir: string, sets: SetFacts): void {
+  const { atMs, newestMs, unsure } = plan;
+  const asOf = asOfText(atMs, newestMs);
+  out.result({ dataDir, dryRun: true, asOf, ...sets, ...(unsure && { unsure: unsure.entries }) }, () => {
+    out.line(`${dataDir} would get the data as of ${asOf}. Nothing is written`);
+    noteNewest(out, atMs, newestMs);
+    noteUnheard(out, [plan, ...plan.shards]);
+    tellUnsure(out, plan);
+  });
 }
 
 function tellUnsure(out: Output, { unsure }: ClusterPlan): void {

@@ -7,9 +7,10 @@ import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { type ConfirmOptions, confirm } from "../homes/home-confirm.ts";
 import { requestPatiently } from "./live-cluster.ts";
+import { mustAgreeToRights, type NamedSets, noteReturning, type Returning, setsNamedBy } from "./memberships.ts";
 
 // `restore --bucket` writes into the bucket as it is now, whose protection may be another one than in the backup: it may live in other
-// regions, or be encrypted.
+// regions, be encrypted, or have sets by which roles give rights.
 
 type LivingConfig = ResponseOf<"GET /v1/config">["config"];
 
@@ -23,6 +24,9 @@ interface Writes {
 /** A list that would be empty is absent. */
 export interface Exposure {
   readonly regionChanges?: readonly string[];
+  readonly memberships?: Returning;
+  /** True if the token may not read the roles, so that `memberships` may include sets that give no right. */
+  readonly rolesUnknown?: true;
 }
 
 const FORBIDDEN = 403;
@@ -44,6 +48,31 @@ export async function confirmExposure(
   const regionChanges = regionChangesOfBucket(bucket, home, homeOf(homesIn(config), bucket));
   await confirm(context, Promise.resolve({ regionChanges }), { yes: yes || dryRun });
   return regionChanges.length > 0 ? { regionChanges } : {};
+}
+
+/** The sets that the living roles name; null if the token may not read the roles. */
+export async function livingSets(client: NodeClient): Promise<readonly NamedSets[] | null> {
+  const response = await requestPatiently(client, "GET", "/v1/roles", { allow: [FORBIDDEN] });
+  const { roles } = (await response.json()) as Partial<ResponseOf<"GET /v1/roles">>;
+  return roles ? setsNamedBy(roles) : null;
+}
+
+/** Says on standard error who gets rights back by these writes, and throws unless the operator agrees. The roles in the backups can't
+ *  stand in for living ones that are unknown: a role may have come later, or the backups may be of another cluster. */
+export async function confirmMemberships(
+  { out }: Context,
+  { count, first }: Returning,
+  named: readonly NamedSets[] | null,
+  options: ConfirmOptions,
+): Promise<Exposure> {
+  if (count === 0) return {};
+  const memberships = { count, first };
+  const heading = named
+    ? "these memberships come back, and roles give rights by their sets"
+    : "this token may not read the roles, so the command can't tell which of these memberships that come back give rights";
+  noteReturning(out, memberships, heading);
+  await mustAgreeToRights(options);
+  return { memberships, ...(named === null && { rolesUnknown: true }) };
 }
 
 /** Throws if the token may not ask, because a guess could put plain chunks into an encrypted bucket. A dry run sends none, so it goes on. */

@@ -56,6 +56,9 @@ export async function restoreShards(
   else if (misplaced.length > 0) throw misplacedRefusal(misplaced);
   const folderIn = (dir: string, shard: string): string => join(dir, "shards", shard);
   const wanted = plans.filter(({ shard }) => !existsSync(folderIn(dataDir, shard.name)));
+  // Loaded only here: all other commands should start at once.
+  const { confirmLaterSets } = await import("./later-sets.ts");
+  const sets = await confirmLaterSets(out, { restoring, archive, plans: wanted }, options);
   // A node must never find half a folder.
   const aside = join(dataDir, "restoring");
   const config = makeConfig({ ...values, "node.data_dir": aside }, own);
@@ -74,7 +77,8 @@ export async function restoreShards(
   const newestMs = Math.min(...plans.map((plan) => plan.newestMs));
   const lacking = made.flatMap((shard) => shard.lacking);
   const objects = lacking.length > 0 && { lackingObjects: namesOf(lacking) };
-  out.result({ dataDir, asOf: asOfText(atMs, newestMs), shards, kept, waiting: sum("waiting"), ...objects }, () => {
+  const facts = { dataDir, asOf: asOfText(atMs, newestMs), shards, kept, waiting: sum("waiting"), ...objects, ...sets };
+  out.result(facts, () => {
     out.line(`${dataDir} has got ${formatCount(sum("records"))} records in ${formatCount(made.length)} shards`);
     if (made.length > 0) noteMoment(out, atMs, newestMs);
     if (made.length > 0) noteNewest(out, atMs, newestMs);
