@@ -96,10 +96,7 @@ export async function restoreInto(
       if (waiting > 0)
         out.note(`${formatCount(waiting)} changes are left out: they depend on others that no backup has`);
       for (const sentence of leftOut) out.note(sentence);
-      if (options.tokens === true)
-        out.note(
-          `these backups know of no right that was withdrawn after ${new Date(plan.configuredMs).toISOString()}: withdraw such rights again`,
-        );
+      if (options.tokens === true) tellWithdrawals(out, plan);
       if ([plan, ...plan.shards].some(({ hasChunks }) => hasChunks))
         out.note("objects that were public at that time are public again: close those that were closed later");
       if (lacking.length > 0) out.note(lackingText(lacking, "can't be downloaded: delete them, or upload them again"));
@@ -126,6 +123,12 @@ function tellDryRun(out: Output, plan: ClusterPlan, dataDir: string, sets: SetFa
     noteUnheard(out, [plan, ...plan.shards]);
     tellUnsure(out, plan);
   });
+}
+
+function tellWithdrawals(out: Output, { configuredMs }: ClusterPlan): void {
+  out.note(
+    `these backups know of no right that was withdrawn after ${new Date(configuredMs).toISOString()}: withdraw such rights again`,
+  );
 }
 
 function tellUnsure(out: Output, { unsure }: ClusterPlan): void {
