@@ -157,7 +157,7 @@ describe("what a restore does with records that aren't as they were", () => {
   });
 });
 
-test("for a token that may not read the roles, each set counts that a role could name, and only a yes restores it", async () => {
+test("for a token that may not read the roles, each set counts that a role could name; only a yes restores members", async () => {
   const refusing = Object.assign(new NodeClient("127.0.0.1:1"), {
     request: async () => Response.json({ slug: "forbidden" }, { status: 403 }),
   });

@@ -180,7 +180,7 @@ async function bringBack(
     const bodyFor = isSealing ? sealing.sealed.bind(sealing) : undefined;
     const final = await compare(job, past, join(dir, "final-lines"), named, { leftOut, bodyFor });
     // Sending chunks can take long, and nobody has agreed to undo a removal of that time.
-    if (final.members.count > members.count)
+    if (named && final.members.count > members.count)
       throw new CliError(
         EXIT.failed,
         "members were removed from sets while this restore ran: repeat it. No record is written",

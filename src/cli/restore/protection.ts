@@ -71,7 +71,8 @@ export async function confirmMemberships(
     ? "these memberships come back, and roles give rights by their sets"
     : "this token may not read the roles, so the command can't tell which of these memberships that come back give rights";
   noteReturning(out, memberships, heading);
-  await mustAgreeToRights(options);
+  // Scripts of clusters whose roles name no set must go on working, and this token may write these sets anyway.
+  if (named) await mustAgreeToRights(options);
   return { memberships, ...(named === null && { rolesUnknown: true }) };
 }
 
