@@ -3,7 +3,7 @@ import { content } from "../objects/client.ts";
 import { sweepAll } from "../objects/homes-kit.ts";
 import { readUntil } from "../rules/shop.ts";
 import { nodesIn } from "../sim/homes.ts";
-import { type FileClient, inField, quiet, referenceOf, withFiles } from "./kit.ts";
+import { type FileClient, idOf, inField, quiet, referenceOf, withFiles } from "./kit.ts";
 
 const BYTES = content("a");
 const PHOTO = referenceOf("a", BYTES.length);
@@ -150,4 +150,24 @@ it("only a file passes a schema as one, and a reference can't be copied field by
     expect(await eu.ops("b/k", assign("photo", { ...PHOTO, name: "n" }))).toBe("200");
     const { items } = (await eu.ask("GET /v1/invalid-records")).json;
     expect(items).toMatchObject(["json", "map"].map((key) => ({ key, field: "photo" })));
+  }, ALONE));
+
+it("no write puts an id into the field $file of a map, and a map that has one is restored and stays writable", () =>
+  withFiles(async ([eu]) => {
+    const assign = (field: string, value: unknown): object => inField(field, { op: "assign", value });
+    const setId = assign("$file", idOf("a"));
+    const patch = { "content-type": "application/merge-patch+json" };
+    expect(await eu.ops("b/k", inField("photo", setId))).toBe("400 bad-value");
+    expect(await eu.tries("PATCH /v1/kv/b/k", { $file: idOf("a") }, patch)).toBe("400 bad-value");
+
+    await eu.attach("b/k", "a", BYTES);
+    const copy = inField("photo", setId, assign("size", BYTES.length), assign("type", "image/png"));
+    expect(await eu.ops("b/k", { op: "removeField", field: "photo" }, copy)).toBe("400 bad-value");
+    expect(await eu.has("b/k", "a", BYTES)).toBe(true);
+
+    const imported = async (value: object): Promise<number> =>
+      (await eu.ask("POST /v1/import", { bucket: "b", key: "old", type: "map", value })).json.written;
+    expect([await imported(PHOTO), await imported({ $file: idOf("a") })]).toEqual([0, 1]);
+    expect(await eu.ops("b/old", setId, assign("title", "t"))).toBe("200");
+    expect(await eu.ops("b/old", assign("$file", idOf("b")))).toBe("400 bad-value");
   }, ALONE));

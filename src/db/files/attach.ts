@@ -21,7 +21,7 @@ import {
   PART_BYTES,
 } from "../values/file-values.ts";
 import type { Content } from "../values/values.ts";
-import { mayNameFile, referenceIn, refusingCopies, setsFileField } from "./references.ts";
+import { mayNameFile, type Origin, referenceIn, refusingCopies, setsFileField } from "./references.ts";
 import { chunksOfFiles, FILES_LEVEL, type Part, Staging, tryToHold } from "./staging.ts";
 
 const DIGEST_BYTES = 16;
@@ -60,10 +60,12 @@ export class Attaching {
 
   /** The write as the replica takes it. A refusal is left to its guard, which runs after the search for a receipt: a request that has
    *  counted must succeed again, although its upload is gone. */
-  async resolved(): Promise<WriteRequest> {
+  async resolved(origin: Origin): Promise<WriteRequest> {
     const fields = this.#hasLevel ? this.#request.ops.filter(setsFileField) : [];
     const request =
-      fields.length > 0 ? { ...this.#request, judge: refusingCopies(this.#request.judge, fields) } : this.#request;
+      fields.length > 0
+        ? { ...this.#request, judge: refusingCopies(this.#request.judge, fields, origin) }
+        : this.#request;
     try {
       const { row } = await this.#local.replica.read(request);
       const ops: (Op | BackOp)[] = [];

@@ -8,7 +8,7 @@ import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { Attaching } from "./attach.ts";
-import { mayNameFile, setsFileField } from "./references.ts";
+import { mayNameFile, type Origin, setsFileField } from "./references.ts";
 import { chunksOfFiles } from "./staging.ts";
 
 // The way of clients' values to their replica. A write without files goes straight on. Marks for idempotency are made before, from what
@@ -19,7 +19,7 @@ const namesFile = ({ ops }: WriteRequest): boolean => ops.some(mayNameFile) || o
 /** Like `replica.write`. */
 export function writeWithFiles(local: LocalShard, context: Context, request: WriteRequest): Promise<WriteResult> {
   if (!namesFile(request)) return local.replica.write(request);
-  return attachAndWrite(local, context, [request], false).then(([result]) =>
+  return attachAndWrite(local, context, [request], false, "client").then(([result]) =>
     result instanceof Error ? Promise.reject(result) : present(result, "each has a result"),
   );
 }
@@ -30,9 +30,10 @@ export function writeAllWithFiles(
   context: Context,
   requests: readonly WriteRequest[],
   isAtomic = false,
+  origin: Origin = "client",
 ): Promise<(WriteResult | Error)[]> {
   if (!requests.some(namesFile)) return local.replica.writeAll(requests, isAtomic);
-  return attachAndWrite(local, context, requests, isAtomic);
+  return attachAndWrite(local, context, requests, isAtomic, origin);
 }
 
 async function attachAndWrite(
@@ -40,6 +41,7 @@ async function attachAndWrite(
   context: Context,
   requests: readonly WriteRequest[],
   isAtomic: boolean,
+  origin: Origin,
 ): Promise<(WriteResult | Error)[]> {
   let pins: Pins | undefined;
   const pinsOf = (): Pins => {
@@ -50,7 +52,7 @@ async function attachAndWrite(
   let results: (WriteResult | Error)[];
   try {
     const resolved: WriteRequest[] = [];
-    for (const [at, request] of requests.entries()) resolved.push((await all[at]?.resolved()) ?? request);
+    for (const [at, request] of requests.entries()) resolved.push((await all[at]?.resolved(origin)) ?? request);
     results = await local.replica.writeAll(resolved, isAtomic);
   } finally {
     pins?.release();

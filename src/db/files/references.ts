@@ -1,5 +1,5 @@
 import { z } from "zod";
-import type { BackOp, Op, Row } from "../../../crdt/index.ts";
+import { type BackOp, type Op, type Row, samePath } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
 import type { Judge } from "../../replica/api.ts";
@@ -33,27 +33,36 @@ export function setsFileField(op: Op | BackOp): op is Op {
   return "slot" in op && op.slot.op === "assign" && op.path.at(-1) === "$file";
 }
 
-/** Adds to a write's judge that it must not copy a reference field by field. A map that has such fields already stays writable. */
-export function refusingCopies(judge: Judge | undefined, fields: readonly Op[]): Judge {
+/** Where a write comes from. An import may bring back a map from before level 4, when `$file` was a name like any other. */
+export type Origin = "client" | "import";
+
+/** Adds to a write's judge that it must not put the id of a file into a field `$file`: a later or a concurrent write could add the other
+ *  members of a reference. A map that has the id already stays writable. An import is refused only for a whole reference. */
+export function refusingCopies(judge: Judge | undefined, fields: readonly Op[], origin: Origin): Judge {
   const check: Judge["check"] = (request, effect) => {
     judge?.check(request, effect);
     for (const { path } of fields) {
+      if (origin === "import" && !hasSizeAndType(effect.after, path.slice(0, -1))) continue;
       const known = idsAt(effect.before, path);
       if (idsAt(effect.after, path).some((id) => !known.includes(id)))
         throw new InputError(
           "bad-value",
-          "a map with the fields $file, size and type would look like a file that has no bytes: attach an upload, or assign the reference as one value",
+          "a map with an id in its field $file could look like a file that has no bytes: attach an upload, assign the reference as one value, or give the field another name",
         );
     }
   };
   return { asksWhatGoes: judge?.asksWhatGoes ?? false, check };
 }
 
-/** The ids of files in a field `$file`, as JSON, if its map also has the other members of a reference. */
+/** The ids of files in a map's field, as JSON. A member of a register above doesn't count, or a map could take the place of a real file. */
 function idsAt(row: Row, path: readonly string[]): string[] {
-  const valuesOf = (name: string): string[] => [...valuesAt(row, [...path.slice(0, -1), name], new Map())];
-  const ids = valuesOf("$file").filter((json) => json.startsWith('"') && FILE_ID.test(json.slice(1, -1)));
-  return ids.length > 0 && valuesOf("size").length > 0 && valuesOf("type").length > 0 ? ids : [];
+  const cells = new Map([...row.cells].filter(([, cell]) => samePath(cell.path, path)));
+  const values = [...valuesAt({ ...row, cells }, path, new Map())];
+  return values.filter((json) => json.startsWith('"') && FILE_ID.test(json.slice(1, -1)));
+}
+
+function hasSizeAndType(row: Row, map: readonly string[]): boolean {
+  return ["size", "type"].every((name) => valuesAt(row, [...map, name], new Map()).size > 0);
 }
 
 /** Also true for a reference that its reader has changed. Stored as JSON, it would look like a file that has no bytes. */

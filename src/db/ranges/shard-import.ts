@@ -221,7 +221,8 @@ export class ShardImport implements Importer {
         const judge = judgeOf(this.#local, this.#caller, held.record);
         return this.#named(held, writesOf(held.record, config.limits, writer, this.#by, judge));
       });
-      const writeAll: ReplicaApi["writeAll"] = (...asked) => writeAllWithFiles(this.#local, this.#context, ...asked);
+      const writeAll: ReplicaApi["writeAll"] = (requests, isAtomic) =>
+        writeAllWithFiles(this.#local, this.#context, requests, isAtomic, "import");
       results = await (this.#isDryRun ? tryRecords : writeRecords)({ writeAll }, writes);
     } catch (error) {
       if (error instanceof Unavailable && !isLast) return batch;
