@@ -146,8 +146,10 @@ export class Files {
     const router = this.#router;
     this.#mustTake(context, input);
     return whileChangingHands(router, async () => {
+      // Each attempt keeps to one shard. If the bucket moves, `before` must bring the chunks to the new one first.
+      const shard = router.shardOf(input);
       await before?.();
-      return atOneShard(router, () => router.shardOf(input), op, context, input, REPEATABLE);
+      return atOneShard(router, () => shard, op, context, input, REPEATABLE);
     });
   }
 }
