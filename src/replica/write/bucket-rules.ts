@@ -1,7 +1,7 @@
 import type { BackOp, Content, Op } from "../../../crdt/index.ts";
 import { BRINGS_VALUES, slotTypeOf, slotTypeOfOp } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import { isMarkKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
 import { isHoldType } from "../escrow/hold.ts";
 import type { BucketRule } from "../types/bucket-rules.ts";
 import type { WriteRequest } from "../types/records.ts";
@@ -13,8 +13,9 @@ import type { WriteRequest } from "../types/records.ts";
 export function checkBucketRule(request: WriteRequest, rule: BucketRule, usedBytes: number): void {
   const { bucket, ops, settles, endsHolds } = request;
   const bringing = ops.filter((op) => "back" in op || ("slot" in op && BRINGS_VALUES[op.slot.op]));
-  // The items that come with a mark decide.
-  if (bringing.length === 0 || isMarkKey(request.key)) return;
+  if (bringing.length === 0) return;
+  // The items that come with a mark decide. But a part of an upload that was admitted before a drop must not outlast it.
+  if (isMarkKey(request.key) && !(rule.isDropping && request.key.startsWith(UPLOAD_KEYS))) return;
   if (rule.isDropping)
     throw new InputError(
       "bucket-dropping",

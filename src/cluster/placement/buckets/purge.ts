@@ -1,4 +1,5 @@
 import type { VersionVector } from "../../../../crdt/index.ts";
+import { UPLOAD_KEYS } from "../../../core/kernel/device-mark-keys.ts";
 import { type Drop, dropOf } from "../../../core/metadata/drops.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
 import { type ReadResult, Unavailable, type WriteRequest } from "../../../replica/api.ts";
@@ -14,7 +15,7 @@ import type { BucketRequest, BucketResponse } from "./rpc.ts";
 
 // Purges a dropped bucket from this node's replicas; drops.ts coordinates the nodes.
 
-const PAGE = { prefix: "", limit: 200, maxBytes: 2 ** 20 };
+const PAGE = { limit: 200, maxBytes: 2 ** 20 };
 /** How long a node waits for a newer state. */
 const LEARN_MS = 2_000;
 /** How long a node deletes before it answers. The leader then looks again at all members. */
@@ -109,12 +110,17 @@ export class BucketPurge {
   }
 }
 
+/** The records of a bucket, and then its unfinished uploads, which are hidden among the marks and would keep their chunks. */
 async function* pagesOf(replica: Replica, bucket: string): AsyncGenerator<readonly Found[]> {
-  for (let after: RowKey | null | undefined; after !== null; ) {
-    const page = await replica.scan({ bucket, ...PAGE, ...(after && { after: after.key }) });
-    if (page.rows.length > 0) yield page.rows;
-    after = page.next;
-  }
+  for (const prefix of ["", UPLOAD_KEYS])
+    for (let after: RowKey | null | undefined; after !== null; ) {
+      const page = await replica.scan(
+        { bucket, prefix, ...PAGE, ...(after && { after: after.key }) },
+        prefix === UPLOAD_KEYS,
+      );
+      if (page.rows.length > 0) yield page.rows;
+      after = page.next;
+    }
 }
 
 /** False if all stored records are over. The sweeper removes those. */
