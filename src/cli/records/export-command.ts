@@ -10,7 +10,7 @@ import { ProgressBar } from "../output/progress.ts";
 // `starling export`: writes records as NDJSON, which `starling import` reads.
 
 export const EXPORT_LEAVES_OUT: string =
-  "an export has records only. It leaves out the configuration (such as settings of buckets), histories and the bytes of objects above " +
+  "an export has records only. It leaves out the configuration (such as settings of buckets), histories, the bytes of files and the bytes of objects above " +
   "4 KiB; holds become plain values; and of two types at one key it has only the type that shows. A backup has all of this";
 
 export function exportCommand(): Command {

@@ -1,5 +1,6 @@
 import { expect } from "vitest";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
+import { grantOf } from "../../../src/security/auth/grant-text.ts";
 import { FIELDS } from "../../kinds-and-events/fields.ts";
 import { EXPIRING, type Kind, PLAIN } from "./kind.ts";
 import { ENCRYPTED_BUCKET, type Site } from "./site.ts";
@@ -140,7 +141,28 @@ const ROWS: Partial<Record<keyof ControlState, Row>> = {
   },
 };
 
-export const CONFIGURATION: readonly Kind[] = Object.entries(ROWS).map(([field, row]) => ({
-  ...FIELDS[field as keyof ControlState],
-  ...row,
+const RULES = [`read:${PLAIN}/team/{sub in members/}/`, `update(owner={sub}):${PLAIN}/post/`].map(grantOf);
+const TRIALS = ["red", "blue"].map((team) => ({
+  as: "ada",
+  verb: "read",
+  record: `${PLAIN}/team/${team}/plan`,
+  claims: { "members/": ["red"] },
 }));
+
+/** The last release has roles, but not these rules. The nodes of this table ask for no token, so a trial shows what the role allows. */
+const ROLE_WITH_RULES: Kind = {
+  name: "roles with verbs, fields and sets",
+  cells: FIELDS.roles.cells,
+  isUnreleased: true,
+  plant: (site) => site.must("PUT /v1/roles/member", { grants: RULES }),
+  observe: async (site) => {
+    const tried = await site.ask("POST /v1/roles/member/try", { cases: TRIALS });
+    return { role: await entry("roles", "member")(site), cases: JSON.parse(tried.text).cases };
+  },
+  planted: { role: { grants: RULES }, cases: [{ decision: "allow" }, { decision: "deny" }] },
+};
+
+export const CONFIGURATION: readonly Kind[] = [
+  ...Object.entries(ROWS).map(([field, row]) => ({ ...FIELDS[field as keyof ControlState], ...row })),
+  ROLE_WITH_RULES,
+];

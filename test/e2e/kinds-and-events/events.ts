@@ -1,4 +1,6 @@
 import { join } from "node:path";
+import { expect } from "vitest";
+import { EXIT } from "../../../src/cli/framework/exit.ts";
 import type { EventName } from "../../kinds-and-events/cells.ts";
 import { ANSWER_MS, MAIN, until } from "../cluster.ts";
 import { HOME } from "./configuration.ts";
@@ -70,7 +72,8 @@ export const RUN: Readonly<Record<EventName, Event>> = {
     await site.stop();
     const next = await founded(site.cluster);
     for (const bucket of [EXPIRING, BOX]) await next.must(`PUT /v1/buckets/${bucket}`, DEFAULT_TTL);
-    await next.run("import", file);
+    // The import refuses the record with a file. The other rows show that it refuses nothing else.
+    expect(await next.tries("import", file), next.said).toBe(EXIT.failed);
     return after(site, next);
   },
   async upgrade(site) {

@@ -1,10 +1,11 @@
 import { expect } from "vitest";
 import type { TypeName } from "../../../crdt/type-names.ts";
 import { type Cells, KEPT, leftOut } from "../../kinds-and-events/cells.ts";
+import { content, md5 } from "../../objects/client.ts";
 import { EXPIRING, type Kind, PLAIN } from "./kind.ts";
 import type { Site } from "./site.ts";
 
-// The rows of records: each type with each kind of expiry, conflicts and holds.
+// The rows of records: each type with each kind of expiry, conflicts, holds and files.
 
 interface Written {
   readonly name: string;
@@ -169,9 +170,37 @@ const HOLD: Kind = {
   isObservedOnce: true,
 };
 
+/** It has three chunks, which all differ. */
+const PHOTO = content("photo", 2 * 2 ** 20 + 1);
+const PHOTO_PATH = `/v1/files/${PLAIN}/person?field=photo`;
+
+const FILE: Kind = {
+  name: "a record with a file",
+  cells: {
+    ...KEPT,
+    exportImport: leftOut(
+      "An export doesn't have the bytes of files, so another cluster refuses the whole record.",
+      /leaves out .*the bytes of files.*has the bytes of file /s,
+    ),
+  },
+  bucket: PLAIN,
+  isUnreleased: true,
+  plant: async (site) => {
+    await withOps(inField("name", { op: "assign", value: "Ada" }))(site, `${PLAIN}/person`);
+    await site.must(`PUT ${PHOTO_PATH}&name=me.png`, PHOTO, { "content-type": "image/png" });
+  },
+  observe: async (site) => {
+    const { status, headers, text } = await site.ask(`GET ${PHOTO_PATH}`);
+    const record = await site.json(`GET /v1/kv/${PLAIN}/person`);
+    return { status, md5: md5(Buffer.from(text, "latin1")), etag: headers.get("etag"), record };
+  },
+  planted: { status: 200, md5: md5(PHOTO), record: { name: "Ada", photo: { size: PHOTO.length, name: "me.png" } } },
+};
+
 export const RECORDS: readonly Kind[] = [
   ...Object.entries({ ...TYPES, siblings: SIBLINGS }).flatMap(([key, written]) => withEachExpiry(key, written)),
   CLASH,
   ESCROW,
   HOLD,
+  FILE,
 ];
