@@ -63,6 +63,7 @@ export interface Watched {
   readonly events: string[];
   /** The rows after each event. */
   readonly history: Rows[];
+  hasEnded: boolean;
 }
 
 export class Kit {
@@ -122,7 +123,7 @@ export class Kit {
     const request = { method: "POST", path: "/v1/query?live", headers: { ...json, ...headers } };
     const response = await this.c.request(node, { ...request, body: JSON.stringify({ sql }) });
     if (response.status !== 200 || !response.body) throw new Error(await response.text());
-    const watched: Watched = { rows: new Map(), events: [], history: [] };
+    const watched: Watched = { rows: new Map(), events: [], history: [], hasEnded: false };
     const reader = response.body.getReader();
     const read = async (): Promise<void> => {
       const decoder = new TextDecoder();
@@ -132,6 +133,7 @@ export class Kit {
         text = events.pop() ?? "";
         for (const event of events) take(watched, event);
       }
+      watched.hasEnded = true;
     };
     void read().catch(() => watched.events.push("broken"));
     return watched;
