@@ -122,6 +122,7 @@ class HomeLife extends Life {
     const shown = new Set<string>();
     // Before any read, which would repair a holder.
     const stored = new Map(this.#contents.map(md5).map((sum) => [sum, placesWith(c, sum)]));
+    if (this.attachments) await this.attachments.judge();
     for (const { key, id } of listings[0] ?? []) {
       const { status, bytes, text } = await pick(this.clients, this.rng).ask(`GET ${BUCKET}/${key}?versionId=${id}`);
       assert(status === 200, () => `the chunk of ${key} is lost: ${text}`);
@@ -150,13 +151,13 @@ class HomeLife extends Life {
 }
 
 /** Like `liveWithObjects`. */
-export async function liveInHomes(seed: number): Promise<number> {
+export async function liveInHomes(seed: number, hasFiles = false): Promise<number> {
   let acknowledged = 0;
   const live = async (c: SimCluster): Promise<void> => {
     const failures: string[] = [];
     c.onNodeFailed = (name, reason) => failures.push(`${name} failed: ${reason}`);
     for (const [home, settings] of Object.entries(HOMES)) await setHome(c, home, settings);
-    const life = new HomeLife(c, seed);
+    const life = new HomeLife(c, seed, hasFiles);
     acknowledged = await life.live();
     tally.lostDisks += life.lostDisks;
     assert(failures.length === 0, failures.join());

@@ -4,6 +4,7 @@ import { ignoreTransient } from "../../src/replica/api.ts";
 import { type Reply, withPorts } from "../gateways/ports.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { pick } from "../sim/workload.ts";
+import { Attachments } from "./attachments.ts";
 import { Client, content, md5, S3, settled } from "./client.ts";
 
 // Whole nodes take uploads, copies and deletes, and sweep at any moment with no time of grace, through cuts, crashes, full disks and lost
@@ -38,13 +39,16 @@ export class Life {
   protected readonly c: SimCluster;
   protected readonly rng: Rng;
   protected readonly clients: readonly Client[];
+  /** Null in a life without files of records. */
+  protected readonly attachments: Attachments | null;
   readonly #changes: Change[] = [];
   readonly #open: Promise<unknown>[] = [];
   #steps = 0;
   lostDisks = 0;
 
-  constructor(cluster: SimCluster, seed: number) {
+  constructor(cluster: SimCluster, seed: number, hasFiles: boolean) {
     this.c = cluster;
+    this.attachments = hasFiles ? new Attachments(cluster, seed, CONTENTS) : null;
     this.rng = seededRng(seed);
     this.clients = cluster.names.map((name) => new Client(cluster, name));
   }
@@ -55,6 +59,7 @@ export class Life {
     if (this.rng.below(4) === 0) await first.setVersioning(BUCKET, "Enabled");
     for (let step = 0; step < this.steps; step++) {
       await this.step(pick(this.kinds, this.rng), pick(this.clients, this.rng));
+      if (this.attachments) this.#open.push(this.attachments.step());
       await this.c.kernel.sleep(pick([0, 1, 5, 20, 150], this.rng));
     }
     await this.rest();
@@ -141,6 +146,7 @@ export class Life {
 
   protected async judge(): Promise<void> {
     const listings = new Set<string>();
+    const attached = this.attachments ? await this.attachments.judge() : [];
     for (const client of this.clients) {
       await client.chunks.sweep();
       const versions = await client.versions(BUCKET);
@@ -159,7 +165,7 @@ export class Life {
             .replica(client.node)
             .scan({ bucket: "box", prefix: "\u{10FFFF}s3/parts", limit: 1, maxBytes: 1e6 })
         ).rows.length > 0;
-      const needed = new Set([...shown].map((one) => one.split(" ")[1]));
+      const needed = new Set([...attached, ...[...shown].map((one) => one.split(" ")[1])]);
       assert(hasParts || files.size === needed.size, `${client.node} keeps a chunk that nothing names`);
     }
     assert(listings.size === 1, "the nodes list different versions");
@@ -167,12 +173,12 @@ export class Life {
 }
 
 /** Rejects if a promise is broken. Resolves with the number of acknowledged changes. */
-export async function liveWithObjects(seed: number): Promise<number> {
+export async function liveWithObjects(seed: number, hasFiles = false): Promise<number> {
   const nodes = (LAYOUTS[seed % LAYOUTS.length] as string[]).map((region, at) => ({ name: `${region}${at}`, region }));
   const tuning = () => ({ layout: { partitionBits: 1, leafBits: 2 } });
   let acknowledged = 0;
   const live = async (c: SimCluster): Promise<void> => {
-    acknowledged = await new Life(c, seed).live();
+    acknowledged = await new Life(c, seed, hasFiles).live();
   };
   await withPorts(seed, { ...S3, "s3.keep": "0s" }, live, { nodes, tuning });
   return acknowledged;
