@@ -92,7 +92,10 @@ export class Chunks {
 
   /** Begins if there are chunks on the disk. */
   async open(): Promise<void> {
-    if (!(await this.#parts.blobs.isUnused())) this.begin();
+    if (await this.#parts.blobs.isUnused()) return;
+    this.begin();
+    // A move or a resharding brings files to shards that have no mark of their bucket, because the mark goes to only one.
+    if (this.#parts.everywhere) this.#resync.wantAll();
   }
 
   /** False only if this replica has no chunks. */
