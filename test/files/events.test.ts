@@ -6,15 +6,15 @@ import { content, md5 } from "../objects/client.ts";
 import { placesFor, placesWith, shardOf, sweepAll } from "../objects/homes-kit.ts";
 import { newestState, nodesIn, setHome } from "../sim/homes.ts";
 import { replicateAtLevelThree } from "../sim/level-three.ts";
-import { movesEnded } from "../sim/moves.ts";
+import { beginMove, movesEnded } from "../sim/moves.ts";
 import { attachOp, idOf, inField, quiet, withFiles } from "./kit.ts";
 
-// Files through what an operator does: a resharding, a drop, and an upgrade that is not finalized.
+// Files through what an operator does: a resharding, a move, a drop, and an upgrade that is not finalized.
 
 const BYTES = content("a");
 const IN_A_HOME = { nodes: nodesIn({ eu: 2, us: 1 }) };
 
-it("files outlast a resharding, and an upload across it is attached or said to be incomplete", () =>
+it("files and unfinished uploads outlast a resharding", () =>
   withFiles(async ([eu, , us], c) => {
     await setHome(c, "eu", { buckets: ["box"], regions: { eu: 1 }, shards: 1 });
     const keys = ["k", "l", "m"];
@@ -23,15 +23,8 @@ it("files outlast a resharding, and an upload across it is attached or said to b
       expect(await us.part(`box/${key}`, "a", 0, content(key))).toBe("204");
       return key;
     };
-    const sentAgain: string[] = [];
     const finish = async (key: string): Promise<void> => {
-      const outcome = await us.ops(`box/${key}`, inField("photo", attachOp("a", BYTES.length)));
-      expect(["200", "409 upload-incomplete"]).toContain(outcome);
-      if (outcome !== "200") {
-        expect(await us.tries(`GET /v1/kv/box/${key}`)).toBe("404 unknown");
-        await us.attach(`box/${key}`, "a", content(key));
-        sentAgain.push(key);
-      }
+      expect([key, await us.ops(`box/${key}`, inField("photo", attachOp("a", BYTES.length)))]).toEqual([key, "200"]);
       keys.push(key);
     };
     const across = [await begin("n"), await begin("o"), await begin("p")];
@@ -48,13 +41,46 @@ it("files outlast a resharding, and an upload across it is attached or said to b
     await sweepAll(c);
     expect(new Set(keys.map((key) => shardOf(c, key).name)).size).toBe(2);
     for (const key of keys) {
-      // The first parts of an upload that was sent again stay in another shard until they expire.
-      const places = placesFor(c, shardOf(c, key));
-      const wanted = sentAgain.includes(key) ? expect.arrayContaining(places) : places;
-      expect([key, placesWith(c, md5(content(key)))]).toEqual([key, wanted]);
+      expect([key, placesWith(c, md5(content(key)))]).toEqual([key, placesFor(c, shardOf(c, key))]);
       expect([key, await us.has(`box/${key}`, "a", content(key))]).toEqual([key, true]);
     }
   }, IN_A_HOME));
+
+it("a holder that restarts during a move, or after it, fetches the files of a shard that no upload has marked", () =>
+  withFiles(
+    async ([eu], c) => {
+      await setHome(c, "eu", { buckets: ["box"], regions: { eu: 2 }, shards: 2, together: "/" });
+      // The mark of the bucket goes to the first shard. A file in the first record of a shard would make up for it.
+      for (let n = 0; n < 8; n++) await eu.ask(`PUT /v1/kv/b/a${n}`, n);
+      const key = ["k", "l", "m", "n", "o", "p"].find((one) => shardOf(c, one).index === 1) ?? "";
+      for (const name of ["a", "b"]) {
+        await eu.part(`b/${key}`, name, 0, content(name));
+        await eu.ops(`b/${key}`, inField(name, attachOp(name, BYTES.length)));
+      }
+      await quiet(c);
+      const fill = (isFull: boolean): void => {
+        for (const name of c.names) c.member(name).node?.disk.fillBlobs(isFull);
+      };
+      fill(true);
+      await beginMove(c, "eu1", "eu");
+      await c.kernel.sleep(3_000);
+      for (const name of c.names) c.crash(name);
+      fill(false);
+      await c.startAll();
+      await movesEnded(c);
+      await sweepAll(c);
+      const shard = shardOf(c, key, "b");
+      expect([shard.index, placesWith(c, md5(BYTES))]).toEqual([1, placesFor(c, shard)]);
+
+      await c.stop("eu2");
+      const blobs = c.member("eu2").node?.disk.blobFolders.get(`/data/shards/${shard.name}`)?.blobs;
+      for (const [name, bytes] of blobs ?? []) if (BYTES.equals(bytes)) blobs?.delete(name);
+      await c.startAll();
+      await quiet(c);
+      expect(placesWith(c, md5(BYTES))).toEqual(placesFor(c, shard));
+    },
+    { nodes: nodesIn({ eu: 2 }) },
+  ));
 
 it("the chunks of a dropped bucket's files and uploads go, with and without a home", () =>
   withFiles(async ([eu, , us], c) => {

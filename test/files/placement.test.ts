@@ -29,7 +29,7 @@ it("only the holders of a home store a file, which moves with its bucket", () =>
       await sweepAll(c);
       expect(placesWith(c, md5(content("moves")))).toEqual(placesFor(c, shardOf(c, "k", "b")));
       expect(await us.has("b/k", "a", content("moves"))).toBe(true);
-      await us.attach("b/l", "b", BYTES);
+      expect(await us.ops("b/l", attachOp("b", BYTES.length))).toBe("200");
       await setHome(c, "eu", { buckets: ["box"], regions: { eu: 2 }, shards: 4, outside: "refuse" });
       expect([await us.part("box/k", "c", 0, BYTES), await us.tries("GET /v1/files/box/whole")]).toEqual([
         "421 lives-elsewhere",

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { type Attachment, connect, type MapOf } from "../../src/client/index.ts";
+import { type Attachment, connect, type MapOf, type Options } from "../../src/client/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { alike } from "../control-plane/clusters.ts";
 import { content, md5 } from "../objects/client.ts";
@@ -28,7 +28,7 @@ function inTurns(c: SimCluster): Simulate {
 }
 
 /** A `fetch` for a client that reaches only this node. */
-function fetchAt(c: SimCluster, simulate: Simulate, node: string): typeof fetch {
+function fetchAt(c: SimCluster, simulate: Simulate, node: string): NonNullable<Options["fetch"]> {
   return async (url, { method = "GET", headers, body } = {}) => {
     const { host, pathname, search } = new URL(String(url));
     if (host !== node) throw new TypeError(`${host} can't be reached`);

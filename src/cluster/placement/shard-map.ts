@@ -60,17 +60,32 @@ export function shardOfKey(map: HomeMap, hashing: Hashing, key: RowKey): Shard {
   return home ? shardIn(home, hashing, key) : EVERYWHERE;
 }
 
-export function shardIn(home: Readonly<Home>, { sha256, salt }: Hashing, { bucket, key }: RowKey): Shard {
-  if (home.shards === 1) return shardAt(home, 0);
-  if (isMarkKey(key)) return shardAt(home, shardIndexOfMark(key) % home.shards);
+export function shardIn(home: Readonly<Home>, hashing: Hashing, key: RowKey): Shard {
+  return shardAt(home, indexIn(home, hashing, key));
+}
+
+function indexIn(
+  home: Pick<Home, "shards" | "together" | "publicHash">,
+  { sha256, salt }: Hashing,
+  { bucket, key }: RowKey,
+): number {
+  if (home.shards === 1) return 0;
+  if (isMarkKey(key)) return shardIndexOfMark(key) % home.shards;
   const slot = taggedSlotOf(key);
-  if (slot !== null) return shardAt(home, slot % home.shards);
+  if (slot !== null) return slot % home.shards;
   const { together } = home;
   const scope = together === null ? bucket : "";
   const name = together === null ? key : (key.split(together, 1)[0] ?? "");
-  if (home.publicHash) return shardAt(home, publicHashOf(publicSeedOf(sha256, salt), scope, name) % home.shards);
+  if (home.publicHash) return publicHashOf(publicSeedOf(sha256, salt), scope, name) % home.shards;
   // The first four bytes of the secret hash choose a key's partition, so the fifth chooses its shard.
-  return shardAt(home, ((hashKey(sha256, salt, scope, name)[4] ?? 0) * home.shards) >> 8);
+  return ((hashKey(sha256, salt, scope, name)[4] ?? 0) * home.shards) >> 8;
+}
+
+/** The number that puts a mark into this key's shard. It fits any later number of shards, unless the secret hash chooses them now. */
+export function markIndexOf(map: HomeMap, hashing: Hashing, key: RowKey): number {
+  const home = homeOf(map, key.bucket);
+  if (home && home.shards > 1 && !home.publicHash) return indexIn(home, hashing, key);
+  return indexIn({ shards: SHARDS_OF_HOME_MAX, together: home?.together ?? null, publicHash: true }, hashing, key);
 }
 
 /** The hash tag that puts another record into this key's shard; "" without a home. With the public hash it fits any number of shards. */

@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { type Cell, compareHlc, encodeElement, hashKey, type Op, type Row } from "../../../crdt/index.ts";
+import { markIndexOf } from "../../cluster/placement/shard-map.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromUtf8, toBase64, toBase64Url, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { filesMarkKey, markKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
@@ -82,7 +83,11 @@ export class Staging {
     this.#chunks = chunksOfFiles(local);
     this.#by = { author: caller.name, requestId };
     this.#ofCaller = `${UPLOAD_KEYS}${hashOf("", caller.name)}/`;
-    this.#place = { bucket, key: markKey(`${this.#ofCaller}${hashOf(upload, key)}/`, local.shard.index) };
+    // The upload must follow its record to another shard. Elsewhere nobody could attach or end it, and it would fill the quota.
+    const { state } = local.plane;
+    const hashing = { sha256: local.env.sha256, salt: local.config.cluster.salt };
+    const index = state ? markIndexOf(state, hashing, { bucket, key }) : local.shard.index;
+    this.#place = { bucket, key: markKey(`${this.#ofCaller}${hashOf(upload, key)}/`, index) };
   }
 
   async read(): Promise<Row> {
