@@ -1,8 +1,8 @@
 import { changesOf, watch } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
 import { refused, toJson } from "./json.ts";
-import { checkMisplaced, checkPrefix, checkWriteOptions } from "./options.ts";
 import { withUploads } from "./online-files.ts";
+import { checkMisplaced, checkPrefix, checkWriteOptions } from "./options.ts";
 import { Record } from "./record.ts";
 import { type Op, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";

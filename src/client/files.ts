@@ -1,8 +1,8 @@
 // How the bytes of files travel, for the online and the offline client.
 
-import { checkNames } from "./options.ts";
 import { StarlingError } from "./errors.ts";
 import { refused } from "./json.ts";
+import { checkNames } from "./options.ts";
 import { pathOf } from "./record-path.ts";
 import type { Files, Op } from "./recorder.ts";
 import type { AttachedFile, DownloadOptions, FileBytes } from "./types.ts";

@@ -1,8 +1,8 @@
 // `starlingdb/client`: the client library for Node.js, browsers and workers. It needs only `fetch`.
 
-import { CONNECT_OPTIONS, checkSpelling } from "./options.ts";
 import { bucketOf } from "./bucket.ts";
 import { type Imported, type ImportOptions, type ImportRow, importRows } from "./import.ts";
+import { CONNECT_OPTIONS, checkSpelling } from "./options.ts";
 import type { Ask, Options } from "./transport.ts";
 import { Transport } from "./transport.ts";
 import type { Bucket, Keys, Register } from "./types.ts";

@@ -1,5 +1,5 @@
-import { checkSpelling, READ_OPTIONS } from "./options.ts";
 import { NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
+import { checkSpelling, READ_OPTIONS } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
 import { haveSameRights } from "./token.ts";

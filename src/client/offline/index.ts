@@ -1,7 +1,7 @@
 // `starlingdb/client/offline`: a part of a bucket on the device, which can be read and edited without a connection.
 
-import { CONNECT_OPTIONS, checkPrefix, checkSpelling } from "../options.ts";
 import { refused } from "../json.ts";
+import { CONNECT_OPTIONS, checkPrefix, checkSpelling } from "../options.ts";
 import type { Options } from "../transport.ts";
 import type { Keys, NamedBucket, Register } from "../types.ts";
 import { openBrowser } from "./browser.ts";

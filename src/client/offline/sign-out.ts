@@ -1,7 +1,7 @@
 // `starlingdb/client/offline/sign-out`: leaves nothing of a person's copies on the device.
 
-import { checkNames } from "../options.ts";
 import { StarlingError } from "../errors.ts";
+import { checkNames } from "../options.ts";
 import { browserStorage } from "./browser.ts";
 import { Copy } from "./copy.ts";
 import type { Device } from "./device.ts";

@@ -1,11 +1,11 @@
 // Rewrites the edits that an older version of the application has left.
 
-import { checkNames } from "../options.ts";
-import { placeOf, removes } from "./edit-context.ts";
 import { refused, toJson } from "../json.ts";
+import { checkNames } from "../options.ts";
 import type { Op } from "../recorder.ts";
 import { joined } from "./batch.ts";
 import type { Edit, Part, Refusal } from "./device.ts";
+import { placeOf, removes } from "./edit-context.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** A removal takes only what its author saw, so at another place it would succeed and do nothing. */
