@@ -4,21 +4,10 @@ import type { Op } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
+import { placeOf, removes } from "./places.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;
-
-/** Returns the innermost operation, and the fields that lead to its place. To attach a file is to assign a register. */
-export function placeOf(op: Op, path: Path = []): readonly [op: Op, path: Path] {
-  const inside = op.field === undefined ? path : [...path, op.field as string];
-  if (op.op === "attach") return [{ op: "assign", upload: op.upload }, path];
-  return op.op === "update" ? placeOf((op.ops as [Op])[0], inside) : [op, inside];
-}
-
-/** True if the operation removes or replaces values. */
-export function removes(op: Op): boolean {
-  return /assign|remove|clear|disable|reset|delete/.test(placeOf(op)[0].op);
-}
 
 /** Returns what an edit with these parts stores beside them.
  *  @param first the first edit of these records that waits

@@ -1,7 +1,7 @@
 // The member `offline` of a batch's items: what their author saw, and how long ago.
 
 import type { Clock, Edit, Path, Sending } from "./device.ts";
-import { placeOf } from "./edit-context.ts";
+import { placeOf } from "./places.ts";
 
 // Nodes compare no more members.
 const CHANGED_MAX = 256;

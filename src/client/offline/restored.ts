@@ -4,7 +4,7 @@ import type { Op } from "../recorder.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, OwnOp, Refusal, Told } from "./device.ts";
-import { placeOf } from "./edit-context.ts";
+import { placeOf } from "./places.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
 const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster was restored from a backup that may lack this work" };

@@ -5,9 +5,9 @@ import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Refusal, Sending, Wrote } from "./device.ts";
-import { placeOf, removes } from "./edit-context.ts";
 import { termsOf } from "./items.ts";
 import type { Save } from "./persistence.ts";
+import { placeOf, removes } from "./places.ts";
 import { upgraded } from "./upgrade.ts";
 
 // Nodes know the name of a request for a day at least.

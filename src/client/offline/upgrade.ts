@@ -5,7 +5,7 @@ import { checkNames } from "../options.ts";
 import type { Op } from "../recorder.ts";
 import { joined } from "./batch.ts";
 import type { Edit, Part, Refusal } from "./device.ts";
-import { placeOf, removes } from "./edit-context.ts";
+import { onlyRemoves, placeOf } from "./places.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** A removal takes only what its author saw, so at another place it would succeed and do nothing. */
@@ -51,12 +51,7 @@ export function isOfUpgrade({ slug, detail }: Refusal): boolean {
 
 /** The places at which these parts remove values without leaving a new one, which would show as a conflict. */
 function removalsOf(parts: readonly Part[]): string[] {
-  return parts.flatMap(({ key, ops }) =>
-    ops.flatMap((op) => {
-      const [{ op: name }, path] = placeOf(op);
-      return removes(op) && name !== "assign" ? toJson([key, path]) : [];
-    }),
-  );
+  return parts.flatMap(({ key, ops }) => ops.filter(onlyRemoves).map((op) => toJson([key, placeOf(op)[1]])));
 }
 
 function isOnePlace({ op, ops }: Op): boolean {

@@ -1,0 +1,21 @@
+// Where an operation acts, and whether it removes values there.
+
+import type { Op } from "../recorder.ts";
+import type { Path } from "./device.ts";
+
+/** Returns the innermost operation, and the fields that lead to its place. To attach a file is to assign a register. */
+export function placeOf(op: Op, path: Path = []): readonly [op: Op, path: Path] {
+  const inside = op.field === undefined ? path : [...path, op.field as string];
+  if (op.op === "attach") return [{ op: "assign", upload: op.upload }, path];
+  return op.op === "update" ? placeOf((op.ops as [Op])[0], inside) : [op, inside];
+}
+
+/** True if the operation removes or replaces values. */
+export function removes(op: Op): boolean {
+  return /assign|remove|clear|disable|reset|delete/.test(placeOf(op)[0].op);
+}
+
+/** True if the operation removes values and leaves no new one. */
+export function onlyRemoves(op: Op): boolean {
+  return removes(op) && placeOf(op)[0].op !== "assign";
+}
