@@ -13,6 +13,7 @@ import type { Device, Edit, News, Part, Refusal, Status } from "./device.ts";
 import { download } from "./download.ts";
 import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
+import { onlyRemoves } from "./places.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 import { checkParts, isOfUpgrade, upgraded } from "./upgrade.ts";
 
@@ -230,6 +231,9 @@ class OfflineCopy {
     checkParts(parts, copy.options.prefix);
     for (const { key, ops, onlyIf } of parts) {
       if (onlyIf && !copy.typed(key)) throw refused(`there is no record ${key}`, "precondition-failed");
+      // A removal takes only what the device shows, and this one has seen nothing of a record that may well exist.
+      if (!copy.place.token && !copy.typed(key) && ops.every(onlyRemoves) && !after.get(key))
+        throw refused(`this copy has not loaded, so it can't remove from ${key}: wait for isLoaded`, "not-loaded");
       // The limit may have been raised since: `again` lets the node judge.
       if (!old) checkSizes(ops, copy.place.valueBytesMax);
       after.set(key, applied(after.has(key) ? after.get(key) : copy.typed(key), ops));

@@ -98,3 +98,18 @@ test("a sibling and the value beside it name their authors, and a device's value
     { path: ["note"], value: "here", by: "anonymous", at: new Date(editedMs), shown },
   ]);
 });
+
+test("a copy that has not loaded refuses a removal of what it hasn't seen, and takes one of its own values", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("note/a").set("stored");
+  kit.fate = () => "down";
+  const copy = await kit.open();
+  await expect(copy.at("note/a").delete()).rejects.toMatchObject({ slug: "not-loaded" });
+  await expect(copy.at("cart/1").edit((it) => it.tags.remove("x"))).rejects.toMatchObject({ slug: "not-loaded" });
+  await copy.at("note/b").set("mine");
+  await copy.at("note/b").delete();
+  await kit.goOnline(copy);
+  await copy.at("note/a").delete();
+  await kit.settled(copy);
+  expect([await kit.shop.at("note/a").get(), await kit.shop.at("note/b").get()]).toEqual([undefined, undefined]);
+});
