@@ -66,3 +66,8 @@ test("an import whose answer was lost isn't called refused when its repetitions 
   while (!isOver) await vi.advanceTimersByTimeAsync(500);
   expect((await ended).slug).toBe("outcome-unknown");
 });
+
+test.each([401, 403, 422])("a %i for the repetition of a write that may have arrived is no refusal", async (status) => {
+  const { shop } = recording((_, n) => (n === 1 ? lost() : Response.json({ type: "refused" }, { status })));
+  expect((await errorOf(shop.at("notice").set("a"))).cause).toMatchObject({ status });
+});
