@@ -119,7 +119,7 @@ async function freshen(job: Job, atMs: number): Promise<void> {
   if (why === null) return;
   if (isReplacing(options))
     throw new CliError(EXIT.failed, `this restore could replace or delete good records: ${why}. Nothing is written`);
-  out.note(`the restore goes on, but some records may stay away or come back with older values: ${why}`);
+  out.note(`if the restore goes on, some records may stay away or come back with older values: ${why}`);
 }
 
 /** A place has a folder for each cluster and key, and a restore reads one of them. */

@@ -4,6 +4,9 @@ import { InputError } from "../kernel/assert.ts";
 
 // Undoes a resolution or a deletion by a compensating write, because a removed dot can never come back.
 
+/** Begins the reason of each write of an undo. */
+export const UNDOES = "undoes ";
+
 /** The operations that put removed values back, beside whatever stands there now. They leave out documents, whose bytes are stored
  *  elsewhere. Throws InputError `not-kept` for a counter with bounds, because nodes that held a share of it may have counted since. */
 export function bringBack(lost: readonly Cell[], featureLevel: number): BackOp[] {

@@ -1,5 +1,6 @@
 import { type Cell, startsWith } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
+import { UNDOES } from "../../core/conflicts/undo.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { forReaders } from "../values/file-values.ts";
 import { toJson, type View } from "../values/json.ts";
@@ -42,7 +43,10 @@ function siblingsWithAuthors({ conflicts }: Pick<RecordView, "conflicts">): View
   return views.length > 0 ? views : undefined;
 }
 
-/** The time is the one that policies go by: a device's value has that of its edit, and not that of its arrival. */
+/** The time is the one that policies go by: a device's value has that of its edit, and not that of its arrival. But an undo has
+ *  an author of its own, who wrote nothing at that time. */
 function authorOf(cell: Cell): { readonly by: string; readonly at: string } {
-  return { by: cell.stamp.author, at: rfc3339(originOf(cell).hlc.ms) };
+  const { author, reason } = cell.stamp;
+  const { hlc } = reason?.startsWith(UNDOES) ? cell.stamp : originOf(cell);
+  return { by: author, at: rfc3339(hlc.ms) };
 }

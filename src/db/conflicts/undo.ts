@@ -2,7 +2,7 @@ import type { Cell, Content, Dot } from "../../../crdt/index.ts";
 import { documentValue, dotKey, ENGINES, parseDotKey } from "../../../crdt/index.ts";
 import { EVERYWHERE } from "../../cluster/placement/shard-map.ts";
 import { keyHashOfConflict } from "../../core/conflicts/conflict.ts";
-import { bringBack } from "../../core/conflicts/undo.ts";
+import { bringBack, UNDOES } from "../../core/conflicts/undo.ts";
 import { fromBase64Url, fromUtf8, toBase64Url } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { JournalEntry, ReadResult, WriteRequest } from "../../replica/api.ts";
@@ -118,7 +118,7 @@ export async function undoSettling(
   { id, isDryRun }: UndoRequest,
 ): Promise<Outcome> {
   const why = context.reason;
-  const mark = `undoes ${id}`;
+  const mark = UNDOES + id;
   const reason = checkReason(why === undefined ? mark : `${mark}: ${why}`);
   await mustBeReadable(local);
   const settled = (await findSettled(local, id)) ?? (await askOthers(local, id));

@@ -97,6 +97,14 @@ test("a sibling and the value beside it name their authors, and a device's value
   expect(copy.at("cart/a").siblings).toEqual([
     { path: ["note"], value: "here", by: "anonymous", at: new Date(editedMs), shown },
   ]);
+
+  const { conflicts } = await kit.node.json("GET", "/v1/conflicts");
+  await kit.node.json("POST", `/v1/conflicts/${conflicts[0].id}/resolve`, { value: "settled" });
+  await pass();
+  await kit.node.json("POST", `/v1/conflicts/${conflicts[0].id}/undo`, {});
+  await kit.until(copy, () => copy.at("cart/a").siblings[0]?.shown?.by === "anonymous");
+  const undone = { by: "anonymous", at: new Date(editedMs + 3 * 3_600_000) };
+  expect(copy.at("cart/a").siblings).toMatchObject([{ ...undone, shown: undone }]);
 });
 
 test("a copy that has not loaded refuses a removal of what it hasn't seen, and takes one of its own values", async () => {
