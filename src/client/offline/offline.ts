@@ -60,6 +60,7 @@ class OfflineCopy {
   readonly #newLink: () => Link;
   /** The refused edits that `arrived` has reported, or that an earlier run of the application has left. */
   #reported: readonly Edit[];
+  readonly #dismissed = new Set<string>();
 
   constructor(copy: Copy, newLink: () => Link) {
     this.#copy = copy;
@@ -96,7 +97,9 @@ class OfflineCopy {
       const end = async (isAgain: boolean): Promise<void> => {
         // A second click finds it gone.
         const now = this.#copy.queue.find(({ name }) => name === edit.name);
+        if (!now && isAgain && this.#dismissed.has(edit.name)) throw refused("this edit is dismissed", "dismissed");
         if (!now) return;
+        if (!isAgain) this.#dismissed.add(edit.name);
         const { refusal: _, ...bare } = now;
         const { refusal, ...next } = upgraded(bare, this.#copy.options);
         if (isAgain && refusal) throw refused(refusal.detail, refusal.slug);
@@ -175,7 +178,7 @@ class OfflineCopy {
 
   arrived(): Promise<void> {
     const copy = this.#copy;
-    const refusedNow = (): Edit[] => copy.queue.filter(({ refusal, repeats }) => refusal && !repeats);
+    const refusedNow = (): Edit[] => copy.queue.filter(({ refusal }) => refusal);
     // A refusal may come before the call, and must not pass for an arrival.
     const names = new Set([...copy.unsent, ...refusedNow()].map(({ name }) => name));
     for (const { name } of this.#reported) names.delete(name);

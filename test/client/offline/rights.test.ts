@@ -150,4 +150,7 @@ test("`arrived` rejects once for an edit that was refused before the call", asyn
   await expect(copy.arrived()).rejects.toMatchObject({ slug: "forbidden" });
   await expect(copy.arrived()).resolves.toBeUndefined();
   await expect((await kit.opened()).arrived()).resolves.toBeUndefined();
+  const [entry] = copy.refused;
+  await entry?.dismiss();
+  await expect(entry?.again()).rejects.toMatchObject({ slug: "dismissed" });
 });

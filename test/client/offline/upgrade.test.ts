@@ -143,4 +143,5 @@ test("work that a restore has lost is offered by its versions, and a file apart 
     ["restored", [{ by: 20 }]],
     ["restored", [{ op: "attach" }]],
   ]);
+  await expect(after.arrived()).rejects.toMatchObject({ slug: "restored" });
 });
