@@ -70,6 +70,8 @@ export interface ToldSibling {
 export interface OwnOp {
   /** A backup has the operation if the device's mark there names this edit, or a later one. */
   readonly n: number;
+  /** As in its edit. */
+  readonly firstN?: number | undefined;
   /** Or one in these ranges: the cluster had the operation then, until a restore lost it. */
   readonly spans?: readonly (readonly [from: number, to: number])[];
   readonly atMs: number;
@@ -165,6 +167,8 @@ export interface Part {
 export interface Edit {
   /** Its place in the queue, the same for all tabs. Infinity until it is on the disk. */
   readonly n: number;
+  /** If it was refused and is sent again: its first place in the queue. */
+  readonly firstN?: number | undefined;
   /** Random: a profile that was restored from a backup would give a number twice. */
   readonly name: string;
   readonly parts: readonly Part[];

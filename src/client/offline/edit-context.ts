@@ -8,6 +8,7 @@ import { placeOf, removes } from "./places.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;
+const OVERTAKEN = { slug: "seen-lost", detail: "this device has written there since" };
 
 /** Returns what an edit with these parts stores beside them.
  *  @param first the first edit of these records that waits
@@ -16,8 +17,11 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   const { place, sending, device } = copy;
   const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, repeats: old?.repeats };
   // After these refusals, the person decides on what shows now.
-  if (old && !old.repeats && !/seen-lost|restored/.test(old.refusal?.slug ?? ""))
-    return { ...made, seen: old.seen, counted: old.counted, saw: old.saw };
+  if (old && !old.repeats && !/seen-lost|restored/.test(old.refusal?.slug ?? "")) {
+    const { seen, counted, saw, atMs, clock, firstN = old.n } = old;
+    const isLate = parts.some((part) => wouldRemoveLater(copy, part, firstN));
+    return { ...made, seen, counted, saw, atMs, clock, firstN, ...(isLate && { refusal: OVERTAKEN }) };
+  }
   // An edit that waits may hide what the feed has told since. An edit of the same place has seen no more than that one.
   const waiting = first && first.seen !== place.token ? copy.queue : [];
   const hiding = (part: Part): Edit | undefined =>
@@ -44,14 +48,30 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   return { ...made, seen, counted, saw };
 }
 
+/** True if the device has written, after the edit with this number, at a place where the part removes values. Nodes take all of a
+ *  device's own values for seen by its next edit. */
+function wouldRemoveLater(copy: Copy, { key, ops }: Part, number: number): boolean {
+  const waiting = copy.queue.flatMap(({ n, firstN, parts, refusal }) =>
+    parts.flatMap((part) => (refusal || part.key !== key ? [] : part.ops.map((op) => ({ n, firstN, op })))),
+  );
+  return [...(copy.records.get(key)?.own ?? []), ...waiting].some(
+    ({ n, firstN = n, op: later }) =>
+      firstN > number && ops.some((op) => removes(op) && areAlong(placeOf(op)[1], placeOf(later)[1])),
+  );
+}
+
+/** True if one path leads through the other. */
+function areAlong(a: Path, b: Path): boolean {
+  return a.every((field, at) => at >= b.length || field === b[at]);
+}
+
 /** True if the edit removes values at a place where this operation does.
  *  @param isAll it has removed all that the operation would */
 function meets(edit: Edit, { key }: Part, op: Op, isAll = false): boolean {
   const [, path] = placeOf(op);
   const isMet = (earlier: Op): boolean => {
     const [{ op: name }, above] = placeOf(earlier);
-    const isAlong = above.every((field, at) => at >= path.length || field === path[at]);
-    return removes(earlier) && isAlong && !(isAll && (name === "remove" || above.length > path.length));
+    return removes(earlier) && areAlong(above, path) && !(isAll && (name === "remove" || above.length > path.length));
   };
   return removes(op) && edit.parts.some((part) => part.key === key && part.ops.some(isMet));
 }

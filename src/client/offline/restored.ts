@@ -44,12 +44,14 @@ export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number, ma
     const hasExpired = copy.hides(key) || (expires && !record.type);
     if (own) told.set(key, { ...record, own: record.own ?? (hasExpired ? afterExpiry(own) : own), forgotten });
   }
-  for (const { n, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted ? copy.queue : [])
+  for (const { n, firstN, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted
+    ? copy.queue
+    : [])
     for (const { key, ops, ttl } of saw && !refusal && n > copy.place.counted && n <= counted ? parts : []) {
       const record = told.get(key) ?? before(key);
       let own = [...(record.own ?? [])];
       for (const [at, op] of ops.entries())
-        own = [...outlasting(own, op), { ...repeats?.[at], n, atMs, op, ttl, version }];
+        own = [...outlasting(own, op), { ...repeats?.[at], n, firstN, atMs, op, ttl, version }];
       // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
       const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
       told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });

@@ -96,7 +96,7 @@ export interface RefusedEdit extends UnsentEdit {
   readonly detail: string;
   /** The field that a schema or a rule has refused. */
   readonly field: string | undefined;
-  /** Puts the edit at the end of the queue. It still replaces only what its author had seen; after `seen-lost` and `restored`, what
+  /** Puts the edit at the end of the queue. It keeps its time, and replaces only what its author had seen; after `seen-lost` and `restored`, what
    *  shows now. */
   again(): Promise<void>;
   dismiss(): Promise<void>;

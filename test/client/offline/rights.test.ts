@@ -154,3 +154,28 @@ test("`arrived` rejects once for an edit that was refused before the call", asyn
   await entry?.dismiss();
   await expect(entry?.again()).rejects.toMatchObject({ slug: "dismissed" });
 });
+
+test("`again` keeps the order of refused edits, and asks before it replaces what the device has written since", async () => {
+  const { kit, setRole } = await customers();
+  const copy = await kit.opened();
+  const [first, second] = [copy.at("cart/ada/1"), copy.at("cart/ada/2")];
+  await setRole(CUSTOMER.map((grant) => ({ ...grant, verb: "read" })));
+  const editedMs = kit.time.nowMs;
+  for (const cart of [first, second]) for (const text of ["older", "old"]) await cart.edit((it) => it.note.set(text));
+  await kit.until(copy, () => copy.refused.length === 4);
+  await setRole(CUSTOMER);
+  kit.time.advance(1_000);
+  await second.edit((it) => it.note.set("new"));
+  await kit.settled(copy);
+  for (const edit of copy.refused.slice(0, 3)) await edit.again();
+  await kit.settled(copy);
+  expect([await kit.shop.at("cart/ada/1").read(), await kit.shop.at("cart/ada/2").get()]).toMatchObject([
+    { value: { note: "old" }, conflict: null },
+    { note: "new" },
+  ]);
+  const overtaken = copy.refused.find(({ slug }) => slug === "seen-lost");
+  expect(overtaken?.at).toEqual(new Date(editedMs));
+  await overtaken?.again();
+  await kit.settled(copy);
+  expect(await kit.shop.at("cart/ada/2").get()).toEqual({ note: "older" });
+});
