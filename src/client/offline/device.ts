@@ -77,6 +77,7 @@ export interface OwnOp {
   readonly atMs: number;
   readonly op: Op;
   readonly ttl?: string | undefined;
+  readonly onlyIf?: "present" | undefined;
   readonly version?: number | undefined;
 }
 
@@ -92,6 +93,8 @@ export interface Place {
   readonly valueBytesMax?: number | undefined;
   /** What this device has done to the last records that have left the copy, in case that a restore loses it. */
   readonly departed?: readonly Told[];
+  /** The number of the last edit whose operations have left the disk with their record, when the rights may have changed. */
+  readonly forgotten?: number | undefined;
 }
 
 /** How far the queue was sent. */

@@ -228,7 +228,7 @@ export class Leader {
       const last = copy.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)));
       const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : (last?.n ?? 0));
       // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token.
-      const departed = noteOwn(copy, told, counted, isWhole && copy.place.token !== "");
+      const notes = noteOwn(copy, told, counted, isWhole && copy.place.token !== "");
       const records = [...told.values()].filter((record) => {
         const old = copy.records.get(record.key);
         return old ? JSON.stringify(record) !== JSON.stringify(old) : record.type;
@@ -250,7 +250,7 @@ export class Leader {
           counted,
           serial: copy.place.serial + 1,
           valueBytesMax: this.#valueBytesMax,
-          departed,
+          ...notes,
         },
       };
     });

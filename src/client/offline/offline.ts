@@ -14,6 +14,7 @@ import { download } from "./download.ts";
 import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
 import { onlyRemoves } from "./places.ts";
+import { isForgottenWork } from "./restored.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 import { checkParts, isOfUpgrade, upgraded } from "./upgrade.ts";
 
@@ -99,6 +100,7 @@ class OfflineCopy {
         const now = this.#copy.queue.find(({ name }) => name === edit.name);
         if (!now && isAgain && this.#dismissed.has(edit.name)) throw refused("this edit is dismissed", "dismissed");
         if (!now) return;
+        if (isAgain && isForgottenWork(now)) throw refused(detail, slug);
         if (!isAgain) this.#dismissed.add(edit.name);
         const { refusal: _, ...bare } = now;
         const { refusal, ...next } = upgraded(bare, this.#copy.options);

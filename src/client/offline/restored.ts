@@ -3,11 +3,15 @@
 import type { Op } from "../recorder.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
-import type { Edit, OwnOp, Refusal, Told } from "./device.ts";
+import type { Edit, OwnOp, Place, Refusal, Told } from "./device.ts";
 import { placeOf } from "./places.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
 const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster was restored from a backup that may lack this work" };
+const FORGOTTEN = {
+  slug: "restored",
+  detail: `${MAY_LACK.detail}, and the device no longer has it: its records had left the copy, as with other rights`,
+};
 const BUILDS_ON = {
   slug: "restored",
   detail: "this edit builds on work that a restore may have lost: decide on that first",
@@ -36,7 +40,12 @@ function afterExpiry(own: readonly OwnOp[]): OwnOp[] {
 
 /** Notes in each record that the feed tells what this device has done to it. Returns these notes for records that have left the copy.
  *  @param mayLackRights the person may have lost the right to read these records, so no value of theirs may stay on the disk */
-export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number, mayLackRights: boolean): Told[] {
+export function noteOwn(
+  copy: Copy,
+  told: Map<string, Told>,
+  counted: number,
+  mayLackRights: boolean,
+): Pick<Place, "departed" | "forgotten"> {
   const departed = new Map(copy.place.departed?.map((record) => [record.key, record]));
   const before = (key: string): Told => copy.records.get(key) ?? departed.get(key) ?? { key };
   for (const [key, record] of told) {
@@ -47,11 +56,15 @@ export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number, ma
   for (const { n, firstN, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted
     ? copy.queue
     : [])
-    for (const { key, ops, ttl } of saw && !refusal && n > copy.place.counted && n <= counted ? parts : []) {
+    for (const { key, ops, ttl, onlyIf: asked } of saw && !refusal && n > copy.place.counted && n <= counted
+      ? parts
+      : []) {
       const record = told.get(key) ?? before(key);
       let own = [...(record.own ?? [])];
+      // An earlier edit without the condition may have created the record, and this one may take its place.
+      const onlyIf = own.every((one) => one.onlyIf) ? asked : undefined;
       for (const [at, op] of ops.entries())
-        own = [...outlasting(own, op), { ...repeats?.[at], n, firstN, atMs, op, ttl, version }];
+        own = [...outlasting(own, op), { ...repeats?.[at], n, firstN, atMs, op, ttl, onlyIf, version }];
       // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
       const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
       told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });
@@ -60,15 +73,23 @@ export function noteOwn(copy: Copy, told: Map<string, Told>, counted: number, ma
     departed.delete(key);
     if (!type && own?.length) departed.set(key, { key, own });
   }
+  // Once a refused edit says that this work is lost, no later restore has to.
+  let forgotten = copy.queue.some(isForgottenWork) ? undefined : copy.place.forgotten;
   let room = OWN_MAX;
-  return [...departed.values()]
-    .filter(({ own = [] }) => !mayLackRights || own.every(isDelete))
-    .reverse()
-    .filter(({ own = [] }) => {
-      room -= own.length;
-      return room >= 0;
-    })
-    .reverse();
+  const kept = [...departed.values()].reverse().filter(({ own = [] }) => {
+    if (mayLackRights && !own.every(isDelete)) {
+      forgotten = Math.max(forgotten ?? 0, ...own.flatMap((one) => (isDormant(one) ? [] : one.n)));
+      return false;
+    }
+    room -= own.length;
+    return room >= 0;
+  });
+  return { departed: kept.reverse(), forgotten };
+}
+
+/** True for the refused edit that stands for lost work whose operations the device no longer has. */
+export function isForgottenWork({ repeats }: Edit): boolean {
+  return repeats?.length === 0;
 }
 
 /** Moves the operations that the backup lacks from their records to refused edits, and takes back the refused edits that it has. These
@@ -121,6 +142,12 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     const detail = isCut ? `${why.detail}, of which only the last ${OWN_MAX} operations are here` : why.detail;
     for (const run of runsOf(rest)) offers.push(offer(copy, key, run, { ...why, detail }));
   }
+  const { forgotten } = copy.place;
+  if (forgotten && !isKept({ n: forgotten }) && !copy.queue.some(isForgottenWork)) {
+    const { prefix: key = "", version } = copy.options;
+    const refusal = { ...FORGOTTEN, key };
+    offers.push(queue(copy, [{ parts: [{ key, ops: [] }], atMs: copy.device.nowMs(), version, refusal, repeats: [] }]));
+  }
   await Promise.all(offers);
   for (const old of offered) {
     const [key, kept] = [old.refusal.key as string, old.repeats.filter(isKept)];
@@ -169,12 +196,23 @@ export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise
 /** Adds these operations on one record to the refused edits, if there are any.
  *  @param old a refused edit that they replace */
 async function offer(copy: Copy, key: string, repeats: readonly OwnOp[], why: Refusal, old?: Edit): Promise<void> {
-  const parts = [{ key, ops: repeats.map(({ op }) => op), ttl: repeats.findLast(({ ttl }) => ttl)?.ttl }];
+  const ttl = repeats.findLast((one) => one.ttl)?.ttl;
+  const parts = [{ key, ops: repeats.map(({ op }) => op), ttl, onlyIf: repeats[0]?.onlyIf }];
   const refusal = { ...why, key };
+  await queue(
+    copy,
+    repeats.slice(-1).map(({ atMs, version }) => ({ parts, atMs, version, refusal, repeats })),
+    old,
+  );
+}
+
+async function queue(
+  copy: Copy,
+  offered: readonly Omit<Offered, "n" | "name" | "seen" | "counted">[],
+  old?: Edit,
+): Promise<void> {
   const name = copy.device.newName();
-  const edits = repeats
-    .slice(-1)
-    .map(({ atMs, version }) => ({ name, parts, seen: "", counted: 0, atMs, version, refusal, repeats }));
+  const edits = offered.map((edit) => ({ ...edit, name, seen: "", counted: 0 }));
   // A full disk must not stop the snapshot: only edits that are sent make room.
   await copy.change(edits, old).catch(() => copy.share({ edits: edits.map((edit) => ({ ...edit, n: Infinity })) }));
 }

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { connect, type Options } from "../../../src/client/index.ts";
 import type { Grant } from "../../../src/security/auth/principal.ts";
 import { CUSTOMER, withPersons } from "../../users/persons.ts";
-import { deviceKit } from "./kit.ts";
+import { deviceKit, problem } from "./kit.ts";
 
 // Rights and a copy on the device together.
 
@@ -178,4 +178,30 @@ test("`again` keeps the order of refused edits, and asks before it replaces what
   await overtaken?.again();
   await kit.settled(copy);
   expect(await kit.shop.at("cart/ada/2").get()).toEqual({ note: "older" });
+});
+
+test("after a restore, a device names the work that it forgot with a right, and keeps the condition of other work", async () => {
+  const { kit, setRole } = await customers();
+  const copy = await kit.opened();
+  await copy.at("cart/ada/1").edit((it) => it.note.set("forgotten"));
+  await kit.settled(copy);
+  await setRole(CUSTOMER.filter(({ verb }) => verb === "read"));
+  await kit.until(copy, () => copy.entries().length === 1);
+  await setRole(CUSTOMER);
+  await kit.until(copy, () => copy.entries().length === 2);
+  await copy.at("cart/ada/1").edit((it) => it.milk.increment(), { onlyIf: "present" });
+  await kit.settled(copy);
+  copy.tab.kill();
+
+  const restored = await deviceKit();
+  restored.device = kit.device;
+  restored.fate = ({ path }) => (path.includes("since=") ? problem(400, "bad-feed") : undefined);
+  const after = await restored.opened();
+  await expect(after.arrived()).rejects.toMatchObject({ slug: "restored" });
+  const [conditional, forgotten] = after.refused;
+  expect([after.refused.length, forgotten?.ops]).toEqual([2, []]);
+  await expect(forgotten?.again()).rejects.toThrow("no longer has it");
+  await expect(conditional?.again()).rejects.toMatchObject({ slug: "precondition-failed" });
+  await forgotten?.dismiss();
+  expect(after.refused).toHaveLength(1);
 });
