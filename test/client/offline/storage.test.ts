@@ -88,7 +88,7 @@ describe("a file of SQLite", () => {
       await expect(openSqlite(connectionTo(file))).rejects.toMatchObject(refusal);
       expect(readFileSync(file).equals(before)).toBe(true);
     }
-    for (const wrong of [own, undefined, Promise.resolve()])
+    for (const wrong of [own, undefined, Promise.resolve(), { all: () => [], prepare: () => ({}) }])
       await expect(openSqlite(wrong as never)).rejects.toMatchObject({ slug: "bad-option" });
   });
 

@@ -49,8 +49,8 @@ export function driverOf(database: SqliteDatabase): SqliteDriver {
       query: async (sql, params) => (await database.execute(sql, params.map(withBuffer))).rows,
       close: () => database.close(),
     };
-  // sqlite3 has `prepare`, too.
-  if (has<Sqlite3>(database, "all"))
+  // sqlite3 has `prepare`, too. Other drivers with `all` would never call back, and bind parameters in another way.
+  if (has<Sqlite3>(database, "all") && "serialize" in database)
     return {
       query: (sql, params) =>
         new Promise((resolve, reject) =>
@@ -59,7 +59,7 @@ export function driverOf(database: SqliteDatabase): SqliteDriver {
       close: () =>
         new Promise<void>((resolve, reject) => database.close((error) => (error ? reject(error) : resolve()))),
     };
-  if (has<Synchronous>(database, "prepare"))
+  if (has<Synchronous>(database, "prepare") && !("all" in database))
     return {
       query(sql, params) {
         const statement = database.prepare(sql);
