@@ -8,7 +8,7 @@ import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
 import { leftOf, readCopied, withChange, withUncounted, writeCopied } from "./duplicate-shares.ts";
 import type { Entry } from "./entry.ts";
 import { readPath, writePath } from "./path.ts";
-import type { Cell, CopiedChange, CopiedCount, CopiedValue, Copies, OpenRow, Row } from "./row.ts";
+import type { Cell, CopiedChange, CopiedCount, CopiedValue, Copies, OpenRow, Row, ShareChange } from "./row.ts";
 
 // Deduplication of requests by merging (I14). Two nodes that can't reach each other may both take a request that its client repeats. What
 // they wrote are copies of one value. If a removal had seen one copy, it counts for all copies, though each dot is added and removed as
@@ -92,6 +92,29 @@ export function noteCounts(row: OpenRow, count: CopiedCount): void {
 export function noteChanges(row: OpenRow, change: CopiedChange): void {
   const { values, counts, changes = [] } = row.copies ?? NO_COPIES;
   row.copies = copiesOf(row, values, counts, withChange(row, changes, change));
+}
+
+/** Takes back all that was noted of these entries, with the sums and the versions of shares that they left. */
+export function forgetCopies(
+  row: OpenRow,
+  taken: readonly Taken[],
+  stretches: readonly (SeenSums & Pick<CopiedCount, "path">)[],
+  shares: readonly Pick<ShareChange, "share" | "version">[],
+): void {
+  if (!row.copies) return;
+  const { values, counts, changes = [] } = row.copies;
+  const isTheirs = (count: CopiedCount): boolean =>
+    stretches.some(
+      (one) => comparePathsOf(one, count) === 0 && count.stretches.map(stretchKey).includes(stretchKey(one)),
+    );
+  const isOfShares = ({ share, version }: ShareChange): boolean =>
+    shares.some((one) => one.version === version && compareDots(one.share, share) === 0);
+  row.copies = copiesOf(
+    row,
+    values.filter(({ dots }) => !dots.some((dot) => taken.some((entry) => isOf(dot, entry)))),
+    counts.filter((count) => !isTheirs(count)),
+    changes.filter((change) => !change.flat().some(isOfShares)),
+  );
 }
 
 /** Does this entry continue a run's count that a delete had removed, without having seen this entry? The delete also removed what the row

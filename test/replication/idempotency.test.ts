@@ -157,3 +157,33 @@ describe("a request that names itself", () => {
     expect(cluster.failures).toEqual([]);
   });
 });
+
+it.each([
+  ["", ["eu", "us"], 3n],
+  [", and so does a repetition, whichever two nodes meet first", NODES, 4n],
+])("two requests that share a name by mistake, at nodes that can't know it, both count%s", async (_, names, sum) => {
+  const cluster = new ReplicaCluster(5, NODES);
+  const adding = (element: number): Op[] => [{ path: [], slot: { op: "add", elements: [encodeElement(element)] } }];
+  await cluster.kernel.run(async () => {
+    await cluster.startAll();
+    for (const other of ["eu", "ap"]) cluster.kernel.cut("us", other);
+    cluster.kernel.cut("eu", "ap");
+    for (const name of names) {
+      const request = name === "us" ? 2 : 1;
+      const mark = { ...markOf(1), body: new Uint8Array(8).fill(request) };
+      await cluster.at(name).write(write("s", adding(request), { mark }));
+      await cluster.at(name).write(write("n", by(request), { mark }));
+    }
+    cluster.kernel.heal();
+    for (const other of ["eu", "ap"]) cluster.kernel.cut("us", other);
+    await cluster.kernel.sleep(10_000);
+    expect(await counterAt(cluster, "eu")).toBe(1n);
+    cluster.kernel.heal();
+    await cluster.converged();
+    for (const name of NODES) {
+      const { row } = await cluster.at(name).read({ bucket: "test", key: "s" });
+      expect([row.cells.size, row.copies, await counterAt(cluster, name)]).toEqual([names.length, undefined, sum]);
+    }
+  });
+  expect(cluster.failures).toEqual([]);
+});

@@ -10,7 +10,15 @@ import type {
   Taken,
   VersionVector,
 } from "../../../crdt/index.ts";
-import { compareDots, lastSeq, noteChanges, noteCopies, noteCounts, sharedBy } from "../../../crdt/index.ts";
+import {
+  compareDots,
+  forgetCopies,
+  lastSeq,
+  noteChanges,
+  noteCopies,
+  noteCounts,
+  sharedBy,
+} from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
@@ -140,7 +148,18 @@ export function otherBody(): InputError {
 /** Joins two receipts of one request: the result has what either of them knows. */
 export function joinReceipts(a: Receipt, b: Receipt): Receipt {
   const copies = new Map([...a.copies, ...b.copies].map((copy) => [`${copy.actor}:${copy.first}`, copy]));
-  return { mark: a.mark, copies: [...copies.values()].sort((one, other) => compareDots(dotOf(one), dotOf(other))) };
+  const all = [...copies.values()].sort((one, other) => compareDots(dotOf(one), dotOf(other)));
+  return { mark: a.mark, copies: areOtherRequests(a.mark, b.mark) ? all.map(withOwnValues) : all };
+}
+
+/** True if a client has given one name to two requests. A node that lacks a bucket's key knows a body only as zeros. */
+function areOtherRequests({ body: a }: RequestMark, { body: b }: RequestMark): boolean {
+  return !equalBytes(a, b) && a.some(Boolean) && b.some(Boolean);
+}
+
+/** Taken for copies, each value that the other request lacks would count as removed. */
+function withOwnValues(copy: TakenCopy): TakenCopy {
+  return copy.values === "alike" ? { ...copy, values: "own" } : copy;
 }
 
 function dotOf({ actor, first }: Taken): Dot {
@@ -151,6 +170,16 @@ function dotOf({ actor, first }: Taken): Dot {
  *  there are any. */
 export function noteTaken(row: OpenRow, { copies }: Receipt, vector: VersionVector): boolean {
   const here = copies.filter(({ actor, last }) => vector.covers({ actor, seq: last }));
+  // Two copies may have met here before another request of their name came. Nodes must agree in whichever order they hear of the three.
+  if (copies.length > 2 && copies.every(({ values }) => values === "own")) {
+    const stretches = copies.flatMap(({ actor, counted }) => counted.map((sums) => ({ ...sums, actor })));
+    forgetCopies(
+      row,
+      copies,
+      stretches,
+      copies.flatMap(({ changed }) => changed),
+    );
+  }
   if (here.length < 2 || here.some(({ values }) => values !== "alike")) return false;
   noteCopies(row, here);
   for (const { path, added } of here[0]?.counted ?? []) {
