@@ -1,6 +1,6 @@
 import { webcrypto } from "node:crypto";
 import * as A from "@automerge/automerge";
-import { expect, test, vi } from "vitest";
+import { expect, test } from "vitest";
 import * as Y from "yjs";
 // Loaded before virtual time begins: nodes load them when they first need them.
 import "../../src/replica/documents/automerge.ts";
@@ -66,8 +66,9 @@ test.each([
     const cluster = new ReplicaCluster(7, ["eu", "us", "ap"]);
     await cluster.kernel.run(async () => {
       await cluster.startAll();
-      // Automerge draws an author before it takes the one that it is given.
-      vi.spyOn(webcrypto, "getRandomValues").mockImplementation((bytes) => bytes);
+      // Automerge draws an author before it takes the one that it is given. The end of the run undoes this. A spy would put the
+      // simulation's guard back for good, when a later file of this process restores all mocks.
+      webcrypto.getRandomValues = (bytes) => bytes;
       const nodes = new Map<string, { documents: Documents; app: App }>();
       for (const [name, { node, replica }] of cluster.members) {
         const { deps } = makeNode();
