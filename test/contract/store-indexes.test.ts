@@ -146,6 +146,17 @@ describe("a broken page of a table", () => {
     await store.checks.indexes();
     expect(await store.readRows([SOUGHT])).toMatchObject([{ body: bytesOf("value 1") }]);
   });
+
+  it.each(["rows", "journal", "deletions"])(
+    "stops the store if %s has a zeroed row, which no rebuild heals",
+    async (table) => {
+      // The page's header says where each row begins. The third one ends where the second begins.
+      await openWith(table, (page) => page.fill(0, page.readUInt16BE(12), page.readUInt16BE(10)));
+      const damaged = `a page of the table ${table} is damaged on disk`;
+      await expect(store.checks.indexes()).rejects.toThrow(damaged);
+      expect((await store.failed).message).toContain(damaged);
+    },
+  );
 });
 
 describe("a row whose key is damaged", () => {

@@ -144,7 +144,7 @@ describe("pages torn on one node's disk", () => {
     };
     await until("the repair has ended", ended, 60_000, gone);
     // Damage that the store can't read past ends the process, a moment after the repair.
-    if (last.state === "failed") await until("it stops", async () => false, 15_000, gone);
+    if (last.state === "failed") await until(`it stops after ${last.problems}`, async () => false, 15_000, gone);
     expect(last).toMatchObject({ state: "done", problems: [] });
   }
 

@@ -1,5 +1,6 @@
 import { damagedFile, unknownState, unreadable } from "../store-errors.ts";
 import { sqliteCode } from "./connection.ts";
+import { TableDamagedError } from "./indexes.ts";
 
 // The fail-stop latch of a store: after a failure it stays failed, and never answers from doubt.
 
@@ -32,7 +33,8 @@ export class Failure {
   /** Returns the error for the caller of a read that failed. The store fails if the error concerns the whole file. */
   ofRead(error: unknown): unknown {
     const code = sqliteCode(error);
-    if (code === "SQLITE_CORRUPT" || code === "SQLITE_NOTADB") this.#damage ??= damagedFile(error);
+    const isBroken = code === "SQLITE_CORRUPT" || code === "SQLITE_NOTADB" || error instanceof TableDamagedError;
+    if (isBroken) this.#damage ??= damagedFile(error);
     else if (code === "SQLITE_IOERR") this.#damage ??= unreadable(error);
     else return error;
     this.fail(error);

@@ -50,6 +50,13 @@ export class IndexDamagedError extends DamagedError {
   }
 }
 
+/** SQLite reads a table without an error, but no index can lead to its rows: it takes zeroed cells for rows with the id 0. */
+export class TableDamagedError extends Error {
+  constructor(table: Table) {
+    super(`a page of the table ${table} is damaged on disk`);
+  }
+}
+
 /** Might this error come from a damaged index? */
 export function suggestsDamagedIndex(error: unknown): boolean {
   return error instanceof IndexDamagedError || sqliteCode(error) === "SQLITE_CORRUPT";
@@ -114,6 +121,15 @@ export async function replaceIndexes(writer: Connection, tables: readonly Table[
   const old = await writer.all<{ sql: string }>(`SELECT sql ${ofTables}`);
   await writer.exec(`PRAGMA writable_schema = ON; DELETE ${ofTables}; PRAGMA writable_schema = RESET`);
   for (const { sql } of old) await writer.exec(sql);
+}
+
+/** Rejects with TableDamagedError if a table doesn't fit the indexes that were just made from it. */
+export async function checkRebuilt(writer: Connection, table: Table): Promise<void> {
+  try {
+    for (let afterId: number | null = 0; afterId !== null; ) afterId = await checkStep(writer, table, afterId);
+  } catch (error) {
+    throw error instanceof IndexDamagedError ? new TableDamagedError(table) : error;
+  }
 }
 
 /** Writes the file anew. A connection of its own does that, because the writer would keep the temporary copy in memory. */
