@@ -91,6 +91,8 @@ class Person {
   /** The phone lists its refused edits by their times. */
   readonly #own = new Map<number, DeviceEdit>();
   readonly #saw = new Map<Key, Set<string>>(KEYS.map((key) => [key, new Set()]));
+  /** The edits whose counter has shown more than 1 while none waited. */
+  readonly #shownTwice = new Set<string>();
   /** Edits that had no answer when the time was over. Nodes may take them later, after the checks have read their records. */
   #unsent = 0;
 
@@ -173,6 +175,8 @@ class Person {
     for (const [key, saw] of this.#saw) {
       const { value, siblings } = copy.at(key).shown;
       for (const text of valuesOf(value, siblings)) saw.add(text);
+      for (const [name, count] of Object.entries(Object(value)))
+        if (Number(count) > 1 && copy.unsent.length === 0) this.#shownTwice.add(`${name} of ${key}`);
     }
     this.isLate ||= copy.refused.some(({ slug }) => slug === UNKNOWN);
   }
@@ -206,6 +210,8 @@ class Person {
         "changes are all told",
         `${this.name} has ${textOf(copy.at(key).now)} of ${key}, which is ${textOf(shown.get(key))}`,
       );
+    for (const edit of mayForget ? [] : this.#shownTwice)
+      violations.add("edits of devices count once", `${this.name} has shown ${edit} twice`);
     for (const { at, slug } of copy.refused) Object.assign(this.#own.get(at.getTime()) ?? {}, { refusal: slug });
     if (!mayForget && !copy.refused.some(({ key }) => key === TITLE))
       violations.add("devices keep their edits", `${this.name} doesn't list its edit of ${TITLE} as refused`);

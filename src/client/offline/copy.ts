@@ -1,6 +1,7 @@
 import { plain, type Typed } from "../typed-values.ts";
 import { applied, fieldOf } from "./apply.ts";
 import type { Change, Device, Edit, News, Part, Place, Sending, Status, Told, ToldSibling } from "./device.ts";
+import { withLackedOps } from "./own-writes.ts";
 import type { Authorship, OfflineOptions, Shown } from "./types.ts";
 import { upgraded } from "./upgrade.ts";
 
@@ -177,7 +178,7 @@ export class Copy {
 
   /** Returns the record with this device's edits on top. */
   typed(key: string): Typed | undefined {
-    const told = this.#told(key) as Typed | undefined;
+    const told = withLackedOps(this.#told(key));
     const pending = this.#pending.get(key);
     if (!pending) return told;
     let [now, count] = this.#applied.get(key) ?? [told, 0];

@@ -51,7 +51,9 @@ export interface Told extends Partial<Typed> {
   readonly expires?: string;
   /** Names what clients wrote in the record, also after a move or a restore. Earlier releases don't tell it. */
   readonly revision?: string;
-  /** What this device has done to the record, in case that a restore loses it. */
+  /** Present if the node that told the record lacked dots that this device had seen elsewhere: those after `from`, up to `to`. */
+  readonly lacks?: readonly { readonly writer: string; readonly from: number; readonly to: number }[];
+  /** What this device has done to the record, in case that a restore loses it, or the next node lacks it. */
   readonly own?: readonly OwnOp[];
   /** The number of the last edit for which `own` had no more room. */
   readonly forgotten?: number | undefined;
@@ -66,6 +68,14 @@ export interface ToldSibling {
   readonly shown?: { readonly by: string; readonly at: string };
 }
 
+/** The dot with which a node has written the mark of a batch. Earlier releases don't tell it. */
+export interface BatchDot {
+  /** The number of the batch's last edit. */
+  readonly n: number;
+  readonly writer: string;
+  readonly seq: number;
+}
+
 /** An operation that nodes have confirmed, with the time and the TTL of its edit. */
 export interface OwnOp {
   /** A backup has the operation if the device's mark there names this edit, or a later one. */
@@ -74,6 +84,8 @@ export interface OwnOp {
   readonly firstN?: number | undefined;
   /** Or one in these ranges: the cluster had the operation then, until a restore lost it. */
   readonly spans?: readonly (readonly [from: number, to: number])[];
+  /** Absent if several nodes have taken its batch. */
+  readonly dot?: BatchDot | undefined;
   readonly atMs: number;
   readonly op: Op;
   readonly ttl?: string | undefined;

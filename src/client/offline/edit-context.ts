@@ -4,11 +4,13 @@ import type { Op } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
-import { placeOf, removes } from "./places.ts";
+import { undoesLacked } from "./own-writes.ts";
+import { areAlong, placeOf, removes } from "./places.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;
 const OVERTAKEN = { slug: "seen-lost", detail: "this device has written there since" };
+const AWAY = { slug: "own-edit-away", detail: "the node that has this device's earlier edit of this value is away" };
 
 /** Returns what an edit with these parts stores beside them.
  *  @param first the first edit of these records that waits
@@ -17,7 +19,7 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   const { place, sending, device } = copy;
   const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, repeats: old?.repeats };
   // After these refusals, the person decides on what shows now.
-  if (old && !old.repeats && !/seen-lost|restored/.test(old.refusal?.slug ?? "")) {
+  if (old && !old.repeats && !/seen-lost|restored|own-edit-away/.test(old.refusal?.slug ?? "")) {
     const { seen, counted, saw, atMs, clock, firstN = old.n } = old;
     const isLate = parts.some((part) => wouldRemoveLater(copy, part, firstN));
     return { ...made, seen, counted, saw, atMs, clock, firstN, ...(isLate && { refusal: OVERTAKEN }) };
@@ -45,7 +47,9 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
       (edit?.seen ?? place.token) !== seen || then?.sawMore || (edit && !isCovered && then?.revision !== now);
     return { revision: edit ? then?.revision : now, sawMore, changed };
   });
-  return { ...made, seen, counted, saw };
+  // No token covers such a value together with the rest of its record, so a node would confirm the edit and leave the value.
+  const missing = parts.find(({ key, ops }) => undoesLacked(copy.records.get(key), ops));
+  return { ...made, seen, counted, saw, ...(missing && { refusal: { ...AWAY, key: missing.key } }) };
 }
 
 /** True if the device has written, after the edit with this number, at a place where the part removes values. Nodes take all of a
@@ -55,14 +59,8 @@ function wouldRemoveLater(copy: Copy, { key, ops }: Part, number: number): boole
     parts.flatMap((part) => (refusal || part.key !== key ? [] : part.ops.map((op) => ({ n, firstN, op })))),
   );
   return [...(copy.records.get(key)?.own ?? []), ...waiting].some(
-    ({ n, firstN = n, op: later }) =>
-      firstN > number && ops.some((op) => removes(op) && areAlong(placeOf(op)[1], placeOf(later)[1])),
+    ({ n, firstN = n, op: later }) => firstN > number && ops.some((op) => removes(op) && areAlong(op, later)),
   );
-}
-
-/** True if one path leads through the other. */
-function areAlong(a: Path, b: Path): boolean {
-  return a.every((field, at) => at >= b.length || field === b[at]);
 }
 
 /** True if the edit removes values at a place where this operation does.
@@ -71,7 +69,7 @@ function meets(edit: Edit, { key }: Part, op: Op, isAll = false): boolean {
   const [, path] = placeOf(op);
   const isMet = (earlier: Op): boolean => {
     const [{ op: name }, above] = placeOf(earlier);
-    return removes(earlier) && areAlong(above, path) && !(isAll && (name === "remove" || above.length > path.length));
+    return removes(earlier) && areAlong(earlier, op) && !(isAll && (name === "remove" || above.length > path.length));
   };
   return removes(op) && edit.parts.some((part) => part.key === key && part.ops.some(isMet));
 }

@@ -2,7 +2,7 @@ import { StarlingError } from "../errors.ts";
 import { numberIn } from "./batch.ts";
 import { type Ask, type Link, OTHER_RIGHTS } from "./connection.ts";
 import type { Copy } from "./copy.ts";
-import type { News, Status, Told } from "./device.ts";
+import type { BatchDot, News, Status, Told } from "./device.ts";
 import { makeSave, type Save } from "./persistence.ts";
 import { noteOwn, offerDormant, offerLost } from "./restored.ts";
 import { Sender } from "./sender.ts";
@@ -17,7 +17,10 @@ const PAUSE_MAX_MS = 30_000;
 interface Line {
   readonly kind: "snapshot" | "record" | "deleted" | "mark" | "token";
   readonly token: string;
-  readonly data: Told & { readonly values: readonly string[] };
+  readonly data: Told & {
+    readonly values: readonly string[];
+    readonly dots?: readonly (Omit<BatchDot, "n"> & { readonly name: string })[];
+  };
 }
 
 /** The work of the one tab that speaks with the cluster. It follows the feed of one node, and sends the queue to that node once
@@ -188,6 +191,7 @@ export class Leader {
     const reader = (body as ReadableStream<Uint8Array>).getReader();
     const decoder = new TextDecoder();
     let [records, marks, isWhole, rest] = [new Map<string, Told>(), [] as string[], false, ""];
+    let dots: BatchDot[] = [];
     for (;;) {
       const { done, value } = await link.within(end, reader.read(), SILENT_MS);
       if (done) return;
@@ -196,7 +200,10 @@ export class Leader {
       for (const line of lines) {
         const { kind, token, data } = JSON.parse(line || "{}") as Line;
         if (kind === "snapshot") [records, isWhole] = [new Map(), true];
-        if (kind === "mark") marks.push(...data.values);
+        if (kind === "mark") {
+          marks.push(...data.values);
+          for (const { name, ...dot } of data.dots ?? []) dots.push({ ...dot, n: numberIn(name) });
+        }
         if (kind === "record" || kind === "deleted") records.set(data.key, data);
         if (kind !== "token") continue;
         if (isWhole && !this.#copy.place.token) {
@@ -204,10 +211,10 @@ export class Leader {
           await this.#save(() => ({ edits }));
         } else await offerDormant(this.#copy, records);
         const isRolledBack = await this.#sender.noteRollback(marks);
-        await this.#keep(records, marks, isWhole, token, isRolledBack);
+        await this.#keep(records, marks, isWhole, token, isRolledBack, dots);
         // The stream tells the marks of the old name.
         if (isRolledBack) return;
-        [records, marks, isWhole] = [new Map(), [], false];
+        [records, marks, dots, isWhole] = [new Map(), [], [], false];
         onLive();
       }
     }
@@ -221,6 +228,7 @@ export class Leader {
     isWhole: boolean,
     token: string,
     hasAll = false,
+    dots: readonly BatchDot[] = [],
   ): Promise<boolean> {
     const copy = this.#copy;
     return this.#save(() => {
@@ -228,7 +236,7 @@ export class Leader {
       const last = copy.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)));
       const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : (last?.n ?? 0));
       // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token.
-      const notes = noteOwn(copy, told, counted, isWhole && copy.place.token !== "");
+      const notes = noteOwn(copy, told, counted, dots, isWhole && copy.place.token !== "");
       const records = [...told.values()].filter((record) => {
         const old = copy.records.get(record.key);
         return old ? JSON.stringify(record) !== JSON.stringify(old) : record.type;

@@ -19,3 +19,9 @@ export function removes(op: Op): boolean {
 export function onlyRemoves(op: Op): boolean {
   return removes(op) && placeOf(op)[0].op !== "assign";
 }
+
+/** True if the place of one operation lies at or inside that of the other. */
+export function areAlong(a: Op, b: Op): boolean {
+  const other = placeOf(b)[1];
+  return placeOf(a)[1].every((field, at) => at >= other.length || field === other[at]);
+}

@@ -3,7 +3,8 @@
 import type { Op } from "../recorder.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
-import type { Edit, OwnOp, Place, Refusal, Told } from "./device.ts";
+import type { BatchDot, Edit, OwnOp, Place, Refusal, Told } from "./device.ts";
+import { dotOf, withoutRepeated } from "./own-writes.ts";
 import { placeOf } from "./places.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
@@ -44,6 +45,7 @@ export function noteOwn(
   copy: Copy,
   told: Map<string, Told>,
   counted: number,
+  dots: readonly BatchDot[],
   mayLackRights: boolean,
 ): Pick<Place, "departed" | "forgotten"> {
   const departed = new Map(copy.place.departed?.map((record) => [record.key, record]));
@@ -51,7 +53,12 @@ export function noteOwn(
   for (const [key, record] of told) {
     const { own, forgotten, expires } = before(key);
     const hasExpired = copy.hides(key) || (expires && !record.type);
-    if (own) told.set(key, { ...record, own: record.own ?? (hasExpired ? afterExpiry(own) : own), forgotten });
+    if (own)
+      told.set(key, {
+        ...record,
+        own: record.own ?? (hasExpired ? afterExpiry(own) : withoutRepeated(own, dots)),
+        forgotten,
+      });
   }
   for (const { n, firstN, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted
     ? copy.queue
@@ -63,8 +70,9 @@ export function noteOwn(
       let own = [...(record.own ?? [])];
       // An earlier edit without the condition may have created the record, and this one may take its place.
       const onlyIf = own.every((one) => one.onlyIf) ? asked : undefined;
+      const dot = dotOf(n, dots);
       for (const [at, op] of ops.entries())
-        own = [...outlasting(own, op), { ...repeats?.[at], n, firstN, atMs, op, ttl, onlyIf, version }];
+        own = [...outlasting(own, op), { ...repeats?.[at], n, firstN, dot, atMs, op, ttl, onlyIf, version }];
       // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
       const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
       told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });

@@ -7,11 +7,11 @@ import { covers, scanning } from "../../security/auth/covered-keys.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import type { LocalShard } from "../local-shard.ts";
-import { namesIn } from "../records/device-marks.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import { toJson } from "../values/json.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
+import { lackedDots, markEvent } from "./device-events.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedCheckpoint, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
@@ -171,17 +171,21 @@ export class Feed {
     const { bucket, marks: prefix } = this.#o.scope;
     if (!prefix) return;
     const { rows } = await this.#local.replica.scan({ bucket, prefix, ...MARKS }, true);
-    if (rows.length > 0) yield { text: rows.map((read) => this.#mark(read)).join("") };
+    if (rows.length > 0) yield { text: rows.map((row) => this.#mark(row, row)).join("") };
   }
 
-  #mark({ row }: ReadResult): string {
-    return row.cells.size === 0 ? "" : this.#o.form.event("mark", toJson({ values: namesIn(row) }), null);
+  #mark({ key }: RowKey, { row }: ReadResult): string {
+    const { scope, form } = this.#o;
+    return row.cells.size === 0 ? "" : form.event("mark", markEvent(this.#local, scope, key, row), null);
   }
 
   #record(key: RowKey, facts: RecordView | null): string {
     if (!facts) return "";
-    const revision = this.#o.scope.marks ? facts.revision : undefined;
-    return this.#o.form.event("record", recordEvent(key, facts, revision), null, facts.tag);
+    const { scope, form } = this.#o;
+    const forDevice = scope.marks
+      ? { revision: facts.revision, lacks: lackedDots(this.#local, scope, this.#noted) }
+      : {};
+    return form.event("record", recordEvent(key, facts, forDevice), null, facts.tag);
   }
 
   async #gone({ bucket, key }: RowKey, read: ReadResult): Promise<string> {
@@ -239,7 +243,7 @@ export class Feed {
       }
       const read = await this.#local.replica.read(key);
       if (isMarkKey(key.key)) {
-        text += this.#mark(read);
+        text += this.#mark(key, read);
         continue;
       }
       const facts = this.#local.recordViewOf(key, read);

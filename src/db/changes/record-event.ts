@@ -9,8 +9,14 @@ import type { RecordView } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { typedView } from "../values/typed-values.ts";
 
+/** What only a device is told of a record. */
+export interface DeviceFacts {
+  readonly revision?: string | undefined;
+  readonly lacks?: View | undefined;
+}
+
 /** A record as the feed tells it. It is a line of an export, except that a file is only its reference and that siblings have authors. */
-export function recordEvent({ bucket, key }: RowKey, facts: RecordView, revision: string | undefined): string {
+export function recordEvent({ bucket, key }: RowKey, facts: RecordView, forDevice: DeviceFacts): string {
   return toJson({
     bucket,
     key,
@@ -18,7 +24,7 @@ export function recordEvent({ bucket, key }: RowKey, facts: RecordView, revision
     siblings: siblingsWithAuthors(facts),
     conflict: facts.conflict ?? undefined,
     expires: facts.expires,
-    revision,
+    ...forDevice,
   });
 }
 

@@ -1,4 +1,4 @@
-import type { Row } from "../../../crdt/index.ts";
+import type { Dot, Row } from "../../../crdt/index.ts";
 import { decodeElement, encodeElement, hashKey } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { toBase64Url } from "../../core/kernel/bytes.ts";
@@ -61,7 +61,13 @@ export function markRequest(
   };
 }
 
-export function namesIn({ cells }: Row): string[] {
-  const all = [...cells.values()].flatMap(({ content }) => (content.kind === "element" ? [content.element] : []));
-  return [...new Set(all.map((element) => String(decodeElement(element))))];
+export function namesIn(mark: Row): string[] {
+  return [...new Set(batchesIn(mark).map(({ name }) => name))];
+}
+
+/** A batch that two nodes have taken stands here twice. */
+export function batchesIn({ cells }: Row): { readonly name: string; readonly dot: Dot }[] {
+  return [...cells.values()].flatMap(({ content, dot }) =>
+    content.kind === "element" ? [{ name: String(decodeElement(content.element)), dot }] : [],
+  );
 }

@@ -120,6 +120,18 @@ export class ChangedKeys {
     return this.#waiting === null || this.#waiting.size > 0;
   }
 
+  /** True if the reader has seen entries that this node lacks. */
+  get isAhead(): boolean {
+    return this.#ahead.left.length > 0;
+  }
+
+  /** Those of them that lie in this partition. */
+  lacking(partition: number): ReturnType<VersionVector["missingFrom"]> {
+    const here = this.#o.partitions[partition]?.state.vector;
+    const seen = this.#ahead.left.find((one) => one.partition === partition);
+    return here && seen ? seen.vector.missingFrom(here) : [];
+  }
+
   /** Does the reader know of writes that no owner has any more? */
   get isLost(): boolean {
     return this.#ahead.isLost();

@@ -42,7 +42,7 @@ export function checkEdits(edits: readonly DeviceEdit[], final: Final, leeway: L
     const { name, key, device, refusal } = edit;
     const times = timesOf(edit);
     // A node that can't tell what the person saw refuses the edit whole.
-    const isRefused = refusal === "seen-lost" || refusal === "seen-not-here";
+    const isRefused = ["seen-lost", "seen-not-here", "own-edit-away"].includes(refusal ?? "");
     if (isRefused) {
       if (times && !leeway.mayForget)
         violations.add("edits of devices count once", `${name} of ${key} counted although it is refused`);

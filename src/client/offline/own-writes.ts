@@ -1,0 +1,51 @@
+// Read-your-writes across a cut. A node on the other side tells records without the edits that the first node has confirmed.
+
+import type { Op } from "../recorder.ts";
+import type { Typed } from "../typed-values.ts";
+import { applied } from "./apply.ts";
+import type { BatchDot, OwnOp, Told } from "./device.ts";
+import { areAlong, placeOf, removes } from "./places.ts";
+
+/** Returns the dot of the batch that has the edit with this number. */
+export function dotOf(n: number, dots: readonly BatchDot[]): BatchDot | undefined {
+  const [dot] = dots.filter((one) => one.n >= n).sort((a, b) => a.n - b.n);
+  return dot && !isRepeated(dot, dots) ? dot : undefined;
+}
+
+/** A batch whose answer was lost is sent again. If another node has taken it, too, a record may have its effect without its first dot. */
+export function withoutRepeated(own: readonly OwnOp[], dots: readonly BatchDot[]): OwnOp[] {
+  return own.map((one) => (one.dot && isRepeated(one.dot, dots) ? { ...one, dot: undefined } : one));
+}
+
+function isRepeated({ n, writer }: BatchDot, dots: readonly BatchDot[]): boolean {
+  return dots.some((other) => other.n === n && other.writer !== writer);
+}
+
+/** Returns the confirmed operations of this device that the record lacks, and the later ones that these would undo. */
+function lackedOps({ lacks, own }: Partial<Told> = {}): Op[] {
+  const ops: Op[] = [];
+  for (const { op, dot } of (lacks && own) ?? []) {
+    const isLacked = lacks?.some(({ writer, from, to }) => writer === dot?.writer && from < dot.seq && dot.seq <= to);
+    if (isLacked || ops.some((earlier) => undoes(earlier, op))) ops.push(op);
+  }
+  return ops;
+}
+
+export function withLackedOps(told: Told | undefined): Typed | undefined {
+  let now = told as Typed | undefined;
+  for (const op of lackedOps(told))
+    try {
+      now = applied(now, [op]);
+    } catch {} // the other side has written another type there, which will be a conflict
+  return now;
+}
+
+/** True if these operations would remove or replace what the record lacks. */
+export function undoesLacked(told: Told | undefined, ops: readonly Op[]): boolean {
+  return lackedOps(told).some((lacked) => ops.some((op) => undoes(op, lacked)));
+}
+
+function undoes(op: Op, other: Op): boolean {
+  const [these, those] = [op, other].map((one) => placeOf(one)[0].elements as unknown[] | undefined);
+  return removes(op) && areAlong(op, other) && (!these || !those || these.some((one) => those.includes(one)));
+}

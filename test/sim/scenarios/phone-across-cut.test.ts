@@ -1,0 +1,130 @@
+import { expect, it } from "vitest";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { inCluster } from "../../control-plane/clusters.ts";
+import type { SimCluster } from "../cluster.ts";
+import { founded, nodesIn, setHome } from "../homes.ts";
+import { Phone } from "../phone.ts";
+import { get, ops } from "./kit.ts";
+
+const KEY = "dev-page-1";
+const tags = (op: string, ...elements: string[]) => ({ op: "update", field: "tags", ops: [{ op, elements }] });
+const count = (field: string) => ({ op: "update", field, ops: [{ op: "increment" }] });
+
+interface Story {
+  readonly c: SimCluster;
+  readonly phone: Phone;
+  /** Cuts eu off, lets it confirm the phone's edit, and then takes it from the phone. */
+  readonly cross: (edit: () => Promise<void>) => Promise<void>;
+  readonly writeAtUs: (...list: object[]) => Promise<void>;
+}
+
+/** A phone that has counted once at eu, in a record that all nodes have. */
+async function story(isInHome: boolean, body: (story: Story) => Promise<void>): Promise<void> {
+  const run = async (c: SimCluster): Promise<void> => {
+    await founded(c);
+    if (isInHome) await setHome(c, "home", { buckets: ["b"], regions: { eu: "all", us: "all" }, shards: 2 });
+    await ops(c, "us1", KEY, [tags("add", "ada", "bob")], "?w=all");
+    let reachesEu = true;
+    const request: SimCluster["request"] = (node, ...rest) =>
+      node === "eu1" && !reachesEu ? Promise.reject(new TypeError("no route")) : c.request(node, ...rest);
+    const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1", "us1"], rng: seededRng(1), request });
+    phone.connect();
+    await phone.load();
+    await c.until(() => phone.copy.isLoaded, 10_000, "the copy has loaded");
+    await phone.copy.at(KEY).edit((it) => it.e1?.increment());
+    await c.kernel.sleep(2_000);
+    const cross = async (edit: () => Promise<void>): Promise<void> => {
+      c.cutRegion("eu");
+      await edit();
+      await phone.copy.arrived();
+      await c.kernel.sleep(20_000);
+      reachesEu = false;
+      phone.disconnect();
+      phone.connect();
+      await c.kernel.sleep(5_000);
+    };
+    const writeAtUs = async (...list: object[]): Promise<void> => {
+      expect((await ops(c, "us1", KEY, list)).status).toBe(200);
+      await c.kernel.sleep(2_000);
+    };
+    await body({ c, phone, cross, writeAtUs });
+    phone.kill();
+  };
+  await inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 2 }) });
+}
+
+function shownOn({ copy }: Phone): object {
+  const { tags = [], ...rest } = copy.at(KEY).now ?? {};
+  return { ...rest, tags: [...tags].sort() };
+}
+
+it.each([false, true])("a phone that crosses a cut keeps showing its confirmed edits (in a home: %s)", (isInHome) =>
+  story(isInHome, async ({ c, phone, cross, writeAtUs }) => {
+    await cross(() =>
+      phone.copy.at(KEY).edit((it) => {
+        it.tags.add("zed");
+        it.note.set("mine");
+        it.e1?.increment();
+      }),
+    );
+    await writeAtUs(tags("add", "fay"), count("e2"));
+    expect(shownOn(phone)).toEqual({ e1: 2, e2: 1, note: "mine", tags: ["ada", "bob", "fay", "zed"] });
+
+    await phone.copy.at(KEY).edit((it) => {
+      it.tags.remove("bob");
+      it.e1?.increment();
+    });
+    await phone.copy.arrived();
+    await phone.load();
+    await c.kernel.sleep(2_000);
+    const all = { e1: 3, e2: 1, note: "mine", tags: ["ada", "fay", "zed"] };
+    expect(shownOn(phone)).toEqual(all);
+    expect(await get(c, "us1", KEY)).toEqual({ e1: 2, e2: 1, tags: ["ada", "fay"] });
+
+    await phone.copy.at(KEY).edit((it) => it.tags.remove("zed"));
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "own-edit-away" });
+    await phone.copy.refused[0]?.again();
+    expect(phone.copy.refused).toMatchObject([{ slug: "own-edit-away", key: KEY }]);
+
+    c.heal();
+    await c.kernel.sleep(20_000);
+    expect(shownOn(phone)).toEqual(all);
+    await phone.copy.refused[0]?.again();
+    await phone.copy.arrived();
+    await c.kernel.sleep(2_000);
+    expect(await get(c, "eu1", KEY)).toEqual({ ...all, tags: ["ada", "fay"] });
+  }),
+);
+
+it("a record that the phone has deleted stays away, and its later counts begin at 0", () =>
+  story(false, async ({ phone, cross, writeAtUs }) => {
+    await cross(() => phone.copy.at(KEY).delete());
+    await writeAtUs(tags("add", "fay"));
+    expect(phone.copy.at(KEY).now).toBeUndefined();
+    await phone.copy.at(KEY).edit((it) => it.e1?.increment());
+    await phone.copy.arrived();
+    expect(shownOn(phone)).toEqual({ e1: 1, tags: [] });
+  }));
+
+it("an edit is no longer away when its batch has arrived and left the record as it was", () =>
+  story(false, async ({ c, phone, cross, writeAtUs }) => {
+    await cross(() => phone.copy.at(KEY).edit((it) => it.tags.remove("bob")));
+    await writeAtUs(tags("remove", "bob"));
+    c.heal();
+    await c.kernel.sleep(20_000);
+    await phone.copy.at(KEY).delete();
+    await phone.copy.arrived();
+    expect(await get(c, "us1", KEY)).toBe(404);
+  }));
+
+it("a batch that both sides have taken shows once", () =>
+  story(false, async ({ c, phone, cross, writeAtUs }) => {
+    await cross(async () => {
+      phone.lostPercent = 100;
+      await phone.copy.at(KEY).edit((it) => it.e1?.increment());
+    });
+    phone.lostPercent = 0;
+    await c.kernel.sleep(90_000);
+    await writeAtUs(count("e2"));
+    expect([phone.copy.at(KEY).now?.e1, await get(c, "us1", KEY)]).toMatchObject([2, { e1: 2 }]);
+  }));
