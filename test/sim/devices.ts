@@ -156,7 +156,8 @@ class Person {
     await this.#asker.cluster.kernel.sleep(2);
     const [key, isWrite, name] = [
       pick(KEYS, this.#rng),
-      this.#rng.below(5) > 0,
+      // A copy that has not loaded refuses a removal.
+      this.#rng.below(5) > 0 || !copy.isLoaded,
       `e${this.name}${this.#own.size}`,
     ] as const;
     const saw = [...(this.#saw.get(key) ?? [])];
@@ -176,7 +177,8 @@ class Person {
       const { value, siblings } = copy.at(key).shown;
       for (const text of valuesOf(value, siblings)) saw.add(text);
       for (const [name, count] of Object.entries(Object(value)))
-        if (Number(count) > 1 && copy.unsent.length === 0) this.#shownTwice.add(`${name} of ${key}`);
+        if (typeof count === "number" && count > 1 && copy.unsent.length === 0)
+          this.#shownTwice.add(`${name} of ${key}`);
     }
     this.isLate ||= copy.refused.some(({ slug }) => slug === UNKNOWN);
   }

@@ -1,8 +1,9 @@
-import type { Row } from "../../../crdt/index.ts";
+import { leafOf, partitionOf, type Row, slotOf } from "../../../crdt/index.ts";
 import { markKey } from "../../core/kernel/device-mark-keys.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { ChangedKeys } from "../../replica/api.ts";
-import { type LocalShard, partitionOfKey } from "../local-shard.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { hashOf, type LocalShard } from "../local-shard.ts";
 import { batchesIn, namesIn } from "../records/device-marks.ts";
 import { toJson, type View } from "../values/json.ts";
 import type { Scope } from "./feed-token.ts";
@@ -18,12 +19,41 @@ export function markEvent(local: LocalShard, { marks = "" }: Scope, key: string,
   return toJson({ values: namesIn(row), dots });
 }
 
-/** The dots that a device has seen in the partition of its mark, and that this node lacks: those after `from`, up to `to`. */
-export function lackedDots(local: LocalShard, { bucket, marks }: Scope, changes: ChangedKeys): View | undefined {
-  if (!marks || !changes.isAhead) return undefined;
-  const ranges = changes.lacking(partitionOfKey(local, { bucket, key: markKey(marks, local.shard.index) }));
-  if (ranges.length === 0) return undefined;
-  return ranges.map(({ actor, from, to }) => ({ writer: writerOf(local, actor), from, to }));
+/** Tells one device which of its batches this node lacks. */
+export class LackedBatches {
+  readonly #local: LocalShard;
+  readonly #changes: ChangedKeys;
+  readonly #mark: RowKey;
+  #last = "[]";
+
+  constructor(local: LocalShard, changes: ChangedKeys, bucket: string, marks: string) {
+    this.#local = local;
+    this.#changes = changes;
+    this.#mark = { bucket, key: markKey(marks, local.shard.index) };
+  }
+
+  /** The dots of marks whose batches this record lacks: those after `from`, up to `to`. */
+  of(record: RowKey): View | undefined {
+    // A copy of the rows brings one leaf after the other, so the record may have a batch whose mark is still missing.
+    const behind = new Set(this.#lacking(record).map(({ actor }) => actor));
+    const ranges = behind.size > 0 ? this.#lacking(this.#mark).filter(({ actor }) => behind.has(actor)) : [];
+    if (ranges.length === 0) return undefined;
+    return ranges.map(({ actor, from, to }) => ({ writer: writerOf(this.#local, actor), from, to }));
+  }
+
+  /** True if some of the marks that were missing at the last call have come. */
+  haveSomeArrived(): boolean {
+    const before = this.#last;
+    this.#last = JSON.stringify(this.#lacking(this.#mark));
+    return before !== "[]" && before !== this.#last;
+  }
+
+  #lacking(key: RowKey): ReturnType<ChangedKeys["lacking"]> {
+    if (!this.#changes.isAhead) return [];
+    const { layout } = this.#local.replica;
+    const slot = slotOf(hashOf(this.#local, key));
+    return this.#changes.lacking(partitionOf(slot, layout), leafOf(slot, layout));
+  }
 }
 
 /** An actor counts its dots in each shard anew. */

@@ -11,7 +11,7 @@ import { isServedBy } from "../router/bucket-home.ts";
 import { toJson } from "../values/json.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
-import { lackedDots, markEvent } from "./device-events.ts";
+import { LackedBatches, markEvent } from "./device-events.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedCheckpoint, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
@@ -57,6 +57,8 @@ export class Feed {
   readonly #o: FeedOptions;
   readonly #page: typeof PAGE;
   readonly #noted: ChangedKeys;
+  /** Null unless the reader is a device. */
+  readonly #lacked: LackedBatches | null;
   readonly #pieces: AsyncGenerator<FeedChunk, void>;
   readonly #following: Following;
   /** A mark of the policies under which all records were sent; null if unknown. */
@@ -80,6 +82,7 @@ export class Feed {
       (marks && isMarkKey(key) ? key.startsWith(marks) : key.startsWith(scope.prefix) && covers(scope.ranges, key));
     const from = typeof options.from === "string" ? null : options.from;
     this.#noted = local.replica.changes(wants, from?.reached.seen ?? null, from?.reached, Boolean(marks));
+    this.#lacked = marks ? new LackedBatches(local, this.#noted, scope.bucket, marks) : null;
     this.#following = followScope(local, scope, {
       onCommit: (event) => {
         // While the clock was wrong, this reader may have been told that the record still exists.
@@ -127,11 +130,14 @@ export class Feed {
       yield from === "now" ? { text: "", after: this.#place() } : { before: this.#place(), text: "" };
       await this.#arrival();
     }
-    while (!this.#ended)
+    while (!this.#ended) {
+      // A copy tells only of the rows that it changes. The device must also hear of those that it takes for lacking a batch.
+      if (this.#lacked?.haveSomeArrived()) this.#changes.useLog();
       if (!this.#changes.reachesBack()) yield* this.#snapshot();
       else if (this.#isOutdated) yield* this.#shownAnew();
       else if (this.#hasNews) yield* this.#news();
       else yield* this.#quiet();
+    }
   }
 
   get #hasNews(): boolean {
@@ -182,9 +188,7 @@ export class Feed {
   #record(key: RowKey, facts: RecordView | null): string {
     if (!facts) return "";
     const { scope, form } = this.#o;
-    const forDevice = scope.marks
-      ? { revision: facts.revision, lacks: lackedDots(this.#local, scope, this.#noted) }
-      : {};
+    const forDevice = scope.marks ? { revision: facts.revision, lacks: this.#lacked?.of(key) } : {};
     return form.event("record", recordEvent(key, facts, forDevice), null, facts.tag);
   }
 

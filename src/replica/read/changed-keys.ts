@@ -1,4 +1,4 @@
-import { decodeEntry, VersionVector } from "../../../crdt/index.ts";
+import { decodeEntry, stateOfLeaf, VersionVector } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import type { ExpiredKeys } from "../expiry/expired-keys.ts";
@@ -125,11 +125,16 @@ export class ChangedKeys {
     return this.#ahead.left.length > 0;
   }
 
-  /** Those of them that lie in this partition. */
-  lacking(partition: number): ReturnType<VersionVector["missingFrom"]> {
-    const here = this.#o.partitions[partition]?.state.vector;
+  /** Those of them that the rows of this leaf may lack. */
+  lacking(partition: number, leaf: number): ReturnType<VersionVector["missingFrom"]> {
+    const here = this.#o.partitions[partition]?.state;
     const seen = this.#ahead.left.find((one) => one.partition === partition);
-    return here && seen ? seen.vector.missingFrom(here) : [];
+    return here && seen ? seen.vector.missingFrom(stateOfLeaf(here, leaf).vector) : [];
+  }
+
+  /** Lets the log say what has changed since the last `take`. If a copy of the rows has taken its place, the reader gets a snapshot. */
+  useLog(): void {
+    this.#waiting = null;
   }
 
   /** Does the reader know of writes that no owner has any more? */
