@@ -60,14 +60,14 @@ export class Changes {
   async #openHere({ caller }: Context, asked: Subscription): Promise<Texts> {
     const local = this.#everywhere;
     local.replica.owners.mustServe(asked.scope.bucket);
-    const start = startOf(local, asked);
+    const { start, beforeSnapshot } = startOf(local, asked);
     await mustBeReadable(local);
     const leave = this.#readers.take(caller, asked.scope.bucket);
     const from = await placeOf(local, start).catch((error: unknown) => {
       leave();
       throw error;
     });
-    const feed = new Feed(local, { ...asked, from });
+    const feed = new Feed(local, { ...asked, from, beforeSnapshot });
     feed.onEnd = leave;
     const textOf = makeTexts(local, asked);
     const next = async (): Promise<string | null> => {
@@ -95,15 +95,20 @@ function subscriptionOf(local: LocalShard, context: Context, request: WatchReque
 
 type Start = ReturnType<typeof openFeedToken> | "snapshot" | "now";
 
-function startOf({ tokens }: LocalShard, { scope, since }: Subscription): Start {
-  if (since === null || since === "now") return since ?? "snapshot";
+function startOf(
+  { tokens }: LocalShard,
+  { scope, since }: Subscription,
+): { readonly start: Start } & Pick<FeedOptions, "beforeSnapshot"> {
+  if (since === null || since === "now") return { start: since ?? "snapshot" };
   if (!isHomeToken(since)) {
     const place = openFeedToken(tokens, scope, since);
-    return hasSameRanges(tokens, scope, since) ? place : "snapshot";
+    return hasSameRanges(tokens, scope, since)
+      ? { start: place }
+      : { start: "snapshot", beforeSnapshot: place.reached };
   }
   // The bucket has left that home.
   openHomeToken(tokens, scope, since);
-  return "snapshot";
+  return { start: "snapshot" };
 }
 
 /** How long a node waits for entries that a short token covers. Without them the reader gets a snapshot. */

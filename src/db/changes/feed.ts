@@ -34,6 +34,8 @@ const TOKEN_MS = 5 * 60_000;
 export interface FeedChunk<Position = FeedCheckpoint> {
   /** A snapshot begins. */
   readonly isSnapshot?: boolean | undefined;
+  /** The reason for that snapshot is that the reader has seen writes which no node has any more. */
+  readonly isLost?: boolean | undefined;
   /** Where a reader goes on that leaves during the text, or after it. */
   readonly before?: Position | undefined;
   /** Records and deletions, in the reader's form. */
@@ -46,6 +48,8 @@ export interface FeedOptions {
   readonly scope: Scope;
   readonly form: Form;
   readonly from: FeedCheckpoint | "snapshot" | "now";
+  /** Where the reader was before this snapshot. A device keeps its own edits, so it must still hear which of them this node lacks. */
+  readonly beforeSnapshot?: FeedPosition | undefined;
   /** About how long a piece may be. If absent, changes that are known together come in one piece. */
   readonly pieceBytes?: number;
 }
@@ -124,8 +128,8 @@ export class Feed {
   }
 
   async *#tell(): AsyncGenerator<FeedChunk, void> {
-    const { from } = this.#o;
-    if (from === "snapshot") yield* this.#snapshot();
+    const { from, beforeSnapshot } = this.#o;
+    if (from === "snapshot") yield* this.#snapshot(beforeSnapshot);
     else {
       yield from === "now" ? { text: "", after: this.#place() } : { before: this.#place(), text: "" };
       await this.#arrival();
@@ -133,7 +137,7 @@ export class Feed {
     while (!this.#ended) {
       // A copy tells only of the rows that it changes. The device must also hear of those that it takes for lacking a batch.
       if (this.#lacked?.haveSomeArrived()) this.#changes.useLog();
-      if (!this.#changes.reachesBack()) yield* this.#snapshot();
+      if (!this.#changes.reachesBack()) yield* this.#snapshot(this.#changes.reached);
       else if (this.#isOutdated) yield* this.#shownAnew();
       else if (this.#hasNews) yield* this.#news();
       else yield* this.#quiet();
@@ -152,11 +156,12 @@ export class Feed {
 
   /** Changes are recorded from the moment before the first page on, and sent after the pages. So the reader ends with the present
    *  state. */
-  async *#snapshot(): AsyncGenerator<FeedChunk, void> {
-    this.#changes.startAnew();
+  async *#snapshot(before: FeedPosition | undefined): AsyncGenerator<FeedChunk, void> {
+    const { isLost } = this.#changes;
+    this.#changes.startAnew(before && this.#o.scope.marks && !isLost ? [...before.seen, ...before.ahead] : []);
     this.#hasPlace = false;
     this.#policies = this.#policiesNow;
-    yield { isSnapshot: true, text: "" };
+    yield { isSnapshot: true, ...(isLost && { isLost }), text: "" };
     for (let after: RowKey | null | undefined; after !== null; ) {
       const { bucket, prefix, ranges } = this.#o.scope;
       const range = { bucket, prefix, ...this.#page };

@@ -36,7 +36,7 @@ export class HomeFeeds {
     const local = this.#router.everywhere;
     const { scope, form } = asked;
     this.#router.mustBeAllowed(home, context);
-    const from = this.#startOf(asked, home);
+    const start = this.#startOf(asked, home);
     const leave = this.#admit(context, scope.bucket, home);
     const feed = new MergedFeed({
       env: local.env,
@@ -56,7 +56,7 @@ export class HomeFeeds {
       if (!state || !isServedBy(local, scope.bucket, shardAt(home, 0))) feed.end();
       else feed.leave((shard, node) => !holdersOf(state, shard)?.holds.includes(node));
     });
-    await feed.begin(from);
+    await feed.begin(...start);
     return feed;
   }
 
@@ -72,15 +72,15 @@ export class HomeFeeds {
   }
 
   /** A token from the time when the bucket lived elsewhere, or the reader had other rules, leads to a snapshot. */
-  #startOf({ scope, since }: Subscription, home: Readonly<Home>): Parameters<MergedFeed["begin"]>[0] {
+  #startOf({ scope, since }: Subscription, home: Readonly<Home>): Parameters<MergedFeed["begin"]> {
     const { tokens } = this.#router.everywhere;
-    if (since === null || since === "now") return since ?? "snapshot";
+    if (since === null || since === "now") return [since ?? "snapshot"];
     if (isHomeToken(since)) {
       const places = readPlaces(openHomeToken(tokens, scope, since), home.first);
-      return places && hasSameRanges(tokens, scope, since) ? places : ANEW;
+      return places && hasSameRanges(tokens, scope, since) ? [places] : [ANEW, places ?? []];
     }
     openFeedToken(tokens, scope, since);
-    return ANEW;
+    return [ANEW];
   }
 
   async #openShard(asked: Subscription, home: Readonly<Home>, shard: Shard, resumed: ResumePoint): Promise<ShardFeed> {
@@ -89,7 +89,9 @@ export class HomeFeeds {
     if (!state || !isServedBy(this.#router.everywhere, scope.bucket, shard)) throw new Moved();
     const pieceBytes = Math.max(AHEAD_BYTES.each, AHEAD_BYTES.all / home.shards);
     const teller = holdersOf(state, shard)?.holds.find((node) => tellerMark(node) === resumed.teller);
-    return this.#feeds.open(shard, { scope, isLines: form === LINES, start: resumed.start, pieceBytes }, teller);
+    const { start, beforeSnapshot } = resumed;
+    const ofDevice = scope.marks && beforeSnapshot && { beforeSnapshot };
+    return this.#feeds.open(shard, { scope, isLines: form === LINES, start, ...ofDevice, pieceBytes }, teller);
   }
 
   #tokenOf(scope: Scope, { first }: Readonly<Home>, places: readonly ReportedPosition[]): string {

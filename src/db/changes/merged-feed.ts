@@ -6,7 +6,7 @@ import { toJson } from "../values/json.ts";
 import { ANEW, type Form, type Texts } from "./feed-forms.ts";
 import type { Scope } from "./feed-token.ts";
 import type { ShardChunk, ShardFeed } from "./shard-feeds.ts";
-import { type ReportedPosition, type ResumePoint, tellerMark } from "./shard-positions.ts";
+import { type FullPlace, type ReportedPosition, type ResumePoint, tellerMark } from "./shard-positions.ts";
 
 // Fan-in of the feeds of a home's shards, with failover between holders.
 
@@ -34,6 +34,8 @@ interface Part {
   feed: ShardFeed | null;
   /** Null until the shard's snapshot is complete. */
   told: ReportedPosition | null;
+  /** Where the reader was before that snapshot. */
+  readonly beforeSnapshot: FullPlace | undefined;
   /** True once the reader has got a record of this shard. */
   hasSent: boolean;
   isOver: boolean;
@@ -63,13 +65,17 @@ export class MergedFeed implements Texts {
   }
 
   /** Resolves when each shard has a holder that tells of it. If one has none, the stream ends and this rejects.
-   *  @param from a place for each shard, or how all begin; ANEW is a snapshot for a reader that has a token */
-  async begin(from: readonly ResumePoint[] | "now" | "snapshot" | typeof ANEW): Promise<void> {
+   *  @param from a place for each shard, or how all begin; ANEW is a snapshot for a reader that has a token
+   *  @param before the places of that token */
+  async begin(
+    from: readonly ResumePoint[] | "now" | "snapshot" | typeof ANEW,
+    before: readonly ResumePoint[] = [],
+  ): Promise<void> {
     const isSnapshot = from === "snapshot" || from === ANEW;
     if (isSnapshot) this.#text = this.#snapshot(from === ANEW ? ANEW : null);
     const startOf = (index: number): ResumePoint =>
       (typeof from === "object" ? from[index] : undefined) ?? { start: from === "now" ? "now" : "snapshot" };
-    this.#newParts();
+    this.#newParts(before.map(({ start }) => (typeof start === "object" && "vectors" in start ? start : undefined)));
     try {
       await Promise.all(this.#parts.map((part, index) => this.#open(part, startOf(index))));
     } catch (error) {
@@ -130,7 +136,7 @@ export class MergedFeed implements Texts {
     for (const [part, { piece, node }] of [...this.#ready]) {
       if (part.isOver || !isWanted(part)) continue;
       this.#ready.delete(part);
-      if (piece.isSnapshot) this.#beginAnew();
+      if (piece.isSnapshot) this.#beginAnew(piece.isLost ? part : null);
       else this.#passOne(part, piece, tellerMark(node));
     }
   }
@@ -165,19 +171,27 @@ export class MergedFeed implements Texts {
     return this.#o.form.event("snapshot", toJson({ bucket: this.#o.scope.bucket, prefix: this.#o.scope.prefix }), id);
   }
 
-  /** A snapshot replaces all that the reader has, so all shards begin anew if one must. */
-  #beginAnew(): void {
+  /** A snapshot replaces all that the reader has, so all shards begin anew if one must.
+   *  @param lost a shard that has lost what the reader saw. If its next holder heard of that, it would begin anew once more */
+  #beginAnew(lost: Part | null = null): void {
     this.#endParts();
     this.#text = this.#snapshot(ANEW);
-    this.#newParts();
+    this.#newParts(this.#parts.map((part) => (part === lost ? undefined : (part.told?.place ?? part.beforeSnapshot))));
     for (const part of this.#parts) this.#run(this.#replace(part));
     this.#rouse();
   }
 
   // ---- towards the holders
 
-  #newParts(): void {
-    this.#parts = this.#o.shards.map((shard) => ({ shard, feed: null, told: null, hasSent: false, isOver: false }));
+  #newParts(before: readonly (FullPlace | undefined)[]): void {
+    this.#parts = this.#o.shards.map((shard, index) => ({
+      shard,
+      feed: null,
+      told: null,
+      beforeSnapshot: before[index],
+      hasSent: false,
+      isOver: false,
+    }));
     for (const part of this.#parts) this.#unfinished.add(part);
   }
 
@@ -192,7 +206,10 @@ export class MergedFeed implements Texts {
   }
 
   async #open(part: Part, from: ResumePoint): Promise<void> {
-    const feed = await this.#o.open(part.shard, from);
+    const feed = await this.#o.open(
+      part.shard,
+      from.start === "snapshot" ? { ...from, beforeSnapshot: part.beforeSnapshot } : from,
+    );
     if (part.isOver) return feed.end();
     part.feed = feed;
     if (from.start === "snapshot") this.#run(this.#fetch(part));

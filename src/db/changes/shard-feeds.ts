@@ -20,6 +20,7 @@ import type { FeedCheckpoint, Scope } from "./feed-token.ts";
 import {
   fromFull,
   fromShort,
+  fullSchema,
   isTooLong,
   placeSchema,
   type ShardPosition,
@@ -50,6 +51,7 @@ const askedSchema = z.object({
   }),
   isLines: z.boolean(),
   start: startSchema,
+  beforeSnapshot: fullSchema.optional(),
   /** About how long a piece may be, and how much the holder may send before the asking node has passed it on. */
   pieceBytes: count,
 });
@@ -57,6 +59,7 @@ export type FeedRequest = z.infer<typeof askedSchema>;
 
 const pieceHead = z.object({
   isSnapshot: z.boolean().optional(),
+  isLost: z.boolean().optional(),
   before: placeSchema.optional(),
   after: placeSchema.optional(),
 });
@@ -131,7 +134,8 @@ export class ShardFeeds {
     const { scope, isLines, start, pieceBytes } = asked;
     const local = this.#router.localShard(held);
     const from = await this.#placeOf(held, start);
-    const feed = new Feed(local, { scope, from, pieceBytes, form: isLines ? LINES : EVENTS });
+    const beforeSnapshot = asked.beforeSnapshot && fromFull(asked.beforeSnapshot).reached;
+    const feed = new Feed(local, { scope, from, beforeSnapshot, pieceBytes, form: isLines ? LINES : EVENTS });
     const note = (more: number): void => void this.#open.set(held, (this.#open.get(held) ?? 0) + more);
     let stop = (): void => {};
     note(1);

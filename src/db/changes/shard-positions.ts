@@ -15,14 +15,14 @@ import type { FeedCheckpoint } from "./feed-token.ts";
 const HASH_BYTES = 8;
 
 const facts = { endsMs: count, latestMs: count, policies: count.nullable() };
-const fullSchema = z.object({ ...facts, vectors: bytes });
+export const fullSchema = z.object({ ...facts, vectors: bytes });
 /** `shown`: vectors that cover the values which a device has (shard-feeds.ts). */
 const shortSchema = z.object({ ...facts, dots: count, hash: bytes, shown: bytes.optional() });
 /** `isAhead`: the reader knows writes that the holder lacks. The short form doesn't name those. */
 export const placeSchema = fullSchema.extend({ ...shortSchema.shape, isAhead: z.boolean() });
 export const startSchema = z.union([z.enum(["snapshot", "now"]), fullSchema, shortSchema]);
 
-type FullPlace = z.infer<typeof fullSchema>;
+export type FullPlace = z.infer<typeof fullSchema>;
 export type ShortPosition = z.infer<typeof shortSchema>;
 /** A place in both forms, as a holder tells it. */
 export type ShardPosition = z.infer<typeof placeSchema>;
@@ -72,6 +72,8 @@ export interface ReportedPosition {
 export interface ResumePoint {
   readonly start: Start;
   readonly teller?: number;
+  /** If the start is a snapshot: where a device was before it. */
+  readonly beforeSnapshot?: FullPlace | undefined;
 }
 
 const KIND = { full: 0, short: 1, none: 2, shown: 3 } as const;

@@ -107,12 +107,13 @@ export class ChangedKeys {
   }
 
   /** To be called for a reader who is told all records from now on, and so needs no earlier changes. Returns what such a reader has
-   *  seen. */
-  startAnew(): readonly PartitionSeen[] {
+   *  seen.
+   *  @param seenBefore what the reader has seen elsewhere, and doesn't forget with its records */
+  startAnew(seenBefore: readonly PartitionSeen[] = []): readonly PartitionSeen[] {
     this.#waiting = new Map();
     this.#told = this.#o.partitions.map(({ state }) => state.vector.copy());
     this.#ends.look();
-    this.#ahead = new UnreplicatedReads(this.#o, [], 0);
+    this.#ahead = new UnreplicatedReads(this.#o, seenBefore, 0);
     return this.seen;
   }
 

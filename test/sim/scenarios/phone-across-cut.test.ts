@@ -128,3 +128,21 @@ it("a batch that both sides have taken shows once", () =>
     await writeAtUs(count("e2"));
     expect([phone.copy.at(KEY).now?.e1, await get(c, "us1", KEY)]).toMatchObject([2, { e1: 2 }]);
   }));
+
+it.each([false, true])(
+  "an edit that is lost with its disk leaves the phone, by one snapshot (in a home: %s)",
+  (isInHome) =>
+    story(isInHome, async ({ c, phone, cross, writeAtUs }) => {
+      await cross(() => phone.copy.at(KEY).edit((it) => it.tags.add("zed")));
+      await writeAtUs(count("e2"));
+      c.crash("eu1");
+      c.wipe("eu1");
+      c.heal();
+      c.start("eu1");
+      await c.kernel.sleep(120_000);
+      expect(shownOn(phone)).toEqual({ e1: 1, e2: 1, tags: ["ada", "bob"] });
+      const { version } = phone.copy;
+      await c.kernel.sleep(60_000);
+      expect(phone.copy.version).toBe(version);
+    }),
+);

@@ -103,6 +103,46 @@ it.each([
   ),
 );
 
+it.each([false, true])(
+  "a phone keeps its confirmed edits where a cut gives it other rights (in a home: %s)",
+  (isInHome) =>
+    inCluster(
+      1,
+      async (c) => {
+        await founded(c);
+        if (isInHome) await setHome(c, "home", { buckets: ["app"], regions: { eu: "all", us: "all" }, shards: 2 });
+        const { admin, issuer, change } = await withTeams(c, "app");
+        await change(admin, "red", adding("ada"), "?w=all");
+        const plan = `${TEAMS}red/plan` as const;
+        await admin(`POST /v1/ops/app/${plan}?w=all`, { ops: [{ op: "update", field: "tags", ...adding("old") }] });
+        let reachesEu = true;
+        const request: SimCluster["request"] = (node, ...rest) =>
+          node === "eu1" && !reachesEu ? Promise.reject(new TypeError("no route")) : c.request(node, ...rest);
+        const token = issuer.token("ada");
+        const way = { nodes: ["eu1", "us1"], request, person: "ada", token: () => token };
+        const phone = new Phone({ cluster: c, bucket: "app", rng: seededRng(1), ...way });
+        phone.connect();
+        await phone.load();
+        await c.until(() => phone.copy.isLoaded, 10_000, "the copy has loaded");
+
+        c.cutRegion("us");
+        await c.kernel.sleep(CUT_MS);
+        await change(admin, "blue", adding("ada"));
+        await admin(`PUT /v1/kv/app/${TEAMS}blue/x`, 1);
+        await phone.copy.at(plan).edit((it) => it.tags.add("new"));
+        await c.kernel.sleep(5_000);
+        expect([phone.copy.unsent.length, phone.copy.entries().length]).toEqual([0, 2]);
+        reachesEu = false;
+        phone.disconnect();
+        phone.connect();
+        await c.until(() => phone.copy.entries().length === 1, 20_000, "us has told a snapshot");
+        expect(phone.copy.entries()).toEqual([[plan, { tags: ["old", "new"] }]]);
+        phone.kill();
+      },
+      { nodes: nodesIn({ eu: 2, us: 1 }) },
+    ),
+);
+
 it("outside of a home, a node shows its own writes of sets, keeps them in a cut, and says 503 until it has read them", () =>
   withHome(2, {}, async (c) => {
     const { as, change, write } = await withTeams(c, "homed");
