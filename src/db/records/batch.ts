@@ -27,6 +27,7 @@ import { type OpJson, opsFrom } from "../values/ops.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { contentFrom, shownView, sizeBytes } from "../values/values.ts";
 import { tokensOfWriter } from "./ack.ts";
+import { makeMarker, withMarks } from "./batch-marks.ts";
 import { type OfflineTerms, withoutUndone } from "./seen.ts";
 import { lifeFrom } from "./ttl.ts";
 import { guardOf } from "./write-terms.ts";
@@ -202,10 +203,11 @@ async function writeEach(
   tried: readonly Tried[],
 ): Promise<ItemOutcome[]> {
   // If the request has an Idempotency-Key, each item counts once.
+  const marker = makeMarker(local, context);
   const requests = tried.map((request, at) => {
     const mark =
       isRequest(request) && local.idempotency.markOf(context, context.caller.name, request, numbers?.[at] ?? at);
-    return mark ? { ...request, mark } : request;
+    return mark ? { ...request, ...marker(request, mark) } : request;
   });
   const written = (await writeAllWithFiles(local, context, requests.filter(isRequest))).values();
   return requests.map((one) => (isRequest(one) ? present(written.next().value, "each has a result") : one));
@@ -221,7 +223,7 @@ async function writeTogether(
   for (const [at, request] of tried.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = tried.filter(isRequest);
   const marks = local.idempotency.marksOf(context, context.caller.name, requests);
-  const marked = marks ? requests.map((one, i) => ({ ...one, mark: present(marks[i], "each has one") })) : requests;
+  const marked = marks ? withMarks(local, context, requests, marks) : requests;
   const results = await writeAllWithFiles(local, context, marked, true);
   const [first] = results;
   if (first instanceof RefusedItem)

@@ -1,7 +1,7 @@
 import type { RequestMark } from "../../../crdt/index.ts";
 import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { toHex, Writer } from "../../core/kernel/bytes.ts";
+import { EMPTY_BYTES, toHex, Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
@@ -78,6 +78,12 @@ export class Idempotency {
     if (name === null) return null;
     const body = this.#bodyOf([author, name, writes.map(asked)]);
     return writes.map((_, part) => this.#mark(author, name, part, body));
+  }
+
+  /** The id of a request's write with the number 0; null if the request has no name. */
+  firstIdOf(context: Context, author: string): Uint8Array | null {
+    const name = this.#nameOf(context);
+    return name === null ? null : this.#mark(author, name, 0, EMPTY_BYTES).id;
   }
 
   #nameOf({ idempotencyKey: name }: Context): string | null {

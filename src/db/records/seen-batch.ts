@@ -19,6 +19,7 @@ import {
   tryRequest,
   untilDurable,
 } from "./batch.ts";
+import { withMarks } from "./batch-marks.ts";
 import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
 import { byRevision, knownAfter, type OfflineItem, offlineRequest } from "./offline-items.ts";
 import { meetClaim, ownDots, type ResolvedClaim, type Seen, vectorOf, withoutUndone } from "./seen.ts";
@@ -151,7 +152,7 @@ async function write(
     context.caller.name,
     mark ? [{ ...mark, key: marks }, ...requests] : all,
   );
-  const named = names ? all.map((one, at) => ({ ...one, mark: present(names[at], "each has one") })) : all;
+  const named = names ? withMarks(local, context, all, names) : all;
   const outcomes = await writeAllWithFiles(local, context, named, true);
   const [first] = outcomes;
   if (first instanceof RefusedItem) {

@@ -237,6 +237,13 @@ export class Receipts {
     return this.#get(requestAt(record, mark));
   }
 
+  /** Null unless the request has counted. */
+  ofRequest(request: WriteRequest): Receipt | null {
+    const { mark, otherMarkId } = request;
+    if (!mark) return null;
+    return this.get(request, mark) ?? (otherMarkId ? this.get(request, { ...mark, id: otherMarkId }) : null);
+  }
+
   #get(id: string): Receipt | null {
     const below = this.#under === null ? null : this.#under.#get(id);
     return this.#changed.get(id)?.receipt ?? below ?? this.#known.get(id) ?? null;

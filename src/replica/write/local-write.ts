@@ -83,7 +83,7 @@ export function write(
   batch.context.owners.mustTake(request);
   if (partitions[partition]?.damaged.has(leaf))
     throw new Unavailable("damaged", "this record's storage is damaged and being healed from a peer; try again");
-  const known = request.mark && batch.receipts.get(request, request.mark);
+  const known = batch.receipts.ofRequest(request);
   if (request.carried) return known || writeCarried(batch, working, request, request.carried, author);
   if (request.mark && known) {
     checkSame(known, request.mark);

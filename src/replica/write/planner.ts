@@ -192,8 +192,11 @@ export class Planner {
     const nowMs = batch.context.expiryFilter.nowMs();
     const hasOld = await this.#hasOldReceipts(batch, nowMs);
     const wanted: { readonly record: RowKey; readonly keys: readonly RowKey[] }[] = [];
-    for (const record of requests)
-      if (record.mark) wanted.push({ record, keys: keysOfRequest(record, toHex(record.mark.id), nowMs, hasOld) });
+    for (const record of requests) {
+      const { mark, otherMarkId } = record;
+      if (mark) wanted.push({ record, keys: keysOfRequest(record, toHex(mark.id), nowMs, hasOld) });
+      if (otherMarkId) wanted.push({ record, keys: keysOfRequest(record, toHex(otherMarkId), nowMs, hasOld) });
+    }
     for (const record of entries)
       if (record.request) wanted.push({ record, keys: keysOfCopies(record, toHex(record.request.id), nowMs, hasOld) });
     const sought: RowKey[] = [];
