@@ -52,6 +52,8 @@ export class Phone {
   lostPercent = 0;
   /** A node refuses the next batches as it refuses an expired token. */
   isExpired = false;
+  /** What streams tell from now on never arrives. */
+  isDeaf = false;
   /** How far the phone's clock is ahead. */
   aheadMs = 0;
   readonly #o: PhoneOptions;
@@ -130,7 +132,7 @@ export class Phone {
         const read = async (): Promise<unknown> => {
           const next = await reader.read();
           if (isBroken) throw new TypeError("the connection broke");
-          return next;
+          return this.isDeaf ? new Promise(() => {}) : next;
         };
         const { ok, status, headers } = response;
         return { ok, status, headers, body: { getReader: () => ({ read }) } } as unknown as ClientResponse;

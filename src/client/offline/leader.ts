@@ -182,8 +182,10 @@ export class Leader {
     const { body, headers } = await link
       .within(end, ask(`/v1/changes?${query}`))
       .catch(async (error: StarlingError) => {
+        if (error.slug !== "bad-feed") throw error;
         // The cluster was restored from a backup. The records stay until the new snapshot is whole.
-        if (error.slug === "bad-feed") await this.#keep(new Map(), [], false, "");
+        await this.#sender.noteRestore();
+        await this.#keep(new Map(), [], false, "");
         throw error;
       });
     this.#valueBytesMax = Number(headers.get("starling-value-bytes-max")) || undefined;

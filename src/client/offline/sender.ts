@@ -77,6 +77,20 @@ export class Sender {
     if (nodeMs) await this.#note({ clock: { nodeMs, deviceMs: this.#copy.device.nowMs() } });
   }
 
+  /** The cluster was restored. A batch that the feed has told is offered among the refused edits, so it must not be repeated. One that
+   *  only an answer has confirmed is unsent again. */
+  async noteRestore(): Promise<void> {
+    const { sending, place } = this.#copy;
+    const { sent, taken, clock } = sending;
+    if (sent && sent.to <= place.counted) await this.#skip(await this.waiting(), sent.to);
+    else if (taken && (taken.sent?.to ?? 0) > place.counted) await this.#save(() => ({ sending: { ...taken, clock } }));
+  }
+
+  /** Ends the batch up to this number without its answer. */
+  #skip(edits: readonly Edit[], to: number): Promise<boolean> {
+    return this.#note({ sent: undefined, answered: to, wrote: this.#wrote(edits.filter(({ n }) => n <= to)) });
+  }
+
   /** Reads the edits that have no answer from the disk, since a tab may have ended before it told of its last one. */
   async waiting(): Promise<readonly Edit[]> {
     const copy = this.#copy;
@@ -125,8 +139,7 @@ export class Sender {
     if (!before && edits.length === 0) return false;
     const others = before?.nodes.filter((one) => one !== node) ?? [];
     const isOld = before && Math.abs(nowMs - before.atMs) > NAME_LIFE_MS;
-    if (before && (edits.length === 0 || (isOld && before.to <= counted)))
-      return this.#note({ sent: undefined, answered: before.to, wrote: this.#wrote(edits) });
+    if (before && (edits.length === 0 || (isOld && before.to <= counted))) return this.#skip(edits, before.to);
     const [times = 0, brokeMs = 0] = this.#broken.get(node) ?? [];
     if (before && before.to > counted && times > 1) return this.#giveUp(node, edits, nowMs - brokeMs);
     // Nodes have forgotten the name, and this one has no such mark. Only those that were asked know whether it counted.

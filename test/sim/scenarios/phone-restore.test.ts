@@ -79,6 +79,35 @@ it("work that nodes confirmed after the backup stands among the refused edits, a
     ]);
   }));
 
+it.each([
+  { confirmedBy: "feed", lostPercent: 100, isDeaf: false, counted: 5, offered: 1 },
+  { confirmedBy: "answer", lostPercent: 0, isDeaf: true, counted: 25, offered: 0 },
+])("a lost edit that only its $confirmedBy has confirmed is either offered or sent at once", (one) =>
+  withPhone(async ({ c, phone, request, restoreCluster }) => {
+    const count = (by: number): Promise<void> => phone.copy.at("dev-title").edit((it) => it.increment(by));
+    const counted = async (): Promise<unknown> =>
+      (await request("eu1", { method: "GET", path: "/v1/kv/b/dev-title" })).json();
+    phone.connect();
+    await phone.load();
+    await count(5);
+    await c.kernel.sleep(2_000);
+    await backUpNow(c, "eu1");
+    Object.assign(phone, { lostPercent: one.lostPercent, isDeaf: one.isDeaf });
+    await count(20);
+    await phone.copy.arrived();
+    phone.kill();
+
+    await restoreCluster();
+    Object.assign(phone, { lostPercent: 0, isDeaf: false });
+    await phone.load();
+    await c.kernel.sleep(5_000);
+    expect([await counted(), phone.copy.refused.length]).toEqual([one.counted, one.offered]);
+    await phone.copy.refused[0]?.again();
+    await c.kernel.sleep(60_000);
+    expect([await counted(), phone.copy.at("dev-title").now]).toEqual([25, 25]);
+  }),
+);
+
 it("through restores of older and newer backups, a device offers exactly the work that each one lacks", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
