@@ -26,7 +26,7 @@ export interface LiveRows<R> {
 
 export interface LiveOptions {
   readonly signal?: AbortSignal;
-  /** With this, the query waits for a valid token, and says here why; then the rows come again. Without it, the query rejects. */
+  /** With this, the query says here why it waits, for a node or a valid token; then the rows come again. Without it, a refused token ends it. */
   readonly onError?: (error: Error) => void;
 }
 

@@ -103,7 +103,8 @@ function isEqual(one: Seen["records"], other: Seen["records"] = new Map()): bool
 
 export interface QueriedRows<R> {
   readonly rows: readonly R[];
-  /** False until the rows have arrived, while there is no valid token, and after a node refused to send more: then `error` says why. */
+  /** False until the rows have arrived, while no node answers or there is no valid token, and after a node refused to send
+   *  more: then `error` says why. */
   readonly isLive: boolean;
   readonly error?: Error;
 }

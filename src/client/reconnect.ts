@@ -12,13 +12,14 @@ export interface Sender {
 }
 
 /** Returns the lines of a stream. If the stream ends, the client asks for it again at the next node.
- *  @param onError hears why the stream waits for a valid token. Without it, a refused token ends the stream, and so does a token
+ *  @param onError hears why the stream waits: for a valid token, or for a node that answers. Without it, a refused token ends the stream, and so does a token
  *  function that keeps throwing. */
 export async function* lastingLines(
   sender: Sender,
   ask: () => Ask,
   onError?: (error: Error) => void,
 ): AsyncGenerator<string, void> {
+  let isAway = false;
   for (let pauseMs = PAUSE_MS; ; ) {
     const one = ask();
     const { signal } = one;
@@ -26,16 +27,23 @@ export async function* lastingLines(
     const end = new AbortController();
     const stop = (): void => end.abort();
     signal?.addEventListener("abort", stop);
+    let hasBegun = false;
     try {
       const { body } = await sender.send({ ...one, signal: end.signal, isStream: true, onOtherRights: stop });
-      pauseMs = PAUSE_MS;
+      [pauseMs, hasBegun, isAway] = [PAUSE_MS, true, false];
       if (body) yield* linesOf(body);
     } catch (error) {
       const { status = 0, slug } = error as { status?: number; slug?: string };
       if (status === 401 && (onError || (slug === "no-token" && pauseMs < PAUSE_MAX_MS))) {
         pauseMs = Math.min(PAUSE_MAX_MS, 2 * pauseMs);
         onError?.(error as Error);
-      } else if (status >= 400 && status < 500) throw error; // what a node refuses, it refuses again
+      } else if (status >= 400 && status < 500)
+        throw error; // what a node refuses, it refuses again
+      // A stream that breaks mostly goes on at once, at the next node.
+      else if (!hasBegun && !isAway && !end.signal.aborted) {
+        isAway = true;
+        onError?.(error as Error);
+      }
     } finally {
       signal?.removeEventListener("abort", stop);
       stop();

@@ -14,8 +14,9 @@ const BLUE = jwt({ groups: ["blue"], exp: 1 });
 /** A node that tells a record named after the stream's token, and refuses the token `expired`. */
 function signedIn() {
   vi.useFakeTimers();
-  const session = { token: (): string => RED, calls: 0, streams: [] as string[] };
+  const session = { token: (): string => RED, calls: 0, isDown: false, streams: [] as string[] };
   const send: NonNullable<Options["fetch"]> = async (url, init) => {
+    if (session.isDown) throw new TypeError("fetch failed");
     const token = new Headers(init?.headers).get("authorization")?.slice("Bearer ".length) ?? "";
     if (token === "expired") return ofNode(Response.json({ type: "token-expired" }, { status: 401 }));
     if (String(url).includes("/v1/kv/")) return ofNode(Response.json(1));
@@ -74,6 +75,20 @@ test.each([
   session.token = () => RED;
   await vi.advanceTimersByTimeAsync(30_000);
   expect(watch.now).toEqual({ isLive: true, records: new Map([[RED, 1]]) });
+  watch.stop();
+});
+
+test("while no node answers, a watch says so once and keeps its records, and then goes on", async () => {
+  const { session, bucket } = signedIn();
+  const told: boolean[] = [];
+  const watch = bucket.watch("", () => told.push(watch.now.isLive));
+  await vi.advanceTimersByTimeAsync(1);
+  session.isDown = true;
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(watch.now).toMatchObject({ isLive: false, error: { slug: "no-answer" }, records: new Map([[RED, 1]]) });
+  session.isDown = false;
+  await vi.advanceTimersByTimeAsync(2_000);
+  expect([told, watch.now.error]).toEqual([[true, false, true], undefined]);
   watch.stop();
 });
 
