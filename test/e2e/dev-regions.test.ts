@@ -36,6 +36,13 @@ test("each region has the delays between the cities", async () => {
     expect(await (await fetch(`${url}/v1/dev/network`)).json()).toMatchObject({ delayMs: { "eu-syd": 111 } });
 });
 
+test("`dev heal` finds its cluster by --data, and refuses the options that it would ignore", async () => {
+  const heal = (...options: string[]) => promisify(execFile)(process.execPath, [MAIN, "dev", "heal", ...options]);
+  expect((await heal("--data", data)).stdout).toContain("nothing is cut");
+  await expect(heal("--data", `${data}-none`)).rejects.toThrow("there is no dev cluster in");
+  await expect(heal("--data", data, "--ports", "7601")).rejects.toThrow("dev heal takes no --ports");
+});
+
 test("the tour says why it needs three regions", async () => {
   await expect(starling(cluster.urls[0], "tour")).rejects.toThrow("writes would go round the tour's cut");
 });

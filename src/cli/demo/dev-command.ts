@@ -3,6 +3,7 @@ import { Command, Option } from "commander";
 import { prettyLine } from "../../runtime/logging/log-line.ts";
 import { contextOf, outputOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { NodeClient } from "../framework/http-client.ts";
 import { listOwners } from "../framework/node-discovery.ts";
 import { formatSpan } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
@@ -73,17 +74,30 @@ async function changeNetwork(
   command: Command,
   change: (rules: NetworkRules, regions: readonly string[]) => NetworkRules,
 ): Promise<void> {
-  const { out, client } = contextOf(command);
+  const { out, client } = contextOf(command, nodeOfData(command));
   const owners = await listOwners(client);
   const urls = owners.map(({ url }) => url);
   const regions = [...new Set(owners.map(({ region }) => region))];
-  const { rules, unreachable, notInDevMode } = await changeRules(urls, (before) => change(before, regions));
+  const { rules, unreachable, notInDevMode } = await changeRules(client, urls, (before) => change(before, regions));
   const pairs = rules.cut.map((pair) => pair.join("–"));
   out.result({ ...rules, unreachable, notInDevMode }, () =>
     out.line(pairs.length === 0 ? "nothing is cut: every region reaches every other" : `cut: ${pairs.join(", ")}`),
   );
   if (unreachable.length > 0) out.note(`not changed, because nobody answers there: ${unreachable.join(", ")}`);
   if (notInDevMode.length > 0) out.note(`not changed, because not in dev mode: ${notInDevMode.join(", ")}`);
+}
+
+/** `cut` and `heal` inherit the options of `dev`. If they ignored one that names a cluster, they would change another one. */
+function nodeOfData(command: Command): string | undefined {
+  const isGiven = (name: string): boolean => command.getOptionValueSourceWithGlobals(name) === "cli";
+  const idle = ["ports", "regions", "fresh", "latency"].find(isGiven);
+  if (idle)
+    throw new CliError(EXIT.usage, `dev ${command.name()} takes no --${idle}: name the cluster by --data or --node`);
+  if (!isGiven("data") || isGiven("node")) return undefined;
+  const { data } = command.optsWithGlobals<DevOptions>();
+  const url = readPlan(resolve(data))?.nodes[0]?.url;
+  if (url === undefined) throw new CliError(EXIT.notFound, `there is no dev cluster in ${data}`);
+  return url;
 }
 
 async function runDev(options: DevOptions, main: string, out: Output): Promise<void> {
@@ -115,7 +129,8 @@ async function runDev(options: DevOptions, main: string, out: Output): Promise<v
   try {
     const issuer = trial && (await nameDevIssuer(plan, trial.issuer.url).then(() => trial.issuer.url, noSignIn));
     const urls = plan.nodes.map(({ url }) => url);
-    if (Object.keys(delayMs).length > 0) await changeRules(urls, (rules) => ({ ...rules, delayMs }));
+    if (Object.keys(delayMs).length > 0)
+      await changeRules(new NodeClient(urls[0] ?? ""), urls, (rules) => ({ ...rules, delayMs }));
     tellReady(out, cluster, issuer, Date.now() - startedMs);
     await Promise.race([stopping.requested, allGone(cluster)]);
   } finally {

@@ -1,6 +1,6 @@
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { CliError, EXIT, type ExitCode } from "../framework/exit.ts";
-import { NodeClient } from "../framework/http-client.ts";
+import type { NodeClient } from "../framework/http-client.ts";
 
 // Changes the simulated cuts, delays and losses between the regions of a dev cluster.
 
@@ -28,11 +28,12 @@ const PATH = "/v1/dev/network";
 
 /** Gives all nodes the same new rules, made from the rules of the first node that answers. Each node cuts its own side. */
 export async function changeRules(
+  client: NodeClient,
   urls: readonly string[],
   change: (rules: NetworkRules) => NetworkRules,
 ): Promise<RulesChange> {
   const before = await Promise.all(
-    urls.map((url) => unless([EXIT.unreachable, EXIT.notFound], () => new NodeClient(url).get(PATH))),
+    urls.map((url) => unless([EXIT.unreachable, EXIT.notFound], () => client.at(url).get(PATH))),
   );
   const notInDevMode = urls.filter((_url, at) => before[at] === EXIT.notFound);
   const first = before.find((answer) => typeof answer === "object");
@@ -40,7 +41,7 @@ export async function changeRules(
   const rules = change(first);
   const others = urls.filter((url) => !notInDevMode.includes(url));
   const after = await Promise.all(
-    others.map((url) => unless([EXIT.unreachable], () => new NodeClient(url).json("PUT", PATH, rules))),
+    others.map((url) => unless([EXIT.unreachable], () => client.at(url).json("PUT", PATH, rules))),
   );
   return { rules, unreachable: others.filter((_url, at) => after[at] === EXIT.unreachable), notInDevMode };
 }

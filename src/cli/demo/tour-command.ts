@@ -80,7 +80,7 @@ async function openStage(client: NodeClient, narrator: Narrator): Promise<TourSt
   const stage = [home, near, far] satisfies ReachableNode[];
   const urls = stage.map(({ url }) => url);
   // A cut that somebody left would make every claim fail for the wrong reason.
-  const network = new TourNetwork(urls);
+  const network = new TourNetwork(client, urls);
   const { notInDevMode } = await network.heal();
   if (notInDevMode.length > 0)
     throw new CliError(

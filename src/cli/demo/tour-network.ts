@@ -1,14 +1,17 @@
 import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
 import { changeRules, type RegionPair, type RulesChange, withCuts } from "./dev-network.ts";
 
 /** Makes and heals the tour's cuts in the dev cluster's network. No cut remains, whenever the tour ends. */
 export class TourNetwork {
+  readonly #client: NodeClient;
   readonly #urls: readonly string[];
   #last: Promise<unknown> = Promise.resolve();
   #isCut = false;
   #isOver = false;
 
-  constructor(urls: readonly string[]) {
+  constructor(client: NodeClient, urls: readonly string[]) {
+    this.#client = client;
     this.#urls = urls;
   }
 
@@ -16,11 +19,11 @@ export class TourNetwork {
     // A tour that was ended from outside goes on until its process has gone.
     if (this.#isOver) throw new CliError(EXIT.failed, "the tour is over");
     this.#isCut = true;
-    await this.#next(() => changeRules(this.#urls, (rules) => withCuts(rules, pairs)));
+    await this.#next(() => changeRules(this.#client, this.#urls, (rules) => withCuts(rules, pairs)));
   }
 
   async heal(): Promise<RulesChange> {
-    const change = await this.#next(() => changeRules(this.#urls, (rules) => ({ ...rules, cut: [] })));
+    const change = await this.#next(() => changeRules(this.#client, this.#urls, (rules) => ({ ...rules, cut: [] })));
     this.#isCut = false;
     return change;
   }
