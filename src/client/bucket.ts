@@ -2,7 +2,7 @@ import { changesOf, watch } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
 import { refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
-import { checkMisplaced, checkPrefix, checkWriteOptions } from "./options.ts";
+import { checkListOptions, checkMisplaced, checkPrefix, checkWriteOptions } from "./options.ts";
 import { Record } from "./record.ts";
 import { type Op, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
@@ -81,6 +81,7 @@ async function* entriesOf(
   options?: ReadOptions,
 ): AsyncGenerator<[string, unknown], void> {
   checkPrefix(prefix);
+  checkListOptions(options);
   const path = `/v1/kv/${bucket}?values&limit=1000&prefix=${encodeURIComponent(prefix)}`;
   for (let next = ""; ; ) {
     const page = await transport.read({ method: "GET", path: path + next }, options);

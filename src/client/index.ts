@@ -2,7 +2,7 @@
 
 import { bucketOf } from "./bucket.ts";
 import { type Imported, type ImportOptions, type ImportRow, importRows } from "./import.ts";
-import { CONNECT_OPTIONS, checkSpelling } from "./options.ts";
+import { checkConnectOptions } from "./options.ts";
 import type { Ask, Options } from "./transport.ts";
 import { Transport } from "./transport.ts";
 import type { Bucket, Keys, Register } from "./types.ts";
@@ -58,6 +58,6 @@ export class Starling {
 }
 
 export function connect(options: Options): Starling {
-  checkSpelling(options, CONNECT_OPTIONS);
+  checkConnectOptions(options);
   return new Starling(new Transport(options));
 }

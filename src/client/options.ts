@@ -2,7 +2,6 @@
 
 import { refused } from "./json.ts";
 
-export const CONNECT_OPTIONS = "nodes timeoutMs evenIfOlder session token headers fetch";
 export const READ_OPTIONS = "evenIfOlder maxStaleness";
 
 /** Throws if an option has another name than these, which spaces separate. */
@@ -14,6 +13,12 @@ export function checkNames(options: object | undefined, names: string): void {
  *  hand on objects that have more than options. */
 export function checkSpelling(options: object | undefined, names: string): void {
   checkEach(options, (name) => names.split(" ").some((meant) => !(meant in Object(options)) && isTypo(name, meant)));
+}
+
+/** The same for `connect`, which also refuses the promises that only a single call can ask for. */
+export function checkConnectOptions(options: object): void {
+  checkEach(options, (name) => /^(?:durable|maxStaleness)$/.test(name));
+  checkSpelling(options, "nodes timeoutMs evenIfOlder session token headers fetch");
 }
 
 /** The same for a write, which also refuses the names that other databases have for conditions and expiry. */
@@ -29,12 +34,19 @@ export function checkMisplaced(argument: unknown): void {
   if (onlyIf || ttl) throw refused("onlyIf and ttl belong to the edit, or to at(key, …) inside it", "bad-option");
 }
 
+/** Throws if a listing is asked for what other databases' listings do. */
+export function checkListOptions(options: object | undefined): void {
+  checkEach(options, (name) => /^(?:limit|where|order|desc|reverse|after|start)/.test(name));
+}
+
 /** As a text, `{ prefix }` would match no key. */
 export function checkPrefix(prefix: unknown): void {
   if (typeof prefix === "object") throw refused("a prefix must be a string", "bad-option");
 }
 
 function checkEach(options: object | undefined, isWrong: (name: string) => boolean): void {
+  // A text, as in `delete("field")`, also after it was spread.
+  if ("0" in Object(options)) throw refused("options must be an object", "bad-option");
   for (const [name, value] of Object.entries(options ?? {}))
     if (value !== undefined && isWrong(name)) throw refused(`there is no option ${name}`, "bad-option");
 }

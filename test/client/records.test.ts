@@ -145,10 +145,30 @@ test("an option with a typo or without an effect is refused, and an object may h
     () => notice.download({ $file: "a", size: 9 }, { start: 0, end: 1 }),
     () => shop.entries({ prefix: "n" }).next(),
     () => shop.changes({ prefx: "n" }).next(),
+    () => shop.changes("n").next(),
+    () => shop.entries("n", { limit: 2 }).next(),
+    () => notice.delete("field"),
+    () => shop.edit((at: typeof shop) => at("notice", "field").delete()),
+    ...["durable", "maxStaleness"].map((name) => async () => connecting({ nodes: [], [name]: "all" })),
   ];
   for (const mistake of mistakes) await expect(mistake()).rejects.toMatchObject({ slug: "bad-option" });
   expect(await notice.get({ user: "ada" })).toBeUndefined();
   expect(connecting({ nodes: [], node: "eu", timeout: 1, port: 80 }).session).toBeUndefined();
+});
+
+test("an operation on all of a value refuses an argument", async () => {
+  // biome-ignore lint/suspicious/noExplicitAny: these are the mistakes of programs without types
+  const shop: any = (await served()).starling.bucket("shop");
+  const mistakes: ((it: typeof shop) => unknown)[] = [
+    (it) => it.tags.clear("a"),
+    (it) => it.tags.drop("a"),
+    (it) => it.done.enable(false),
+    (it) => it.count.reset(5),
+    (it) => it.count++,
+  ];
+  for (const mistake of mistakes)
+    await expect(shop.at("cart").edit(mistake)).rejects.toMatchObject({ slug: "bad-edit" });
+  expect(await shop.at("cart").get()).toBeUndefined();
 });
 
 test("the changes of one record in an edit travel in one item, so that a schema sees them together", async () => {

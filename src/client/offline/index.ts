@@ -1,7 +1,7 @@
 // `starlingdb/client/offline`: a part of a bucket on the device, which can be read and edited without a connection.
 
 import { refused } from "../json.ts";
-import { CONNECT_OPTIONS, checkPrefix, checkSpelling } from "../options.ts";
+import { checkConnectOptions, checkPrefix, checkSpelling } from "../options.ts";
 import type { Options } from "../transport.ts";
 import type { Keys, NamedBucket, Register } from "../types.ts";
 import { openBrowser } from "./browser.ts";
@@ -36,6 +36,6 @@ export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOption
 export function connect(options: Pick<Options, "nodes" | "token" | "timeoutMs" | "headers" | "fetch">): {
   bucket<S extends Keys<S> = { readonly [key: string]: Register<unknown> }>(name: string): NamedBucket<S>;
 } {
-  checkSpelling(options, CONNECT_OPTIONS);
+  checkConnectOptions(options);
   return { bucket: (bucket) => ({ source: () => ({ bucket, options }) }) };
 }

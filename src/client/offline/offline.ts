@@ -2,7 +2,7 @@
 
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
-import { checkMisplaced, checkPrefix, checkWriteOptions } from "../options.ts";
+import { checkListOptions, checkMisplaced, checkPrefix, checkWriteOptions } from "../options.ts";
 import { type Files, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
@@ -140,8 +140,9 @@ class OfflineCopy {
     };
   }
 
-  entries(prefix = ""): unknown[] {
+  entries(prefix = "", misplaced?: object): unknown[] {
     checkPrefix(prefix);
+    checkListOptions(misplaced);
     const keys = this.#copy.keys().filter((key) => key.startsWith(prefix));
     const entries = keys.sort().map((key) => [key, this.#copy.shown(key).value]);
     return entries.filter(([, value]) => value !== undefined);

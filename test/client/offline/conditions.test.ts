@@ -27,6 +27,18 @@ test("an edit that needs its record doesn't bring back a deleted one, and the ed
   expect(copy.refused).toHaveLength(1);
 });
 
+test("a delete that names a field is refused, and so is a listing with a limit", async () => {
+  const copy = await (await deviceKit()).opened();
+  // biome-ignore lint/suspicious/noExplicitAny: these are the mistakes of programs without types
+  const untyped: any = copy;
+  const cart = untyped.at("cart/1");
+  await cart.edit((it: typeof cart) => it.note.set("stays"));
+  await expect(cart.edit((it: typeof cart) => it.delete("note"))).rejects.toMatchObject({ slug: "bad-edit" });
+  await expect(cart.delete("note")).rejects.toMatchObject({ slug: "bad-option" });
+  expect(() => untyped.entries("", { limit: 2 })).toThrow("there is no option limit");
+  expect(copy.entries()).toEqual([["cart/1", { note: "stays" }]]);
+});
+
 test("the record may be one that an earlier edit of the queue creates", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();
