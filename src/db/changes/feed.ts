@@ -136,7 +136,7 @@ export class Feed {
     }
     while (!this.#ended) {
       // A copy tells only of the rows that it changes. The device must also hear of those that it takes for lacking a batch.
-      if (this.#lacked?.haveSomeArrived()) this.#changes.useLog();
+      if (this.#lacked?.haveSomeArrived()) this.#changes.catchUpFromLog();
       if (!this.#changes.reachesBack()) yield* this.#snapshot(this.#changes.reached);
       else if (this.#isOutdated) yield* this.#shownAnew();
       else if (this.#hasNews) yield* this.#news();

@@ -134,7 +134,7 @@ export class ChangedKeys {
   }
 
   /** Lets the log say what has changed since the last `take`. If a copy of the rows has taken its place, the reader gets a snapshot. */
-  useLog(): void {
+  catchUpFromLog(): void {
     this.#waiting = null;
   }
 
