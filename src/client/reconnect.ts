@@ -12,8 +12,8 @@ export interface Sender {
 }
 
 /** Returns the lines of a stream. If the stream ends, the client asks for it again at the next node.
- *  @param onError hears why the stream waits: for a valid token, or for a node that answers. Without it, a refused token ends the stream, and so does a token
- *  function that keeps throwing. */
+ *  @param onError hears why the stream waits: for a valid token, or for a node that answers. Without it, a refused token ends
+ *  the stream, and so does a token function that keeps throwing. */
 export async function* lastingLines(
   sender: Sender,
   ask: () => Ask,
@@ -37,10 +37,11 @@ export async function* lastingLines(
       if (status === 401 && (onError || (slug === "no-token" && pauseMs < PAUSE_MAX_MS))) {
         pauseMs = Math.min(PAUSE_MAX_MS, 2 * pauseMs);
         onError?.(error as Error);
-      } else if (status >= 400 && status < 500)
-        throw error; // what a node refuses, it refuses again
-      // A stream that breaks mostly goes on at once, at the next node.
-      else if (!hasBegun && !isAway && !end.signal.aborted) {
+      } else if (status >= 400 && status < 500) {
+        // What a node refuses, it refuses again.
+        throw error;
+      } else if (!hasBegun && !isAway && !end.signal.aborted) {
+        // A stream that has begun and breaks mostly goes on at once, at the next node.
         isAway = true;
         onError?.(error as Error);
       }

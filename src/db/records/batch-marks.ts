@@ -12,24 +12,29 @@ import type { LocalShard } from "../local-shard.ts";
 /** Nodes of earlier releases number by place. All must agree, or two sides of a cut would take one request for two. */
 const FIRST_IS_0_LEVEL = 4;
 
-type Marks = Pick<WriteRequest, "mark" | "otherMarkId">;
-
-/** Returns a function that gives each write of one batch, in order, its marks. It takes the mark that is numbered by place. */
+/** Gives the requests of a batch their marks.
+ *  @param records the record that each item writes, also if the item is refused; null for a read
+ *  @returns a function that takes an item's place in `records`, and the mark that is numbered by place */
 export function makeMarker(
   { idempotency, plane }: LocalShard,
   context: Context,
-): (record: RowKey, byPlace: RequestMark) => Marks {
+  records: readonly (RowKey | null)[],
+): (at: number, byPlace: RequestMark) => Pick<WriteRequest, "mark" | "otherMarkId"> {
   const isFirst0 = (plane.state?.featureLevel ?? 0) >= FIRST_IS_0_LEVEL;
-  const met = new Set<string>();
-  const id = idempotency.firstIdOf(context, context.caller.name);
-  return (record, byPlace) => {
-    const name = `${record.bucket}/${record.key}`;
-    const isFirst = !met.has(name);
-    met.add(name);
-    if (!id || !isFirst || equalBytes(id, byPlace.id)) return { mark: byPlace };
+  let firsts: ReadonlySet<number> | undefined;
+  let id: Uint8Array | undefined;
+  return (at, byPlace) => {
+    firsts ??= firstPlaces(records);
+    id ??= idempotency.firstIdOf(context, context.caller.name);
+    if (!firsts.has(at) || equalBytes(id, byPlace.id)) return { mark: byPlace };
     // The request may have been taken before the level was final, or at a node that has heard of that sooner.
     return isFirst0 ? { mark: { ...byPlace, id }, otherMarkId: byPlace.id } : { mark: byPlace, otherMarkId: id };
   };
+}
+
+function firstPlaces(records: readonly (RowKey | null)[]): ReadonlySet<number> {
+  const places = records.flatMap((record, at) => (record ? [[`${record.bucket}/${record.key}`, at] as const] : []));
+  return new Set(new Map(places.reverse()).values());
 }
 
 /** @param byPlace one for each request */
@@ -39,6 +44,6 @@ export function withMarks(
   requests: readonly WriteRequest[],
   byPlace: readonly RequestMark[],
 ): WriteRequest[] {
-  const marker = makeMarker(local, context);
-  return requests.map((one, at) => ({ ...one, ...marker(one, present(byPlace[at], "each request has a mark")) }));
+  const marker = makeMarker(local, context, requests);
+  return requests.map((one, at) => ({ ...one, ...marker(at, present(byPlace[at], "each request has a mark")) }));
 }

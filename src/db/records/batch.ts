@@ -199,15 +199,16 @@ type ItemOutcome = WriteResult | Error | null;
 async function writeEach(
   local: LocalShard,
   context: Context,
-  { numbers }: BatchPart,
+  { items, numbers }: BatchPart,
   tried: readonly Tried[],
 ): Promise<ItemOutcome[]> {
   // If the request has an Idempotency-Key, each item counts once.
-  const marker = makeMarker(local, context);
+  const records = items.map((item) => (item.action === "get" ? null : item));
+  const marker = makeMarker(local, context, records);
   const requests = tried.map((request, at) => {
     const mark =
       isRequest(request) && local.idempotency.markOf(context, context.caller.name, request, numbers?.[at] ?? at);
-    return mark ? { ...request, ...marker(request, mark) } : request;
+    return mark ? { ...request, ...marker(at, mark) } : request;
   });
   const written = (await writeAllWithFiles(local, context, requests.filter(isRequest))).values();
   return requests.map((one) => (isRequest(one) ? present(written.next().value, "each has a result") : one));

@@ -1,6 +1,6 @@
 import type { RequestMark } from "../../../crdt/index.ts";
 import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, toHex, Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
@@ -80,10 +80,9 @@ export class Idempotency {
     return writes.map((_, part) => this.#mark(author, name, part, body));
   }
 
-  /** The id of a request's write with the number 0; null if the request has no name. */
-  firstIdOf(context: Context, author: string): Uint8Array | null {
-    const name = this.#nameOf(context);
-    return name === null ? null : this.#mark(author, name, 0, EMPTY_BYTES).id;
+  /** The id of a request's write with the number 0. The request must have a name. */
+  firstIdOf(context: Context, author: string): Uint8Array {
+    return this.#mark(author, present(this.#nameOf(context), "the request has a name"), 0, EMPTY_BYTES).id;
   }
 
   #nameOf({ idempotencyKey: name }: Context): string | null {
