@@ -27,7 +27,7 @@ import { type OpJson, opsFrom } from "../values/ops.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { contentFrom, shownView, sizeBytes } from "../values/values.ts";
 import { tokensOfWriter } from "./ack.ts";
-import { makeMarker, withMarks } from "./batch-marks.ts";
+import { withMarks } from "./idempotency.ts";
 import { type OfflineTerms, withoutUndone } from "./seen.ts";
 import { lifeFrom } from "./ttl.ts";
 import { guardOf } from "./write-terms.ts";
@@ -199,16 +199,14 @@ type ItemOutcome = WriteResult | Error | null;
 async function writeEach(
   local: LocalShard,
   context: Context,
-  { items, numbers }: BatchPart,
+  { numbers }: BatchPart,
   tried: readonly Tried[],
 ): Promise<ItemOutcome[]> {
   // If the request has an Idempotency-Key, each item counts once.
-  const records = items.map((item) => (item.action === "get" ? null : item));
-  const marker = makeMarker(local, context, records);
   const requests = tried.map((request, at) => {
     const mark =
       isRequest(request) && local.idempotency.markOf(context, context.caller.name, request, numbers?.[at] ?? at);
-    return mark ? { ...request, ...marker(at, mark) } : request;
+    return mark ? { ...request, mark } : request;
   });
   const written = (await writeAllWithFiles(local, context, requests.filter(isRequest))).values();
   return requests.map((one) => (isRequest(one) ? present(written.next().value, "each has a result") : one));
@@ -223,8 +221,7 @@ async function writeTogether(
   needsLevel(local.plane.state, 2, "atomic batches");
   for (const [at, request] of tried.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = tried.filter(isRequest);
-  const marks = local.idempotency.marksOf(context, context.caller.name, requests);
-  const marked = marks ? withMarks(local, context, requests, marks) : requests;
+  const marked = withMarks(requests, local.idempotency.marksOf(context, context.caller.name, requests));
   const results = await writeAllWithFiles(local, context, marked, true);
   const [first] = results;
   if (first instanceof RefusedItem)

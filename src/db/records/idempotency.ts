@@ -1,7 +1,7 @@
 import type { RequestMark } from "../../../crdt/index.ts";
 import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
-import { EMPTY_BYTES, toHex, Writer } from "../../core/kernel/bytes.ts";
+import { toHex, Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
@@ -80,11 +80,6 @@ export class Idempotency {
     return writes.map((_, part) => this.#mark(author, name, part, body));
   }
 
-  /** The id of a request's write with the number 0. The request must have a name. */
-  firstIdOf(context: Context, author: string): Uint8Array {
-    return this.#mark(author, present(this.#nameOf(context), "the request has a name"), 0, EMPTY_BYTES).id;
-  }
-
   #nameOf({ idempotencyKey: name }: Context): string | null {
     if (name === undefined) return null;
     this.#mayMark();
@@ -131,6 +126,22 @@ export class Idempotency {
       this.#running.delete(id);
     }
   }
+}
+
+/** Gives the writes of an atomic batch their marks. A mark's id has the write's place, so a batch with the same name and another order would
+ *  count again. Each record therefore also asks whether it was the first one of such a batch. */
+export function withMarks(
+  requests: readonly WriteRequest[],
+  marks: readonly RequestMark[] | null,
+): readonly WriteRequest[] {
+  const [first] = requests;
+  if (!marks || !first) return requests;
+  const firstMarkId = present(marks[0], "each write has a mark").id;
+  return requests.map((one, at) => ({
+    ...one,
+    mark: present(marks[at], "each write has a mark"),
+    ...((one.key !== first.key || one.bucket !== first.bucket) && { firstMarkId }),
+  }));
 }
 
 function repeated<A>({ answer, wrote }: Outcome<A>): Outcome<A> {

@@ -19,8 +19,8 @@ import {
   tryRequest,
   untilDurable,
 } from "./batch.ts";
-import { withMarks } from "./batch-marks.ts";
 import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
+import { withMarks } from "./idempotency.ts";
 import { byRevision, knownAfter, type OfflineItem, offlineRequest } from "./offline-items.ts";
 import { meetClaim, ownDots, type ResolvedClaim, type Seen, vectorOf, withoutUndone } from "./seen.ts";
 
@@ -152,7 +152,7 @@ async function write(
     context.caller.name,
     mark ? [{ ...mark, key: marks }, ...requests] : all,
   );
-  const named = names ? withMarks(local, context, all, names) : all;
+  const named = withMarks(all, names);
   const outcomes = await writeAllWithFiles(local, context, named, true);
   const [first] = outcomes;
   if (first instanceof RefusedItem) {

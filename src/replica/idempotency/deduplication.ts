@@ -237,11 +237,11 @@ export class Receipts {
     return this.#get(requestAt(record, mark));
   }
 
-  /** Null unless the request has counted. */
+  /** The receipt that the record has under the request's name; it may be that of another request. */
   ofRequest(request: WriteRequest): Receipt | null {
-    const { mark, otherMarkId } = request;
+    const { mark, firstMarkId } = request;
     if (!mark) return null;
-    return this.get(request, mark) ?? (otherMarkId ? this.get(request, { ...mark, id: otherMarkId }) : null);
+    return this.get(request, mark) ?? (firstMarkId ? this.get(request, { ...mark, id: firstMarkId }) : null);
   }
 
   #get(id: string): Receipt | null {

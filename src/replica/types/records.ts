@@ -39,8 +39,8 @@ export interface WriteRequest extends RowKey {
   readonly judge?: Judge;
   /** Names the request, so that it counts once even if it is repeated, here or at another node. */
   readonly mark?: RequestMark;
-  /** The id that the mark has at another feature level. The request counts already if the record knows it by either. */
-  readonly otherMarkId?: Uint8Array;
+  /** The id of the first write of this atomic batch. If this record knows it, the name belongs to a batch with another order. */
+  readonly firstMarkId?: Uint8Array;
   /** The values depend on what this node has: another node that takes the same request may write different ones. */
   readonly hasOwnValues?: boolean;
   /** Holds that end with this write (replica/escrow/hold.ts). */

@@ -193,9 +193,9 @@ export class Planner {
     const hasOld = await this.#hasOldReceipts(batch, nowMs);
     const wanted: { readonly record: RowKey; readonly keys: readonly RowKey[] }[] = [];
     for (const record of requests) {
-      const { mark, otherMarkId } = record;
+      const { mark, firstMarkId } = record;
       if (mark) wanted.push({ record, keys: keysOfRequest(record, toHex(mark.id), nowMs, hasOld) });
-      if (otherMarkId) wanted.push({ record, keys: keysOfRequest(record, toHex(otherMarkId), nowMs, hasOld) });
+      if (firstMarkId) wanted.push({ record, keys: keysOfRequest(record, toHex(firstMarkId), nowMs, hasOld) });
     }
     for (const record of entries)
       if (record.request) wanted.push({ record, keys: keysOfCopies(record, toHex(record.request.id), nowMs, hasOld) });
