@@ -38,6 +38,8 @@ interface Caller {
   readonly rules: readonly string[] | null;
   /** The answers to the writes that the rules refuse: by the write's name, or else by its verb. */
   readonly refused: Readonly<Record<string, string>>;
+  /** The answer to any other update that writes all fields of a map anew, Bob's `author` too. */
+  readonly rewrite?: string;
 }
 
 const CALLERS: Readonly<Record<string, Caller>> = {
@@ -56,10 +58,12 @@ const CALLERS: Readonly<Record<string, Caller>> = {
       "take over": AUTHOR,
       "delete bob's": AUTHOR,
     },
+    rewrite: AUTHOR,
   },
   signer: {
     rules: ["write(author={sub})"],
     refused: { "create as bob": AUTHOR, "take over": AUTHOR, "delete bob's": AUTHOR },
+    rewrite: AUTHOR,
   },
 };
 
@@ -176,13 +180,14 @@ interface Case extends Step {
 
 /** @param every only each of so many cases is tried */
 function casesOf(name: string, bucket: string, every: number, first = 0): Case[] {
-  const { refused } = CALLERS[name] as Caller;
+  const { refused, rewrite } = CALLERS[name] as Caller;
   const cases = ["free", "strict"].flatMap((schema) =>
     Object.entries(WAYS).flatMap(([wayName, way]) =>
       Object.entries(WRITES).flatMap(([write, [before, after]]): Case[] => {
         const verb = before ? (after ? "update" : "delete") : "create";
         const isInvalid = schema === "strict" && write.endsWith("invalid");
-        const verdict = refused[write] ?? refused[verb] ?? (isInvalid ? "422 invalid-record title" : "ok");
+        const refusal = refused[write] ?? refused[verb] ?? (wayName === "import" && before ? rewrite : undefined);
+        const verdict = refusal ?? (isInvalid ? "422 invalid-record title" : "ok");
         const wanted = way.settles && verdict.startsWith("403") ? "403" : verdict;
         const key = `${schema}/red/${name}.${wayName}.${write.replaceAll(/\W/g, "-")}`;
         return way.verbs.includes(verb) ? [{ bucket, key, before, after, way, wanted }] : [];

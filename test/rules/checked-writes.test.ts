@@ -29,6 +29,17 @@ async function imported(client: Client, line: object, query = "", headers = {}):
   return json.written === 1 ? "ok" : json.errors[0].slug;
 }
 
+test("a guarded field of a map can't be written anew with its value, which would outlast a concurrent removal", () =>
+  withTeam(async (team) => {
+    await team.allow(MEMBER);
+    const signed = { ...BOBS, approvedBy: "eve" };
+    await team.import({ bucket: "app", key: "map", type: "map", value: signed });
+    const save = (person: string, field: keyof typeof signed): Promise<string> =>
+      said(team.person(person)("POST /v1/ops/app/map", { ops: [assign("title", "b"), assign(field, signed[field])] }));
+    expect([await save("ada", "author"), await save("ada", "approvedBy")]).toEqual([AUTHOR, APPROVER]);
+    expect([await save("eve", "approvedBy"), await save("ada", "title")]).toEqual(["ok", "ok"]);
+  }));
+
 test("a value is judged although it would be a hidden sibling, and so is one that would hide another", () =>
   withTeam(async (team) => {
     await team.allow(MEMBER);

@@ -1,4 +1,4 @@
-import type { Row } from "../../../crdt/index.ts";
+import { type Row, startsWith } from "../../../crdt/index.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { UNCHANGED } from "../../core/metadata/field-rules.ts";
 import type { FilledField } from "../../security/auth/key-rules.ts";
@@ -6,7 +6,8 @@ import type { WriteRule } from "../../security/auth/principal.ts";
 import { type ReadMembers, valuesAt } from "./field-values.ts";
 
 // Pure: decides a rule's conditions on fields. A write changes a field if it brings a value that no sibling had there, or if a value that
-// was there is gone once the write's own values win.
+// was there is gone once the write's own values win. In a map it also does so by writing an equal value: that is a new one, which would
+// outlast a concurrent removal, and win against a concurrent change.
 
 /** Null if the conditions allow a write that creates or updates a record.
  *  @param outcomes the record if the write's values win */
@@ -23,10 +24,13 @@ export function whyNotChanged(
     const old = valuesAt(before, path, read);
     for (const row of outcomes()) {
       const now = valuesAt(row, path, read);
-      const [gained, lost] = [[...now].filter((one) => !old.has(one)), [...old].filter((one) => !now.has(one))];
+      const written = valuesAt(newCellsIn(row, before, path), path, read);
+      const gained = [...now].filter((one) => !old.has(one)).concat([...written]);
+      const lost = [...old].filter((one) => !now.has(one));
       if (gained.length + lost.length === 0) continue;
       if (rule.is === UNCHANGED && verb === "create") return refusal(rule, "must be absent in a new record");
-      if (rule.is === UNCHANGED) return refusal(rule, "must stay as it is, and this write would change it");
+      if (rule.is === UNCHANGED)
+        return refusal(rule, "must stay as it is, and this write would change it, or set it anew");
       if (!gained.every((one) => isClaimed(rule, one))) return refusal(rule, `can only be set to ${claimText(rule)}`);
       if (!lost.every((one) => isClaimed(rule, one)))
         return refusal(
@@ -36,6 +40,12 @@ export function whyNotChanged(
     }
   }
   return null;
+}
+
+/** What a write has put at this field of a map, or inside it. */
+function newCellsIn({ cells, stubs }: Row, before: Row, path: readonly string[]): Row {
+  const inside = [...cells].filter(([dot, cell]) => !before.cells.has(dot) && startsWith(cell.path, path));
+  return { cells: new Map(inside), stubs };
 }
 
 /** Null if the conditions allow this record to be deleted. A record without the field, as a merge can leave it, belongs to nobody. */
