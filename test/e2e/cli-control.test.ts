@@ -64,6 +64,13 @@ describe("an upgrade", () => {
 });
 
 describe("policies", () => {
+  test("say which level they lose when they are set without it", () => {
+    printed("policy", "set", "orders", "lww", "--w", "quorum", "--r", "node");
+    const { stderr } = starling("policy", "set", "orders", "fww", "--r", "session");
+    expect(stderr.match(/no longer has [^:]+/g)).toEqual(["no longer has --w quorum"]);
+    printed("policy", "set", "orders", "default");
+  });
+
   test("are set with a reason, listed, shown with their history, and taken back", () => {
     expect(printed("policy", "get", "carts")).toContain("carts\tlww\t0\t");
     expect(printed("policy", "set", "carts", "siblings", "--reason", "to see them")).toContain("has policy siblings");

@@ -4,6 +4,7 @@ import { POLICY_NAMES } from "../../core/conflicts/policy-names.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import type { NodeClient } from "../framework/http-client.ts";
 import { prefixWarnings } from "../framework/wildcards.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
@@ -122,7 +123,13 @@ function setCommand(): Command {
         ...(options.w !== undefined && { w: options.w }),
         ...(options.r !== undefined && { r: options.r }),
       };
+      const before = options.prefix === undefined ? await policyBefore(client, path) : null;
       const answer = await client.json("PUT", path, policy, { headers });
+      for (const level of ["w", "r"] as const)
+        if (before?.[level] !== undefined && policy[level] === undefined)
+          out.note(
+            `a policy is set whole, so ${bucket} no longer has --${level} ${before[level]}: to keep it, set the policy again with it`,
+          );
       for (const warning of prefixWarnings(options.prefix)) out.note(warning);
       out.result(answer, () => out.line(`${keys} has policy ${textOf(policy)} (version ${answer.version})`));
     });
@@ -135,6 +142,16 @@ function setCommand(): Command {
     ["its writes are on a majority of all nodes before they are answered", "policy set orders lww --w quorum"],
     ["take it back", "policy set carts default"],
   );
+}
+
+/** Null if the caller may set the policy, but not read it. */
+async function policyBefore(client: NodeClient, path: ReturnType<typeof pathOf>): Promise<Policy | null> {
+  try {
+    return (await client.get(path)).policy;
+  } catch (error) {
+    if (error instanceof CliError && error.exitCode !== EXIT.unreachable) return null;
+    throw error;
+  }
 }
 
 type Simulated = ResponseOf<"POST /v1/policies/{bucket}/simulate">;
