@@ -46,7 +46,9 @@ export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> 
   };
   try {
     // Two tabs that sign out together must take their locks in the same order.
-    for (const name of [...(await storage.names())].sort()) {
+    const names = [...(await storage.names())].sort();
+    checkNotAuthor(names, options);
+    for (const name of names) {
       const copy = copyOf(name, options);
       if (!copy) continue;
       const device = await storage.open(name);
@@ -59,6 +61,17 @@ export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> 
   } finally {
     for (const [, device] of copies) device.close();
   }
+}
+
+/** Siblings name a person as `ISSUER:SUB`. With that name, a sign-out would succeed and leave her copies. */
+function checkNotAuthor(names: readonly string[], options: RemoveOptions): void {
+  const person = options.person.slice(options.person.indexOf(":") + 1);
+  if (!names.some((name) => copyOf(name, options)) && names.some((name) => copyOf(name, { ...options, person })))
+    throw new StarlingError(
+      "bad-option",
+      `these copies belong to the person "${person}": name her as in openOffline`,
+      0,
+    );
 }
 
 /** Reads the name that `openOffline` gives a copy. Returns undefined for other persons' copies, and for other databases. */

@@ -26,6 +26,7 @@ test("a sign-out deletes all copies of the person or none, and leaves no trace i
   notes.close();
   expect(readFileSync(file).includes("a secret")).toBe(true);
   const whose = { person: "ada", issuer: "work", storage };
+  await expect(removeCopies({ ...whose, person: "work:ada" })).rejects.toMatchObject({ slug: "bad-option" });
   await expect(removeCopies(whose)).rejects.toMatchObject({
     slug: "unsent",
     problem: { copies: [{ bucket: "shop", prefix: "note/", edits: 1 }] },
