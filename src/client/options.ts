@@ -2,8 +2,6 @@
 
 import { refused } from "./json.ts";
 
-export const READ_OPTIONS = "evenIfOlder maxStaleness";
-
 /** Throws if an option has another name than these, which spaces separate. */
 export function checkNames(options: object | undefined, names: string): void {
   checkEach(options, (name) => !names.split(" ").includes(name));
@@ -19,6 +17,12 @@ export function checkSpelling(options: object | undefined, names: string): void 
 export function checkConnectOptions(options: object): void {
   checkEach(options, (name) => /^(?:durable|maxStaleness)$/.test(name));
   checkSpelling(options, "nodes timeoutMs evenIfOlder session token headers fetch");
+}
+
+/** The same for a read, which also refuses a level: only its bucket can give it one. */
+export function checkReadOptions(options: object): void {
+  checkEach(options, (name) => /^(?:r|w|durable)$/.test(name));
+  checkSpelling(options, "evenIfOlder maxStaleness");
 }
 
 /** The same for a write, which also refuses the names that other databases have for conditions and expiry. */

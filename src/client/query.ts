@@ -1,6 +1,6 @@
 // `starlingdb/client/query`: SQL over a cluster's tables. It is a separate entry point, because most applications don't need it.
 
-import { checkSpelling, READ_OPTIONS } from "./options.ts";
+import { checkReadOptions } from "./options.ts";
 import { lastingLines, type Sender } from "./reconnect.ts";
 import type { Ask, ReadOptions } from "./transport.ts";
 
@@ -37,7 +37,7 @@ export async function query<R = Row>(
   params: readonly Param[] = [],
   options: Pick<ReadOptions, "maxStaleness"> = {},
 ): Promise<R[]> {
-  checkSpelling(options, READ_OPTIONS);
+  checkReadOptions(options);
   const { maxStaleness } = options;
   const bound = maxStaleness === undefined ? "" : `?maxStaleness=${encodeURIComponent(maxStaleness)}`;
   const response = await starling.send(askFor(`/v1/query${bound}`, sql, params));

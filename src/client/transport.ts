@@ -1,5 +1,5 @@
 import { NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
-import { checkSpelling, READ_OPTIONS } from "./options.ts";
+import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
 import { haveSameRights } from "./token.ts";
@@ -129,7 +129,7 @@ export class Transport {
    *  @param ask its path must end so that a query parameter can follow
    *  @param isWhole false if the caller reads the answer as a stream */
   async read(given: Placed, options: ReadOptions = {}, isWhole = true): Promise<Response> {
-    checkSpelling(options, READ_OPTIONS);
+    checkReadOptions(options);
     const { evenIfOlder = this.options.evenIfOlder, maxStaleness } = options;
     const bound = maxStaleness === undefined ? "" : `&maxStaleness=${encodeURIComponent(maxStaleness)}`;
     const ask = { ...given, path: given.path + bound };
@@ -137,10 +137,11 @@ export class Transport {
     if (this.#session.length === 0) return this.#send(ask, one);
     const path = `${ask.path}&r=session${evenIfOlder ? `&timeoutMs=${OLDER_AFTER_MS}` : ""}`;
     try {
-      return await this.#send({ ...ask, path }, one);
+      // Without this preference, the session would replace a stronger level that the bucket has.
+      return await this.#send({ ...ask, path, headers: { ...ask.headers, prefer: "default-level" } }, one);
     } catch (error) {
-      // The short wait may have been too short for the bound, too.
-      if (!evenIfOlder || !/^(?:session|staleness)-not-met$/.test((error as StarlingError).slug)) throw error;
+      // The short wait may have been too short for the bound or the bucket's level, too.
+      if (!evenIfOlder || !/^(?:session|staleness|level)-not-met$/.test((error as StarlingError).slug)) throw error;
       return this.#send(ask, one);
     }
   }

@@ -16,7 +16,8 @@ export function write(transport: Transport, ask: Placed, options: WriteOptions =
   const headers = {
     "content-type": "application/json",
     "starling-reason": reason && utf8Header(reason),
-    "idempotency-key": idempotencyKey && utf8Header(idempotencyKey),
+    // Programs without types pass the number of an order, which may be 0.
+    "idempotency-key": (idempotencyKey ?? undefined) === undefined ? undefined : utf8Header(String(idempotencyKey)),
     "if-match": ifMatch,
     "if-none-match": ifNoneMatch,
     ...ask.headers,

@@ -18,6 +18,8 @@ export interface Context {
   /** Consistency levels as the client has named them. Without them, the bucket's defaults apply. */
   readonly readLevel?: string | undefined;
   readonly writeLevel?: string | undefined;
+  /** True if `r=session` adds to the bucket's default level, and doesn't replace it. */
+  readonly keepsDefaultLevel?: boolean | undefined;
   /** How old the answer to a read may be. */
   readonly bound?: StalenessBound | undefined;
   /** How long to wait for other nodes. */

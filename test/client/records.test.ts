@@ -145,6 +145,7 @@ test("an option with a typo or without an effect is refused, and an object may h
     () => notice.download({ $file: "a", size: 9 }, { start: 0, end: 1 }),
     () => shop.entries({ prefix: "n" }).next(),
     () => shop.changes({ prefx: "n" }).next(),
+    ...["r", "w", "durable"].map((name) => () => notice.get({ [name]: "quorum" })),
     () => shop.changes("n").next(),
     () => shop.entries("n", { limit: 2 }).next(),
     () => notice.delete("field"),
@@ -154,6 +155,26 @@ test("an option with a typo or without an effect is refused, and an object may h
   for (const mistake of mistakes) await expect(mistake()).rejects.toMatchObject({ slug: "bad-option" });
   expect(await notice.get({ user: "ada" })).toBeUndefined();
   expect(connecting({ nodes: [], node: "eu", timeout: 1, port: 80 }).session).toBeUndefined();
+});
+
+test("a read of a session asks that the bucket's default level holds, too", async () => {
+  const asked: unknown[] = [];
+  const send: typeof fetch = async (url, init) => {
+    asked.push([String(url).endsWith("r=session"), new Headers(init?.headers).get("prefer")]);
+    return Response.json(1, { headers: { "starling-node": "eu" } });
+  };
+  await connect({ nodes: ["http://eu"], session: "s", fetch: send })
+    .bucket("shop")
+    .at("sold")
+    .get();
+  expect(asked).toEqual([[true, "default-level"]]);
+});
+
+test("the number 0 names a write like any other", async () => {
+  const sold = (await served()).starling.bucket<Shop>("shop").at("sold");
+  const options = { idempotencyKey: 0 as unknown as string };
+  for (let times = 0; times < 2; times++) await sold.edit((it) => it.increment(), options);
+  expect(await sold.get()).toBe(1);
 });
 
 test("an operation on all of a value refuses an argument", async () => {

@@ -62,7 +62,7 @@ const WRITE_HEADERS = [
   "If-Match",
   "If-None-Match",
 ];
-const READ_HEADERS = ["Starling-Session", "If-None-Match"];
+const READ_HEADERS = ["Starling-Session", "If-None-Match", "Prefer"];
 const NOT_MET =
   "`level-not-met`: written here, and not yet where `w` asked for; `have`, `missing` and `receipt` say more";
 const TOO_STALE = "`session-not-met`, `level-not-met`; `staleness-not-met`: `late` names the members";

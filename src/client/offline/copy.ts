@@ -62,7 +62,10 @@ export class Copy {
 
   /** The edits that no node has answered. */
   get unsent(): Edit[] {
-    return this.queue.filter(({ n, refusal }) => !refusal && n > Math.max(this.sending.answered, this.place.counted));
+    const { counted, needsAnswer } = this.place;
+    return this.queue.filter(
+      ({ n, refusal }) => !refusal && n > Math.max(this.sending.answered, needsAnswer ? 0 : counted),
+    );
   }
 
   async load(): Promise<void> {

@@ -101,6 +101,8 @@ export interface Place {
   readonly serial: number;
   /** The number of the last edit whose effect the feed has told. */
   readonly counted: number;
+  /** True if the bucket's writes must reach several nodes. An edit then has arrived only with its answer. */
+  readonly needsAnswer?: boolean | undefined;
   /** The largest value that the node takes. Older nodes don't say. */
   readonly valueBytesMax?: number | undefined;
   /** What this device has done to the last records that have left the copy, in case that a restore loses it. */

@@ -19,6 +19,7 @@ interface Line {
   readonly token: string;
   readonly data: Told & {
     readonly values: readonly string[];
+    readonly level?: string;
     readonly dots?: readonly (Omit<BatchDot, "n"> & { readonly name: string })[];
   };
 }
@@ -40,6 +41,7 @@ export class Leader {
   /** The number of the last edit that was read from the disk without a connection. */
   #lastRead = 0;
   #valueBytesMax: number | undefined;
+  #needsAnswer: boolean | undefined;
   #isWoken = false;
   #wake?: () => void;
 
@@ -204,6 +206,7 @@ export class Leader {
         if (kind === "snapshot") [records, isWhole] = [new Map(), true];
         if (kind === "mark") {
           marks.push(...data.values);
+          this.#needsAnswer = data.level !== undefined;
           for (const { name, ...dot } of data.dots ?? []) dots.push({ ...dot, n: numberIn(name) });
         }
         if (kind === "record" || kind === "deleted") records.set(data.key, data);
@@ -259,6 +262,7 @@ export class Leader {
           token,
           counted,
           serial: copy.place.serial + 1,
+          needsAnswer: this.#needsAnswer ?? copy.place.needsAnswer,
           valueBytesMax: this.#valueBytesMax,
           ...notes,
         },

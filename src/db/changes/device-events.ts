@@ -3,6 +3,7 @@ import { markKey } from "../../core/kernel/device-mark-keys.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { ChangedKeys } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
+import { isCounting, usualLevel } from "../consistency/levels.ts";
 import { hashOf, type LocalShard } from "../local-shard.ts";
 import { batchesIn, namesIn } from "../records/device-marks.ts";
 import { toJson, type View } from "../values/json.ts";
@@ -12,11 +13,13 @@ import type { Scope } from "./feed-token.ts";
 // device learns that dot with the mark, and each record says which dots its node lacks. The device then shows those batches on top.
 
 /** The data of an event `mark`. */
-export function markEvent(local: LocalShard, { marks = "" }: Scope, key: string, row: Row): string {
+export function markEvent(local: LocalShard, { bucket, marks = "" }: Scope, key: string, row: Row): string {
   // The marks of other shards came with a move, and lie in other partitions.
   const batches = key === markKey(marks, local.shard.index) ? batchesIn(row) : [];
   const dots = batches.map(({ name, dot }) => ({ name, writer: writerOf(local, dot.actor), seq: dot.seq }));
-  return toJson({ values: namesIn(row), dots });
+  // The feed tells a batch as soon as this node has it. Only its answer says that it has reached such a level.
+  const level = usualLevel(local, "w", bucket);
+  return toJson({ values: namesIn(row), dots, level: isCounting(level) ? level : undefined });
 }
 
 /** Tells one device which of its batches this node lacks. */

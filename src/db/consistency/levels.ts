@@ -40,6 +40,11 @@ export function usualLevel(local: LocalShard, parameter: "r" | "w", bucket: stri
   return own ?? local.config.settings[parameter === "w" ? "consistency.write" : "consistency.read"];
 }
 
+/** True for a level of reads or writes that needs other nodes. */
+export function isCounting(name: string): boolean {
+  return levelOf(levelName(name)) !== null;
+}
+
 function whoseIs(asked: string | undefined, bucket: string): string {
   return asked === undefined ? `, which is the default of bucket ${bucket},` : "";
 }

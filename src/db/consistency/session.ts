@@ -6,7 +6,7 @@ import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { toJson } from "../values/json.ts";
 import { stampOf } from "./follower-sessions.ts";
-import { readLevel, usualLevel } from "./levels.ts";
+import { isCounting, readLevel, usualLevel } from "./levels.ts";
 import { joinSeen, SHORT_TOKENS_LEVEL, type Tokens } from "./tokens.ts";
 
 // Session guarantees (read your writes, monotonic reads). A token names what a client has seen, and a read waits until this replica has it.
@@ -48,6 +48,8 @@ export async function meetSession(
   { bucket, partition }: Asked,
 ): Promise<readonly PartitionSeen[]> {
   const { level, name } = readLevel(local, context, bucket);
+  if (level === "session" && context.keepsDefaultLevel && isCounting(usualLevel(local, "r", bucket)))
+    await meetSession(local, { ...context, readLevel: undefined }, { bucket, ...(partition && { partition }) });
   const timeoutMs = context.timeoutMs ?? (level === "session" ? SESSION_MS : LEVEL_MS);
   const seen = sessionOf(local, context);
   if (level === "node") return seen;

@@ -146,7 +146,8 @@ async function meetAll(
 ): Promise<readonly PartitionSeen[]> {
   const read = items.filter(({ action }) => action === "get").map(({ bucket }) => bucket);
   for (const bucket of context.bound ? new Set(read) : []) await meetBound(local, context, bucket);
-  const oneOfLevel = new Map(read.map((bucket) => [context.readLevel ?? usualLevel(local, "r", bucket), bucket]));
+  const named = context.keepsDefaultLevel ? undefined : context.readLevel;
+  const oneOfLevel = new Map(read.map((bucket) => [named ?? usualLevel(local, "r", bucket), bucket]));
   let seen: readonly PartitionSeen[] = [];
   for (const bucket of oneOfLevel.values()) seen = await meetSession(local, context, { bucket });
   return seen;

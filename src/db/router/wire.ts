@@ -110,6 +110,7 @@ export function headOf(op: { name: string; isRead: boolean }, context: Context, 
   const search = defined(parameters).map(([name, value]) => `${name}=${encodeURIComponent(value)}`);
   const headers = {
     "starling-session": session,
+    "starling-default-level": context.keepsDefaultLevel ? "kept" : undefined,
     "idempotency-key": idempotencyKey,
     // A header has one character for each byte.
     "starling-reason": reason && String.fromCharCode(...utf8(reason)),
@@ -145,6 +146,7 @@ export function received(head: RequestHead, bytes: Uint8Array = EMPTY_BYTES): [C
     session: headers["starling-session"],
     readLevel: parameters.get("r") ?? undefined,
     writeLevel: parameters.get("w") ?? undefined,
+    keepsDefaultLevel: headers["starling-default-level"] !== undefined,
     bound: boundFrom(parameters),
     timeoutMs: timeoutIn(parameters.get("timeoutMs")),
     idempotencyKey: headers["idempotency-key"],

@@ -9,6 +9,9 @@ import { type HttpRequest, integerOf, type Query } from "../../listener/request.
 /** The parameters of a read with a bound on its staleness. */
 export const BOUND_PARAMETERS: readonly string[] = ["maxStaleness", "without"];
 
+/** A preference (RFC 7240) and no parameter, since nodes of earlier releases would refuse that. */
+const DEFAULT_LEVEL = /(?:^|,)\s*default-level\s*(?:[,;]|$)/i;
+
 /** The terms of a request, as the database takes them. Throws InputError `bad-parameter`.
  *  @param query absent for a route without consistency levels */
 export function contextOf(
@@ -24,6 +27,7 @@ export function contextOf(
     session: headers.get("starling-session") ?? undefined,
     readLevel: query?.get("r"),
     writeLevel: query?.get("w"),
+    keepsDefaultLevel: query?.has("r") && DEFAULT_LEVEL.test(headers.get("prefer") ?? ""),
     bound: query?.size ? boundFrom(query) : undefined,
     timeoutMs: query?.has("timeoutMs")
       ? integerOf(query, "timeoutMs", { min: 0, max: TIMEOUT_MS_MAX, otherwise: 0 })
