@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { type Change, type Counter, connect, type MapOf, type Register } from "../../src/client/index.ts";
+import { type Change, type Counter, connect, type MapOf, type Options, type Register } from "../../src/client/index.ts";
 import { served } from "./served.ts";
 
 interface Shop {
@@ -159,7 +159,7 @@ test("an option with a typo or without an effect is refused, and an object may h
 
 test("a read of a session asks that the bucket's default level holds, too", async () => {
   const asked: unknown[] = [];
-  const send: typeof fetch = async (url, init) => {
+  const send: NonNullable<Options["fetch"]> = async (url, init) => {
     asked.push([String(url).endsWith("r=session"), new Headers(init?.headers).get("prefer")]);
     return Response.json(1, { headers: { "starling-node": "eu" } });
   };
