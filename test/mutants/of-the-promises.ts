@@ -135,8 +135,8 @@ const ofRules: readonly Mutant[] = [
     "scanning(local.replica, null);",
   ]),
   changes("promise-copy-keeps-withdrawn-records", drawn(15), [
-    'hasSameRanges(tokens, scope, since) ? place : "snapshot"',
-    "hasSameRanges(tokens, scope, since) ? place : place",
+    '{ start: "snapshot", beforeSnapshot: place.reached }',
+    "{ start: place }",
   ]),
 ];
 

@@ -25,7 +25,13 @@ export const EXCEPTIONS: readonly Exception[] = [
     reason: "an atomic batch with keys in several shards gets 400 `apart`",
     needsSeveral: true,
     tests: {
-      atomic: ["is refused whole", "is written whole", "has as many writes", "counts once under an Idempotency-Key"],
+      atomic: [
+        "is refused whole",
+        "is written whole",
+        "has as many writes",
+        "counts once under an Idempotency-Key",
+        "is refused under its Idempotency-Key",
+      ],
     },
   },
   {
