@@ -21,8 +21,18 @@ interface Item extends Place, ReturnType<typeof conditionOf> {
   readonly ttl?: string;
 }
 
+type Draft = Omit<Item, "action">;
+
+/** A condition is about the record as it was before the edit. */
+function checkOneCondition(earlier: Draft, { ifMatch, ifNoneMatch }: ReturnType<typeof conditionOf>): void {
+  const isOther =
+    (earlier.ifMatch ?? earlier.ifNoneMatch) && (earlier.ifMatch !== ifMatch || earlier.ifNoneMatch !== ifNoneMatch);
+  if (isOther || earlier.ops?.[0]?.op === "delete")
+    throw refused(`give ${earlier.key} one condition, where the edit first names it`, "bad-option");
+}
+
 /** @param common the TTL of the whole edit, which is not meant for the records that it deletes */
-function itemOf({ ops = [], ttl: own, ...item }: Omit<Item, "action">, common: string | undefined): Item {
+function itemOf({ ops = [], ttl: own, ...item }: Draft, common: string | undefined): Item {
   const ttl = own ?? common;
   if (!ops.some(({ op }) => op === "delete")) return { action: "ops", ...item, ops, ...(ttl && { ttl }) };
   if (own || ops.some(({ op }) => op !== "delete"))
@@ -40,18 +50,24 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
     },
     edit: async (change: Change, { ttl, ...options }: WriteOptions = {}) => {
       if (options.onlyIf) throw refused("a condition is for one record: pass it to at(key, { onlyIf })", "bad-option");
-      const drafts: Omit<Item, "action">[] = [];
-      const begun = new Map<string, { readonly ops: readonly Op[]; readonly edit: object }>();
+      const drafts: Draft[] = [];
+      const begun = new Map<string, { readonly draft: Draft; readonly edit: object }>();
       const files = record(
         (begin) =>
           change((key, { onlyIf, ttl: own, ...others } = {}) => {
             checkWriteOptions(others);
-            // Nodes check each item against the schema, so the changes of one record travel in one.
-            const earlier = onlyIf === undefined && own === undefined ? begun.get(key) : undefined;
-            if (earlier && earlier.ops[0]?.op !== "delete") return earlier.edit;
+            const terms = { ...(own !== undefined && { ttl: own }), ...conditionOf(onlyIf) };
+            const earlier = begun.get(key);
+            if (earlier && onlyIf !== undefined) checkOneCondition(earlier.draft, terms);
+            // Nodes check each item against the schema and its condition, after the items before it. So the changes of one record travel in one.
+            if (earlier && earlier.draft.ops?.[0]?.op !== "delete") {
+              Object.assign(earlier.draft, terms);
+              return earlier.edit;
+            }
             const { ops, edit } = begin();
-            begun.set(key, { ops, edit });
-            drafts.push({ bucket, key, ops, ...(own !== undefined && { ttl: own }), ...conditionOf(onlyIf) });
+            const draft = { bucket, key, ops, ...terms };
+            begun.set(key, { draft, edit });
+            drafts.push(draft);
             return edit;
           }),
         newName,

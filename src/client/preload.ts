@@ -15,7 +15,7 @@ export interface Preloaded {
   readonly token: string;
 }
 
-/** Reads the records whose keys begin with the prefix, for the option `initial` of the hooks.
+/** Reads the records whose keys begin with the prefix, for the option `initial` of the hooks. They include what the client has written.
  *  @param signal ends the wait for a node. The default does so after 10 s. */
 export async function preload<S>(
   bucket: Bucket<S>,
@@ -23,9 +23,10 @@ export async function preload<S>(
   { signal = AbortSignal.timeout(PRELOAD_MS) }: { readonly signal?: AbortSignal } = {},
 ): Promise<Preloaded> {
   const records = new Map<string, unknown>();
+  const withSession = !bucket.source().options.evenIfOlder;
   let isWhole = true;
   try {
-    for await (const change of bucket.changes({ prefix, signal })) {
+    for await (const change of bucket.changes({ prefix, signal, withSession })) {
       if (change.kind === "live")
         return { bucket: bucket.source().bucket, prefix, entries: [...records], token: isWhole ? change.token : "" };
       if (change.kind === "snapshot") records.clear();
@@ -37,5 +38,9 @@ export async function preload<S>(
   } catch (error) {
     if (!signal.aborted) throw error;
   }
-  throw new StarlingError("unreachable", `no node told all records before the wait ended: ${signal.reason}`, 0);
+  throw new StarlingError(
+    "unreachable",
+    `no node told all records, with the session's writes, before the wait ended: ${signal.reason}`,
+    0,
+  );
 }

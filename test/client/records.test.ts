@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { type Change, type Counter, connect, type MapOf, type Options, type Register } from "../../src/client/index.ts";
+import { preload } from "../../src/client/preload.ts";
 import { served } from "./served.ts";
 
 interface Shop {
@@ -170,6 +171,19 @@ test("a read of a session asks that the bucket's default level holds, too", asyn
   expect(asked).toEqual([[true, "default-level"]]);
 });
 
+test.each([false, true])(
+  "preload asks for the session's writes, unless older data will do: %s",
+  async (evenIfOlder) => {
+    const asked: unknown[] = [];
+    const send: NonNullable<Options["fetch"]> = async (_, init) => {
+      asked.push(new Headers(init?.headers).get("prefer"));
+      return new Response('{"kind":"token","token":"t"}\n', { headers: { "starling-node": "eu" } });
+    };
+    await preload(connect({ nodes: ["http://eu"], session: "s", evenIfOlder, fetch: send }).bucket("shop"));
+    expect(asked).toEqual([evenIfOlder ? null : "session"]);
+  },
+);
+
 test("the number 0 names a write like any other", async () => {
   const sold = (await served()).starling.bucket<Shop>("shop").at("sold");
   const options = { idempotencyKey: 0 as unknown as string };
@@ -190,6 +204,19 @@ test("an operation on all of a value refuses an argument", async () => {
   for (const mistake of mistakes)
     await expect(shop.at("cart").edit(mistake)).rejects.toMatchObject({ slug: "bad-edit" });
   expect(await shop.at("cart").get()).toBeUndefined();
+});
+
+test("a condition is about the record before the edit, wherever the edit names it", async () => {
+  const shop = (await served()).starling.bucket<Shop>("shop");
+  const edit = (first: "absent" | undefined, second: "present" | "absent") =>
+    shop.edit((at) => [
+      at("seat/1", first && { onlyIf: first }).by.set("ada"),
+      at("seat/1", { onlyIf: second }).times.increment(),
+    ]);
+  await expect(edit(undefined, "present")).rejects.toMatchObject({ slug: "precondition-failed" });
+  await expect(edit("absent", "present")).rejects.toMatchObject({ slug: "bad-option" });
+  await edit(undefined, "absent");
+  expect(await shop.at("seat/1").get()).toEqual({ by: "ada", times: 1 });
 });
 
 test("the changes of one record in an edit travel in one item, so that a schema sees them together", async () => {

@@ -84,6 +84,8 @@ export interface OwnOp {
   readonly firstN?: number | undefined;
   /** Or one in these ranges: the cluster had the operation then, until a restore lost it. */
   readonly spans?: readonly (readonly [from: number, to: number])[];
+  /** Its record has expired since, by somebody else's TTL. It is offered only if a backup has the record. */
+  readonly isExpired?: true | undefined;
   /** Absent if several nodes have taken its batch. */
   readonly dot?: BatchDot | undefined;
   readonly atMs: number;

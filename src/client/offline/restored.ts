@@ -32,11 +32,13 @@ const isDelete = ({ op }: OwnOp): boolean => op.op === "delete";
 /** A lost delete of a record that the backup lacks, too. It is offered only if another device brings the record back. */
 const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
 
-/** What is left of a device's work on a record that has expired. The work must not come back, nor end a new record at its key. But if the
+/** What is left of a device's work on a record that has expired. The work must not bring the record back, nor end a new one at its key. But if the
  *  device has set the TTL, it has deleted the record by that. */
 function afterExpiry(own: readonly OwnOp[]): OwnOp[] {
   const last = own.find(({ ttl }) => ttl) ?? own.find(isDelete);
-  return last ? [{ ...last, op: { op: "delete" }, ttl: undefined }] : [];
+  return last
+    ? [{ ...last, op: { op: "delete" }, ttl: undefined }]
+    : own.map((one) => ({ ...one, dot: undefined, isExpired: true }));
 }
 
 /** Notes in each record that the feed tells what this device has done to it. Returns these notes for records that have left the copy.
@@ -72,7 +74,10 @@ export function noteOwn(
       const onlyIf = own.every((one) => one.onlyIf) ? asked : undefined;
       const dot = dotOf(n, dots);
       for (const [at, op] of ops.entries())
-        own = [...outlasting(own, op), { ...repeats?.[at], n, firstN, dot, atMs, op, ttl, onlyIf, version }];
+        own = [
+          ...outlasting(own, op),
+          { ...repeats?.[at], isExpired: undefined, n, firstN, dot, atMs, op, ttl, onlyIf, version },
+        ];
       // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
       const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
       told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });
@@ -134,6 +139,7 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     keep(key, isSame ? own : own.filter(isKept).map(asKept));
     // The tab may have ended between an offer and its snapshot.
     let lost = own.filter((one) => !isSame && !isKept(one) && !spanned.has(`${one.n} ${key}`));
+    if (!now?.type) lost = lost.filter(({ isExpired }) => !isExpired);
     // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
     const why =
       (now?.type && lasts.length === 0) || lost.some(({ n }) => lasts.some((last) => last >= n)) ? MAY_LACK : LACKS;

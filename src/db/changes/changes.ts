@@ -1,6 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
+import { meetForSnapshot } from "../consistency/session.ts";
 import { SHORT_TOKENS_LEVEL } from "../consistency/tokens.ts";
 import type { Context } from "../context.ts";
 import { checkBucket } from "../keys.ts";
@@ -34,6 +35,8 @@ export interface WatchRequest {
   readonly since: string | null;
   /** One of the caller's devices. The stream then also tells its marks. */
   readonly device?: string | undefined;
+  /** A session whose writes and reads the stream must include from its beginning on. */
+  readonly session?: string | undefined;
   /** Holders write the events themselves, so that the node in between need not parse them. */
   readonly form: Form;
 }
@@ -62,6 +65,7 @@ export class Changes {
     local.replica.owners.mustServe(asked.scope.bucket);
     const { start, beforeSnapshot } = startOf(local, asked);
     await mustBeReadable(local);
+    await meetForSnapshot(local, asked.session, asked.scope.bucket);
     const leave = this.#readers.take(caller, asked.scope.bucket);
     const from = await placeOf(local, start).catch((error: unknown) => {
       leave();
@@ -80,17 +84,22 @@ export class Changes {
 
 function subscriptionOf(local: LocalShard, context: Context, request: WatchRequest): Subscription {
   const { caller } = context;
-  const { bucket, prefix, device, form } = request;
+  const { bucket, prefix, device, form, session } = request;
   caller.mustAnyRecord("read", checkBucket(bucket));
   const scope = scopeFor(caller, bucket, prefix);
   const since = request.since === ANEW ? null : request.since;
   const isPartial = since !== null && (since === "now" || openCoverage(local.tokens, since).prefixChars < 0);
-  if (device === undefined) return { scope: { ...scope, isPartial }, form, since };
+  if (device === undefined) return { scope: { ...scope, isPartial }, form, since, session };
   // A device would show an empty copy as up to date.
   if (scope.ranges?.length === 0)
     throw caller.lacks("read", `any key of bucket ${scope.bucket} with this prefix`, scope.bucket);
   if (since === "now") throw new InputError("bad-feed", "a device is told all records first: leave out since=now");
-  return { scope: { ...scope, marks: marksOf(local, context, device) }, form, since: isPartial ? null : since };
+  return {
+    scope: { ...scope, marks: marksOf(local, context, device) },
+    form,
+    since: isPartial ? null : since,
+    session,
+  };
 }
 
 type Start = ReturnType<typeof openFeedToken> | "snapshot" | "now";

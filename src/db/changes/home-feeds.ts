@@ -85,13 +85,17 @@ export class HomeFeeds {
 
   async #openShard(asked: Subscription, home: Readonly<Home>, shard: Shard, resumed: ResumePoint): Promise<ShardFeed> {
     const { state } = this.#router.everywhere.plane;
-    const { scope, form } = asked;
+    const { scope, form, session } = asked;
     if (!state || !isServedBy(this.#router.everywhere, scope.bucket, shard)) throw new Moved();
     const pieceBytes = Math.max(AHEAD_BYTES.each, AHEAD_BYTES.all / home.shards);
     const teller = holdersOf(state, shard)?.holds.find((node) => tellerMark(node) === resumed.teller);
     const { start, beforeSnapshot } = resumed;
     const ofDevice = scope.marks && beforeSnapshot && { beforeSnapshot };
-    return this.#feeds.open(shard, { scope, isLines: form === LINES, start, ...ofDevice, pieceBytes }, teller);
+    return this.#feeds.open(
+      shard,
+      { scope, isLines: form === LINES, start, ...ofDevice, ...(session && { session }), pieceBytes },
+      teller,
+    );
   }
 
   #tokenOf(scope: Scope, { first }: Readonly<Home>, places: readonly ReportedPosition[]): string {

@@ -14,6 +14,7 @@ const READERS_OF_KEYS_MAX = 10_000;
 export interface Subscription {
   readonly scope: Scope;
   readonly form: Form;
+  readonly session: string | undefined;
   /** A token, or `now`. Null asks for a snapshot. */
   readonly since: string | null;
 }

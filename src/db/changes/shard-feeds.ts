@@ -10,8 +10,10 @@ import { LinkError } from "../../runtime/transport/link.ts";
 import { rangesSchema, scanning } from "../../security/auth/covered-keys.ts";
 import { bytesAtHolder } from "../../security/auth/stream-budget.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
+import { meetForSnapshot } from "../consistency/session.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { problemOf } from "../problems.ts";
 import { vectorOf } from "../records/seen.ts";
 import type { Router } from "../router/router.ts";
 import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
@@ -52,6 +54,7 @@ const askedSchema = z.object({
   isLines: z.boolean(),
   start: startSchema,
   beforeSnapshot: fullSchema.optional(),
+  session: z.string().optional(),
   /** About how long a piece may be, and how much the holder may send before the asking node has passed it on. */
   pieceBytes: count,
 });
@@ -112,6 +115,7 @@ export class ShardFeeds {
     const { here } = reached;
     if (node !== undefined && !here.isReady) throw new Unavailable("catching-up", `${shard.name} is not ready here`);
     await mustBeReadable(this.#router.localShard(here));
+    await meetForSnapshot(this.#router.localShard(here), asked.session, asked.scope.bucket);
     if (this.#isFull(here))
       throw new Unavailable("too-many-streams", `a holder serves at most ${FEEDS_MAX} readers of shard ${shard.name}`);
     const bytes = bytesAtHolder(asked.scope.ranges, false);
@@ -180,10 +184,22 @@ export class ShardFeeds {
     return (seen && fromShort(this.#router.everywhere.env.sha256, start, seen)) ?? "snapshot";
   }
 
+  async #hasSession(held: HeldShard, { session, scope }: FeedRequest): Promise<boolean> {
+    try {
+      await meetForSnapshot(this.#router.localShard(held), session, scope.bucket);
+      return true;
+    } catch (error) {
+      if (problemOf(error)) return false;
+      throw error;
+    }
+  }
+
   /** The asking node answers each piece once it has passed it on. A channel's own window is too wide for a reader of many shards. */
   async #serve(held: HeldShard, channel: Channel, first: Message): Promise<void> {
     const asked = parseBody(askedSchema, first.head);
     const ruleBytes = bytesAtHolder(asked.scope.ranges, true);
+    if (asked.session !== undefined && held.isReady && !(await this.#hasSession(held, asked)))
+      return channel.refuse("not-ready");
     if (!held.isReady || this.#isFull(held) || !this.#router.everywhere.streamRoom.fits(ruleBytes))
       return channel.refuse("not-ready");
     const pieces = await this.#piecesOf(held, asked, ruleBytes);

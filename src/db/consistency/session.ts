@@ -44,7 +44,7 @@ interface Asked {
  *  it. Throws 504 `session-not-met` with what is missing, or `level-not-met` with the missing nodes. */
 export async function meetSession(
   local: LocalShard,
-  context: Context,
+  context: Pick<Context, "session" | "readLevel" | "keepsDefaultLevel" | "timeoutMs">,
   { bucket, partition }: Asked,
 ): Promise<readonly PartitionSeen[]> {
   const { level, name } = readLevel(local, context, bucket);
@@ -92,10 +92,15 @@ export async function meetSession(
   );
 }
 
+/** Waits until a snapshot of the bucket would have all that this session has seen. Throws what `meetSession` does. */
+export async function meetForSnapshot(local: LocalShard, session: string | undefined, bucket: string): Promise<void> {
+  if (session !== undefined) await meetSession(local, { session, readLevel: "session" }, { bucket });
+}
+
 /** A follower may lack what tokens leave out, and may hear only meanwhile that the bucket has moved. */
 async function mustHaveLeftOut(
   local: LocalShard,
-  { session }: Context,
+  { session }: Pick<Context, "session">,
   bucket: string,
   timeoutMs: number,
 ): Promise<void> {

@@ -352,3 +352,20 @@ it("a record that a lost ttl had ended is offered as a delete", () =>
       ["dev-title", "restored", [{ op: "delete" }]],
     ]);
   }));
+
+it("work on a record that has expired by another's ttl is offered if the backup has the record", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    await ops(c, "eu1", "dev-title", [{ op: "increment", by: 11 }]);
+    await c.kernel.sleep(3_000);
+    await backUpNow(c, "eu1");
+    await copy.edit((at) => [at("dev-title").increment(5), at("dev-status").set("new")]);
+    await c.kernel.sleep(3_000);
+    await ops(c, "eu1", "dev-title", [{ op: "increment", by: 1 }], "?ttl=2s");
+    await put(c, "eu1", "dev-status", "last", "?ttl=2s");
+    await c.kernel.sleep(12_000);
+    await reconnectAfterRestore();
+    expect(copy.refused.map(({ key, ops }) => [key, ops])).toEqual([["dev-title", [{ op: "increment", by: 5 }]]]);
+  }));

@@ -5,7 +5,7 @@ import { EVENTS, LINES, type Texts } from "../../../db/changes/feed-forms.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { eventStream } from "../handler/sse.ts";
-import { contextOf } from "../request/context.ts";
+import { contextOf, prefers } from "../request/context.ts";
 
 const NDJSON = "application/x-ndjson";
 const TAKES_GZIP = /(?:^|,)\s*gzip\s*(?:,|$|;\s*q=(?:1|0\.0*[1-9]))/i;
@@ -21,6 +21,7 @@ export async function watchChanges(api: Api, call: HttpRequest): Promise<Respons
     prefix: query.get("prefix") ?? "",
     since: call.headers.get("last-event-id") ?? query.get("since") ?? null,
     device: query.get("device"),
+    session: (prefers(call, "session") && call.headers.get("starling-session")) || undefined,
     form: (call.headers.get("accept") ?? "").includes(NDJSON) ? LINES : EVENTS,
   };
   return changesAnswer(api, call, request, await api.db.changes.watch(contextOf(call), request));

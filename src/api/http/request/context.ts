@@ -9,9 +9,6 @@ import { type HttpRequest, integerOf, type Query } from "../../listener/request.
 /** The parameters of a read with a bound on its staleness. */
 export const BOUND_PARAMETERS: readonly string[] = ["maxStaleness", "without"];
 
-/** A preference (RFC 7240) and no parameter, since nodes of earlier releases would refuse that. */
-const DEFAULT_LEVEL = /(?:^|,)\s*default-level\s*(?:[,;]|$)/i;
-
 /** The terms of a request, as the database takes them. Throws InputError `bad-parameter`.
  *  @param query absent for a route without consistency levels */
 export function contextOf(
@@ -27,7 +24,7 @@ export function contextOf(
     session: headers.get("starling-session") ?? undefined,
     readLevel: query?.get("r"),
     writeLevel: query?.get("w"),
-    keepsDefaultLevel: query?.has("r") && DEFAULT_LEVEL.test(headers.get("prefer") ?? ""),
+    keepsDefaultLevel: query?.has("r") && prefers({ headers }, "default-level"),
     bound: query?.size ? boundFrom(query) : undefined,
     timeoutMs: query?.has("timeoutMs")
       ? integerOf(query, "timeoutMs", { min: 0, max: TIMEOUT_MS_MAX, otherwise: 0 })
@@ -73,4 +70,9 @@ export const MINIMAL = "return=minimal";
 /** Does the client want an answer without the new value (RFC 7240)? */
 export function wantsMinimal({ headers }: Pick<HttpRequest, "headers">): boolean {
   return prefersMinimal(headers.get("prefer") ?? "");
+}
+
+/** Does the client state this preference (RFC 7240)? Nodes of earlier releases ignore one, while they would refuse a parameter. */
+export function prefers({ headers }: Pick<HttpRequest, "headers">, name: "default-level" | "session"): boolean {
+  return (headers.get("prefer") ?? "").split(",").some((one) => one.trim().toLowerCase() === name);
 }

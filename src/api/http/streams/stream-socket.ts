@@ -33,7 +33,7 @@ const MESSAGE_BYTES_MAX = 2 ** 21;
 const IDLE_MS = 65_000;
 
 /** The headers that the page itself may set. All others are taken from the browser's request for the WebSocket. */
-const OWN_HEADERS = new Set(["accept", "authorization", "content-type", "last-event-id"]);
+const OWN_HEADERS = new Set(["accept", "authorization", "content-type", "last-event-id", "prefer", "starling-session"]);
 
 const messageSchema = z.strictObject({
   id: z.int().min(0),
