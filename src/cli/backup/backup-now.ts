@@ -54,7 +54,18 @@ export function backupNowCommand(): Command {
 
 /** Lets the node make a backup, and waits for its end. @param to by default, where `backup.to` says */
 export async function backUp(context: Context, to?: string): Promise<RunAnswer> {
+  await untilEarlierHasEnded(context);
   return untilDone(context, await context.client.json("POST", "/v1/backup", to === undefined ? {} : { to }));
+}
+
+/** A node answers with the backup that is under way, which may lack what was written just before this command. */
+async function untilEarlierHasEnded({ out, client }: Context): Promise<void> {
+  const { run: earlier } = await client.get("/v1/backup");
+  if (earlier?.state === "running") out.note("waiting for a backup that has begun earlier");
+  for (let run = earlier; run?.state === "running" && run.id === earlier?.id; ) {
+    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    ({ run } = await client.get("/v1/backup"));
+  }
 }
 
 function tellShards({ out }: Context, made: readonly ShardAnswer[]): void {
