@@ -24,3 +24,9 @@ export function haveSameRights(one: string | undefined, other: string | undefine
     JSON.stringify(claimsOf(token) ?? token, (name, value: unknown) => (OF_ONE_TOKEN.test(name) ? undefined : value));
   return one === other || rightsOf(one) === rightsOf(other);
 }
+
+/** False if nodes take these tokens for different persons. Other tokens don't say whose they are. */
+export function areOfOnePerson(one: string | undefined, other: string | undefined): boolean {
+  const [a, b] = [claimsOf(one), claimsOf(other)];
+  return a?.sub === b?.sub && a?.iss === b?.iss;
+}

@@ -2,7 +2,7 @@ import { NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError }
 import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
-import { haveSameRights } from "./token.ts";
+import { areOfOnePerson, haveSameRights } from "./token.ts";
 
 export interface Options {
   /** Addresses of nodes, the nearest region first. If one can't be reached, the client asks the next one. A request about
@@ -47,6 +47,8 @@ export interface Placed extends Omit<Ask, "body"> {
 interface Named extends Placed {
   /** When it was first sent, by the wall clock: no other clock counts the time in which a machine sleeps. */
   readonly firstMs?: number | undefined;
+  /** Gets the token with which it is first sent. Each caller has keys of its own, so under another one it would be a new write. */
+  readonly first?: { token?: string | undefined };
 }
 
 export interface ReadOptions {
@@ -83,6 +85,8 @@ const NO_NAMES = ["level-not-final", "idempotency-not-offered"];
 
 const TOO_OLD =
   "it was first sent more than 23 hours ago and might count twice, so it is not sent again: read the record to find out";
+
+const OTHER_PERSON = "it is the write of a person who is no longer signed in, so it is not sent again";
 
 // After these errors, the write may be stored.
 const UNSURE = ["internal", "outcome-unknown", "storage-failed", "import-stopped"];
@@ -151,8 +155,8 @@ export class Transport {
     const { headers = {} } = ask;
     const given = Object.entries(headers).find(([header, name]) => name && header.toLowerCase() === NAME)?.[1];
     const name = given ?? (this.#canRepeat ? newName() : undefined);
-    const { firstMs = Date.now() } = ask;
-    const named = { ...ask, firstMs, headers: given ? headers : { ...headers, [NAME]: name } };
+    const { firstMs = Date.now(), first = {} } = ask;
+    const named = { ...ask, firstMs, first, headers: given ? headers : { ...headers, [NAME]: name } };
     try {
       return await this.#send(named, { isRepeatable: name !== undefined, maybeAt, isWhole: true });
     } catch (error) {
@@ -181,9 +185,14 @@ export class Transport {
     return takesName ? this.write(ask) : this.#send(ask, { isRepeatable: false, isWhole: true });
   }
 
-  async #send(ask: Placed, sending: Sending = {}, round = 0, wasRefused = false): Promise<Response> {
+  async #send(ask: Named, sending: Sending = {}, round = 0, wasRefused = false): Promise<Response> {
     const token = await this.#token(ask, wasRefused);
     const { isRepeatable = true, maybeAt = new Set(), isWhole = false } = sending;
+    // If nobody is signed in after a refusal, the node's 401 tells the application more.
+    if (ask.first && (token || !wasRefused)) {
+      ask.first.token ??= token;
+      if (!areOfOnePerson(ask.first.token, token)) throw new OutcomeUnknownError(OTHER_PERSON);
+    }
     // Each answer stands for those that its request carried: a read that must know all is asked until it carried the last.
     const carriesAll = this.#session.length <= TOKENS_MAX || !ask.path.includes("r=session");
     let last: unknown = new StarlingError("no-nodes", "connect needs the address of at least one node", 0);

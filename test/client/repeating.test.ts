@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { NotYetDurableError, OutcomeUnknownError } from "../../src/client/index.ts";
-import { done, recording } from "./recording.ts";
+import { connect, NotYetDurableError, OutcomeUnknownError } from "../../src/client/index.ts";
+import { done, ofNode, recording } from "./recording.ts";
 
 // Nodes remember a request for 24 hours. A later repetition would count as a new write.
 
@@ -29,6 +29,22 @@ test("`again` repeats a write for 23 hours after its first try, however often it
   pass(2);
   for (const error of [first, second]) expect(await errorOf(error.again?.())).toMatchObject(TOO_OLD);
   expect(asked).toHaveLength(4);
+});
+
+test("`again` sends nothing under another person's token, since nodes would take that for a new write", async () => {
+  const jwt = (claims: object): string => `h.${Buffer.from(JSON.stringify(claims)).toString("base64url")}.s`;
+  let [token, requests] = [jwt({ sub: "bob" }), 0];
+  const send = async (): Promise<Response> => (++requests === 1 ? lost() : ofNode(done(requests)));
+  const sold = connect({ nodes: ["http://eu"], fetch: send, token: () => token })
+    .bucket("shop")
+    .at("sold");
+  const first = await errorOf(sold.set(1));
+  token = jwt({ sub: "cy" });
+  const second = await errorOf(first.again?.());
+  expect([second.message, requests]).toEqual([expect.stringContaining("no longer signed in"), 1]);
+  token = jwt({ sub: "bob", groups: ["new"] });
+  await second.again?.();
+  expect(requests).toBe(2);
 });
 
 test("a machine that slept for a day asks no other node", async () => {

@@ -5,7 +5,7 @@ import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
 import { undoesLacked } from "./own-writes.ts";
-import { areAlong, placeOf, removes } from "./places.ts";
+import { areAlong, onlyRemoves, placeOf, removes } from "./places.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;
@@ -38,6 +38,9 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   const saw = parts.map((part, at): Saw => {
     const changed = part.ops.map((op) => changedBy(copy, part, op));
     if (copy.hides(part.key)) return { revision: null, sawMore: undefined, changed };
+    // Such a removal is meant for the whole record, of which the device has only its own part. So it must not pass if there is more.
+    if (!place.token && !copy.records.has(part.key))
+      return { revision: null, sawMore: part.ops.some(onlyRemoves) || undefined, changed };
     const told = copy.records.get(part.key);
     const now = told ? (told.revision ?? "") : null;
     const edit = hidden[at];

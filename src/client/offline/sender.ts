@@ -206,8 +206,8 @@ export class Sender {
         await upload(ask, link.bucket, key, ops, edit.files ?? {});
       } catch (error) {
         if (!(error instanceof StarlingError)) throw error;
-        // No wait helps a file that can't be read, and the queue must not wait for an upgrade of the cluster.
-        const isFinal = /file-unreadable|level-not-final/.test(error.slug);
+        // No wait helps a file that can't be read or a key that no URL holds, and the queue must not wait for an upgrade of the cluster.
+        const isFinal = /file-unreadable|bad-key|level-not-final/.test(error.slug);
         return this.#notTaken([edit], others, Object.assign(error, { problem: { item } }), isFinal);
       }
     this.#uploaded = node + edit.name;

@@ -71,7 +71,7 @@ const SLUGS: Readonly<Record<Reason, string>> = {
 };
 
 const DETAILS: Readonly<Record<Reason, string>> = {
-  lost: "the record has changed, and no node can tell any more which of its values the writer saw, as after a move or a restore: look at the record, and decide again",
+  lost: "the record has changed, and no node can tell any more which of its values the writer saw, as after a move, a restore or a cut, or if its copy had not loaded: look at the record, and decide again",
   counted:
     "others have counted here since, and their counts can't be told from those that the writer saw: look at the record, and decide again",
   settled:

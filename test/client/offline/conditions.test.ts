@@ -133,3 +133,28 @@ test("a copy that has not loaded refuses a removal of what it hasn't seen, and t
   await kit.settled(copy);
   expect([await kit.shop.at("note/a").get(), await kit.shop.at("note/b").get()]).toEqual([undefined, undefined]);
 });
+
+test("a removal on a copy that had not loaded is refused if it meets a stored value, also behind an edit of its record", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/a").edit((it) => it.tags.add("ada", "bob"));
+  kit.fate = () => "down";
+  const copy = await kit.open();
+  await copy.at("cart/a").edit((it) => it.tags.add("dan", "eve"));
+  await copy.at("cart/a").edit((it) => it.tags.remove("bob"));
+  await copy.at("cart/a").edit((it) => it.tags.remove("eve"));
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost" }]);
+  await copy.refused[0]?.again();
+  await kit.settled(copy);
+  expect(await kit.shop.at("cart/a").get()).toEqual({ tags: ["ada", "dan"] });
+});
+
+test("a file at a key with half a character is refused, and the queue goes on", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  // biome-ignore lint/suspicious/noExplicitAny: the shop has no files
+  await copy.at(`note/${"🎵".slice(0, 1)}`).edit((it: any) => it.attach(new Blob(["score"])));
+  await copy.at("note/b").set("next");
+  await kit.settled(copy);
+  expect([copy.refused.map(({ slug }) => slug), await kit.shop.at("note/b").get()]).toEqual([["bad-key"], "next"]);
+});
