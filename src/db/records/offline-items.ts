@@ -95,7 +95,8 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
     if (doubt) return doubt;
     if (outlives(cell, last, gone, policy)) return "settled";
     // In a region, too, a delete leaves a sum that has grown. But a reset there is exact, and the region's own counts lie apart.
-    const isReset = met.some((op) => "slot" in op && op.slot.op === "reset");
+    // To drop a field is meant as exactly as to reset it.
+    const isReset = met.some((op) => ("slot" in op ? op.slot.op === "reset" : op.path.length > 0));
     if (beginnings(cell).some((first) => (isReset && seen.vector.covers(first)) || namesSince(seen.dots, first)))
       return "counted";
   }
@@ -148,6 +149,7 @@ export function knownAfter(
   return {
     revision:
       unknown.length === 0 && doubt !== "not-here" ? revisionOf(local.writtenFactsOf(request, result)) : undefined,
-    sawMore: unknown.some(({ dot }) => isRenamed || shown.has(dotKey(dot))) || undefined,
+    // If no node can tell what the writer saw, it may have seen any of them.
+    sawMore: unknown.some(({ dot }) => isRenamed || doubt === "lost" || shown.has(dotKey(dot))) || undefined,
   };
 }

@@ -158,3 +158,14 @@ test("a file at a key with half a character is refused, and the queue goes on", 
   await kit.settled(copy);
   expect([copy.refused.map(({ slug }) => slug), await kit.shop.at("note/b").get()]).toEqual([["bad-key"], "next"]);
 });
+
+test("a drop of a counter is refused if others have added to the sum that the device saw", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/a").edit((it) => [it.milk.increment(3), it.note.set("stays")]);
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/a").edit((it) => it.milk.drop());
+  await kit.shop.at("cart/a").edit((it) => it.milk.increment());
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost" }]);
+});

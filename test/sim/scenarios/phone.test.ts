@@ -1,9 +1,11 @@
 import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../control-plane/clusters.ts";
-import { founded, nodesIn } from "../homes.ts";
+import type { SimCluster } from "../cluster.ts";
+import { founded, nodesIn, setHome } from "../homes.ts";
+import { moved } from "../moves.ts";
 import { Phone } from "../phone.ts";
-import { get } from "./kit.ts";
+import { get, put } from "./kit.ts";
 import { edit, Handheld, monthPasses, plus } from "./seen-kit.ts";
 
 it("batches whose answers were lost count once after a month, by the feed's word or by the node's", () =>
@@ -38,4 +40,47 @@ it("batches whose answers were lost count once after a month, by the feed's word
       phone.kill();
     },
     { nodes: nodesIn({ eu: 1 }) },
+  ));
+
+it("a delete is not confirmed in vain if the bucket has moved between the earlier edits of its record", () =>
+  inCluster(
+    1,
+    async (cluster) => {
+      await founded(cluster);
+      await setHome(cluster, "home", { buckets: ["other"], regions: { eu: 2 }, shards: 1 });
+      let batchesLeft = 0;
+      const request: SimCluster["request"] = async (node, asked, ...rest) => {
+        if (asked.method === "POST") {
+          while (batchesLeft === 0) await cluster.kernel.sleep(100);
+          batchesLeft -= 1;
+        }
+        return cluster.request(node, asked, ...rest);
+      };
+      const phone = new Phone({ cluster, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request });
+      phone.connect();
+      await phone.load();
+      const page = phone.copy.at("dev-page-1");
+      const edits = [
+        () => page.edit((it) => it.tags.add("a")),
+        () => page.edit((it) => it.tags.add("b")),
+        () => page.delete(),
+      ];
+      // With news in between, each edit has another token, and travels alone.
+      for (const [at, edit] of edits.entries()) {
+        await put(cluster, "eu1", "dev-status", at);
+        await cluster.kernel.sleep(1_000);
+        await edit();
+      }
+      batchesLeft = 1;
+      await cluster.kernel.sleep(1_000);
+      await moved(cluster, "eu1", "home");
+      batchesLeft = Infinity;
+      await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
+      await cluster.kernel.sleep(2_000);
+      await phone.copy.refused[0]?.again();
+      await phone.copy.arrived();
+      expect(await get(cluster, "eu1", "dev-page-1")).toBe(404);
+      phone.kill();
+    },
+    { nodes: nodesIn({ eu: 2 }) },
   ));
