@@ -134,7 +134,8 @@ end
 local function put(key) return write("PUT", key, '"' .. random() .. '${PADDING}"') end
 local function read(path)
   local session = table.remove(sessions, 1)
-  return head("GET", session and path .. "&r=session" or path, session) .. "\r\n"
+  return head("GET", session and path .. "&r=session" or path, session) ..
+    (session and "prefer: default-level\r\n" or "") .. "\r\n"
 end
 local function get()
   local n = math.random(0, ${stored} - 1)
