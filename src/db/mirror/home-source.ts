@@ -1,9 +1,8 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
-import { levelName } from "../../replica/api.ts";
 import { pollUntil } from "../../runtime/env/timeout.ts";
-import { usualLevel } from "../consistency/levels.ts";
+import { isCounting, usualLevel } from "../consistency/levels.ts";
 import { contextOf, MEET_LEVEL, OWN, type PlainChange, WRITE } from "../records/routed-rows.ts";
 import { Unavailable, type Writer } from "../records/rows.ts";
 import { type Refusal, shardsMissing } from "../router/fan-out.ts";
@@ -63,7 +62,7 @@ export class HomeSource implements Source {
 
   async meetReadLevel(): Promise<void> {
     const [router, bucket] = [this.#router, this.#bucket];
-    if (["node", "session"].includes(levelName(usualLevel(router.everywhere, "r", bucket)))) return;
+    if (!isCounting(usualLevel(router.everywhere, "r", bucket))) return;
     await Promise.all(
       this.#readers.map((reader) =>
         reader.atHolder((node) => router.one(reader.shard, MEET_LEVEL, OWN, { bucket }, { node })),

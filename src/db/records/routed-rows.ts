@@ -5,11 +5,10 @@ import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
 import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
-import { levelName } from "../../replica/api.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { usualLevel } from "../consistency/levels.ts";
+import { isCounting, usualLevel } from "../consistency/levels.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
@@ -75,7 +74,7 @@ export class RoutedRows {
    *  @param keys null if any record may be read */
   async meetReadLevel(bucket: string, keys: readonly string[] | null = null): Promise<void> {
     const router = this.#router;
-    if (["node", "session"].includes(levelName(usualLevel(router.everywhere, "r", bucket)))) return;
+    if (!isCounting(usualLevel(router.everywhere, "r", bucket))) return;
     const meetAt = (shard: Shard): Promise<null> | null => {
       const own = keys?.filter((key) => router.shardOf({ bucket, key }).number === shard.number);
       return own?.length === 0 ? null : router.one(shard, MEET_LEVEL, OWN, { bucket, keys: own });
