@@ -31,5 +31,8 @@ function timeOf({ collectDuration, duration }) {
 
 function line(entity, [error]) {
   const file = entity.module?.relativeModuleId ?? entity.relativeModuleId;
-  return `${file} ${entity.fullName ?? ""}: ${error?.message}`;
+  // A message shortens what was found, as to `[ Array(1) ]`, and the end of the output may be all that a reader has of a run.
+  const found = error?.actual === undefined ? "" : `; found ${String(error.actual).replaceAll(/\s+/g, " ")}`;
+  const place = error?.stacks?.find((frame) => frame.file.endsWith(file));
+  return `${file}${place ? `:${place.line}` : ""} ${entity.fullName ?? ""}: ${error?.message}${found}`;
 }

@@ -14,7 +14,7 @@ const failures = [...parts.flatMap((part) => part.failures), ...filesLeftOut(), 
 console.log("ci: the slowest files:");
 for (const { path, ms, part } of files.sort((a, b) => b.ms - a.ms).slice(0, SLOWEST))
   console.log(`ci: ${String(Math.round(ms / 1000)).padStart(5)} s  ${path} (${part})`);
-for (const failure of failures) console.log(`ci: failed: ${failure.slice(0, 500)}`);
+for (const failure of failures) console.log(`ci: failed: ${failure.slice(0, 1000)}`);
 console.log(`${parts.reduce((sum, { passed }) => sum + passed, 0)} passed, ${failures.length} failed`);
 process.exitCode = failures.length > 0 ? 1 : 0;
 
