@@ -33,7 +33,9 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
     page = await browser.newPage();
     page.setDefaultTimeout(SLOW.timeout);
     page.on("pageerror", (error) => complaints.push(String(error)));
-    page.on("console", (message) => message.type() === "error" && complaints.push(message.text()));
+    page.on("console", (message) => {
+      if (message.type() === "error") complaints.push(`${message.text()} (${message.location().url})`);
+    });
   });
   afterAll(async () => {
     await browser?.close();
@@ -117,6 +119,9 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
     await enter(ada, "Your name", "ada");
     await enter(bob, "Your name", "bob");
     await ada.getByText("Found a team").click();
+    // A batch that founds a team and also writes in it gets a 403 and is split, which the browser would report.
+    await ada.getByText("The team of ada").waitFor();
+    await ada.getByText("ada is connected", { exact: true }).waitFor();
     await enter(ada, "A bird that you saw", "blackbird");
     await enter(ada, "Name of a new member", "bob");
     await bob.getByText("Seen by ada").waitFor();

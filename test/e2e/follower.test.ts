@@ -99,6 +99,8 @@ test("commands name a follower that is away, and one that was removed meanwhile 
   await cluster.printed(null, "join", eu.url, "--follower", "--token", await cluster.token(eu), ...shop.flags);
   await cluster.start("shop");
   await until("it writes", async () => (await put(shop, "sold", 1)) === 204, ANSWER_MS);
+  // A follower takes writes before it can read.
+  await until("its copy is complete", async () => (await fetch(`${shop.url}/v1/conflicts`)).ok, ANSWER_MS);
   await cluster.printed(eu, "home", "set", "eu", "--buckets", "eu-", "--regions", "eu=1", "--shards", "1");
   await until("it knows the home", async () => (await textOf(`${shop.url}/cluster/homes`)).includes("eu-"), ANSWER_MS);
   const archive = join(cluster.dir, "archive");
