@@ -5,6 +5,7 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { ObjectRecord } from "../../cluster/backup/restore/objects.ts";
 import type { BackupRestorer, Past, Scope } from "../../cluster/backup/restore/restorer.ts";
 import type { UncertainSettings } from "../../cluster/backup/restore/uncertain-config.ts";
+import { RESTORED } from "../../core/kernel/restore-reason.ts";
 import { type Home, homeOf } from "../../core/metadata/homes.ts";
 import { type Body, BUCKET_KEY, OWN_KEYS } from "../../storage/blobs/manifest.ts";
 import { type OpenedArchive, openArchive } from "../backup/archive-options.ts";
@@ -187,7 +188,7 @@ async function bringBack(
       );
     ({ changes } = final);
   }
-  const reason = `restored from a backup as of ${asOf}`;
+  const reason = RESTORED + asOf;
   const differing = dryRun ? [] : await writeChanges(client, scopeOf(options), changes, reason);
   // After the records: the type or the quota would refuse records that are older than that setting.
   const settings = await restoreSettings(client, past.settings, dryRun ? null : reason, job.unsure);

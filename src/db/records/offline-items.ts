@@ -6,6 +6,7 @@ import { isSettled, outlives } from "../../core/conflicts/settled.ts";
 import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { RESTORED } from "../../core/kernel/restore-reason.ts";
 import type { WriteRequest, WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
@@ -14,8 +15,8 @@ import { type Doubt, hasSeen, notHere, type OfflineTerms, type Seen } from "./se
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
- *  `settled`: a policy has written an earlier value of the writer anew. */
-type Reason = Doubt | "counted" | "settled";
+ *  `settled`: a policy has written an earlier value of the writer anew. `restored`: a restore of the bucket has written a value anew. */
+type Reason = Doubt | "counted" | "settled" | "restored";
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -67,6 +68,7 @@ const SLUGS: Readonly<Record<Reason, string>> = {
   lost: "seen-lost",
   counted: "seen-lost",
   settled: "seen-lost",
+  restored: "seen-lost",
   "not-here": "seen-not-here",
 };
 
@@ -76,6 +78,8 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "others have counted here since, and their counts can't be told from those that the writer saw: look at the record, and decide again",
   settled:
     "a policy has settled a conflict with an earlier value of this writer, which would show in place of this edit: look at the record, and decide again",
+  restored:
+    "a restore has brought back a value here, which this edit would leave: look at the record, and decide again",
   "not-here":
     "this edit removes or replaces values, and the node that has what the writer saw is away: send the edit again when that node is back",
 };
@@ -88,11 +92,13 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
   const gone = seen.dots.filter((dot) => !seen.vector.covers(dot) && !row.cells.has(dotKey(dot)));
   for (const cell of row.cells.values()) {
     const isSum = cell.content.kind === "counter" || cell.content.kind === "past";
-    if (isSeen(cell.dot) || !(doubt || isSum || isSettled(cell))) continue;
+    const isRestored = cell.stamp.reason?.startsWith(RESTORED);
+    if (isSeen(cell.dot) || !(doubt || isSum || isRestored || isSettled(cell))) continue;
     const met = removals.filter((op) => meets(op, cell));
     const last = met.at(-1);
     if (!last) continue;
     if (doubt) return doubt;
+    if (isRestored) return "restored";
     if (outlives(cell, last, gone, policy)) return "settled";
     // In a region, too, a delete leaves a sum that has grown. But a reset there is exact, and the region's own counts lie apart.
     // To drop a field is meant as exactly as to reset it.
