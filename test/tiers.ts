@@ -74,7 +74,7 @@ export const CAMPAIGNS: readonly string[] = files(
   "mutants/mutants",
 );
 
-/** Long scenarios in virtual time. CI runs them beside the clusters of real nodes, which often wait. */
+/** Long scenarios in virtual time. */
 export const SIMULATIONS: readonly string[] = files(
   "{sim,stories}/**/*",
   "gossip/{goals,pool}",
