@@ -2,6 +2,7 @@ import { z } from "zod";
 import { decodeRow, ENGINES, encodeRow, type Op } from "../../../crdt/index.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
+import { isPreferred } from "../../core/kernel/prefer-header.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -270,11 +271,5 @@ export const BATCH_CODEC: Codec<BatchPart, PartResult> = {
     ...inBody.request(part),
     headers: isMinimal ? { prefer: "return=minimal" } : {},
   }),
-  input: (request) => ({ ...inBody.input(request), isMinimal: prefersMinimal(request.headers.prefer ?? "") }),
+  input: (request) => ({ ...inBody.input(request), isMinimal: isPreferred(request.headers.prefer, "return=minimal") }),
 };
-
-/** Reads a `Prefer` header (RFC 7240). If it states several wishes, the first one counts. */
-export function prefersMinimal(header: string): boolean {
-  const [, how] = /(?:^|,)\s*return\s*=\s*"?([\w-]+)/i.exec(header) ?? [];
-  return how?.toLowerCase() === "minimal";
-}

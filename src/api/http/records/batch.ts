@@ -9,7 +9,7 @@ import { checkType, readList } from "../../listener/body.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { batchSchema } from "../handler/schemas.ts";
-import { MINIMAL, wantsMinimal, writeContextOf } from "../request/context.ts";
+import { MINIMAL, prefers, writeContextOf } from "../request/context.ts";
 import { refuseClaim } from "./writes.ts";
 
 /** Reads a client's batch, and counts its items against the caller's rate limit. */
@@ -30,7 +30,7 @@ async function readBatch(api: Api, call: HttpRequest): Promise<Batch> {
   const { items, ...terms } = check(batchSchema, body, "bad-item");
   if (query.has("maxStaleness") && !items.some(({ action }) => action === "get"))
     throw new InputError("bad-parameter", "maxStaleness is a bound for reads, and this batch has no get");
-  const isMinimal = wantsMinimal(call) && items.some(({ action }) => action === "ops");
+  const isMinimal = prefers(call, MINIMAL) && items.some(({ action }) => action === "ops");
   return { items, terms, isAtomic: flagOf(query, "atomic"), isMinimal };
 }
 

@@ -10,7 +10,7 @@ import { bodyAtHand, checkType, readBody, readJson, readList } from "../../liste
 import { checkParameters, type HttpRequest, type Query } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";
 import { opsSchema } from "../handler/op-schemas.ts";
-import { wantsMinimal, writeContextOf } from "../request/context.ts";
+import { MINIMAL, prefers, writeContextOf } from "../request/context.ts";
 import { sendAck, VALUE_PARAMETERS, WRITE_PARAMETERS, writeOf } from "./writes.ts";
 
 export const OPS_TYPE = "application/vnd.starling.ops+json";
@@ -75,6 +75,6 @@ function write(
   offersValue = false,
 ): Promise<BufferedResponse> {
   const context = writeContextOf(call, query);
-  const asked = writeOf(call, key, query, change, offersValue && !wantsMinimal(call));
+  const asked = writeOf(call, key, query, change, offersValue && !prefers(call, MINIMAL));
   return api.db.records.writeAt(api, context, asked, (ack, unmet) => sendAck(api, call, ack, unmet, offersValue));
 }

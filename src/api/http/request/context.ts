@@ -1,9 +1,9 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { isPreferred, type Preference } from "../../../core/kernel/prefer-header.ts";
 import { boundFrom } from "../../../db/consistency/bound-parameters.ts";
 import { type Context, TIMEOUT_MS_MAX } from "../../../db/context.ts";
 import { checkReason } from "../../../db/keys.ts";
-import { prefersMinimal } from "../../../db/records/codecs.ts";
 import { type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 
 /** The parameters of a read with a bound on its staleness. */
@@ -67,12 +67,6 @@ export function reasonOf(header: string | null): string | undefined {
 /** The value of the header `Preference-Applied` if the new value is left out of an answer. */
 export const MINIMAL = "return=minimal";
 
-/** Does the client want an answer without the new value (RFC 7240)? */
-export function wantsMinimal({ headers }: Pick<HttpRequest, "headers">): boolean {
-  return prefersMinimal(headers.get("prefer") ?? "");
-}
-
-/** Does the client state this preference (RFC 7240)? Nodes of earlier releases ignore one, while they would refuse a parameter. */
-export function prefers({ headers }: Pick<HttpRequest, "headers">, name: "default-level" | "session"): boolean {
-  return (headers.get("prefer") ?? "").split(",").some((one) => one.trim().toLowerCase() === name);
+export function prefers({ headers }: Pick<HttpRequest, "headers">, preference: Preference): boolean {
+  return isPreferred(headers.get("prefer"), preference);
 }
