@@ -4,7 +4,7 @@ import { refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
 import { checkListOptions, checkMisplaced, checkPrefix, checkWriteOptions } from "./options.ts";
 import { Record } from "./record.ts";
-import { type Op, record } from "./recorder.ts";
+import { type Op, onlyRemoves, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import { newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
@@ -73,7 +73,14 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
         newName,
       );
       const items = drafts.map((draft) => itemOf(draft, ttl));
-      const ask = { method: "POST", path: "/v1/batch?atomic&", body: toJson({ items }), headers: WITHOUT_VALUE };
+      const removes = drafts.some(({ ops }) => ops?.some(onlyRemoves));
+      const ask = {
+        method: "POST",
+        path: "/v1/batch?atomic&",
+        body: toJson({ items }),
+        headers: WITHOUT_VALUE,
+        removes,
+      };
       // All keys of the batch share a shard. Conditions keep it at the first node, as they keep a single write there.
       const place = items.some((item) => item.ifMatch ?? item.ifNoneMatch) ? undefined : items[0];
       await withUploads(transport, items, files, place, () => write(transport, { ...ask, place }, options));

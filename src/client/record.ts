@@ -1,11 +1,11 @@
 import { checkValue, toJson } from "./json.ts";
 import { download, withUploads } from "./online-files.ts";
 import { pathOf } from "./record-path.ts";
-import { recorded, takenBy } from "./recorder.ts";
+import { onlyRemoves, recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
-import { type Ask, newName, type ReadOptions, type Transport } from "./transport.ts";
+import { newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { AttachedFile, DownloadOptions, EditOptions, Snapshot, WriteOptions } from "./types.ts";
-import { WITHOUT_VALUE, write } from "./write.ts";
+import { WITHOUT_VALUE, type Write, write } from "./write.ts";
 
 // A handle for one record. A read keeps its causal context, so that a write based on it replaces only the siblings that it saw.
 
@@ -36,7 +36,7 @@ export class Record {
     return this.#transport.read({ method: "GET", path: `/v1/kv${this.#path}${query}`, place: this.#place }, options);
   }
 
-  #write(ask: Omit<Ask, "path">, options?: WriteOptions, family = "kv"): Promise<Response> {
+  #write(ask: Omit<Write, "path">, options?: WriteOptions, family = "kv"): Promise<Response> {
     return write(this.#transport, { ...ask, path: `/v1/${family}${this.#path}`, place: this.#place }, options);
   }
 
@@ -79,12 +79,13 @@ export class Record {
   }
 
   async delete(options?: WriteOptions): Promise<void> {
-    await this.#write({ method: "DELETE" }, options);
+    await this.#write({ method: "DELETE", removes: true }, options);
   }
 
   async edit(change: Change, { returnsValue = true, ...options }: EditOptions = {}): Promise<unknown> {
     const [ops, files] = recorded(change, newName);
-    const ask = { method: "POST", body: toJson({ ops }), headers: returnsValue ? {} : WITHOUT_VALUE };
+    const headers = returnsValue ? {} : WITHOUT_VALUE;
+    const ask = { method: "POST", body: toJson({ ops }), headers, removes: ops.some(onlyRemoves) };
     const place = options.onlyIf === undefined ? this.#place : undefined;
     const response = await withUploads(this.#transport, [{ ...this.#place, ops }], files, place, () =>
       this.#write(ask, options, "ops"),

@@ -10,7 +10,8 @@ export interface Options {
   readonly nodes: readonly string[];
   /** How long the client waits for the answer of a node. The default is 5 s. */
   readonly timeoutMs?: number;
-  /** If no node has everything that this session wrote and saw, for example because a region was lost, reads return what a node has. */
+  /** If no node has everything that this session wrote and saw, for example because a region was lost, reads return what a node has,
+   *  and removals take what it has. */
   readonly evenIfOlder?: boolean;
   /** The `session` of another client, to continue its session. */
   readonly session?: string | undefined;

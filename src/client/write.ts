@@ -7,12 +7,19 @@ import type { Condition, WriteOptions } from "./types.ts";
 /** Tells nodes to leave the new value out of their answer. */
 export const WITHOUT_VALUE = { prefer: "return=minimal" };
 
-/** Sends a write with its options. @param ask its path must end so that a query parameter can follow */
-export function write(transport: Transport, ask: Placed, options: WriteOptions = {}): Promise<Response> {
+/** Its path must end so that a query parameter can follow. */
+export interface Write extends Placed {
+  /** A node that lacks what the session has seen would confirm such a write, and leave the values. */
+  readonly removes?: boolean;
+}
+
+/** Sends a write with its options. */
+export function write(transport: Transport, ask: Write, options: WriteOptions = {}): Promise<Response> {
   checkWriteOptions(options);
   const { reason, durable, w = durable, ttl, idempotencyKey, onlyIf } = options;
   if (idempotencyKey === "") throw refused("an empty idempotencyKey names no write", "bad-option");
   const { ifMatch, ifNoneMatch } = conditionOf(onlyIf);
+  const needsSession = ask.removes && !transport.options.evenIfOlder;
   const headers = {
     "content-type": "application/json",
     "starling-reason": reason && utf8Header(reason),
@@ -21,6 +28,7 @@ export function write(transport: Transport, ask: Placed, options: WriteOptions =
     "if-match": ifMatch,
     "if-none-match": ifNoneMatch,
     ...ask.headers,
+    ...(needsSession && { prefer: ["session", ask.headers?.prefer ?? []].flat().join() }),
   };
   const path = `${ask.path}${ttl ? `ttl=${ttl}&` : ""}${w ? `w=${w}` : ""}`;
   // A holder checks a condition against its own data, so clients with and without a shard map must ask the same node.

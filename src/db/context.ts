@@ -20,6 +20,8 @@ export interface Context {
   readonly writeLevel?: string | undefined;
   /** True if `r=session` adds to the bucket's default level, and doesn't replace it. */
   readonly keepsDefaultLevel?: boolean | undefined;
+  /** True if a write is refused where the replica lacks what the session has seen. */
+  readonly needsSession?: boolean | undefined;
   /** How old the answer to a read may be. */
   readonly bound?: StalenessBound | undefined;
   /** How long to wait for other nodes. */

@@ -61,10 +61,11 @@ const WRITE_HEADERS = [
   "Starling-Reason",
   "If-Match",
   "If-None-Match",
+  "Prefer",
 ];
 const READ_HEADERS = ["Starling-Session", "If-None-Match", "Prefer"];
 const NOT_MET =
-  "`level-not-met`: written here, and not yet where `w` asked for; `have`, `missing` and `receipt` say more";
+  "`level-not-met`: written here, and not yet where `w` asked for; `have`, `missing` and `receipt` say more. `session-not-met`, with `Prefer: session`: nothing is written";
 const TOO_STALE = "`session-not-met`, `level-not-met`; `staleness-not-met`: `late` names the members";
 const TOKENS = `Starling-Context and Starling-Session are opaque and at most ${MAX_TOKEN_CHARS} characters; one that would be longer is left out, and Starling-Context-Omitted or Starling-Session-Omitted says so.`;
 
@@ -186,7 +187,7 @@ function keyRoutes(api: Api, handle: Route["handle"]): Route[] {
       right: "write key",
       response: "records.value",
       responseHeaders: HEADERS.newValue,
-      headers: VALUE_HEADERS,
+      headers: WRITE_HEADERS,
       summary: "Changes a record by operations, or by a merge patch on a map or JSON value",
       body: { ...ops, [MERGE_PATCH_TYPE]: anything },
       answers: NEW_VALUE,
@@ -212,7 +213,7 @@ function keyRoutes(api: Api, handle: Route["handle"]): Route[] {
       summary:
         "Makes a hold: takes an amount from a counter with bounds for a time, and stores this in the record. When the hold ends, the counter gets the amount back, once",
       query: VALUE_PARAMETERS,
-      headers: ["Idempotency-Key", "Starling-Session", "Starling-Reason"],
+      headers: ["Idempotency-Key", "Starling-Session", "Starling-Reason", "Prefer"],
       body: { [JSON_BODY]: holdSchema },
       answers: { 200: "the hold", 204: "it was given back", 504: NOT_MET },
       handle: async (call) => toResponse(await holds(api, call)),
@@ -220,13 +221,12 @@ function keyRoutes(api: Api, handle: Route["handle"]): Route[] {
   ];
 }
 
-const VALUE_HEADERS = [...WRITE_HEADERS, "Prefer"];
 const NEW_VALUE = { 200: "the new value", 204: "the key is absent now, or you asked for no value", 504: NOT_MET };
 
 function opsRoute(api: Api): Pick<Route, "path" | "headers" | "summary" | "answers" | "handle"> {
   return {
     path: "/v1/ops/{bucket}/{key}",
-    headers: VALUE_HEADERS,
+    headers: WRITE_HEADERS,
     summary: "Applies operations to one record, as one change, and returns the new value",
     answers: NEW_VALUE,
     handle: async (call) => toResponse(await ops(api, call)),

@@ -5,7 +5,8 @@ import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
 import { undoesLacked } from "./own-writes.ts";
-import { areAlong, onlyRemoves, placeOf, removes } from "./places.ts";
+import { onlyRemoves } from "../recorder.ts";
+import { areAlong, placeOf, removes } from "./places.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;

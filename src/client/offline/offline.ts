@@ -13,7 +13,7 @@ import type { Device, Edit, News, Part, Refusal, Status } from "./device.ts";
 import { download } from "./download.ts";
 import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
-import { onlyRemoves } from "./places.ts";
+import { onlyRemoves } from "../recorder.ts";
 import { isForgottenWork } from "./restored.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 import { checkParts, isOfUpgrade, upgraded } from "./upgrade.ts";

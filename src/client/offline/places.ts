@@ -1,6 +1,6 @@
 // Where an operation acts, and whether it removes values there.
 
-import type { Op } from "../recorder.ts";
+import { type Op, onlyRemoves } from "../recorder.ts";
 import type { Path } from "./device.ts";
 
 /** Returns the innermost operation, and the fields that lead to its place. To attach a file is to assign a register. */
@@ -12,12 +12,7 @@ export function placeOf(op: Op, path: Path = []): readonly [op: Op, path: Path] 
 
 /** True if the operation removes or replaces values. */
 export function removes(op: Op): boolean {
-  return /assign|remove|clear|disable|reset|delete/.test(placeOf(op)[0].op);
-}
-
-/** True if the operation removes values and leaves no new one. */
-export function onlyRemoves(op: Op): boolean {
-  return removes(op) && placeOf(op)[0].op !== "assign";
+  return onlyRemoves(op) || placeOf(op)[0].op === "assign";
 }
 
 /** True if the place of one operation lies at or inside that of the other. */

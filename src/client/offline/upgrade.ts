@@ -5,7 +5,8 @@ import { checkNames } from "../options.ts";
 import type { Op } from "../recorder.ts";
 import { joined } from "./batch.ts";
 import type { Edit, Part, Refusal } from "./device.ts";
-import { onlyRemoves, placeOf } from "./places.ts";
+import { onlyRemoves } from "../recorder.ts";
+import { placeOf } from "./places.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** A removal takes only what its author saw, so at another place it would succeed and do nothing. */

@@ -74,10 +74,19 @@ export async function meetSession(
     );
   }
   const only = partition?.();
-  const wanted = only === undefined ? seen : seen.filter((one) => one.partition === only);
+  await mustHaveSeen(local, only === undefined ? seen : seen.filter((one) => one.partition === only), timeoutMs);
+  return seen;
+}
+
+/** Waits until this replica has these parts of a session. Throws 504 `session-not-met` with what is missing. */
+export async function mustHaveSeen(
+  local: LocalShard,
+  wanted: readonly PartitionSeen[],
+  timeoutMs: number = SESSION_MS,
+): Promise<void> {
   const missing = wanted.length === 0 ? [] : await local.replica.waitFor(wanted, timeoutMs);
   mustHaveEnded(local);
-  if (missing.length === 0) return seen;
+  if (missing.length === 0) return;
   throw new ProblemError(
     "session-not-met",
     `after ${timeoutMs} ms this node still lacks ${missing.length} partition(s) of what the session has seen: ask again, wait longer (timeoutMs), or ask the node that it last talked to`,

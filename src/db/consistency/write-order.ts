@@ -2,7 +2,7 @@ import type { PartitionSeen } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, partitionOfKey } from "../local-shard.ts";
-import { sessionOf } from "./session.ts";
+import { mustHaveSeen, sessionOf } from "./session.ts";
 import { SHARD_PARTITIONS } from "./vector-codec.ts";
 
 // Monotonic writes: a write waits a moment until its replica has what its session has seen.
@@ -14,10 +14,11 @@ export const WRITE_ORDER_MS = 250;
 const WRITE_ORDER_AT_START_MS = 1_000;
 
 /** Monotonic writes, as far as a short wait gives them. A client that routes or fails over may send two writes of one key to two nodes,
- *  and the second replaces only what its node has. Null if there is nothing to wait for. The write goes on when the time is over.
- *  Rejects with 503 `overloaded` if too many requests wait. */
+ *  and the second replaces only what its node has. Null if there is nothing to wait for. The write goes on when the time is over,
+ *  unless it needs its session: then this rejects with 504 `session-not-met`. Rejects with 503 `overloaded` if too many requests wait. */
 export function followSession(
   local: LocalShard,
+  context: Context,
   seen: readonly PartitionSeen[],
   keys: readonly RowKey[],
 ): Promise<unknown> | null {
@@ -25,16 +26,17 @@ export function followSession(
     return null;
   const written = new Set(keys.map((key) => partitionOfKey(local, key)));
   const wanted = seen.filter(({ partition }) => written.has(partition));
-  return wanted.length === 0 ? null : waitInOrder(local, wanted);
+  return wanted.length === 0 ? null : waitInOrder(local, context, wanted);
 }
 
 /** The same for a write that may touch any key of the shard. */
 export function followSessionInShard(local: LocalShard, context: Context): Promise<unknown> | null {
-  return context.session === undefined ? null : waitInOrder(local, sessionOf(local, context));
+  return context.session === undefined ? null : waitInOrder(local, context, sessionOf(local, context));
 }
 
 /** During a cut, writes keep their local speed. Only routed ones wait then, too, because their clients change nodes all the time. */
-function waitInOrder(local: LocalShard, wanted: readonly PartitionSeen[]): Promise<unknown> | null {
+function waitInOrder(local: LocalShard, context: Context, wanted: readonly PartitionSeen[]): Promise<unknown> | null {
+  if (context.needsSession) return mustHaveSeen(local, wanted, context.timeoutMs);
   const connectivity = local.replica.connectivity();
   if (connectivity === "partial" && !isRouted(local)) return null;
   return local.replica.waitFor(wanted, connectivity === "catching-up" ? WRITE_ORDER_AT_START_MS : WRITE_ORDER_MS);

@@ -130,7 +130,7 @@ export async function runBatch(local: LocalShard, context: Context, part: BatchP
     await mustBeReadable(local, gets.length > 1);
   const before = isRead ? await meetAll(local, context, items) : sessionOf(local, context);
   const requests = items.map((item) => tryRequest(local, context, item));
-  const following = followSession(local, before, requests.filter(isRequest));
+  const following = followSession(local, context, before, requests.filter(isRequest));
   if (following) await following;
   const write = part.isAtomic ? writeTogether : writeEach;
   const outcomes = await write(local, context, part, requests);

@@ -47,7 +47,12 @@ export async function changeHold<T>(
   needsLevel(local.plane.state, COPIES_LEVEL, "holds");
   local.replica.owners.mustServe(bucket);
   const terms = termsOf(local, context, request);
-  const following = followSession(local, terms.before, action.op === "take" ? [request, action.counter] : [request]);
+  const following = followSession(
+    local,
+    context,
+    terms.before,
+    action.op === "take" ? [request, action.counter] : [request],
+  );
   if (following) await following;
   const outcome = await (action.op === "take"
     ? take(local, context, { bucket, key }, { asked: action, terms })

@@ -38,7 +38,7 @@ interface Writing<T> {
 export function writeRecord<T>(local: LocalShard, context: Context, write: Write, render: RenderAck<T>): Promise<T> {
   context.caller.mustRecord("write", write.bucket, write.key);
   const writing = { local, context, write, terms: termsOf(local, context, write), render };
-  return followSession(local, writing.terms.before, [write])?.then(() => begin(writing)) ?? begin(writing);
+  return followSession(local, context, writing.terms.before, [write])?.then(() => begin(writing)) ?? begin(writing);
 }
 
 function begin<T>(writing: Writing<T>): Promise<T> {

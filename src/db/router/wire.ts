@@ -111,6 +111,7 @@ export function headOf(op: { name: string; isRead: boolean }, context: Context, 
   const headers = {
     "starling-session": session,
     "starling-default-level": context.keepsDefaultLevel ? "kept" : undefined,
+    "starling-needs-session": context.needsSession ? "true" : undefined,
     "idempotency-key": idempotencyKey,
     // A header has one character for each byte.
     "starling-reason": reason && String.fromCharCode(...utf8(reason)),
@@ -147,6 +148,7 @@ export function received(head: RequestHead, bytes: Uint8Array = EMPTY_BYTES): [C
     readLevel: parameters.get("r") ?? undefined,
     writeLevel: parameters.get("w") ?? undefined,
     keepsDefaultLevel: headers["starling-default-level"] !== undefined,
+    needsSession: headers["starling-needs-session"] !== undefined,
     bound: boundFrom(parameters),
     timeoutMs: timeoutIn(parameters.get("timeoutMs")),
     idempotencyKey: headers["idempotency-key"],

@@ -25,6 +25,7 @@ export function contextOf(
     readLevel: query?.get("r"),
     writeLevel: query?.get("w"),
     keepsDefaultLevel: query?.has("r") && prefers({ headers }, "default-level"),
+    needsSession: prefers({ headers }, "session"),
     bound: query?.size ? boundFrom(query) : undefined,
     timeoutMs: query?.has("timeoutMs")
       ? integerOf(query, "timeoutMs", { min: 0, max: TIMEOUT_MS_MAX, otherwise: 0 })

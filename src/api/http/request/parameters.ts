@@ -153,7 +153,7 @@ export const REQUEST_HEADERS: Readonly<Record<string, z.ZodType>> = {
   "Last-Event-ID": z.string().openapi({ description: "The stream continues after this event." }),
   Prefer: z.string().openapi({
     description:
-      "With `return=minimal`, the answer leaves out the new value. This saves much time if the value is large. With `default-level`, a read with `r=session` also meets the default level of its bucket. With `session`, a stream of changes begins only at a node that has all that `Starling-Session` has seen.",
+      "With `return=minimal`, the answer leaves out the new value. This saves much time if the value is large. With `default-level`, a read with `r=session` also meets the default level of its bucket. With `session`, a stream of changes begins, and a write is taken, only at a node that has what `Starling-Session` has seen.",
   }),
   "Starling-Context": z.string().openapi({
     description:

@@ -1,0 +1,50 @@
+import { expect, test } from "vitest";
+import { connect, type MapOf, type Options, type Register, type SetOf } from "../../src/client/index.ts";
+import { served } from "./served.ts";
+
+// test/sim/scenarios/session-removals.test.ts shows when a node refuses a write that needs its session.
+
+interface Teams {
+  team: MapOf<{ name: Register<string>; members: SetOf<string> }>;
+}
+
+/** A client whose first node lacks what each session has seen. */
+async function behindACut(options: Partial<Options> = {}) {
+  const { node } = await served();
+  const send: NonNullable<Options["fetch"]> = async (url, init) => {
+    const { host, pathname, search } = new URL(String(url));
+    if (host !== "us" || !new Headers(init?.headers).get("prefer")?.includes("session"))
+      return node.call(init?.method ?? "GET", pathname + search, init);
+    const headers = { "content-type": "application/problem+json", "starling-node": "us" };
+    return new Response(JSON.stringify({ type: "session-not-met" }), { status: 504, headers });
+  };
+  return connect({ nodes: ["http://us"], fetch: send, ...options }).bucket<Teams>("b");
+}
+
+test("removals need their session, and other writes don't", async () => {
+  const teams = await behindACut();
+  const team = teams.at("team");
+  await team.edit((it) => it.members.add("bob"));
+  await teams.edit((at) => at("team").name.set("remove"));
+  for (const removal of [
+    () => team.delete(),
+    () => team.edit((it) => it.members.remove("bob"), { returnsValue: false }),
+    () => team.edit((it) => it.name.drop()),
+    () => teams.edit((at) => at("team").members.clear()),
+    () => teams.edit((at) => at("team").delete()),
+  ])
+    await expect(removal()).rejects.toMatchObject({ name: "StarlingError", slug: "session-not-met" });
+});
+
+test("a client that takes older answers removes what its node has", async () => {
+  const team = (await behindACut({ evenIfOlder: true })).at("team");
+  await team.edit((it) => it.members.add("ada", "bob"));
+  expect(await team.edit((it) => it.members.remove("bob"))).toEqual({ members: ["ada"] });
+});
+
+test("a removal that needs its session goes to the next node, which has it", async () => {
+  const team = (await behindACut({ nodes: ["http://us", "http://eu"] })).at("team");
+  await team.edit((it) => it.members.add("ada", "bob"));
+  expect(await team.edit((it) => it.members.remove("bob"), { returnsValue: false })).toBeUndefined();
+  expect(await team.get()).toEqual({ members: ["ada"] });
+});

@@ -1,0 +1,40 @@
+import { expect, it } from "vitest";
+import { inCluster } from "../../control-plane/clusters.ts";
+import { clientAt } from "../../homes/records-kit.ts";
+import type { SimCluster } from "../cluster.ts";
+import { founded, nodesIn, setHome } from "../homes.ts";
+
+const REMOVE = [{ op: "remove", elements: ["bob"] }];
+const REMOVALS = [
+  ["DELETE /v1/kv/b/members", undefined],
+  ["POST /v1/ops/b/members", { ops: REMOVE }],
+  ["POST /v1/batch?atomic", { items: [{ action: "ops", bucket: "b", key: "members", ops: REMOVE }] }],
+] as const;
+
+it.each([false, true])(
+  "a removal that prefers its session is refused where it would miss the session's write (in a home: %s)",
+  async (isInHome) => {
+    const run = async (c: SimCluster): Promise<void> => {
+      await founded(c);
+      if (isInHome) await setHome(c, "home", { buckets: ["b"], regions: { eu: 1, us: 1 }, shards: 2 });
+      const add = (name: string): object => ({ ops: [{ op: "add", elements: [name] }] });
+      await clientAt(c, "eu1")("POST /v1/ops/b/members?w=all", add("ada"));
+      c.cutRegion("eu");
+      await c.kernel.sleep(20_000);
+      const { headers } = await clientAt(c, "eu1")("POST /v1/ops/b/members", add("bob"));
+      const terms = { "starling-session": headers.get("starling-session") ?? "", prefer: "session,return=minimal" };
+      for (const node of ["us1", "us2", "us3"]) {
+        const ask = clientAt(c, node);
+        for (const [request, body] of REMOVALS)
+          expect([request, (await ask(request, body, terms)).json?.type]).toEqual([request, "session-not-met"]);
+        expect((await ask("GET /v1/kv/b/members")).json).toEqual(["ada"]);
+        expect((await ask("DELETE /v1/kv/b/other", undefined, { prefer: "session" })).status).toBe(204);
+      }
+      c.heal();
+      await c.kernel.sleep(20_000);
+      expect((await clientAt(c, "us1")("POST /v1/ops/b/members?w=all", { ops: REMOVE }, terms)).status).toBe(204);
+      expect((await clientAt(c, "eu1")("GET /v1/kv/b/members")).json).toEqual(["ada"]);
+    };
+    await inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 3 }) });
+  },
+);
