@@ -48,6 +48,7 @@ export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> 
     // Two tabs that sign out together must take their locks in the same order.
     const names = [...(await storage.names())].sort();
     checkNotAuthor(names, options);
+    checkIssuer(names, options);
     for (const name of names) {
       const copy = copyOf(name, options);
       if (!copy) continue;
@@ -72,6 +73,13 @@ function checkNotAuthor(names: readonly string[], options: RemoveOptions): void 
       `these copies belong to the person "${person}": name her as in openOffline`,
       0,
     );
+}
+
+/** A cluster knows an issuer by a short name, and a copy by its URL. With that name, too, a sign-out would leave her copies. */
+function checkIssuer(names: readonly string[], { person, issuer }: RemoveOptions): void {
+  if (!issuer || issuer.includes("://") || names.some((name) => copyOf(name, { person, issuer }))) return;
+  if (names.some((name) => copyOf(name, { person }) && name.includes("://")))
+    throw new StarlingError("bad-option", `no copy has the issuer "${issuer}": give its URL, as in openOffline`, 0);
 }
 
 /** Reads the name that `openOffline` gives a copy. Returns undefined for other persons' copies, and for other databases. */

@@ -71,3 +71,12 @@ test("a mistake in the options opens no copy, and deletes none", async () => {
   expect(() => copy.entries({ prefix: "note/" } as never)).toThrow("a prefix must be a string");
   expect(copy.unsent).toHaveLength(1);
 });
+
+test("a sign-out that names an issuer as the cluster does is refused, since it would leave the copies", async () => {
+  const { storage, open } = await device();
+  const issuer = "https://id.example";
+  (await open({ person: "ada", issuer })).close();
+  await expect(removeCopies({ person: "ada", issuer: "work", storage })).rejects.toMatchObject({ slug: "bad-option" });
+  expect(await removeCopies({ person: "ada", issuer, storage })).toEqual([{ bucket: "shop", prefix: "" }]);
+  expect(await removeCopies({ person: "ada", issuer: "work", storage })).toEqual([]);
+});
