@@ -1,11 +1,11 @@
 // What the author of an edit saw. A node needs this to merge the edit as if a region had written it at that time.
 
 import type { Op } from "../recorder.ts";
+import { onlyRemoves } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
 import { undoesLacked } from "./own-writes.ts";
-import { onlyRemoves } from "../recorder.ts";
 import { areAlong, placeOf, removes } from "./places.ts";
 
 // Maps nest so deep, and nodes compare no deeper.

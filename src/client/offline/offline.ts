@@ -3,7 +3,7 @@
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
 import { checkListOptions, checkMisplaced, checkPrefix, checkWriteOptions } from "../options.ts";
-import { type Files, record } from "../recorder.ts";
+import { type Files, onlyRemoves, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";
@@ -13,8 +13,7 @@ import type { Device, Edit, News, Part, Refusal, Status } from "./device.ts";
 import { download } from "./download.ts";
 import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
-import { onlyRemoves } from "../recorder.ts";
-import { isForgottenWork } from "./restored.ts";
+import { isForgottenWork } from "./own-ops.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 import { checkParts, isOfUpgrade, upgraded } from "./upgrade.ts";
 

@@ -1,10 +1,9 @@
 // After a restore, the device may have the only copy of work that nodes had confirmed. It offers that work among the refused edits.
 
-import type { Op } from "../recorder.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
-import type { BatchDot, Edit, OwnOp, Place, Refusal, Told } from "./device.ts";
-import { dotOf, withoutRepeated } from "./own-writes.ts";
+import type { Edit, OwnOp, Refusal, Told } from "./device.ts";
+import { afterExpiry, isDelete, isDormant, isForgottenWork, OWN_MAX } from "./own-ops.ts";
 import { placeOf } from "./places.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
@@ -21,89 +20,8 @@ const IS_BACK = {
   slug: "outcome-unknown",
   detail: "a restore has lost this delete, and somebody has written a record at its key since",
 };
-/** The operations that a device remembers of each record, and of all records that have left the copy. Those that a later one has replaced
- *  don't count. */
-const OWN_MAX = 200;
 
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
-
-const isDelete = ({ op }: OwnOp): boolean => op.op === "delete";
-
-/** A lost delete of a record that the backup lacks, too. It is offered only if another device brings the record back. */
-const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
-
-/** What is left of a device's work on a record that has expired. The work must not bring the record back, nor end a new one at its key. But if the
- *  device has set the TTL, it has deleted the record by that. */
-function afterExpiry(own: readonly OwnOp[]): OwnOp[] {
-  const last = own.find(({ ttl }) => ttl) ?? own.find(isDelete);
-  return last
-    ? [{ ...last, op: { op: "delete" }, ttl: undefined }]
-    : own.map((one) => ({ ...one, dot: undefined, isExpired: true }));
-}
-
-/** Notes in each record that the feed tells what this device has done to it. Returns these notes for records that have left the copy.
- *  @param mayLackRights the person may have lost the right to read these records, so no value of theirs may stay on the disk */
-export function noteOwn(
-  copy: Copy,
-  told: Map<string, Told>,
-  counted: number,
-  dots: readonly BatchDot[],
-  mayLackRights: boolean,
-): Pick<Place, "departed" | "forgotten"> {
-  const departed = new Map(copy.place.departed?.map((record) => [record.key, record]));
-  const before = (key: string): Told => copy.records.get(key) ?? departed.get(key) ?? { key };
-  for (const [key, record] of told) {
-    const { own, forgotten, expires } = before(key);
-    const hasExpired = copy.hides(key) || (expires && !record.type);
-    if (own)
-      told.set(key, {
-        ...record,
-        own: record.own ?? (hasExpired ? afterExpiry(own) : withoutRepeated(own, dots)),
-        forgotten,
-      });
-  }
-  for (const { n, firstN, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted
-    ? copy.queue
-    : [])
-    for (const { key, ops, ttl, onlyIf: asked } of saw && !refusal && n > copy.place.counted && n <= counted
-      ? parts
-      : []) {
-      const record = told.get(key) ?? before(key);
-      let own = [...(record.own ?? [])];
-      // An earlier edit without the condition may have created the record, and this one may take its place.
-      const onlyIf = own.every((one) => one.onlyIf) ? asked : undefined;
-      const dot = dotOf(n, dots);
-      for (const [at, op] of ops.entries())
-        own = [
-          ...outlasting(own, op),
-          { ...repeats?.[at], isExpired: undefined, n, firstN, dot, atMs, op, ttl, onlyIf, version },
-        ];
-      // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
-      const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
-      told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });
-    }
-  for (const { key, type, own } of told.values()) {
-    departed.delete(key);
-    if (!type && own?.length) departed.set(key, { key, own });
-  }
-  // Once a refused edit says that this work is lost, no later restore has to.
-  let forgotten = copy.queue.some(isForgottenWork) ? undefined : copy.place.forgotten;
-  let room = OWN_MAX;
-  const kept = [...departed.values()].reverse().filter(({ own = [] }) => {
-    if (mayLackRights && !own.every(isDelete)) {
-      forgotten = Math.max(forgotten ?? 0, ...own.flatMap((one) => (isDormant(one) ? [] : one.n)));
-      return false;
-    }
-    room -= own.length;
-    return room >= 0;
-  });
-  return { departed: kept.reverse(), forgotten };
-}
-
-/** True for the refused edit that stands for lost work whose operations the device no longer has. */
-export function isForgottenWork({ repeats }: Edit): boolean {
-  return repeats?.length === 0;
-}
 
 /** Moves the operations that the backup lacks from their records to refused edits, and takes back the refused edits that it has. These
  *  edits have the device's own operations and nobody else's, so that all devices can send theirs again.
@@ -229,20 +147,4 @@ async function queue(
   const edits = offered.map((edit) => ({ ...edit, name, seen: "", counted: 0 }));
   // A full disk must not stop the snapshot: only edits that are sent make room.
   await copy.change(edits, old).catch(() => copy.share({ edits: edits.map((edit) => ({ ...edit, n: Infinity })) }));
-}
-
-/** Returns what still has an effect of these operations after a later one. */
-function outlasting(own: readonly OwnOp[], later: Op): OwnOp[] {
-  const [{ op: name, elements }, above] = placeOf(later);
-  const rest = (op: Op): Op[] => {
-    if (op.op === "update") return rest((op.ops as [Op])[0]).map((inside) => ({ ...op, ops: [inside] }));
-    const left = (op.elements as unknown[] | undefined)?.filter((one) => !(elements as unknown[]).includes(one));
-    return left?.length === 0 ? [] : [{ ...op, elements: left }];
-  };
-  return own.flatMap((one) => {
-    const [, path] = placeOf(one.op);
-    if (!above.every((field, at) => field === path[at])) return one;
-    if (elements) return rest(one.op).map((op) => ({ ...one, op }));
-    return /assign|Field|clear|able|reset|delete/.test(name) ? [] : one;
-  });
 }

@@ -3,9 +3,9 @@
 import { refused, toJson } from "../json.ts";
 import { checkNames } from "../options.ts";
 import type { Op } from "../recorder.ts";
+import { onlyRemoves } from "../recorder.ts";
 import { joined } from "./batch.ts";
 import type { Edit, Part, Refusal } from "./device.ts";
-import { onlyRemoves } from "../recorder.ts";
 import { placeOf } from "./places.ts";
 import type { OfflineOptions } from "./types.ts";
 
