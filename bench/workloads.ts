@@ -45,11 +45,12 @@ export class Session {
   #token: string | undefined;
 
   readHeaders(): Record<string, string> {
-    return this.#token === undefined ? {} : { "starling-session": this.#token };
+    return this.#token === undefined ? {} : { "starling-session": this.#token, prefer: "default-level" };
   }
 
   writeHeaders(): Record<string, string> {
-    return { "content-type": "application/json", "idempotency-key": newKey() + newKey(), ...this.readHeaders() };
+    const session = this.#token !== undefined && { "starling-session": this.#token };
+    return { "content-type": "application/json", "idempotency-key": newKey() + newKey(), ...session };
   }
 
   /** Takes the header `Starling-Session` of an answer. */
