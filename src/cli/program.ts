@@ -11,6 +11,7 @@ import { devCommand } from "./demo/dev-command.ts";
 import { tourCommand } from "./demo/tour-command.ts";
 import { addHints, addNamesElsewhere } from "./framework/aliases.ts";
 import { outputOf, withExamples } from "./framework/context.ts";
+import { refuseRepeatedNames } from "./framework/repeated-options.ts";
 import { homeCommand } from "./homes/home-command.ts";
 import { moveCommand } from "./homes/move-command.ts";
 import { rebalanceCommand } from "./homes/rebalance-command.ts";
@@ -82,6 +83,7 @@ export function makeProgram(parts: ProgramParts): Command {
   ];
   for (const make of clients) program.addCommand(make());
   addNamesElsewhere(program);
+  refuseRepeatedNames(program);
   passSettingsDown(program);
   addHints(program);
   return program;

@@ -3,6 +3,7 @@ import { fromOption, openArchive, readingArchive } from "../backup/archive-optio
 import { effectiveSettings, withSettings } from "../config/config-sources.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { refuseRepeats } from "../framework/repeated-options.ts";
 import { formatCount } from "../output/format.ts";
 import { restoreInto } from "./into.ts";
 import { askOf, lackingText, namesOf, type OpenRestoring, type RestoreOptions } from "./options.ts";
@@ -45,7 +46,11 @@ export function restoreCommand(open: OpenRestoring): Command {
     ),
   );
   command.addOption(fromOption());
-  for (const [flags, about] of OPTIONS) command.addOption(onlyOnce(new Option(flags, about)));
+  for (const [flags, about] of OPTIONS) {
+    const option = new Option(flags, about);
+    // `--from` may be repeated, so people repeat other options, too.
+    refuseRepeats(command.addOption(option), option);
+  }
   command.action(async (options: RestoreOptions, self: Command) => {
     checkTogether(options);
     await readingArchive(async () => {
@@ -63,15 +68,6 @@ export function restoreCommand(open: OpenRestoring): Command {
     ["what would come back of a bucket", "restore --from /backups --at 20m --bucket shop --dry-run"],
     ["the last writes of a lost node", "restore --from s3://backups/birds --offer"],
   );
-}
-
-/** `--from` may be repeated, so people repeat other options, too. Only the last value would count. */
-function onlyOnce(option: Option): Option {
-  if (!option.required) return option;
-  return option.argParser((value: string, earlier: string | undefined) => {
-    if (earlier === undefined || earlier === value) return value;
-    throw new CliError(EXIT.usage, `${option.long} takes one value: run the command once for each. Nothing is written`);
-  });
 }
 
 function checkTogether(options: RestoreOptions): void {
