@@ -171,6 +171,13 @@ it("hides the unfinished copy, copies nothing while paused, and removes the copy
     expect([await get(c, "us1", "late"), newestState(c).pins.size]).toEqual([1, 0]);
   }));
 
+it("a home names the buckets that have its prefix, and were moved away", () =>
+  withHome(1, async (c) => {
+    await said(await sendJson(c, "eu1", "PUT", "/v1/kv/eu-old/k", 1));
+    await moved(c, "eu1", "everywhere", "eu-old");
+    expect(await c.getJson("us1", "/cluster/homes/eu")).toMatchObject({ moved: [], movedAway: ["eu-old"] });
+  }));
+
 it("refuses moves that make no sense, and the removal of a home that a bucket has moved to", () =>
   withHome(5, async (c) => {
     const move = (bucket: string, body: unknown) => post(c, "us1", `/v1/buckets/${bucket}/move`, body);

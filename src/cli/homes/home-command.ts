@@ -50,6 +50,7 @@ function listCommand(): Command {
         out.result(view, () => {
           showShards(context, view);
           showResharding(context, view);
+          noteMovedAway(context, view);
           for (const line of view.advice ?? []) out.note(line);
         });
         return;
@@ -58,6 +59,7 @@ function listCommand(): Command {
       out.result(answer, () => {
         showHomes(context, answer.homes);
         for (const view of answer.homes) showResharding(context, view);
+        for (const view of answer.homes) noteMovedAway(context, view);
         for (const line of answer.advice) out.note(line);
       });
     });
@@ -67,6 +69,14 @@ function listCommand(): Command {
 function showResharding({ out }: Context, view: HomeView): void {
   const text = reshardingText(view);
   if (text !== null) out.line(text);
+}
+
+/** A move outlasts its bucket, and beats each prefix. So a later bucket of that name is not where its name suggests. */
+function noteMovedAway({ out }: Context, { home, movedAway = [] }: HomeView): void {
+  if (movedAway.length === 0) return;
+  out.note(
+    `these buckets were moved elsewhere, and are not in home ${home}, whatever its prefixes say: ${movedAway.join(", ")}. \`starling move BUCKET --to ${home}\` brings one back`,
+  );
 }
 
 function regionsText({ regions = {} }: HomeView): string {
@@ -165,6 +175,7 @@ async function setHome(context: Context, home: string, options: SetOptions): Pro
       reshardingText(view) ??
         `home ${view.home} has the buckets ${bucketsText(view)}, in ${view.shards} shards with copies ${regionsText(view)}`,
     );
+    noteMovedAway(context, view);
     if (view.waitingFor.length > 0) out.note(`not ready yet: ${view.waitingFor.join(", ")}`);
   });
 }

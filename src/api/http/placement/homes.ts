@@ -59,6 +59,7 @@ export async function homeView(
     publicHash: home.publicHash ?? false,
     regions: new Map(home.regions.map(({ region, copies }) => [region, copies])),
     moved: movedTo(state, name),
+    movedAway: movedFrom(state, name),
     resharding: await reshardingView(api, state, name),
     bytes: sum("bytes"),
     records: sum("records"),
@@ -71,7 +72,16 @@ export async function homeView(
 function movedTo(state: ControlState, name: string): string[] {
   const pinned = sorted(state.pins).flatMap(({ bucket, home }) => (nameOfHome(home) === name ? [bucket] : []));
   if (!reshardingOf(state, name)) return pinned;
-  return pinned.filter((bucket) => nameOfHome(homeOf({ homes: state.homes }, bucket)?.home ?? "") !== name);
+  return pinned.filter((bucket) => homeByPrefix(state, bucket) !== name);
+}
+
+function movedFrom(state: ControlState, name: string): string[] {
+  const others = sorted(state.pins).filter(({ home }) => nameOfHome(home) !== name);
+  return others.map(({ bucket }) => bucket).filter((bucket) => homeByPrefix(state, bucket) === name);
+}
+
+function homeByPrefix({ homes }: ControlState, bucket: string): string {
+  return nameOfHome(homeOf({ homes }, bucket)?.home ?? "");
 }
 
 function shardView(api: Api, { shard, holders, ready, wanted, isSame, bytes, records }: ShardHealth): View {

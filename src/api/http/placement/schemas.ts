@@ -28,6 +28,9 @@ const ofHome = {
   records: count,
   conflicts: count,
   moved: z.array(z.string()).openapi({ description: "Buckets that were moved here, whatever their names begin with." }),
+  movedAway: z.array(z.string()).optional().openapi({
+    description: "Buckets that were moved elsewhere, although their names begin with a prefix of this home.",
+  }),
   resharding: z
     .object({
       fromShards: count,
