@@ -102,6 +102,7 @@ it("no listing is short while a shard is missing, and a home can refuse nodes ou
     await elected(c);
     await setHome(c, "eu", { outside: "refuse" });
     expect([await us.tries("PUT /box/k", BYTES), placesWith(c)]).toEqual(["421 InvalidRequest", []]);
+    expect(textsOf(await us.ask("GET /box/k"), "Message")).toEqual([expect.stringMatching(/ask one of those$/)]);
   }));
 
 it.each([2_500, 12_000])(
@@ -124,6 +125,7 @@ it("a new bucket that names a region of the cluster must have its home there", (
     const create = (bucket: string, LocationConstraint: string): Promise<string> =>
       us.tries(`PUT /${bucket}`, xmlOf("CreateBucketConfiguration", { LocationConstraint }));
     expect(await create("free", "eu")).toBe("400 InvalidLocationConstraint");
+    expect(await create("free", "EU")).toBe("400 InvalidLocationConstraint");
     expect(await create("box2", "us")).toBe("400 InvalidLocationConstraint");
     expect(textsOf(await us.ask("GET /"), "Name")).toEqual(["box"]);
     expect([await create("box2", "eu"), await create("free", "eu-west-1")]).toEqual(["200", "200"]);

@@ -291,6 +291,14 @@ it("bad requests get the code that names their cause, and change nothing", () =>
       ["409 BucketAlreadyExists", "PUT /plain"],
       ["404 NoSuchBucket", "PUT /plain/k", "a"],
       ["501 NotImplemented", "PUT /box/k?retention", "<Retention/>"],
+      ["501 NotImplemented", "PUT /box/k", "a", { "content-range": "bytes 8-8/9" }],
+      ["501 NotImplemented", "PUT /box/k", "a", { "x-amz-website-redirect-location": "/other" }],
+      ["501 NotImplemented", "PUT /box/k", "a", { "x-amz-checksum-xxhash64": "AAAAAAAAAAA=" }],
+      [
+        "501 NotImplemented",
+        "PUT /box?versioning",
+        "<VersioningConfiguration><Status>Enabled</Status><ExcludeFolders>true</ExcludeFolders></VersioningConfiguration>",
+      ],
       ["501 NotImplemented", "PUT /box/k", "a", { "x-amz-server-side-encryption": "AES256" }],
       ["501 NotImplemented", "PUT /box/k", "a", { "x-amz-acl": "public-read-write" }],
     ];

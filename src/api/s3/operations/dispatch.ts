@@ -69,6 +69,8 @@ async function putVersioning(exchange: RequestContext): Promise<BufferedResponse
   const asked = await exchange.payload().xml("VersioningConfiguration", exchange.storage.pause);
   const status = asked.textOf("Status");
   if (asked.textOf("MfaDelete") === "Enabled") throw notImplemented("MFA delete");
+  if (asked.all("ExcludedPrefixes").length > 0 || asked.textOf("ExcludeFolders") === "true")
+    throw notImplemented("versioning for only a part of a bucket");
   if (status !== "Enabled" && status !== "Suspended") throw malformed("Status is Enabled or Suspended");
   await exchange.buckets.setVersioning(exchange.call, exchange.found, status);
   return emptyAnswer(200);

@@ -1,4 +1,4 @@
-import type { Checksum, KeptHeaders } from "../records/layout.ts";
+import { CHECKSUMS, type Checksum, type KeptHeaders } from "../records/layout.ts";
 import { OWNER } from "../settings/access-lists.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
 import type { Xml } from "../wire/xml.ts";
@@ -25,7 +25,11 @@ const REFUSED: readonly (readonly [RegExp, string])[] = [
   [/^x-amz-object-lock-/, "object lock"],
   [/^x-amz-grant-(?!read$)/, "an access list that grants more than reading"],
   [/^x-amz-write-offset-bytes$/, "appending to an object"],
+  [/^content-range$/, "writing a part of an object by Content-Range"],
+  [/^x-amz-website-redirect-location$/, "a redirect of a website"],
 ];
+
+const UNKNOWN_CHECKSUM = new RegExp(`^x-amz-checksum-(?!(?:algorithm|mode|type|${CHECKSUMS.join("|")})$)(\\w{1,32})$`);
 
 /** Objects of these classes can't be read until they are restored. All other classes behave as STANDARD does. */
 const ARCHIVE_CLASSES: readonly string[] = ["GLACIER", "DEEP_ARCHIVE"];
@@ -34,6 +38,8 @@ export function mustBeOffered(headers: ReadonlyMap<string, string>): void {
   for (const [name, value] of headers) {
     const [, what] = (value !== "" && REFUSED.find(([pattern]) => pattern.test(name))) || [];
     if (what) throw notImplemented(what);
+    const [, checksum] = UNKNOWN_CHECKSUM.exec(name === "x-amz-trailer" ? value : name) ?? [];
+    if (checksum) throw notImplemented(`the checksum ${checksum}`);
     if (name.endsWith("-expected-bucket-owner") && value !== "" && value !== OWNER.ID)
       throw notImplemented("a check of the bucket's owner");
   }

@@ -65,7 +65,9 @@ export function codeOf({ type, status }: Pick<Problem, "type" | "status">): { co
 
 export function errorXml(problem: Pick<Problem, "type" | "status" | "detail">, requestId: string): Xml {
   const elements = Object.fromEntries(ELEMENTS.map((name) => [name, (problem as Elements)[name]]));
-  return { Code: codeOf(problem).code, Message: problem.detail, ...elements, RequestId: requestId };
+  // The address that this refusal names is that of the HTTP API.
+  const Message = problem.type === "lives-elsewhere" ? problem.detail?.replace(/, such as \S+$/, "") : problem.detail;
+  return { Code: codeOf(problem).code, Message, ...elements, RequestId: requestId };
 }
 
 export function refusalOf(problem: Problem, requestId: string): BufferedResponse {
