@@ -42,6 +42,8 @@ test("a version comes back beside later ones, with its tags and without its acce
   const value = { ...(lineOf("a1").value as object), "tags:a1": typed('{"tags":[]}'), "acl:a1": typed('{"acl":"x"}') };
   const additions = additionsFor({ key: "k", type: "map", value, text: JSON.stringify({ value }) }, lineOf("b2"), true);
   const copy = additions?.versions[1]?.field;
+  // The command names such objects.
+  expect(additions?.versions.map(({ isPublic }) => isPublic)).toEqual([true, true]);
   expect(additions?.versions.flatMap(opsOf)).toMatchObject(
     ["a1", "tags:a1", copy, `tags:${copy}`].map((field) => ({ field })),
   );

@@ -351,7 +351,7 @@ function isOnlySealed({ now, was }: Difference): boolean {
 
 function tell(
   { out, options: { bucket, dryRun = false } }: Job,
-  { counts, kept, documents, counters, holds, liveHolds, clashes, expired, expiredHolds }: Changes,
+  { counts, kept, documents, counters, holds, liveHolds, clashes, expired, expiredHolds, madePrivate }: Changes,
   more: Exposure & {
     readonly asOf: string;
     readonly suspects: readonly string[];
@@ -378,6 +378,7 @@ function tell(
       counters: counters.count,
       holds: holds.count,
       liveHolds: liveHolds.count,
+      ...(madePrivate.count > 0 && { madePrivate: madePrivate.count }),
     },
     () => {
       const be = dryRun ? "would be" : "are";
@@ -395,6 +396,10 @@ function tell(
       if (settings) out.note(settingsText(settings, dryRun));
       if (versioning) out.note(versioningText(versioning));
       if (more.s3Settings) out.note(changedSettingsText(more.s3Settings));
+      if (madePrivate.count > 0)
+        out.note(
+          `these objects were public, and the versions that come back are private: ${madePrivate}. \`aws s3api put-object-acl --acl public-read\` opens one again`,
+        );
       if (kept.count > 0)
         out.note(
           `${formatCount(kept.count)} records were changed since, and stay as they are: ${kept}. --changed sets them back`,

@@ -47,6 +47,8 @@ export interface Changes {
   readonly expiredHolds: Named;
   /** Holds that would be replaced or deleted, which no write may do. */
   readonly liveHolds: Named;
+  /** Objects of which a version was public, and comes back private. */
+  readonly madePrivate: Named;
   /** How many records are replaced or deleted. An object that gets another version isn't. */
   readonly overwritten: number;
   readonly deletions: readonly string[];
@@ -78,6 +80,7 @@ export class RestorePlan implements Changes {
   readonly expiredHolds: Named = new Named();
   readonly clashes: Named = new Named();
   readonly liveHolds: Named = new Named();
+  readonly madePrivate: Named = new Named();
   overwritten = 0;
   readonly deletions: string[] = [];
   readonly lines: SealedLines;
@@ -122,6 +125,7 @@ export class RestorePlan implements Changes {
     }));
     for (const ops of [...versions.map(opsOf), ...(setsBack ? resets : [])])
       this.additions.add(JSON.stringify({ action: "ops", bucket, key, ops }));
+    if (versions.some(({ isPublic }) => isPublic)) this.madePrivate.add(key);
     if (additions.step === "keep" || (resets.length > 0 && !setsBack)) this.kept.add(key);
     if (additions.step !== "none") return additions.step;
     return resets.length > 0 && setsBack ? "set back" : "keep";

@@ -59,7 +59,7 @@ export function additionsFor(was: ExportLine, now: ExportLine, setsBack: boolean
   const copy = {
     ...earlier.find(({ manifest }) => manifest === wanted),
     field: id,
-    isPublic: false,
+    isPublic: earlier.some(({ manifest, isPublic }) => manifest === wanted && isPublic),
     manifest: { ...wanted, id, order },
   };
   return { step: current.isMarker ? "bring back" : "set back", versions: [...gone, copy] };
