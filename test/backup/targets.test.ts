@@ -27,6 +27,7 @@ it("a directory and what is in it are private, and a crash leaves no half of a f
 });
 
 it("a place that can't be used says why", async () => {
+  expect(() => realArchives.open("~/backups")).toThrow("only a shell takes ~");
   writeFileSync(join(home, "file"), "");
   const target = realArchives.open(join(home, "file"));
   await expect(target.put("a/b", utf8("1"))).rejects.toThrow(/cannot write .*file\/a\/b: (?:ENOTDIR|EEXIST)/);

@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { isAbsolute, resolve, sep } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -24,6 +25,9 @@ function openTarget(place: string, dataDir?: string): Target {
   if (place === "" || (!isUrl && /^[a-z][a-z0-9+.-]*:/i.test(place)))
     throw badPlace(place, "write a directory, such as /backups, or s3://bucket/prefix");
   const directory = isUrl ? pathOf(place) : place;
+  // A folder of that name that has backups already goes on serving.
+  if (/^~(?:\/|$)/.test(directory) && !existsSync(directory))
+    throw badPlace(place, "only a shell takes ~ for a home directory: write the whole path");
   if (dataDir !== undefined) checkAsked(place, directory, dataDir);
   return directoryTarget(directory);
 }
