@@ -9,6 +9,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
 import { TargetError } from "../../src/runtime/env/backup-target.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
+import type { SimCluster } from "../sim/cluster.ts";
 import { heldAt, holdersNow, sendJson, setHome, settled, takeSteps } from "../sim/homes.ts";
 import { moved } from "../sim/moves.ts";
 import { del, ops, put } from "../sim/scenarios/kit.ts";
@@ -291,4 +292,26 @@ describe("the data that backups make", () => {
       },
       { everyMs: HOUR_MS },
     ));
+});
+
+it("a backup whose shards a holder has sealed with another key counts as failed", () => {
+  const keys = new Map<string, number>();
+  const extras = (env: Env): object => {
+    env.disk.readText = async (path) => Buffer.alloc(32, keys.get(path) ?? 0).toString("base64");
+    return {};
+  };
+  const run = async (c: SimCluster): Promise<void> => {
+    await setHome(c, "eu", { ...EU, regions: { eu: 1 } });
+    expect(await backUpNow(c, "us1")).toMatchObject({ state: "done" });
+    keys.set("/eu1", 1);
+    expect(await backUpNow(c, "us1")).toMatchObject({
+      state: "failed",
+      reason: expect.stringContaining("backup.key_file has another key at eu1"),
+    });
+  };
+  return withBackups(1, { eu: 1, us: 1 }, run, {
+    everyMs: HOUR_MS,
+    extras,
+    config: (given, name) => ({ ...given, settings: { ...given.settings, "backup.key_file": `/${name}` } }),
+  });
 });

@@ -53,10 +53,10 @@ function backupsOf({ backups }: Api): NonNullable<Api["backups"]> {
   return backups;
 }
 
-function runView({ id, to, progress, ended, shards }: BackupRun): View {
+function runView({ id, to, progress, ended, shards, keyName }: BackupRun): View {
   const made = ended?.made ?? null;
   const endedMs = ended && shards?.endedMs !== null ? Math.max(ended.atMs, shards?.endedMs ?? 0) : null;
-  const reason = ended && !ended.made ? ended.reason : whyNotAll(shards);
+  const reason = ended && !ended.made ? ended.reason : (whyNotAll(shards) ?? whyOtherKey(shards, keyName));
   return {
     id,
     state: endedMs === null ? "running" : reason === null ? "done" : "failed",
@@ -84,10 +84,18 @@ function whyNotAll(shards: ShardsRun | undefined): string | null {
   return `no holder has backed up ${names.join(", ")}${more} (${first.reason})`;
 }
 
+/** A restore reads the archives of one key. */
+function whyOtherKey(shards: ShardsRun | undefined, own: string | undefined): string | null {
+  const others = shards?.made.filter(({ keyName = own }) => own !== undefined && keyName !== own) ?? [];
+  if (others.length === 0) return null;
+  const nodes = [...new Set(others.map(({ node }) => node))].sort().join(", ");
+  return `backup.key_file has another key at ${nodes} than at this node, so no key restores all of this backup: give all nodes the same`;
+}
+
 function shardsView({ count, made, failed }: ShardsRun): View {
   return {
     count,
-    made: made.map((one) => ({ ...one, without: [...one.without] })),
+    made: made.map(({ keyName: _, ...one }) => ({ ...one, without: [...one.without] })),
     failed: failed.map((one) => ({ ...one })),
   };
 }

@@ -84,6 +84,11 @@ export class Archive {
     return found.sort((a, b) => b.lastMs - a.lastMs);
   }
 
+  /** Tells the keys of archives apart. Empty for an archive that isn't sealed. */
+  get keyName(): string {
+    return this.#sealing?.name ?? "";
+  }
+
   /** `everywhere`, or the name of a shard. */
   get replica(): string {
     return this.#replica;

@@ -18,7 +18,16 @@ export type HolderAnswer = { readonly made: ShardMade } | { readonly reason: str
 
 const text = z.string();
 const answerBody = z.union([
-  z.object({ made: z.object({ shard: text, node: text, to: text, storedBytes: count, without: z.array(text) }) }),
+  z.object({
+    made: z.object({
+      shard: text,
+      node: text,
+      to: text,
+      storedBytes: count,
+      without: z.array(text),
+      keyName: text.optional(),
+    }),
+  }),
   z.object({ reason: text }),
 ]);
 

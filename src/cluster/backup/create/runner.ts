@@ -23,6 +23,8 @@ export interface BackupRun {
   readonly progress: BackupProgress;
   /** Null while it runs. */
   ended: BackupOutcome | null;
+  /** Names the key that seals it, once its archive is open. */
+  keyName?: string;
   /** Absent unless somebody asked for this backup in a cluster with homes. */
   readonly shards?: ShardsRun;
 }
@@ -43,6 +45,8 @@ export interface ShardMade {
   readonly storedBytes: number;
   /** Holders whose latest changes the backup may lack, because they can't be reached. */
   readonly without: readonly string[];
+  /** Names the key that has sealed it. Holders of earlier releases don't tell. */
+  readonly keyName?: string | undefined;
 }
 
 export type BackupOutcome =
@@ -115,6 +119,7 @@ export class BackupRunner {
     let ended: BackupOutcome;
     try {
       archive = await this.open(run.to);
+      run.keyName = archive.keyName;
       const made = await makeBackup({
         ...this.#o,
         archive,

@@ -87,7 +87,8 @@ export class ShardBackups {
       if (!run?.ended) return { reason: "the shard was closed" };
       if (run.ended.made === null) return { reason: run.ended.reason };
       const without = run.ended.made.owners.flatMap((owner) => (owner.isLinked ? [] : [owner.node]));
-      return { made: { shard: held.shard.name, node, to: run.to, storedBytes: run.progress.storedBytes, without } };
+      const { to, keyName, progress } = run;
+      return { made: { shard: held.shard.name, node, to, storedBytes: progress.storedBytes, without, keyName } };
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
       return { reason: error.message };
