@@ -9,6 +9,7 @@ import { type ServedIssuer, serveTrialIssuer, TRIAL_AUDIENCE } from "../../src/c
 import type { Json } from "../http/harness.ts";
 import { bearer, CUSTOMER } from "../users/persons.ts";
 import { ANSWER_MS, freePorts, until } from "./cluster.ts";
+import { starlingWith } from "./command.ts";
 import { LifeCluster } from "./life.ts";
 
 // Persons at a real node: which rows each caller gets by SQL, by a live query and from Postgres' port.
@@ -237,4 +238,16 @@ test("the trial issuer signs in for pages of this machine, and for no others", a
   expect([own.headers.get("access-control-allow-origin"), foreign.status]).toEqual(["http://localhost:5173", 403]);
   const headers = bearer(((await own.json()) as Json).access_token);
   expect(await ask("nobody", "GET", "/v1/login", undefined, { headers })).toMatchObject({ name: "shop:gil" });
+});
+
+test("issuer set warns when it drops the claim that chose a person's roles", async () => {
+  const trust = ["--url", trial.issuer.url, "--audience", TRIAL_AUDIENCE, "--role", "customer"];
+  const set = (...more: string[]) =>
+    starlingWith(
+      { STARLING_NODE: url, STARLING_TOKEN: admin },
+      ["issuer", "set", "shop", ...trust, ...more],
+      ANSWER_MS,
+    );
+  expect(await set("--roles-claim", "roles")).toMatchObject({ code: 0, stderr: "" });
+  expect((await set("--skew", "2m")).stderr).toContain("each person now has all of the roles customer");
 });

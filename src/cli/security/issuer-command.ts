@@ -72,9 +72,14 @@ function setCommand(): Command {
       const { out, client } = contextOf(self);
       const skewMs = skew === undefined ? undefined : parseDurationMs(skew);
       const asked = { url, audiences: audience, roles: role, rolesClaim, keysUrl, skewMs };
+      const before = (await client.get("/v1/issuers")).issuers.find(({ issuer }) => issuer === name);
       const answer = await client.json("PUT", pathOf(name), asked);
       const { ids, problem } = answer.keys;
       out.result(answer, () => out.line(`persons of ${url} are now ${name}:<sub>; keys known: ${ids.length}`));
+      if (before?.rolesClaim !== undefined && rolesClaim === undefined)
+        out.note(
+          `warning: each person now has all of the roles ${role.join(", ")}. The claim ${before.rolesClaim} chose among them, but this command replaces all settings: to keep the claim, repeat it with --roles-claim ${before.rolesClaim}`,
+        );
       if (problem !== null) out.note(`the node can't fetch the issuer's keys, and goes on trying: ${problem}`);
     });
   return withExamples(command, [
