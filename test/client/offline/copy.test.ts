@@ -161,3 +161,16 @@ test("a copy is removed only when nothing waits, unless told; then it is gone in
   expect([slug, other.status, other.entries(), kit.device.queue.size]).toEqual(["closed", "closed", [], 0]);
   await expect(other.at("note/a").set(2)).rejects.toMatchObject({ slug: "closed" });
 });
+
+test("habits from other databases are refused at once, and queue nothing", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  const merging = copy.at("note/a").set({ a: 1 }, { merge: true } as never);
+  await expect(merging).rejects.toMatchObject({ slug: "bad-option" });
+  await expect(kit.shop.at("note/a").set({}, { mergeFields: [] } as never)).rejects.toMatchObject({
+    slug: "bad-option",
+  });
+  const adding = copy.at("cart/a").edit((it) => it.tags.add(["a", "b"] as never));
+  await expect(adding).rejects.toMatchObject({ slug: "bad-element" });
+  expect([copy.unsent, kit.batches()]).toEqual([[], []]);
+});
