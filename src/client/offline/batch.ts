@@ -8,8 +8,9 @@ const KEYS_MAX = 200;
 // Many proxies take 1 MiB, and a batch has more than its operations.
 export const CHARS_MAX = 900_000;
 
-/** Returns the first edits that saw the same, as many as fit into a batch. */
-export function firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[] {
+/** Returns the first edits that saw the same, as many as fit into a batch.
+ *  @param lastInherited a batch ends with this edit. If the disk was copied, both copies then send one batch, which counts once */
+export function firstBatch(edits: readonly Edit[], charsMax: number, lastInherited?: number): readonly Edit[] {
   const isAlone = new Map<string, boolean>();
   const unconditional = new Set<string>();
   let chars = 0;
@@ -25,7 +26,7 @@ export function firstBatch(edits: readonly Edit[], charsMax: number): readonly E
       isAlone.set(key, wantsAlone);
     }
     // An edit with files goes alone: earlier edits don't wait for its upload, and a refused upload concerns no other edit.
-    const stops = meets || mayCreate || files || edits[0]?.files;
+    const stops = meets || mayCreate || files || edits[0]?.files || edits[at - 1]?.n === lastInherited;
     chars += text.length;
     return at > 0 && (stops || seen !== edits[0]?.seen || isAlone.size > KEYS_MAX || chars > charsMax);
   });

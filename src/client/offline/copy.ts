@@ -35,6 +35,8 @@ export class Copy {
   queue: Edit[] = [];
   link: readonly [status: Status, why?: string | undefined] = ["offline"];
   isFull = false;
+  /** The number of the last edit that the disk had when this tab opened it. */
+  lastInherited: number | undefined;
   /** Counts the changes. */
   version = 0;
   readonly listeners = new Set<(news: News) => void>();
@@ -70,6 +72,7 @@ export class Copy {
 
   async load(): Promise<void> {
     const [stored, edits] = await this.device.read();
+    this.lastInherited ??= edits.at(-1)?.n ?? 0;
     this.#forget();
     this.#edits = new Map([...this.#edits].filter(([, { n }]) => n === Number.POSITIVE_INFINITY));
     for (const one of stored) {

@@ -135,7 +135,7 @@ export class Sender {
     }
     let edits = before
       ? waiting.filter(({ n }) => n <= before.to)
-      : firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax);
+      : firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax, copy.lastInherited);
     if (!before && edits.length === 0) return false;
     const others = before?.nodes.filter((one) => one !== node) ?? [];
     const isOld = before && Math.abs(nowMs - before.atMs) > NAME_LIFE_MS;

@@ -318,6 +318,29 @@ test("a device that is restored from its own backup counts nothing twice, and it
   expect([copy.at("count/a").now, await kit.shop.at("count/a").get()]).toEqual([1_111, 1_111]);
 });
 
+test("an edit that waits on a disk counts once if two copies of the disk go on, and connect together", async () => {
+  const kit = await deviceKit();
+  const count = (copy: Copy, by: number): Promise<void> => copy.at("count/a").edit((it) => it.increment(by));
+  const first = await kit.opened();
+  await kit.goOffline(first);
+  await count(first, 10);
+  first.tab.kill();
+  const disks = [kit.device.backup(), kit.device.backup()];
+  const copies = [await kit.open({}, disks[0]), await kit.open({}, disks[1])] as const;
+  await count(copies[0], 100);
+  await count(copies[1], 1_000);
+  // Neither feed tells of the other's batch before both have chosen theirs.
+  kit.fate = ({ body }) => (body ? problem(503, "overloaded") : undefined);
+  for (const [at, copy] of copies.entries())
+    await kit.until(copy, () => [...(disks[at]?.copy.values() ?? [])].some(({ sending }) => sending?.sent));
+  // Nodes count the batches of one name once.
+  await kit.until(copies[0], () => kit.batches().length > 1);
+  expect(new Set(kit.batches().map(({ body }) => Reflect.get(body ?? {}, "mark").value)).size).toBe(1);
+  kit.fate = () => undefined;
+  for (const copy of copies) await kit.until(copy, () => copy.unsent.length === 0);
+  expect(Number(await kit.shop.at("count/a").get()) % 100).toBe(10);
+});
+
 test("a record that an edit has emptied begins anew, without the ttl of before", async () => {
   const kit = await deviceKit();
   kit.fate = () => "down";
