@@ -2,7 +2,7 @@ import { changesOf, watch } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
 import { refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
-import { checkListOptions, checkMisplaced, checkPrefix, checkWriteOptions } from "./options.ts";
+import { checkListOptions, checkNoMore, checkNoTerms, checkPrefix } from "./options.ts";
 import { Record } from "./record.ts";
 import { type Op, onlyRemoves, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
@@ -44,8 +44,8 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
   const name = encodeURIComponent(bucket);
   return {
     source: () => ({ bucket, options: transport.options }),
-    at: (key: string, misplaced?: unknown) => {
-      checkMisplaced(misplaced);
+    at: (key: string, ...more: unknown[]) => {
+      checkNoMore(more);
       return new Record(transport, bucket, key);
     },
     edit: async (change: Change, { ttl, ...options }: WriteOptions = {}) => {
@@ -55,7 +55,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
       const files = record(
         (begin) =>
           change((key, { onlyIf, ttl: own, ...others } = {}) => {
-            checkWriteOptions(others);
+            checkNoTerms(others, "belongs to the whole edit");
             const terms = { ...(own !== undefined && { ttl: own }), ...conditionOf(onlyIf) };
             const earlier = begun.get(key);
             if (earlier && onlyIf !== undefined) checkOneCondition(earlier.draft, terms);

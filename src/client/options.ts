@@ -32,10 +32,21 @@ export function checkWriteOptions(options: object): void {
   checkSpelling(options, "onlyIf idempotencyKey durable reason");
 }
 
-/** Throws if the options of a write were passed to a call that takes none. */
-export function checkMisplaced(argument: unknown): void {
-  const { onlyIf, ttl } = Object(argument) as { onlyIf?: unknown; ttl?: unknown };
-  if (onlyIf || ttl) throw refused("onlyIf and ttl belong to the edit, or to at(key, …) inside it", "bad-option");
+/** Throws if a call has more arguments than it takes: the options of a write, or a second part of a key. */
+export function checkNoMore([first, second]: readonly unknown[]): void {
+  // `keys.map(bucket.at)` also passes an index and the array.
+  if (first !== undefined && !Array.isArray(second))
+    throw refused(
+      "this call takes no more arguments: a key is one text, and options belong to the write",
+      "bad-option",
+    );
+}
+
+/** The same as `checkWriteOptions`, where the terms of a request have no effect. */
+export function checkNoTerms(options: object, advice: string): void {
+  checkWriteOptions(options);
+  const name = ["durable", "w", "idempotencyKey", "reason"].find((one) => Reflect.get(options, one));
+  if (name) throw refused(`${name} ${advice}`, "bad-option");
 }
 
 /** Throws if a listing is asked for what other databases' listings do. */
@@ -49,8 +60,9 @@ export function checkPrefix(prefix: unknown): void {
 }
 
 function checkEach(options: object | undefined, isWrong: (name: string) => boolean): void {
-  // A text, as in `delete("field")`, also after it was spread.
-  if ("0" in Object(options)) throw refused("options must be an object", "bad-option");
+  // A number, as in `set("field", 1)`, or a text, also after it was spread.
+  if ((options && typeof options !== "object") || "0" in Object(options))
+    throw refused("options must be an object", "bad-option");
   for (const [name, value] of Object.entries(options ?? {}))
     if (value !== undefined && isWrong(name)) throw refused(`there is no option ${name}`, "bad-option");
 }

@@ -124,13 +124,19 @@ test("a condition that could not hold where it stands is refused, and nothing is
   const mistakes = [
     () => shop.edit((at: typeof shop) => at("notice").set("a"), { onlyIf }),
     () => shop.edit((at: typeof shop) => at("notice").set("a", { onlyIf })),
-    () => shop.edit((at: typeof shop) => at("notice").delete({ onlyIf })),
     async () => shop.at("notice", { onlyIf }).set("a"),
+    () => shop.edit((at: typeof shop) => at("notice", { idempotencyKey: "once" }).set("a")),
+    () => shop.at("notice").edit((it: typeof shop) => it.n.increment(1, { idempotencyKey: "once" })),
+    () => shop.at("notice").edit((it: typeof shop) => it.set("field", "a")),
+    () => shop.at("notice").set("field", 1),
+    ...[{ durable: "all" }, "id", 17].map((more) => async () => shop.at("notice", more).set("a")),
     () => shop.at("notice").set("a", { onlyIf: { title: "what get() returned" } }),
   ];
   for (const mistake of mistakes) await expect(mistake()).rejects.toMatchObject({ slug: "bad-option" });
+  await expect(shop.edit((at: typeof shop) => at("notice").delete({ onlyIf }))).rejects.toThrow("takes no argument");
   expect(await shop.at("notice").get()).toBeUndefined();
   await shop.at("notice").edit((it: typeof shop) => it.set({ ttl: "a value" }));
+  expect(await ["notice"].map<typeof shop>(shop.at)[0].get()).toEqual({ ttl: "a value" });
 });
 
 test("an option with a typo or without an effect is refused, and an object may have more than options", async () => {

@@ -2,7 +2,7 @@
 
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
-import { checkListOptions, checkMisplaced, checkPrefix, checkWriteOptions } from "../options.ts";
+import { checkListOptions, checkNoMore, checkNoTerms, checkPrefix } from "../options.ts";
 import { type Files, onlyRemoves, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
@@ -110,8 +110,8 @@ class OfflineCopy {
     });
   }
 
-  at(key: string, misplaced?: unknown): object {
-    checkMisplaced(misplaced);
+  at(key: string, ...more: unknown[]): object {
+    checkNoMore(more);
     const copy = this.#copy;
     const edit = (
       change: (value: { set(value: unknown): void; delete(): void }) => unknown,
@@ -264,9 +264,7 @@ function viewOf({ parts, atMs, refusal }: Edit): UnsentEdit {
 
 /** An edit that ignored `durable` would seem to have met it. */
 function checkNoOptions(options: object): void {
-  checkWriteOptions(options);
-  const name = ["durable", "w", "idempotencyKey", "reason"].find((one) => Reflect.get(options, one));
-  if (name) throw refused(`${name} needs the online client`, "bad-option");
+  checkNoTerms(options, "needs the online client");
 }
 
 function closed(): StarlingError {

@@ -172,5 +172,7 @@ test("habits from other databases are refused at once, and queue nothing", async
   });
   const adding = copy.at("cart/a").edit((it) => it.tags.add(["a", "b"] as never));
   await expect(adding).rejects.toMatchObject({ slug: "bad-element" });
+  await expect(copy.at("count/a").edit((it) => it.increment)).rejects.toMatchObject({ slug: "bad-edit" });
+  expect(() => Reflect.apply(copy.at, copy, ["note/a", "id"])).toThrow("a key is one text");
   expect([copy.unsent, kit.batches()]).toEqual([[], []]);
 });
