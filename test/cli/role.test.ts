@@ -153,4 +153,13 @@ test("a star in a right or in a stored prefix is accepted, with a warning that n
   const table = commandsFor(shop, "table");
   vi.spyOn(NodeClient.prototype, "json").mockResolvedValue({ version: 1 });
   expect(await table("set claims --column title --prefix claim/*")).toEqual(warned);
+  expect(await table("set claims --column title --prefix claim/{sub}/")).toEqual(warned);
 });
+
+test.each(["team/*", "team/{sub}/", "team/{sub in members/}/", "team/:id/"])(
+  "the prefix %s is refused for a schema, which would check nothing there",
+  async (prefix) => {
+    const path = `/v1/schemas/shop?prefix=${encodeURIComponent(prefix)}`;
+    await expect(new Shop(0).admin("PUT", path, { type: "object" })).rejects.toThrow("would match only itself");
+  },
+);

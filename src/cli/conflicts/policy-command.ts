@@ -5,7 +5,6 @@ import { contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
-import { prefixWarnings } from "../framework/wildcards.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
@@ -130,7 +129,6 @@ function setCommand(): Command {
           out.note(
             `a policy is set whole, so ${bucket} no longer has --${level} ${before[level]}: to keep it, set the policy again with it`,
           );
-      for (const warning of prefixWarnings(options.prefix)) out.note(warning);
       out.result(answer, () => out.line(`${keys} has policy ${textOf(policy)} (version ${answer.version})`));
     });
   return withExamples(

@@ -1,8 +1,9 @@
 import type { Command } from "commander";
 import type { ResponseAt } from "../../api/http/response-types.ts";
-import { contextOf } from "./context.ts";
+import { contextOf, outputOf } from "./context.ts";
 import { CliError, EXIT, type ExitCode } from "./exit.ts";
 import type { NodeClient } from "./http-client.ts";
+import { prefixWarnings } from "./wildcards.ts";
 
 // Many commands may name a bucket that has no record yet, or a region that has no node yet. A mistyped name looks the same, so these
 // commands note on standard error that there is none. Their result and their exit code stay as they are.
@@ -104,7 +105,7 @@ export function whenChecked(command: Command): When | undefined {
   return (Object.keys(LINES) as When[]).find((when) => LINES[when].includes(line));
 }
 
-/** Runs a command line, with notes on the buckets and regions in it that don't exist. */
+/** Runs a command line, with notes on the buckets and regions in it that don't exist, and on wildcards in its prefix. */
 export async function runWithNotes(program: Command, argv: readonly string[]): Promise<void> {
   const noteAt = async (command: Command, ...times: When[]): Promise<void> => {
     if (times.some((when) => when === whenChecked(command))) await noteUnknown(command);
@@ -112,6 +113,7 @@ export async function runWithNotes(program: Command, argv: readonly string[]): P
   let running = program;
   program.hook("preAction", (_, command) => {
     running = command;
+    for (const warning of prefixWarnings(command.opts<{ prefix?: string }>().prefix)) outputOf(command).note(warning);
     return noteAt(command, "before");
   });
   try {

@@ -4,15 +4,17 @@ import { grantText, type WrittenGrant } from "../../security/auth/grant-text.ts"
 
 const NO_WILDCARD = "* is no wildcard, and matches only a * in a key";
 
-/** Returns a warning if the value of `--prefix` has a star. */
-export function prefixWarnings(prefix: string | undefined): string[] {
-  if (!prefix?.includes("*")) return [];
-  const start = prefix.slice(0, prefix.indexOf("*"));
+/** Returns a warning if the value of `--prefix` has a star, or a claim as in a rule. */
+export function prefixWarnings(prefix = ""): string[] {
+  const found = /\*|\{.*?\}/.exec(prefix);
+  if (!found) return [];
+  const what = found[0] === "*" ? NO_WILDCARD : `${found[0]} is plain text, and matches only itself`;
+  const start = prefix.slice(0, found.index);
   const advice =
     start === ""
       ? "For all keys, leave out --prefix"
       : `For all keys that begin with ${start}, write --prefix '${start}'`;
-  return [`in --prefix '${prefix}', ${NO_WILDCARD}. ${advice}`];
+  return [`in --prefix '${prefix}', ${what}. ${advice}`];
 }
 
 /** Returns a warning if the keys of a right have a star. */

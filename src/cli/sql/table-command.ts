@@ -2,7 +2,6 @@ import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import { prefixWarnings } from "../framework/wildcards.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
@@ -65,7 +64,6 @@ function setCommand(): Command {
       };
       const headers = writeHeaders({ ...(reason !== undefined && { reason }) });
       const answer = await client.json("PUT", pathOf(table), declaration, { headers });
-      for (const warning of prefixWarnings(prefix)) out.note(warning);
       out.result(answer, () =>
         out.line(`table ${table} shows the records of ${bucket} (version ${answer.version}); it is being built now`),
       );

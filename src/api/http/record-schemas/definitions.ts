@@ -65,7 +65,7 @@ export async function putSchema(api: Api, call: HttpRequest, bucket: string): Pr
 export function placeForSchema(api: Api, call: HttpRequest, bucket: string, others: readonly string[]): PolicyPlace {
   const place = placeOf(call, bucket, others);
   needsLevel(stateOf(api), SCHEMAS_LEVEL, "schemas");
-  const [wildcard] = /\*|\{[^/]*\}/.exec(place.prefix ?? "") ?? [];
+  const [wildcard] = /\*|\{.*?\}|(?<=^|\/)[:$]\w+(?=\/|$)/.exec(place.prefix ?? "") ?? [];
   if (wildcard !== undefined)
     throw new InputError("bad-schema", `a schema's prefix is plain text, in which ${wildcard} would match only itself`);
   return place;
