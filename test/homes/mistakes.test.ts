@@ -57,6 +57,13 @@ it("a bucket moves only if it has records or settings", () =>
     ]);
   }));
 
+it("a move into several shards warns that edits of several records may be refused there", () =>
+  withNodes(async (c) => {
+    await setHome(c, "eu", { ...EU, buckets: [], shards: 2 });
+    await put(c, "eu1", "k", 1);
+    expect(await move(c, "b", "eu", true)).toMatchObject([200, { warnings: [expect.stringContaining("with apart")] }]);
+  }));
+
 it("a dry run names the data that would leave a region, and changes nothing", () =>
   withNodes(async (c) => {
     await setHome(c, "eu", { ...EU, buckets: ["b", "c"] });

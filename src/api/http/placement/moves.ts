@@ -3,7 +3,7 @@ import { regionChangesOfMove } from "../../../cluster/placement/balancer/residen
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { GATEWAY_BUCKETS, gatewayBucketsOutside } from "../../../core/metadata/gateway-buckets.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
-import { EVERYWHERE_NAME, homeOf, isInside } from "../../../core/metadata/homes.ts";
+import { EVERYWHERE_NAME, type Home, homeOf, isInside } from "../../../core/metadata/homes.ts";
 import type { EndedMove, Move } from "../../../core/metadata/moves.ts";
 import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
@@ -99,8 +99,9 @@ async function startMove(api: Api, call: HttpRequest, named: string): Promise<Re
   const left = gatewayBucketsOutside(state, bucket, to === EVERYWHERE_NAME ? null : to);
   if (left.length > 0)
     warnings.push(`${GATEWAY_BUCKETS.get(bucket)?.name} also keeps data in ${left.join(", ")}: move these, too`);
-  // A node without the wrapping key stops when it is given the bucket's key, so this is found out first.
   const home = homeNamed(state, to);
+  if (home && home.shards > 1 && !GATEWAY_BUCKETS.has(bucket)) warnings.push(apartWarning(to, home));
+  // A node without the wrapping key stops when it is given the bucket's key, so this is found out first.
   const mayHold = sorted(state.members).filter(({ region }) => !home || isInside(home, region));
   if (key)
     await api.bucketKeys.mustOpen(
@@ -228,4 +229,10 @@ function endedView(move: EndedMove): View {
     lastRoundMs: null,
     waitsFor: null,
   };
+}
+
+/** Applications and their waiting edits may rely on any keys of the bucket sharing a transaction. */
+function apartWarning(name: string, { shards, together }: Readonly<Home>): string {
+  const unless = together === null ? "" : `, unless their keys are equal up to the first ${together}`;
+  return `home ${name} has ${shards} shards: atomic edits of several records, also those that wait on devices, may be refused there with apart${unless}`;
 }
