@@ -154,6 +154,7 @@ test("a star in a right or in a stored prefix is accepted, with a warning that n
   vi.spyOn(NodeClient.prototype, "json").mockResolvedValue({ version: 1 });
   expect(await table("set claims --column title --prefix claim/*")).toEqual(warned);
   expect(await table("set claims --column title --prefix claim/{sub}/")).toEqual(warned);
+  expect((await table("set claims --column a --column b=c --column d:text=e"))[1]).toContain("after 100: a, b. For");
 });
 
 test.each(["team/*", "team/{sub}/", "team/{sub in members/}/", "team/:id/"])(

@@ -64,6 +64,11 @@ function setCommand(): Command {
       };
       const headers = writeHeaders({ ...(reason !== undefined && { reason }) });
       const answer = await client.json("PUT", pathOf(table), declaration, { headers });
+      const untyped = options.column.flatMap((column) => /^[^:=]+(?==|$)/.exec(column) ?? []);
+      if (untyped.length > 0)
+        out.note(
+          `columns without a type are text, in which 9 comes after 100: ${untyped.join(", ")}. For numbers and counters, write NAME:integer or NAME:real`,
+        );
       out.result(answer, () =>
         out.line(`table ${table} shows the records of ${bucket} (version ${answer.version}); it is being built now`),
       );
