@@ -24,6 +24,8 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
     const parts = JSON.parse(toJson(upgrade(JSON.parse(toJson(edit.parts)), from) ?? [])) as Part[];
     if (!(parts.length > 0 && parts.every(({ ops }) => ops.length > 0 && ops.every(isOnePlace))))
       throw new Error("upgrade must return records with operations, and one in each update");
+    // A node would count 1.
+    if (parts.some(({ ops }) => ops.some(lacksAmount))) throw new Error("upgrade must give each count its `by`");
     for (const part of parts) checkNames(part, "key ops ttl onlyIf");
     checkParts(parts, prefix);
     const sights = parts.map(({ key, ops }) => {
@@ -55,13 +57,19 @@ function removalsOf(parts: readonly Part[]): string[] {
   return parts.flatMap(({ key, ops }) => ops.filter(onlyRemoves).map((op) => toJson([key, placeOf(op)[1]])));
 }
 
+function lacksAmount(outer: Op): boolean {
+  const [{ op, by }] = placeOf(outer);
+  return /crement|take|give/.test(op) && by === undefined;
+}
+
 function isOnePlace({ op, ops }: Op): boolean {
   return op !== "update" || ((ops as Op[]).length === 1 && (ops as Op[]).every(isOnePlace));
 }
 
 /** Throws if a batch can't do what these parts say. */
 export function checkParts(parts: readonly Part[], prefix = ""): void {
-  for (const { key, onlyIf } of parts) {
+  for (const { key, onlyIf, ttl } of parts) {
+    if (ttl && typeof ttl !== "string") throw refused('a ttl is a text, such as "60s"', "bad-option");
     // The feed's token covers more than the prefix, but the author saw nothing else.
     if (!key.startsWith(prefix)) throw refused(`${key} has another prefix`, "not-seen");
     if (onlyIf && onlyIf !== "present") throw refused('onlyIf needs the online client, or "present"', "bad-option");

@@ -173,6 +173,9 @@ test("habits from other databases are refused at once, and queue nothing", async
   const adding = copy.at("cart/a").edit((it) => it.tags.add(["a", "b"] as never));
   await expect(adding).rejects.toMatchObject({ slug: "bad-element" });
   await expect(copy.at("count/a").edit((it) => it.increment)).rejects.toMatchObject({ slug: "bad-edit" });
+  for (const by of ["1,5", "", null, true])
+    await expect(copy.at("count/a").edit((it) => it.increment(by as never))).rejects.toThrow("whole numbers");
+  await expect(copy.at("note/a").set(1, { ttl: 60 as never })).rejects.toThrow("a ttl is a text");
   expect(() => Reflect.apply(copy.at, copy, ["note/a", "id"])).toThrow("a key is one text");
   expect([copy.unsent, kit.batches()]).toEqual([[], []]);
 });

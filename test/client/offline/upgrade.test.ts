@@ -64,6 +64,7 @@ test.each<[string, OfflineOptions["upgrade"]]>([
   ["returns nothing", () => []],
   ["is async", (async (parts: unknown) => parts) as never],
   ["misspells a condition", (parts) => parts.map((part) => ({ ...part, onlyif: "present" }))],
+  ["loses an amount", (parts) => parts.map((part) => ({ ...part, ops: [{ op: "increment", by: undefined }] }))],
   ["leaves the prefix", (parts) => parts.map((part) => ({ ...part, key: "note/a" }))],
 ])("if upgrade %s, the edit is refused and kept for a later version", async (_, upgrade) => {
   const kit = await leftBehind("count/a");
