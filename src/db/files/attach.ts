@@ -70,8 +70,9 @@ export class Attaching {
       const { row } = await this.#local.replica.read(request);
       const ops: (Op | BackOp)[] = [];
       for (const op of request.ops) ops.push(mayNameFile(op) ? await this.#resolve(op, row) : op);
-      // Another node that takes the same request may have sealed the same bytes with another key.
-      return this.#hasFiles ? { ...request, ops, hasOwnValues: true } : request;
+      // Another node that takes the same request may seal the same bytes with another key. Its manifest is a copy of this one all the
+      // same: otherwise the request's counts would count twice, and a removal would leave the other node's values.
+      return this.#hasFiles ? { ...request, ops } : request;
     } catch (refusal) {
       if (!(refusal instanceof InputError)) throw refusal;
       const guard: WriteRequest["guard"] = () => {
