@@ -416,7 +416,7 @@ function tell(
       if (holds.count > 0) out.note(`these holds come back as plain values, which give nothing back: ${holds}`);
       if (clashes.count > 0)
         out.note(
-          `these records had a conflict. Of two types at one place, only the type that showed comes back: ${clashes}`,
+          `these records had a conflict, whose values come back with you as their author. If it was between two types, only the type that showed comes back: ${clashes}`,
         );
       if (liveHolds.count > 0)
         out.note(`these holds stay until they end, because they have taken from counters: ${liveHolds}`);
