@@ -21,6 +21,14 @@ export interface CopyName {
   readonly prefix: string;
 }
 
+/** Whose a database is. */
+interface Owner {
+  readonly name: string;
+  readonly person: string;
+  readonly issuer: string | null;
+  readonly copy: CopyName;
+}
+
 /** Deletes all copies of a person, open or not, and closes them in all tabs. Resolves with those that there were.
  *  While one has unsent or refused edits, it deletes none, and rejects with `unsent`; `problem.copies` lists these. */
 export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> {
@@ -46,12 +54,9 @@ export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> 
   };
   try {
     // Two tabs that sign out together must take their locks in the same order.
-    const names = [...(await storage.names())].sort();
-    checkNotAuthor(names, options);
-    checkIssuer(names, options);
-    for (const name of names) {
-      const copy = copyOf(name, options);
-      if (!copy) continue;
+    const owners = [...(await storage.names())].sort().flatMap(ownerOf);
+    checkNotMisnamed(owners, options);
+    for (const { name, copy } of owners.filter((owner) => isHers(owner, options))) {
       const device = await storage.open(name);
       // An open database would block its own removal.
       device.listen(({ isClosed }) => isClosed && device.close());
@@ -64,32 +69,34 @@ export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> 
   }
 }
 
-/** Siblings name a person as `ISSUER:SUB`. With that name, a sign-out would succeed and leave her copies. */
-function checkNotAuthor(names: readonly string[], options: RemoveOptions): void {
-  const person = options.person.slice(options.person.indexOf(":") + 1);
-  if (!names.some((name) => copyOf(name, options)) && names.some((name) => copyOf(name, { ...options, person })))
-    throw new StarlingError(
-      "bad-option",
-      `these copies belong to the person "${person}": name her as in openOffline`,
-      0,
-    );
+/** With a name that is almost hers, a sign-out would succeed and leave her copies. Siblings name a person as `ISSUER:SUB`, and a cluster
+ *  knows an issuer by a short name. */
+function checkNotMisnamed(owners: readonly Owner[], asked: RemoveOptions): void {
+  if (owners.some((owner) => isHers(owner, asked))) return;
+  const loose = (name: string): string => name.trim().toLowerCase().replace(/\/$/, "");
+  const persons = [asked.person, asked.person.slice(asked.person.indexOf(":") + 1)].map(loose);
+  const isLikeIssuer = (own: string | null): boolean =>
+    !own ||
+    !asked.issuer ||
+    loose(own) === loose(asked.issuer) ||
+    (own.includes("://") && !asked.issuer.includes("://"));
+  const like = owners.find(({ person, issuer }) => persons.includes(loose(person)) && isLikeIssuer(issuer));
+  if (!like) return;
+  const whose = `the person "${like.person}"${like.issuer ? ` of the issuer "${like.issuer}"` : ""}`;
+  throw new StarlingError("bad-option", `these copies belong to ${whose}: name her as in openOffline`, 0);
 }
 
-/** A cluster knows an issuer by a short name, and a copy by its URL. With that name, too, a sign-out would leave her copies. */
-function checkIssuer(names: readonly string[], { person, issuer }: RemoveOptions): void {
-  if (!issuer || issuer.includes("://") || names.some((name) => copyOf(name, { person, issuer }))) return;
-  if (names.some((name) => copyOf(name, { person }) && name.includes("://")))
-    throw new StarlingError("bad-option", `no copy has the issuer "${issuer}": give its URL, as in openOffline`, 0);
+function isHers(owner: Owner, { person, issuer }: RemoveOptions): boolean {
+  return owner.person === person && (!issuer || !owner.issuer || owner.issuer === issuer);
 }
 
-/** Reads the name that `openOffline` gives a copy. Returns undefined for other persons' copies, and for other databases. */
-function copyOf(name: string, { person, issuer }: RemoveOptions): CopyName | undefined {
+/** Reads the name that `openOffline` gives a copy. Returns nothing for other databases. */
+function ownerOf(name: string): Owner | [] {
   try {
-    const [kind, itsIssuer, itsPerson, bucket = "", prefix = ""] = JSON.parse(name) as string[];
-    const isHers = kind === "starling" && itsPerson === person && (!issuer || !itsIssuer || itsIssuer === issuer);
-    return isHers ? { bucket, prefix } : undefined;
+    const [kind, issuer = null, person, bucket = "", prefix = ""] = JSON.parse(name) as string[];
+    return kind === "starling" && typeof person === "string" ? { name, person, issuer, copy: { bucket, prefix } } : [];
   } catch {
-    return undefined;
+    return [];
   }
 }
 

@@ -72,11 +72,13 @@ test("a mistake in the options opens no copy, and deletes none", async () => {
   expect(copy.unsent).toHaveLength(1);
 });
 
-test("a sign-out that names an issuer as the cluster does is refused, since it would leave the copies", async () => {
+test("a sign-out with a name that is almost hers is refused, since it would leave the copies", async () => {
   const { storage, open } = await device();
   const issuer = "https://id.example";
   (await open({ person: "ada", issuer })).close();
-  await expect(removeCopies({ person: "ada", issuer: "work", storage })).rejects.toMatchObject({ slug: "bad-option" });
+  for (const almost of [{ issuer: "work" }, { issuer: `${issuer}/` }, { person: "Ada" }, { person: "work:ada" }])
+    await expect(removeCopies({ person: "ada", ...almost, storage })).rejects.toMatchObject({ slug: "bad-option" });
+  expect(await removeCopies({ person: "ada", issuer: "https://other.example", storage })).toEqual([]);
   expect(await removeCopies({ person: "ada", issuer, storage })).toEqual([{ bucket: "shop", prefix: "" }]);
   expect(await removeCopies({ person: "ada", issuer: "work", storage })).toEqual([]);
 });
