@@ -218,6 +218,15 @@ export function withoutCopies(row: Row): Row {
   return withUncounted(shown, row.copies.changes ?? []);
 }
 
+/** Makes a row from which cells were left out, as for a reader, fit to be encoded: its copies then name no dot that it lacks. */
+export function withoutDanglingCopies(row: Row): Row {
+  if (!row.copies) return row;
+  const { counts, changes = [] } = row.copies;
+  const values = row.copies.values.filter(({ dots }) => dots.every((dot) => row.cells.has(dotKey(dot))));
+  const isEmpty = values.length + counts.length + changes.length === 0;
+  return { ...row, copies: isEmpty ? undefined : { ...row.copies, values } };
+}
+
 function comparePathsOf(a: Pick<CopiedCount, "path">, b: Pick<CopiedCount, "path">): number {
   return compareText(JSON.stringify(a.path), JSON.stringify(b.path));
 }
