@@ -46,6 +46,7 @@ test("a selection orders values of all kinds, keeps equals in order, and puts mi
   for (const wrong of [
     { where: { done: true } },
     { orderBy: "due" },
+    { orderBy: (a: number, b: number) => a - b },
     { limit: 1 },
     () => true,
     { where: async () => false },

@@ -23,6 +23,9 @@ export function select<E extends Pair>(entries: Iterable<E>, selection: Selectio
   const { where, orderBy = (_, key) => key, descending } = selection;
   const kept = [...entries].filter(([key, value]) => !where || atOnce(where(value, key)));
   const sorted = kept.map((entry) => ({ entry, by: [atOnce(orderBy(entry[1], entry[0]))].flat() }));
+  // A comparator gets the key as its second record, and returns NaN for each.
+  if (orderBy.length > 1 && sorted.length > 1 && sorted.every(({ by }) => Number.isNaN(by[0])))
+    throw badOption("orderBy returns what one record is sorted by, as in (value) => value.n, and compares no two");
   sorted.sort(({ by: a }, { by: b }) => {
     let order = 0;
     for (let at = 0; order === 0 && at < Math.max(a.length, b.length); at++) order = compare(a[at], b[at], descending);
