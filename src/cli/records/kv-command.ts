@@ -184,6 +184,8 @@ function deleteCommand(): Command {
         throw new CliError(EXIT.usage, "say what to delete: either a key, or --prefix, or --all for the whole bucket");
       if (key === undefined) return deleteMany(context, bucket, options);
       if (options.dryRun) throw new CliError(EXIT.usage, "--dry-run can only be used with --prefix or --all");
+      if (/\*|\/$/.test(key))
+        context.out.note(`this deletes only the key ${preview(key)}: for all keys with one beginning, use --prefix`);
       const headers = writeHeaders(options);
       tellWritten(
         context,
