@@ -305,7 +305,7 @@ function recordRoutes(api: Api): Route[] {
       right: "read key",
       response: "conflicts.history",
       summary:
-        "Lists who wrote which value when, and what it replaced, the newest first, as far back as this node's log goes",
+        "Lists who wrote which value when, and what it replaced, the newest first, as far back as this node's log goes. It follows the present values, so it lacks elements and fields that were removed and not replaced",
       query: ["key64", "limit"],
       answers: { 200: "writes, and where they end: `beginning`, `log-cut` or `limit`" },
       handle: read(api, (call) => keyHistory(api, call)),

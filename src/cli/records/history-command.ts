@@ -14,7 +14,8 @@ type Written = HistoryAnswer["writes"][number]["values"][number];
 const PART_NAMES: Partial<Record<Written["type"], string>> = { counter: "subtotal", bounded: "share" };
 
 const END: Readonly<Record<HistoryAnswer["end"], string>> = {
-  beginning: "nothing was there before",
+  beginning:
+    "these writes led to the present values; elements and fields that were removed, and not replaced, are left out",
   "log-cut": "this node's log begins here: older changes were removed (replication.history)",
   limit: "there is more: raise --limit",
 };
