@@ -130,6 +130,7 @@ local function head(method, path, session)
 end
 local function write(method, key, body)
   return head(method, "/" .. key, table.remove(sessions, 1)) .. "content-type: application/json\r\n" ..
+    (method == "DELETE" and "prefer: session\r\n" or "") ..
     "idempotency-key: " .. random() .. random() .. "\r\ncontent-length: " .. #body .. "\r\n\r\n" .. body
 end
 local function put(key) return write("PUT", key, '"' .. random() .. '${PADDING}"') end
