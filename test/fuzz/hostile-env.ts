@@ -27,7 +27,7 @@ export class HostileEnv {
       throw new Error("this world has no such thing");
     };
     this.env = {
-      cryptography: { hasher: never, verify: never, verifyJws: never },
+      cryptography: { hasher: never, sha256: never, verify: never, verifyJws: never },
       clock: { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs },
       timers: {
         after: (delayMs, call) => {

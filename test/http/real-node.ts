@@ -35,7 +35,7 @@ export async function realNode(
   };
   const env: Env = {
     ...node.env,
-    cryptography: { hasher: nothing, verify: nothing, verifyJws: nothing },
+    cryptography: { hasher: nothing, sha256: nothing, verify: nothing, verifyJws: nothing },
     timers: { after: node.env.timers.after, soon: (call) => void Promise.resolve().then(call) },
     network: {
       bindDatagrams: nowhere,

@@ -56,7 +56,7 @@ export class Client {
     return new Chunker(
       { ...env, isBusy: () => false },
       {
-        put: (bytes) => chunkStore.put(pins, chunkStore.nameOf(bytes), bytes).then(() => chunkStore.nameOf(bytes)),
+        put: (bytes) => chunkStore.add(pins, bytes),
         get: (name) => fetcher.read(pins, name),
         pin: async () => {},
       },

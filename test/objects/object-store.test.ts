@@ -348,9 +348,10 @@ it("the list of a body with many chunks is a chunk itself, and sweeps keep all t
     async ([eu, us], c) => {
       const { chunkStore } = eu.chunks;
       const parts = Array.from({ length: 500 }, (_, i) => Buffer.from(`part ${i}`));
-      const pieces = parts.map((bytes) => ({ name: chunkStore.nameOf(bytes), size: bytes.length }));
       await chunkStore.pinning(async (pins) => {
-        await Promise.all(parts.map((bytes) => chunkStore.put(pins, chunkStore.nameOf(bytes), bytes)));
+        const pieces = await Promise.all(
+          parts.map(async (bytes) => ({ name: await chunkStore.add(pins, bytes), size: bytes.length })),
+        );
         const body = await eu.bodyOf(pins, pieces);
         const manifest = JSON.stringify({ layout: 1, id: "a", atMs: 0, order: 0, etag: "a", headers: {}, body });
         const headers = { "content-type": "application/vnd.starling.manifest" };

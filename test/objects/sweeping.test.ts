@@ -78,8 +78,7 @@ it("while a list of chunks is lost on all nodes, health names the object, until 
     const path = "/v1/kv/box/films/long.mkv?w=all";
     const { chunkStore } = eu.chunks;
     const list = await chunkStore.pinning(async (pins) => {
-      const piece = { name: chunkStore.nameOf(BYTES), size: BYTES.length };
-      await chunkStore.put(pins, piece.name, BYTES);
+      const piece = { name: await chunkStore.add(pins, BYTES), size: BYTES.length };
       const body = await eu.bodyOf(pins, Array(456).fill(piece));
       const headers = { "content-type": MANIFEST_TYPE };
       await c.request("eu", { method: "PUT", path, headers, body: JSON.stringify({ body }) });

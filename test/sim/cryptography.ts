@@ -1,10 +1,12 @@
 import { createPublicKey, verify } from "node:crypto";
 import type { Cryptography } from "../../src/runtime/env/cryptography.ts";
 import { keyObjectOf, cryptography as real } from "../../src/runtime/env/real/cryptography.ts";
+import { sha256 } from "../../src/runtime/env/real/env.ts";
 
 /** As the real one, but in no thread: nothing may depend on how long a check takes. */
 export const cryptography: Cryptography = {
   hasher: real.hasher,
+  sha256: async (bytes) => sha256(bytes),
   async verify({ key, hash, data, signature }) {
     try {
       return verify(hash, data, keyObjectOf(key), signature);

@@ -180,13 +180,8 @@ export class Attaching {
         `this record has a file ${reference.$file} with other bytes: give each upload a new name`,
       );
     const { chunkStore } = chunksOfFiles(local);
-    const put = async (bytes: Uint8Array): Promise<string> => {
-      const name = chunkStore.nameOf(bytes);
-      await chunkStore.put(pins, name, bytes);
-      return name;
-    };
     const pieces = parts.flatMap(({ body }) => piecesIn(body));
-    const body = await bodyOfPieces(pieces, parts[0]?.body.key, put);
+    const body = await bodyOfPieces(pieces, parts[0]?.body.key, (bytes) => chunkStore.add(pins, bytes));
     this.#used.push({ staging, row: staged });
     return { ...reference, digest, body };
   }

@@ -33,7 +33,7 @@ export class Pins {
  *  was found stays until its pin is released. Methods reject with Unavailable if the disk fails or has too little room. */
 export class ChunkStore {
   readonly blobs: BlobStore;
-  readonly #env: Pick<Env, "sha256" | "log">;
+  readonly #env: Pick<Env, "cryptography" | "log">;
   readonly #pinned = new Map<string, number>();
   /** By name: the last change of the file that has not ended yet. */
   readonly #changing = new Map<string, Promise<unknown>>();
@@ -45,7 +45,7 @@ export class ChunkStore {
   readonly #node: string;
   onDamage: () => void = () => {};
 
-  constructor(blobs: BlobStore, env: Pick<Env, "sha256" | "log">, node: string) {
+  constructor(blobs: BlobStore, env: Pick<Env, "cryptography" | "log">, node: string) {
     this.#node = node;
     this.blobs = blobs;
     this.#env = env;
@@ -70,8 +70,15 @@ export class ChunkStore {
     }
   }
 
-  nameOf(bytes: Uint8Array): string {
-    return toHex(this.#env.sha256(bytes));
+  async nameOf(bytes: Uint8Array): Promise<string> {
+    return toHex(await this.#env.cryptography.sha256(bytes));
+  }
+
+  /** Like `put`, for bytes whose name isn't known yet. Returns the name. */
+  async add(pins: Pins, bytes: Uint8Array): Promise<string> {
+    const name = await this.nameOf(bytes);
+    await this.put(pins, name, bytes);
+    return name;
   }
 
   /** Records need the last room of a disk more than chunks do. */
@@ -103,7 +110,7 @@ export class ChunkStore {
       if (error instanceof BlobError) return error;
       throw error;
     });
-    if (bytes === null || (!(bytes instanceof BlobError) && this.nameOf(bytes) === name)) return bytes;
+    if (bytes === null || (!(bytes instanceof BlobError) && (await this.nameOf(bytes)) === name)) return bytes;
     if (this.#damaged.has(name)) return null;
     this.#damaged.add(name);
     this.#env.log.warn("chunks.damaged", { chunk: name });

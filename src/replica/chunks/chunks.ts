@@ -27,7 +27,7 @@ const FETCHES_AT_ONCE = 32;
 
 export interface ChunksParts {
   readonly config: Pick<Config, "settings">;
-  readonly env: Pick<Env, "timers" | "clock" | "log" | "sha256">;
+  readonly env: Pick<Env, "timers" | "clock" | "cryptography" | "log">;
   readonly replica: Replica;
   readonly blobs: BlobStore;
   readonly askNode: AskNode;
@@ -222,8 +222,7 @@ export class Chunks {
     const { chunkStore } = this;
     const names = about.split(",");
     if (verb === "hold") await this.durability.hold(about);
-    else if (verb === "put" && sent)
-      await chunkStore.pinning((pins) => chunkStore.put(pins, chunkStore.nameOf(sent), sent));
+    else if (verb === "put" && sent) await chunkStore.pinning((pins) => chunkStore.add(pins, sent));
     else if (!names.every((name) => BLOB_NAME.test(name))) return null;
     else if (verb === "get") return chunkStore.get(names[0] as string);
     else if (verb !== "has") return null;

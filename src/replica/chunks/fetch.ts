@@ -108,12 +108,12 @@ export class ChunkFetcher {
     for (const node of live.sort((a, b) => rank(a) - rank(b))) {
       const bytes = await this.#neighbours.ask(node, `get/${name}`);
       if (bytes === null) denials += 1;
-      if (!bytes || this.#chunkStore.nameOf(bytes) !== name) continue;
+      if (!bytes || (await this.#chunkStore.nameOf(bytes)) !== name) continue;
       this.#lastSource = node;
       return bytes;
     }
     const bytes = await source?.(name);
-    if (bytes && this.#chunkStore.nameOf(bytes) === name) return bytes;
+    if (bytes && (await this.#chunkStore.nameOf(bytes)) === name) return bytes;
     throw new ChunkMissing(name, denials);
   }
 }

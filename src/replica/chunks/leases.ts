@@ -42,8 +42,7 @@ export class ChunkLeases {
   async put(id: string, bytes: Uint8Array): Promise<string> {
     const { chunkStore, neighbours } = this.#parts;
     const lease = this.#use(id);
-    const name = chunkStore.nameOf(bytes);
-    await chunkStore.put(lease.pins, name, bytes);
+    const name = await chunkStore.add(lease.pins, bytes);
     if (lease.neighbour && !(await neighbours.ask(lease.neighbour, "put/", bytes, PASS_ON_MS)))
       lease.neighbour = undefined;
     return name;

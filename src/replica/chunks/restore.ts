@@ -35,7 +35,7 @@ export class ChunkRestore {
   /** True if this node holds the chunk now. Without bytes, it looks on its disk and asks the other nodes. Rejects with Unavailable. */
   async take(name: string, bytes: Uint8Array): Promise<boolean> {
     const { chunkStore, fetcher, env } = this.#parts;
-    if (bytes.length > 0 ? chunkStore.nameOf(bytes) !== name : !BLOB_NAME.test(name))
+    if (bytes.length > 0 ? (await chunkStore.nameOf(bytes)) !== name : !BLOB_NAME.test(name))
       throw new InputError("bad-parameter", "`chunk` is the SHA-256 of the chunk's bytes, in hex");
     this.#pinned?.timer.cancel();
     const pins = this.#pinned?.pins ?? chunkStore.pins();

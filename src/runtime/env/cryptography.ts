@@ -53,6 +53,8 @@ export const JWS_ALGORITHMS: readonly string[] = [
 /** The algorithms that the protocols of other systems prescribe. */
 export interface Cryptography {
   hasher(name: HashName): Hasher;
+  /** For large inputs: the event loop goes on meanwhile. The caller must not change the bytes until then. */
+  sha256(bytes: Uint8Array): Promise<Uint8Array>;
   /** Resolves to false also if the key is malformed. The event loop goes on meanwhile. */
   verify(signed: SignedData): Promise<boolean>;
   /** True if the key has signed this token of RFC 7515 with one of JWS_ALGORITHMS. Never rejects because of the token or the key. */

@@ -105,6 +105,12 @@ function claimTime(claim: Claim): void {
     expect(toHex(digest)).toBe("ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad");
     expect(digest.constructor).toBe(Uint8Array);
   });
+
+  claim("sha256 beside the event loop gives the same digests, also of a part of a buffer", async ({ left }) => {
+    const all = Uint8Array.from({ length: 2 ** 20 + 7 }, (_, i) => i % 251);
+    const parts = [0, 3, 2 ** 16 - 1, 2 ** 16, 2 ** 19, 2 ** 20].map((size) => all.subarray(7, 7 + size));
+    expect(await Promise.all(parts.map((part) => left.cryptography.sha256(part)))).toEqual(parts.map(left.sha256));
+  });
 }
 
 function claimConnecting(claim: Claim): void {

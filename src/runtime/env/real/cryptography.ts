@@ -1,4 +1,5 @@
-import { createHash, createPublicKey, type KeyObject, verify } from "node:crypto";
+import { createHash, createPublicKey, type KeyObject, subtle, verify } from "node:crypto";
+import { Semaphore } from "../../../storage/mutex.ts";
 import { type Cryptography, JWS_ALGORITHMS } from "../cryptography.ts";
 import { CRCS } from "./crc.ts";
 
@@ -14,8 +15,19 @@ export function keyObjectOf(der: Uint8Array): KeyObject {
   return key;
 }
 
+/** Fewer bytes are hashed in less time than their way to a thread and back takes. */
+const IN_THREAD_BYTES_MIN = 64 * 2 ** 10;
+/** SQLite works in the same pool of four threads, and a commit must not wait behind the chunks of an upload. */
+const hashingThreads = new Semaphore(2);
+
+async function sha256(bytes: Uint8Array): Promise<Uint8Array> {
+  if (bytes.length < IN_THREAD_BYTES_MIN) return new Uint8Array(createHash("sha256").update(bytes).digest());
+  return new Uint8Array(await hashingThreads.run(() => subtle.digest("SHA-256", bytes as Uint8Array<ArrayBuffer>)));
+}
+
 export const cryptography: Cryptography = {
   hasher: (name) => CRCS.get(name)?.() ?? createHash(name),
+  sha256,
   verify: ({ key, hash, data, signature }) =>
     new Promise<boolean>((resolve) => {
       verify(hash, data, keyObjectOf(key), signature, (error, holds) => resolve(!error && holds));
