@@ -338,7 +338,7 @@ function openApi(
   // A follower doesn't gossip, so its reports carry its labels.
   const labels = parts.upstream && nodeLabels.show(parts.config.settings["node.labels"]);
   const healthReports = new HealthReports(env, replica, () => ({
-    ...conditionOf(deps, app.load),
+    ...conditionOf(app.api, app.load),
     ...(labels && { labels }),
   }));
   const forwarding = new ReadForwarder(

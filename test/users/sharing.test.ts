@@ -152,6 +152,8 @@ test("sets that don't fit into memory give 503 to those who need them, until the
   expect(await may(ada, "team/red/x")).toBe(true);
   await change("crowd", adding(...Array.from({ length: 100 }, (_, i) => `p${i}`)));
   expect(await (await put(ada, "team/red/x")).json()).toMatchObject({ status: 503, type: "too-many-members" });
+  const health: Json = await (await shop.ask(DISK, { method: "GET", path: "/cluster/health" })).json();
+  expect(health.checks).toContainEqual({ name: "sets", ok: false, detail: expect.stringContaining("didn't fit") });
   await shop.admin("DELETE", "/v1/kv/shop/members/crowd");
   shop.node.advance(10_000);
   expect(await may(ada, "team/red/x")).toBe(true);

@@ -3,11 +3,13 @@ import { detoursOf, type HealthReport, type Load, type ReplicaStatus } from "../
 import type { Owner } from "../../replica/types/replica-set.ts";
 import { differingVoters } from "../../runtime/config/election.ts";
 import type { OwnCertificates } from "../../runtime/env/env.ts";
+import type { Access } from "../../security/auth/access.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { HttpDeps, MemberView } from "../http/deps.ts";
 import { type Finding, found, type MayRead, repairAdvice } from "./finding.ts";
 import { electionsFinding, lagFinding } from "./raft.ts";
+import { setsFinding } from "./sets.ts";
 import { homesFinding, shardsFinding } from "./shards.ts";
 import { maintenanceFinding, movesFinding, rebalanceFinding } from "./warnings.ts";
 
@@ -18,9 +20,11 @@ const DAY_MS = 86_400_000;
 const SOON_DAYS = 30;
 const URGENT_DAYS = 7;
 
+type Checked = HttpDeps & { readonly access: Pick<Access, "memberships"> };
+
 type HealthCheck =
   /** A check that only the node itself can make. If it fails, the node tells the others. */
-  | { readonly isOwn: true; readonly look: (api: HttpDeps, status: ReplicaStatus, mayRead: MayRead) => Finding | null }
+  | { readonly isOwn: true; readonly look: (api: Checked, status: ReplicaStatus, mayRead: MayRead) => Finding | null }
   /** A check of what all nodes can see. */
   | {
       readonly isOwn: false;
@@ -43,6 +47,7 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   rows: { isOwn: true, look: rows },
   entries: { isOwn: true, look: entries },
   objects: { isOwn: true, look: (api, _, mayRead) => objectsFinding(api, mayRead) },
+  sets: { isOwn: true, look: ({ access }) => setsFinding(access.memberships) },
   shards: { isOwn: true, look: shardsFinding },
   homes: { isOwn: false, look: homesFinding },
   certificate: { isOwn: true, look: certificate },
@@ -66,7 +71,7 @@ export const CHECK_NAMES: readonly string[] = Object.keys(CHECKS);
 type Check = Finding & { readonly name: string };
 
 /** @param reader whoever reads the details; without one, they name no key */
-export async function checksOf(api: HttpDeps, status: ReplicaStatus, reader?: Principal): Promise<Check[]> {
+export async function checksOf(api: Checked, status: ReplicaStatus, reader?: Principal): Promise<Check[]> {
   const mayRead = (bucket: string): boolean => reader?.may("read", bucket) ?? false;
   const checks: Check[] = [];
   for (const [name, { look }] of Object.entries(CHECKS)) {
@@ -77,7 +82,7 @@ export async function checksOf(api: HttpDeps, status: ReplicaStatus, reader?: Pr
 }
 
 /** The condition that this node reports to the others. */
-export function conditionOf(api: HttpDeps, loadOf: (status: ReplicaStatus) => Load): HealthReport {
+export function conditionOf(api: Checked, loadOf: (status: ReplicaStatus) => Load): HealthReport {
   const status = api.replica.status();
   const checks = Object.entries(CHECKS).flatMap(([name, check]) => {
     const finding = check.isOwn ? check.look(api, status, () => false) : null;

@@ -74,6 +74,11 @@ export class BucketMirror {
     return this.#source?.isWhole ?? false;
   }
 
+  /** Why the listener doesn't hear of changes in the bucket's home. Null if it does, or is only catching up. */
+  get trouble(): string | null {
+    return this.#source?.trouble ?? null;
+  }
+
   /** Throws 421 `lives-elsewhere`, or 409 `has-a-home` below feature level 4. */
   mustBeServed(): void {
     if (this.isServed) return;

@@ -13,6 +13,8 @@ export class EverywhereSource implements Source {
   #loading: Promise<void> | undefined;
   #unfollow: (() => void) | undefined;
   isWhole = false;
+  /** The health checks of this node's own storage tell what can go wrong here. */
+  readonly trouble = null;
 
   constructor(rows: Rows, { bucket, prefix }: Mirrored, sink: Sink) {
     this.#rows = rows;

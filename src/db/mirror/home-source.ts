@@ -40,6 +40,14 @@ export class HomeSource implements Source {
     return this.#readers.every(({ isWhole }) => isWhole);
   }
 
+  get trouble(): string | null {
+    const missing = this.#missing;
+    const [first] = missing;
+    if (!first) return null;
+    const more = missing.size > 1 ? ` and ${missing.size - 1} more` : "";
+    return `this node can't read shard ${first[0]}${more}: ${first[1].message}`;
+  }
+
   get #missing(): Map<string, Refusal> {
     return new Map(this.#readers.flatMap(({ shard, refusal }) => (refusal ? [[shard.name, refusal] as const] : [])));
   }

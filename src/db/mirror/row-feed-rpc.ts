@@ -2,10 +2,10 @@ import { z } from "zod";
 import { decodeRow, encodeRow, withoutDanglingCopies } from "../../../crdt/index.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { EMPTY_BYTES, fromUtf8, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
+import { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts";
 import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { count, parseBody, text } from "../../runtime/transport/frames.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { ignoreTransient } from "../records/rows.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
@@ -71,7 +71,15 @@ export async function openRowFeed(router: Router, shard: Shard, mirrored: Mirror
   const { node, channel } = reached;
   return {
     node,
-    next: async () => (await channel.next().then(batchIn).catch(ignoreTransient)) ?? null,
+    async next() {
+      const message = await channel.next().catch(ignoreTransient);
+      try {
+        return message ? batchIn(message) : null;
+      } catch (error) {
+        if (!isTransient(error)) throw error;
+        throw new Unavailable("bad-feed", `${node} sends rows that this node can't decode (${error.message})`);
+      }
+    },
     raise: (barrier) => channel.send({ head: barrier }),
     end: () => channel.close("the reader has left"),
   };

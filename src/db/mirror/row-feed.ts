@@ -21,7 +21,7 @@ export interface RowBatch {
 export interface RowFeed {
   /** The holder that tells the rows. */
   readonly node: string;
-  /** Resolves with null once the feed has ended, for whatever reason. */
+  /** Resolves with null once the feed has ended, for whatever reason. Rejects with Unavailable if a batch can't be decoded. */
   next(): Promise<RowBatch | null>;
   /** @param barrier above all earlier ones */
   raise(barrier: number): void;

@@ -31,6 +31,9 @@ export function openSetFeed(router: Router, ...[bucket, prefix, take]: Parameter
     get lagsBehind(): boolean {
       return mirror.hasHome;
     },
+    get trouble(): string | null {
+      return mirror.trouble;
+    },
     async whole(): Promise<void> {
       // Old data lacks who has joined or left while this node was down. Holders of a home check that themselves.
       if (!mirror.hasHome) await mustBeReadable(everywhere);

@@ -3,7 +3,7 @@ import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { Unavailable } from "../records/rows.ts";
 import { asRefusal, type Refusal } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
-import type { RowFeed } from "./row-feed.ts";
+import type { RowBatch, RowFeed } from "./row-feed.ts";
 import { openRowFeed } from "./row-feed-rpc.ts";
 import type { Mirrored, Pass, Sink } from "./source.ts";
 
@@ -21,7 +21,7 @@ export interface ShardReaderOptions {
   readonly router: Router;
   readonly mirrored: Mirrored;
   readonly sink: Pick<Sink, "take" | "wholeShard">;
-  /** Called when the reader has become whole, or has found no holder. */
+  /** Called when the reader has become whole, or has a refusal. */
   readonly onSettled: () => void;
 }
 
@@ -34,7 +34,9 @@ export class ShardReader {
   #hasReadBefore = false;
   #isStopped = false;
   /** Why the last attempt has found no holder. */
-  refusal: Refusal | null = null;
+  #notOpened: Refusal | null = null;
+  /** Why a feed couldn't be read. The next one opens as usual and fails at the same row, so this stays until one is whole. */
+  #unreadable: Refusal | null = null;
 
   constructor(shard: Shard, options: ShardReaderOptions) {
     this.shard = shard;
@@ -44,6 +46,11 @@ export class ShardReader {
 
   get isWhole(): boolean {
     return this.#reading?.isWhole ?? false;
+  }
+
+  /** Why the sink doesn't hear of this shard; null if it does, or may soon. */
+  get refusal(): Refusal | null {
+    return this.#notOpened ?? this.#unreadable;
   }
 
   /** Lets the holder that feeds this reader do something, and waits until the sink has its effect. Rejects with Unavailable `no-holder`
@@ -74,7 +81,7 @@ export class ShardReader {
     while (!this.#isStopped) {
       const pause = new Promise<void>((resume) => void router.everywhere.env.timers.after(REOPEN_MS, resume));
       const feed = await openRowFeed(router, this.shard, mirrored).catch(asRefusal);
-      this.refusal = feed instanceof Error && !(feed instanceof Moved) ? feed : null;
+      this.#notOpened = feed instanceof Error && !(feed instanceof Moved) ? feed : null;
       if (feed instanceof Error) onSettled();
       else if (this.#isStopped) feed.end();
       else await this.#read({ feed, reader: this, isOver: false, isWhole: false, waiting: new Map() });
@@ -86,13 +93,24 @@ export class ShardReader {
     const { feed } = reading;
     const { sink, router } = this.#o;
     this.#reading = reading;
-    for (let batch = await feed.next(); batch && !reading.isOver; batch = await feed.next()) {
+    const next = (): Promise<RowBatch | null> => feed.next().catch((error: unknown) => this.#giveUp(asRefusal(error)));
+    for (let batch = await next(); batch && !reading.isOver; batch = await next()) {
       for (const { key, row } of batch.rows) sink.take(key, row, reading);
       if (batch.passed !== undefined) this.#passed(reading, batch.passed);
       // Batches that have piled up must not take one long turn.
       else await new Promise<void>((resume) => router.everywhere.env.timers.soon(resume));
     }
     this.#endReading();
+  }
+
+  #giveUp(refusal: Refusal): null {
+    const { router, mirrored, onSettled } = this.#o;
+    const about = { bucket: mirrored.bucket, shard: this.shard.name, reason: refusal.message };
+    if (!this.#unreadable) router.everywhere.env.log.warn("mirror.unreadable", about);
+    this.#unreadable = refusal;
+    this.#endReading();
+    onSettled();
+    return null;
   }
 
   #passed(reading: Reading, passed: number): void {
@@ -103,6 +121,7 @@ export class ShardReader {
     }
     if (reading.isWhole) return;
     reading.isWhole = true;
+    this.#unreadable = null;
     if (this.#hasReadBefore) this.#o.sink.wholeShard(this);
     this.#o.onSettled();
   }

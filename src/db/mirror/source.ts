@@ -31,6 +31,7 @@ export interface Sink {
 /** Feeds a sink for as long as the bucket has the same shards. The methods are those of `BucketMirror`. */
 export interface Source {
   readonly isWhole: boolean;
+  readonly trouble: string | null;
   /** Also resolves when the source is stopped. */
   whole(): Promise<void>;
   meetReadLevel(): Promise<void>;

@@ -26,6 +26,8 @@ export interface SetFeed {
   readonly refusal: ProblemError | null;
   /** False if each write that this node answers has been told before. */
   readonly lagsBehind: boolean;
+  /** Why changes aren't told now; null if they are, or the feed is only catching up. */
+  readonly trouble: string | null;
   /** Resolves when all records have been told. After a rejection it may be called again. */
   whole(): Promise<void>;
   /** Resolves when the writes of a session to these keys have been told, or after a short time. Never rejects. */
@@ -103,6 +105,12 @@ export class Memberships {
   get lagsBehind(): boolean {
     if (this.#all.size > 0) for (const { feed } of this.#all.values()) if (feed.lagsBehind) return true;
     return false;
+  }
+
+  /** All sets that roles name. */
+  get all(): readonly Sets[] {
+    this.#follow();
+    return [...this.#all.values()];
   }
 
   /** Undefined unless a role names these sets. */

@@ -1,0 +1,103 @@
+import { expect, it } from "vitest";
+import { alike, inCluster, startOne } from "../control-plane/clusters.ts";
+import type { Json } from "../http/harness.ts";
+import type { SimCluster } from "../sim/cluster.ts";
+import { founded, nodesIn, runningAt, setHome } from "../sim/homes.ts";
+import { bearer, simulatedIssuer, trustIn } from "../users/persons.ts";
+import { adding, removing } from "../users/teams.ts";
+import { clientAt } from "./records-kit.ts";
+
+// The sets of a bucket with a home in eu and us, as the node ap1 knows them.
+
+const OPTIONS = { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }), secured: true };
+
+async function teamOfAdaAndBob(c: SimCluster) {
+  await founded(c);
+  await setHome(c, "eu", { buckets: ["b"], regions: { eu: 1, us: 1 }, shards: 1 });
+  const [eu, us] = [clientAt(c, "eu1"), clientAt(c, "us1")];
+  const issuer = simulatedIssuer(c.kernel, () => c.member("eu1").node?.clock.wallMs() ?? 0);
+  const grants = [{ verb: "read", bucketPrefix: "b", keyPattern: "team/{sub in members/}/" }];
+  await eu("PUT /v1/roles/member", { grants });
+  await eu("PUT /v1/issuers/people", trustIn(issuer, "member"));
+  await alike(c);
+  await eu("POST /v1/ops/b/members/red?w=all", adding("ada", "bob"));
+  await eu("PUT /v1/kv/b/team/red/plan?w=all", 1);
+  const outside = clientAt(c, "ap1");
+  const reads = async (): Promise<number[]> => {
+    const asked = ["ada", "bob"].map((name) =>
+      outside("GET /v1/kv/b/team/red/plan", undefined, bearer(issuer.token(name))),
+    );
+    return (await Promise.all(asked)).map(({ status }) => status);
+  };
+  const check = async (): Promise<Json> =>
+    (await outside("GET /cluster/status")).json.checks.find(({ name }: Json) => name === "sets");
+  await c.kernel.sleep(2_000);
+  expect(await reads()).toEqual([200, 200]);
+  expect(await check()).toMatchObject({ ok: true });
+  return { eu, us, outside, reads, check };
+}
+
+it("a node outside the home reads a set in which a removal hides the copy of a repeated request", () => {
+  const run = async (c: SimCluster): Promise<void> => {
+    const { eu, us, reads } = await teamOfAdaAndBob(c);
+    c.cutRegion("eu");
+    await c.kernel.sleep(20_000);
+    for (const ask of [eu, us]) await ask("POST /v1/ops/b/members/red", adding("eve"), { "idempotency-key": "once" });
+    await eu("POST /v1/ops/b/members/red", removing("eve", "bob"));
+    c.heal();
+    await c.kernel.sleep(30_000);
+    expect(await reads()).toEqual([200, 403]);
+    await c.stop("ap1");
+    await startOne(c, "ap1");
+    await c.kernel.sleep(10_000);
+    expect(await reads()).toEqual([200, 403]);
+  };
+  return inCluster(1, run, OPTIONS);
+});
+
+it("health says that removals don't take effect in a cut, and after a restart that members get 503", () => {
+  const run = async (c: SimCluster): Promise<void> => {
+    const { outside, reads, check } = await teamOfAdaAndBob(c);
+    c.cutRegion("ap");
+    await c.kernel.sleep(30_000);
+    expect(await check()).toMatchObject({ ok: false, detail: expect.stringMatching(/^removals from .*b\/members\//) });
+    await c.stop("ap1");
+    await startOne(c, "ap1");
+    await c.kernel.sleep(30_000);
+    expect(await reads()).toEqual([503, 503]);
+    expect(await check()).toMatchObject({ ok: false, detail: expect.stringMatching(/get 503, because .*shard eu/) });
+    expect((await outside("GET /health/ready")).status).toBe(200);
+    c.heal();
+    await c.kernel.sleep(30_000);
+    expect(await check()).toMatchObject({ ok: true });
+  };
+  return inCluster(2, run, OPTIONS);
+});
+
+it("rows that can't be decoded leave one line in the log, and fail the health check until they can", () => {
+  const warnings: string[] = [];
+  const run = async (c: SimCluster): Promise<void> => {
+    const { eu, reads, check } = await teamOfAdaAndBob(c);
+    const { shardRpc }: Json = runningAt(c, "ap1").placement;
+    const ask = shardRpc.ask.bind(shardRpc);
+    shardRpc.ask = async (shard: Json, question: Json) => {
+      const reached = await ask(shard, question);
+      const next = reached.channel.next.bind(reached.channel);
+      if (question.kind === "row-feed")
+        reached.channel.next = async () => ({ ...(await next()), bytes: Uint8Array.of(1, 65, 1, 255) });
+      return reached;
+    };
+    c.cutRegion("ap");
+    await c.kernel.sleep(20_000);
+    await eu("POST /v1/ops/b/members/red", removing("bob"));
+    c.heal();
+    await c.kernel.sleep(30_000);
+    expect(await check()).toMatchObject({ ok: false, detail: expect.stringMatching(/^removals .*can't decode/) });
+    expect(warnings.filter((event) => event === "mirror.unreadable")).toHaveLength(1);
+    shardRpc.ask = ask;
+    await c.kernel.sleep(2_000);
+    expect(await check()).toMatchObject({ ok: true });
+    expect(await reads()).toEqual([200, 403]);
+  };
+  return inCluster(3, run, { ...OPTIONS, onLog: ({ event }) => void warnings.push(event) });
+});
