@@ -294,7 +294,7 @@ describe("the data that backups make", () => {
     ));
 });
 
-it("a backup whose shards a holder has sealed with another key counts as failed", () => {
+it("a backup whose shards a holder has sealed with another key counts as failed, and health says so, too", () => {
   const keys = new Map<string, number>();
   const extras = (env: Env): object => {
     env.disk.readText = async (path) => Buffer.alloc(32, keys.get(path) ?? 0).toString("base64");
@@ -308,6 +308,14 @@ it("a backup whose shards a holder has sealed with another key counts as failed"
       state: "failed",
       reason: expect.stringContaining("backup.key_file has another key at eu1"),
     });
+    const check = async (): Promise<unknown> => {
+      await c.kernel.sleep(120_000);
+      const { checks } = (await c.getJson("us1", "/cluster/status")) as { checks: { name: string }[] };
+      return checks.find(({ name }) => name === "backup");
+    };
+    expect(await check()).toMatchObject({ ok: false, detail: expect.stringContaining("at eu1 with another key") });
+    keys.set("/us1", 1);
+    expect(await check()).toMatchObject({ ok: true });
   };
   return withBackups(1, { eu: 1, us: 1 }, run, {
     everyMs: HOUR_MS,

@@ -261,7 +261,7 @@ function backupFinding({ backups }: Pick<HttpDeps, "backups">): Finding | null {
       ? `no backup of shard ${shard} is known`
       : `shard ${shard} has waited longest, since ${rfc3339(atMs)}`;
   const details = [last, ...(shard === undefined ? [] : [ofShard]), ...(view.trouble === null ? [] : [view.trouble])];
-  return { ok: !view.isLate && !view.isLost, detail: details.join("; ") };
+  return { ok: !view.isLate && !view.isLost && !view.hasOtherKey, detail: details.join("; ") };
 }
 
 /** What health reports about a certificate: a warning 30 days before it expires, a more urgent one 7 days before, and a warning

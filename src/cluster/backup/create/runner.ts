@@ -82,6 +82,8 @@ export class BackupRunner {
   idle: Promise<void> = Promise.resolve();
   /** Called when a backup has ended, unless this node stops. */
   onEnd: (run: BackupRun, ended: BackupOutcome, archive: Archive | null) => Promise<void> = async () => {};
+  /** Names the key of the archive that was opened last. */
+  keyName: string | undefined;
 
   constructor(options: RunOptions) {
     this.#o = options;
@@ -143,6 +145,7 @@ export class BackupRunner {
     const file = config.settings["backup.key_file"];
     const key = file === "" ? null : parseBackupKey(await env.disk.readText(file, KEY_FILE_BYTES_MAX));
     const archive = new Archive(env, env.archives.open(to), config.cluster.id, key);
+    this.keyName = archive.keyName;
     return shard ? archive.ofShard(shard) : archive;
   }
 

@@ -45,6 +45,10 @@ export interface BackupsView {
   readonly isLate: boolean;
   /** True for a day after this node found an archive gone, unless that is back. `trouble` says so. */
   readonly isLost?: boolean;
+  /** Names this node's key; absent until it has looked for backups. */
+  readonly keyName?: string | undefined;
+  /** True if some shard is backed up only with another key. `trouble` says so. */
+  readonly hasOtherKey?: boolean;
   /** Absent without homes. */
   readonly shards?: ShardsView;
   /** The newest backup that this node makes or made. */
@@ -70,8 +74,8 @@ export interface AsShard {
   readonly queue: <T>(job: () => Promise<T>) => Promise<T>;
   /** See `Turn`. @param lastMs when the newest backup was made */
   readonly isLast: (lastMs: number) => boolean;
-  /** Called with the time of the newest backup, whenever this node has found or made one. */
-  readonly onNewest: (atMs: number | null) => void;
+  /** Called with the time and the key of the newest backup, whenever this node has found or made one. */
+  readonly onNewest: (atMs: number | null, keyName: string | undefined) => void;
 }
 
 export interface BackupSchedulerOptions extends RunOptions {
@@ -139,6 +143,7 @@ export class BackupScheduler {
       to,
       everyMs,
       isLost: loss !== null,
+      keyName: this.#runs.keyName,
       newest: isKnown ? this.#newest : null,
       isLate: this.#env.clock.wallMs() - fromMs > lateAfterMs(everyMs),
       run: this.#runs.last,
@@ -268,7 +273,7 @@ export class BackupScheduler {
 
   #found(newest: NewestBackup | null): void {
     this.#newest = newest;
-    this.#o.asShard?.onNewest(newest?.atMs ?? null);
+    this.#o.asShard?.onNewest(newest?.atMs ?? null, this.#runs.keyName);
   }
 
   /** Makes a backup if it is this node's turn. Else returns how long to wait. */

@@ -57,8 +57,9 @@ export class ShardBackups {
         queue: (job) => this.#slots.run(job),
         // The log of a new holder begins with its copy. It goes last until another holder has backed up the changes from before.
         isLast: (lastMs) => lastMs < (copiedMs ?? 0),
-        onNewest: (atMs) => {
+        onNewest: (atMs, keyName) => {
           held.backedUpMs = atMs;
+          held.backupKeyName = keyName;
         },
       },
     });
@@ -109,13 +110,15 @@ export class ShardBackups {
     const isLate = ({ shard, atMs }: typeof oldest): boolean =>
       (atMs ?? this.#heardMs.get(shard.number - shard.index) ?? lateMs) < lateMs;
     const troubled = own.find(({ trouble }) => trouble !== null);
+    const otherKey = state && this.#whyOtherKey(state, view.keyName);
     const all = ages.map((one) => ({ shard: one.shard.name, atMs: one.atMs, isLate: isLate(one) }));
     return {
       ...view,
       failures,
       isLost: [view, ...own].some(({ isLost }) => isLost),
       isLate: view.isLate || (view.to !== "" && ages.some(isLate)),
-      trouble: view.trouble ?? (troubled ? `shard ${troubled.shard.name}: ${troubled.trouble}` : null),
+      hasOtherKey: Boolean(otherKey),
+      trouble: view.trouble ?? (troubled ? `shard ${troubled.shard.name}: ${troubled.trouble}` : otherKey),
       shards: { count: ages.length, oldest: { shard: oldest.shard.name, atMs: oldest.atMs }, all },
     };
   }
@@ -126,6 +129,22 @@ export class ShardBackups {
     const told = holdersOf(state, shard)?.holds.map((node) => reports.of(node)?.shards.get(shard.number)) ?? [];
     const times = [shards.find(shard.number), ...told].flatMap((one) => one?.backedUpMs ?? []);
     return times.length === 0 ? null : Math.max(...times);
+  }
+
+  /** A restore reads the archives of one key, so some holder of each shard must use the one of this node. */
+  #whyOtherKey(state: ControlState, own: string | undefined): string | null {
+    if (own === undefined) return null;
+    for (const shard of allShards(state)) {
+      const sealed = (holdersOf(state, shard)?.holds ?? []).flatMap((node) => {
+        const { backedUpMs, backupKeyName = own } =
+          this.#parts.placement.reports.of(node)?.shards.get(shard.number) ?? {};
+        return backedUpMs === undefined ? [] : [{ node, isOther: backupKeyName !== own }];
+      });
+      if (sealed.length === 0 || !sealed.every(({ isOther }) => isOther)) continue;
+      const nodes = sealed.map(({ node }) => node).join(", ");
+      return `shard ${shard.name} is backed up at ${nodes} with another key than this node has in backup.key_file, so no key restores everything: give all nodes the same, and run \`starling backup now\``;
+    }
+    return null;
   }
 
   #noteHomes(): void {

@@ -37,6 +37,8 @@ const shardReport = z.object({
   waits: z.string().max(WAITS_CHARS).nullable(),
   /** When the newest backup in this holder's place was made. Absent if it knows of none. */
   backedUpMs: count.exactOptional(),
+  /** Names the key that has sealed that backup; empty if none has. Absent from earlier versions. */
+  backupKeyName: z.string().max(64).optional(),
 });
 export type ShardReport = z.infer<typeof shardReport>;
 
@@ -202,7 +204,7 @@ export class Reports {
       writes: perSecond("writes"),
       damagedLeaves: partitions.reduce((sum, { damagedLeaves }) => sum + damagedLeaves, 0),
       waits: this.#o.shards.waits.get(shard.name)?.slice(0, WAITS_CHARS) ?? null,
-      ...(held.backedUpMs !== null && { backedUpMs: held.backedUpMs }),
+      ...(held.backedUpMs !== null && { backedUpMs: held.backedUpMs, backupKeyName: held.backupKeyName }),
     };
   }
 

@@ -92,6 +92,8 @@ export class HeldShard {
   busy = 0;
   /** When the newest backup of this shard was made, as far as this node has looked. */
   backedUpMs: number | null = null;
+  /** Names the key that has sealed that backup. */
+  backupKeyName: string | undefined;
   #isWhole: boolean;
   #isEnded = false;
   #followed: ControlState | null = null;
