@@ -1,6 +1,6 @@
 import { project } from "../../src/core/conflicts/projection.ts";
 import { homeOf } from "../../src/core/metadata/homes.ts";
-import type { Asker } from "./asker.ts";
+import type { Ask, Asker } from "./asker.ts";
 import { CREWS } from "./checkers/rules.ts";
 import { opsPath, PROMISED } from "./customer.ts";
 import { pick } from "./workload.ts";
@@ -12,6 +12,12 @@ export const LASTING = "green";
 const FOUNDER = "ada";
 const CHANGE_MS = 1_200;
 const READ_MS = 1_000;
+
+const edit = (path: string, op: string, name: string): Ask => ({
+  method: "POST",
+  path,
+  body: { ops: [{ op, elements: [name] }] },
+});
 
 /** What may have been true at a node while it answered a request. */
 export interface Possible {
@@ -44,11 +50,23 @@ export class Crews {
   async change(names: readonly string[], untilMs: number): Promise<void> {
     const { cluster, rng } = this.#asker;
     while (cluster.kernel.nowMs < untilMs) {
-      const body = { ops: [{ op: pick(["add", "add", "remove"], rng), elements: [pick(names, rng)] }] };
-      const path = opsPath(CREWS + pick(CHANGING, rng));
-      await this.#asker.once(pick(this.#asker.nodes, rng), { method: "POST", path, body });
+      const [path, name] = [opsPath(CREWS + pick(CHANGING, rng)), pick(names, rng)];
+      const op = pick(["add", "add", "remove", "add twice"], rng);
+      if (op === "add twice") await this.#addTwiceAndRemove(path, name);
+      else await this.#asker.once(pick(this.#asker.nodes, rng), edit(path, op, name));
       await cluster.kernel.sleep(1 + rng.below(CHANGE_MS));
     }
+  }
+
+  /** Two nodes take the same request, and one removes its own copy. Readers then don't see the other copy, though the row has it. */
+  async #addTwiceAndRemove(path: string, name: string): Promise<void> {
+    const { cluster, nodes, rng } = this.#asker;
+    const [one, other] = [pick(nodes, rng), pick(nodes, rng)];
+    const adding = { ...edit(path, "add", name), headers: { "idempotency-key": `crew-${cluster.kernel.nowMs}` } };
+    await Promise.all([
+      this.#asker.once(one, adding).then(() => this.#asker.once(one, edit(path, "remove", name))),
+      this.#asker.once(other, adding),
+    ]);
   }
 
   /** The crews that a node shows a person in. */

@@ -7,7 +7,7 @@ import { type Holder, HoldersCheck } from "./checkers/holders.ts";
 import { Wall } from "./checkers/wall.ts";
 import type { SimCluster } from "./cluster.ts";
 import { newestState } from "./homes.ts";
-import type { DiskObserver } from "./observed.ts";
+import type { DiskObserver, LogLine } from "./observed.ts";
 import type { Replicas, SimReplica } from "./replicas.ts";
 import { KINDS } from "./workload.ts";
 
@@ -21,6 +21,7 @@ const NO_MARKER = /(?!)/;
 export class HomeWatch {
   readonly wall: Wall;
   readonly #replicas: Replicas;
+  readonly #violations: Violations;
   readonly #nowMs: () => number;
   readonly #observers = new Map<string, DiskObserver>();
   /** By node and shard: the one that was opened last. */
@@ -30,6 +31,7 @@ export class HomeWatch {
 
   constructor(replicas: Replicas, violations: Violations, nowMs: () => number) {
     this.#replicas = replicas;
+    this.#violations = violations;
     this.#nowMs = nowMs;
     const isInside = (node: string): boolean => replicas.isInside(node);
     const refuses = replicas.home?.outside === "refuse";
@@ -48,6 +50,12 @@ export class HomeWatch {
 
   observerOf(folder: string): DiskObserver | undefined {
     return this.#observers.get(folder);
+  }
+
+  logged(line: LogLine): void {
+    this.wall.logged(line);
+    if (line.event === "mirror.unreadable")
+      this.#violations.add("nodes decode each other's rows", `${line.node}: ${line.fields.reason}`);
   }
 
   #walled({ shard, isShard }: SimReplica, inner: DiskObserver): DiskObserver {

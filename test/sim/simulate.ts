@@ -102,7 +102,7 @@ class Run {
       secured: plan.isSecured,
       observer: ledger,
       ...(plan.moves && { raft: CALM_RAFT }),
-      ...(watch && { observerOf: (folder) => watch.observerOf(folder), onLog: (line) => watch.wall.logged(line) }),
+      ...(watch && { observerOf: (folder) => watch.observerOf(folder), onLog: (line) => watch.logged(line) }),
       tables: (name) => this.#tables.of(name),
       tuning: () => ({
         layout: plan.layout,
