@@ -11,24 +11,25 @@ export const CHARS_MAX = 900_000;
 /** Returns the first edits that saw the same, as many as fit into a batch.
  *  @param lastInherited a batch ends with this edit. If the disk was copied, both copies then send one batch, which counts once */
 export function firstBatch(edits: readonly Edit[], charsMax: number, lastInherited?: number): readonly Edit[] {
-  const isAlone = new Map<string, boolean>();
+  // The edits of a record share one item, and so one TTL. True stands for an edit that shares its item with no other.
+  const ttls = new Map<string, string | true | undefined>();
   const unconditional = new Set<string>();
   let chars = 0;
   const end = edits.findIndex(({ parts, seen, empties, files }, at) => {
     const text = JSON.stringify(parts);
     // These operations do something else if they share a request with other edits of their record.
     const wantsAlone = empties || /"op":"(?:delete|reset|bound)"/.test(text);
-    const meets = parts.some(({ key }) => isAlone.has(key) && (wantsAlone || isAlone.get(key)));
+    const meets = parts.some(({ key, ttl }) => ttls.has(key) && (wantsAlone || ttls.get(key) !== ttl));
     // A node checks a condition before the whole batch, but an earlier edit of the batch may create the record.
     const mayCreate = parts.some(({ key, onlyIf }) => onlyIf && unconditional.has(key));
-    for (const { key, onlyIf } of parts) {
-      if (!onlyIf && !isAlone.has(key)) unconditional.add(key);
-      isAlone.set(key, wantsAlone);
+    for (const { key, onlyIf, ttl } of parts) {
+      if (!onlyIf && !ttls.has(key)) unconditional.add(key);
+      ttls.set(key, wantsAlone || ttl);
     }
     // An edit with files goes alone: earlier edits don't wait for its upload, and a refused upload concerns no other edit.
     const stops = meets || mayCreate || files || edits[0]?.files || edits[at - 1]?.n === lastInherited;
     chars += text.length;
-    return at > 0 && (stops || seen !== edits[0]?.seen || isAlone.size > KEYS_MAX || chars > charsMax);
+    return at > 0 && (stops || seen !== edits[0]?.seen || ttls.size > KEYS_MAX || chars > charsMax);
   });
   return end < 0 ? edits : edits.slice(0, end);
 }

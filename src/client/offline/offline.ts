@@ -168,10 +168,7 @@ class OfflineCopy {
       () => this.#copy.device.newName(),
     );
     // The TTL of the whole edit is not meant for the records that it deletes.
-    const all = parts.map(({ ttl, ...part }) => ({
-      ...part,
-      ttl: ttl ?? (part.ops[0]?.op === "delete" ? ttl : options.ttl),
-    }));
+    const all = parts.map((part) => (part.ops[0]?.op === "delete" ? part : { ...part, ttl: part.ttl ?? options.ttl }));
     if (all.some(({ ops, ttl, onlyIf }) => (ttl || onlyIf) && ops.length === 0))
       throw refused("onlyIf or a ttl needs a change", "bad-edit");
     // Through JSON, so that the operations show as nodes will have them.

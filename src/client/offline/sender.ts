@@ -224,7 +224,7 @@ export class Sender {
       if (nodes.length === 0) return this.#halve(edits, true);
       await this.#note({ sent: { ...sent, nodes } });
     }
-    throw new Error("a large batch broke off on its way, and will be sent in parts");
+    throw new Error("a large batch broke off, and is sent again in parts");
   }
 
   #halve(edits: readonly Edit[], isTooLarge: boolean): Promise<boolean> {

@@ -355,6 +355,24 @@ test("a record that an edit has emptied begins anew, without the ttl of before",
   expect([await answer.json(), answer.headers.get("starling-expires")]).toEqual([{ milk: 40 }, null]);
 });
 
+test("a value that replaces one with a ttl doesn't expire, though both have waited in the queue", async () => {
+  const kit = await deviceKit();
+  kit.fate = () => "down";
+  const copy = await kit.open();
+  await copy.at("note/a").set("draft", { ttl: "5s" });
+  await copy.at("note/a").set("final");
+  await copy.at("count/a").edit((it) => it.increment(1), { ttl: "1h" });
+  await copy.at("count/a").edit((it) => it.increment(2));
+  kit.fate = () => undefined;
+  await kit.until(copy, () => copy.unsent.length === 0);
+  const stored = async (key: string): Promise<unknown[]> => {
+    const answer = await kit.node.call("GET", `/v1/kv/shop/${key}`);
+    return [await answer.json(), answer.headers.has("starling-expires")];
+  };
+  expect(await stored("note/a")).toEqual(["final", false]);
+  expect(await stored("count/a")).toEqual([3, true]);
+});
+
 test("an edit keeps each value as it was when it was set", async () => {
   const copy = await (await deviceKit()).opened();
   const row = { kg: 0 };
