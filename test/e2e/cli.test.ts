@@ -260,7 +260,20 @@ describe("conflicts", () => {
     expect(shown).toContain("two");
     expect(printed("explain", "c", "k")).toContain("policy lww shows two");
     const one = conflict?.places[0]?.siblings.find(({ value }) => value === "one")?.dots[0]?.dot ?? "";
-    expect(printed("conflicts", "resolve", String(conflict?.id), "--choose", one, "--dry-run")).toContain(
+    const resolve = ["conflicts", "resolve", String(conflict?.id), "--choose", one];
+    for (const filter of [
+      ["--bucket", "maps"],
+      ["--prefix", "kk"],
+      ["--older-than", "3d"],
+      ["--author", "nobody"],
+    ])
+      expect(starling([...resolve, ...filter])).toMatchObject({
+        code: 1,
+        stderr: expect.stringContaining("nothing was settled"),
+      });
+    expect(starling([...resolve, "--take", "shown"]).stderr).toContain("give no other choice");
+    expect(starling(["conflicts", "ls", "--author", "bob"]).stderr).toContain("--author ISSUER:bob");
+    expect(printed(...resolve, "--bucket", "c", "--region", "eu", "--dry-run")).toContain(
       "would be settled; it shows one",
     );
     expect(printed("conflicts", "resolve", String(conflict?.id), "--choose", one, "--reason", "earlier")).toContain(

@@ -8,7 +8,14 @@ import type { Output } from "../output/output.ts";
 import type { DotView } from "../records/kv-command.ts";
 import { noteCuts, valueText } from "../records/kv-command.ts";
 import { findBesideConflicts, noteInvalid } from "../schemas/invalid-records.ts";
-import { type ConflictFilter, type ConflictView, type PlaceView, queryOf, withFilters } from "./conflict-views.ts";
+import {
+  type ConflictFilter,
+  type ConflictView,
+  noteAuthorForm,
+  type PlaceView,
+  queryOf,
+  withFilters,
+} from "./conflict-views.ts";
 import { type Gaps, joinGaps, noteGaps } from "./gaps.ts";
 import { resolveCommand, undoCommand } from "./resolve-commands.ts";
 
@@ -51,6 +58,7 @@ function listCommand(): Command {
             openedAt,
           ]),
         );
+        if (conflicts.length === 0) noteAuthorForm(out, options);
         if (more) out.note("there are more conflicts: use a larger --limit");
         noteGaps(out, gaps);
         if (schemas) noteInvalid(out, schemas);

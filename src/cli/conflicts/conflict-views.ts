@@ -2,6 +2,7 @@ import type { Command } from "commander";
 import { TYPE_NAMES } from "../../../crdt/type-names.ts";
 import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
+import type { Output } from "../output/output.ts";
 
 // What the commands about conflicts share: the type of a conflict, and the filters that select some.
 
@@ -34,6 +35,12 @@ export function withFilters(command: Command): Command {
     .option("--author <author>", "only conflicts with a value by this author")
     .option("--type <type>", `only conflicts with a value of this type: ${TYPE_NAMES.join(", ")}`)
     .option("--older-than <duration>", "only conflicts that have been open for at least this time, such as 2h or 3d");
+}
+
+/** For an empty result. Sets and rules name a person by the subject alone, so people try that here, too. */
+export function noteAuthorForm(out: Output, { author }: ConflictFilter): void {
+  if (author !== undefined && !author.includes(":"))
+    out.note(`a signed-in person is an author with the issuer's name in front: --author ISSUER:${author}`);
 }
 
 /** Converts the filters to the query parameters of the API. */

@@ -8,7 +8,7 @@ import type { NodeClient } from "../framework/http-client.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { valueText } from "../records/kv-command.ts";
-import { type ConflictFilter, queryOf, withFilters } from "./conflict-views.ts";
+import { type ConflictFilter, noteAuthorForm, queryOf, withFilters } from "./conflict-views.ts";
 import { type Gaps, joinGaps, noteGaps } from "./gaps.ts";
 
 // The commands that settle conflicts, one or many at a time, and that undo this.
@@ -26,7 +26,10 @@ interface ResolveOptions extends ConflictFilter {
 export function resolveCommand(): Command {
   const command = withFilters(new Command("resolve"))
     .description("settle a conflict by a write that replaces exactly the values of this conflict")
-    .argument("[id]", "the conflict's id; or use --all with filters such as --bucket and --region")
+    .argument(
+      "[id]",
+      "the conflict's id, which must match the filters if there are any; or use --all with filters such as --bucket and --region",
+    )
     .option(
       "--choose <dots...>",
       "the value that stays, named by its dot (see `conflicts show`); one for each field in conflict",
@@ -60,10 +63,12 @@ export function resolveCommand(): Command {
 }
 
 async function resolveOne(out: Output, client: NodeClient, id: string, options: ResolveOptions): Promise<void> {
+  const body = await resolveBody(client, id, options);
+  await mustMatch(client, id, options);
   const answer = await client.json(
     "POST",
     `/v1/conflicts/${encodeURIComponent(id)}/resolve${options.dryRun ? "?dryRun=true" : ""}`,
-    await resolveBody(client, id, options),
+    body,
   );
   out.result(answer, () => {
     const state = answer.settled ? out.color.green("settled") : out.color.yellow("still in conflict");
@@ -73,13 +78,27 @@ async function resolveOne(out: Output, client: NodeClient, id: string, options: 
   });
 }
 
+/** Filters beside an id are conditions on that conflict. */
+async function mustMatch(client: NodeClient, id: string, filter: ConflictFilter): Promise<void> {
+  if (queryOf(filter).size === 0) return;
+  const { bucket, key } = await client.get(`/v1/conflicts/${encodeURIComponent(id)}`);
+  if (bucket === (filter.bucket ?? bucket) && key.startsWith(filter.prefix ?? "")) {
+    // A key is the first one with its own prefix.
+    const { conflicts } = await client.get(`/v1/conflicts?${queryOf({ ...filter, bucket, prefix: key })}&limit=1`);
+    if (conflicts[0]?.key === key) return;
+  }
+  throw new CliError(EXIT.failed, `the conflict of ${bucket}/${key} doesn't match the filters, so nothing was settled`);
+}
+
 async function resolveBody(
   client: NodeClient,
   id: string,
   { choose, value, set, take, reason }: ResolveOptions,
 ): Promise<Record<string, unknown>> {
   const forms = [choose ?? set, value, take].filter((form) => form !== undefined);
-  if (forms.length !== 1)
+  if (forms.length > 1)
+    throw new CliError(EXIT.usage, "--value and --take each settle a conflict alone: give no other choice beside them");
+  if (forms.length === 0)
     throw new CliError(
       EXIT.usage,
       "say which value stays: --choose DOT (as `conflicts show` lists them) or --set FIELD=VALUE, --value VALUE, or --take",
@@ -136,6 +155,7 @@ async function resolveAll(out: Output, client: NodeClient, options: ResolveOptio
         left.map(({ id, bucket, key, detail }) => [id, bucket, key, detail]),
       );
     out.line(`${formatCount(settled.length)} ${dryRun ? "would be " : ""}settled, ${formatCount(left.length)} left`);
+    if (settled.length + left.length === 0) noteAuthorForm(out, options);
     noteGaps(out, gaps);
   });
   if (gaps.missing && !dryRun)
