@@ -57,8 +57,8 @@ const inHomes: readonly Mutant[] = [
     "{ from: from.number }",
   ]),
   inFile("src/replica/chunks/leases.ts")("lease-pins-nothing", story(/sweeps at the holders/), [
-    "await chunkStore.put(lease.pins, name, bytes);",
-    "await chunkStore.pinning((pins) => chunkStore.put(pins, name, bytes));",
+    "await chunkStore.add(lease.pins, bytes);",
+    "await chunkStore.pinning((pins) => chunkStore.add(pins, bytes));",
   ]),
   inFile("src/db/objects/stall-barrier.ts")("stall-goes-unnoticed", story(/has stalled/), [
     "STALL_MS = 1_000",
