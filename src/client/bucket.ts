@@ -8,7 +8,7 @@ import { type Op, onlyRemoves, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import { newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
-import { conditionOf, WITHOUT_VALUE, write } from "./write.ts";
+import { checkTtl, conditionOf, WITHOUT_VALUE, write } from "./write.ts";
 
 // A handle for one bucket: atomic batches, reads of many keys, and scans that follow cursors. It is untyped here; types.ts has what callers
 // see.
@@ -34,6 +34,7 @@ function checkOneCondition(earlier: Draft, { ifMatch, ifNoneMatch }: ReturnType<
 /** @param common the TTL of the whole edit, which is not meant for the records that it deletes */
 function itemOf({ ops = [], ttl: own, ...item }: Draft, common: string | undefined): Item {
   const ttl = own ?? common;
+  checkTtl(ttl);
   if (!ops.some(({ op }) => op === "delete")) return { action: "ops", ...item, ops, ...(ttl && { ttl }) };
   if (own || ops.some(({ op }) => op !== "delete"))
     throw refused(`an edit can't both delete and change ${item.key}`, "bad-edit");

@@ -17,14 +17,13 @@ export interface Write extends Placed {
 export function write(transport: Transport, ask: Write, options: WriteOptions = {}): Promise<Response> {
   checkWriteOptions(options);
   const { reason, durable, w = durable, ttl, idempotencyKey, onlyIf } = options;
-  if (idempotencyKey === "") throw refused("an empty idempotencyKey names no write", "bad-option");
+  checkTtl(ttl);
   const { ifMatch, ifNoneMatch } = conditionOf(onlyIf);
   const needsSession = ask.removes && !transport.options.evenIfOlder;
   const headers = {
     "content-type": "application/json",
     "starling-reason": reason && utf8Header(reason),
-    // Programs without types pass the number of an order, which may be 0.
-    "idempotency-key": (idempotencyKey ?? undefined) === undefined ? undefined : utf8Header(String(idempotencyKey)),
+    "idempotency-key": headerOfKey(idempotencyKey),
     "if-match": ifMatch,
     "if-none-match": ifNoneMatch,
     ...ask.headers,
@@ -33,6 +32,22 @@ export function write(transport: Transport, ask: Write, options: WriteOptions = 
   const path = `${ask.path}${ttl ? `ttl=${ttl}&` : ""}${w ? `w=${w}` : ""}`;
   // A holder checks a condition against its own data, so clients with and without a shard map must ask the same node.
   return transport.write({ ...ask, headers, path, place: onlyIf === undefined ? ask.place : undefined });
+}
+
+/** A time that is left may come out as 0 or NaN, which would pass for no TTL. */
+export function checkTtl(ttl: unknown): void {
+  if (typeof ttl === "number") throw refused('a ttl has a unit, such as "60s"', "bad-ttl");
+}
+
+/** Programs without types pass the number of an order, which may be 0, or an id that knows its text. Other values may have the same text
+ *  though they differ, and a node would take their writes for one. */
+function headerOfKey(key: unknown): string | undefined {
+  if (key === undefined || key === null) return undefined;
+  if (key === "") throw refused("an empty idempotencyKey names no write", "bad-option");
+  const isLossy = key instanceof Date || key instanceof Function || ArrayBuffer.isView(key) || Number.isNaN(key);
+  if (isLossy || String(key).includes("[object "))
+    throw refused("an idempotencyKey must be a text, and not an object, a promise or a function", "bad-option");
+  return utf8Header(String(key));
 }
 
 /** Converts `onlyIf` to the names that batches and headers use. */

@@ -197,6 +197,26 @@ test("the number 0 names a write like any other", async () => {
   expect(await sold.get()).toBe(1);
 });
 
+test("a name or a ttl whose text would mean something else is refused", async () => {
+  const shop = (await served()).starling.bucket<Shop>("shop");
+  const sold = shop.at("sold");
+  const later = Promise.resolve("a");
+  const names = [later, `order-${later}`, { id: 1 }, new Date(1_500), Uint8Array.of(200), () => "a", Number.NaN];
+  for (const idempotencyKey of names as string[])
+    await expect(sold.edit((it) => it.increment(), { idempotencyKey })).rejects.toMatchObject({ slug: "bad-option" });
+  for (const ttl of [0, Number.NaN] as unknown as string[])
+    for (const write of [
+      () => sold.edit((it) => it.increment(), { ttl }),
+      () => shop.edit((at) => at("sold").increment(), { ttl }),
+      () => shop.edit((at) => at("sold", { ttl }).increment()),
+    ])
+      await expect(write()).rejects.toMatchObject({ slug: "bad-ttl" });
+  expect(await sold.get()).toBeUndefined();
+  const id = { toString: () => "order-17" } as unknown as string;
+  for (const idempotencyKey of [id, "order-17"]) await sold.edit((it) => it.increment(), { idempotencyKey });
+  expect(await sold.get()).toBe(1);
+});
+
 test("an operation on all of a value refuses an argument", async () => {
   // biome-ignore lint/suspicious/noExplicitAny: these are the mistakes of programs without types
   const shop: any = (await served()).starling.bucket("shop");
