@@ -54,6 +54,14 @@ async function backedUp(c: SimCluster, restorer: Restorer, bucket: string): Prom
   return (await all(past.lines()).finally(() => past.stop())).join();
 }
 
+it("a mistyped bucket doesn't move, though the default key covers its name", () =>
+  withKeys(async (c, us) => {
+    await setHome(c, "eu", { buckets: ["eu-"], regions: { eu: 1 }, shards: 1 });
+    expect((await us(TURN_ON)).status).toBe(200);
+    const refusal = { status: 404, json: { type: "no-such-bucket" } };
+    expect(await us("POST /v1/buckets/typo/move", { to: "eu" })).toMatchObject(refusal);
+  }));
+
 it("no file has a value of a new bucket: in a cut, of S3, in homes, after a move, at a follower and in backups", () =>
   withKeys(async (c, us, files) => {
     const eu = clientAt(c, "eu1");

@@ -75,13 +75,19 @@ function membersAway(away: DropSurvey["away"]): ProblemError {
 
 /** What belongs to the bucket's name, and applies to a later bucket of that name too. */
 export function keptOf(state: ControlState, bucket: string): string[] {
-  const { bucketKeys, defaultKey, policies, pins, schemas, tables } = state;
+  const own = ownSettingsOf(state, bucket);
+  if (!state.defaultKey || state.bucketKeys.has(bucket)) return own;
   const hasKey = isEncrypted(withoutExemption(state, bucket), bucket);
+  return [hasKey ? "the encryption of new buckets" : "storage in plain text", ...own];
+}
+
+/** What the cluster has agreed for this very bucket, besides its record in `state.buckets`. The default key covers any name. */
+export function ownSettingsOf(state: ControlState, bucket: string): string[] {
+  const { bucketKeys, policies, pins, schemas, tables } = state;
   const hasPolicy = [...policies.values()].some((one) => one.bucket === bucket && one.policy !== null);
   const hasSchema = [...schemas.values()].some((one) => one.bucket === bucket && presentSchema(one));
   return [
-    ...(hasKey ? [bucketKeys.has(bucket) ? "key" : "the encryption of new buckets"] : []),
-    ...(defaultKey && !hasKey ? ["storage in plain text"] : []),
+    ...(bucketKeys.has(bucket) ? ["key"] : []),
     ...(hasPolicy ? ["policy"] : []),
     ...(hasSchema ? ["schema"] : []),
     ...(pins.has(bucket) ? ["pin"] : []),

@@ -8,7 +8,7 @@ import type { EndedMove, Move } from "../../../core/metadata/moves.ts";
 import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
-import { keptOf } from "../../../db/ranges/drops.ts";
+import { ownSettingsOf } from "../../../db/ranges/drops.ts";
 import type { View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
@@ -137,7 +137,8 @@ async function mustExist(
   ask: Extract<ProposedChange, { kind: "move-bucket" }>,
 ): Promise<string[]> {
   const { bucket } = ask;
-  const hasSettings = (state: ControlState): boolean => state.buckets.has(bucket) || keptOf(state, bucket).length > 0;
+  const hasSettings = (state: ControlState): boolean =>
+    state.buckets.has(bucket) || ownSettingsOf(state, bucket).length > 0;
   if (hasSettings(stateOf(api)) || GATEWAY_BUCKETS.has(bucket)) return [];
   const isHere = (await api.replica.buckets()).some((one) => one.bucket === bucket);
   const survey = isHere ? undefined : await api.placement?.buckets.drops.survey(stateOf(api), bucket, null);
