@@ -1,5 +1,7 @@
 import { expect, test } from "vitest";
 import type { ExportLine } from "../../src/cli/restore/export-diff.ts";
+import type { RestoreOptions } from "../../src/cli/restore/options.ts";
+import { RestorePlan } from "../../src/cli/restore/plan.ts";
 import { additionsFor, opsOf } from "../../src/cli/restore/versions.ts";
 import { MANIFEST_TYPE } from "../../src/storage/blobs/manifest.ts";
 
@@ -47,4 +49,15 @@ test("a version comes back beside later ones, with its tags and without its acce
   expect(additions?.versions.flatMap(opsOf)).toMatchObject(
     ["a1", "tags:a1", copy, `tags:${copy}`].map((field) => ({ field })),
   );
+});
+
+test("objects that come back whole are named if that makes them public", () => {
+  const acl = { type: "register", contentType: MANIFEST_TYPE, value: { text: '{"acl":"x"}' } };
+  const closed = lineOf("null:a1");
+  const value = { ...(closed.value as object), "acl:a1": acl };
+  const open = { ...closed, value, text: JSON.stringify({ value }) };
+  const plan = new RestorePlan({ changed: true } as RestoreOptions, "unused");
+  const cases = { closed: [open, closed], gone: [open, null], stays: [open, open], opened: [closed, open] } as const;
+  for (const [key, [was, now]] of Object.entries(cases)) plan.add({ key, was, now });
+  expect(`${plan.madePublic}`).toBe("closed, gone");
 });

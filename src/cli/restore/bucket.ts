@@ -351,7 +351,19 @@ function isOnlySealed({ now, was }: Difference): boolean {
 
 function tell(
   { out, options: { bucket, dryRun = false } }: Job,
-  { counts, kept, documents, counters, holds, liveHolds, clashes, expired, expiredHolds, madePrivate }: Changes,
+  {
+    counts,
+    kept,
+    documents,
+    counters,
+    holds,
+    liveHolds,
+    clashes,
+    expired,
+    expiredHolds,
+    madePrivate,
+    madePublic,
+  }: Changes,
   more: Exposure & {
     readonly asOf: string;
     readonly suspects: readonly string[];
@@ -379,6 +391,7 @@ function tell(
       holds: holds.count,
       liveHolds: liveHolds.count,
       ...(madePrivate.count > 0 && { madePrivate: madePrivate.count }),
+      ...(madePublic.count > 0 && { madePublic: madePublic.count }),
     },
     () => {
       const be = dryRun ? "would be" : "are";
@@ -399,6 +412,10 @@ function tell(
       if (madePrivate.count > 0)
         out.note(
           `these objects were public, and the versions that come back are private: ${madePrivate}. \`aws s3api put-object-acl --acl public-read\` opens one again`,
+        );
+      if (madePublic.count > 0)
+        out.note(
+          `${formatCount(madePublic.count)} objects ${be} made public again, as at that time: ${madePublic}. \`aws s3api put-object-acl --acl private\` closes one`,
         );
       if (kept.count > 0)
         out.note(

@@ -5,7 +5,7 @@ import { CounterWrites, hasBounds, hasCounters } from "./counters.ts";
 import { type Difference, type ExportLine, hasExpired } from "./export-diff.ts";
 import { lineWith, manifestWith, withoutSealing } from "./line-bodies.ts";
 import type { RestoreOptions } from "./options.ts";
-import { additionsFor, annotationResets, opsOf } from "./versions.ts";
+import { additionsFor, annotationResets, opsOf, reopens } from "./versions.ts";
 
 // Decides for each record what `restore --bucket` does with it, before anything is written.
 
@@ -49,6 +49,8 @@ export interface Changes {
   readonly liveHolds: Named;
   /** Objects of which a version was public, and comes back private. */
   readonly madePrivate: Named;
+  /** Objects that come back as whole records, with a public version that is private or gone now. */
+  readonly madePublic: Named;
   /** How many records are replaced or deleted. An object that gets another version isn't. */
   readonly overwritten: number;
   readonly deletions: readonly string[];
@@ -81,6 +83,7 @@ export class RestorePlan implements Changes {
   readonly clashes: Named = new Named();
   readonly liveHolds: Named = new Named();
   readonly madePrivate: Named = new Named();
+  readonly madePublic: Named = new Named();
   overwritten = 0;
   readonly deletions: string[] = [];
   readonly lines: SealedLines;
@@ -150,6 +153,7 @@ export class RestorePlan implements Changes {
     if (was === null) return step;
     if (hasBounds(was)) this.counters.add(key);
     if (isHold(was)) this.holds.add(key);
+    if (reopens(was, now)) this.madePublic.add(key);
     if (was.mayClash) this.clashes.add(key);
     const text = lineWith(was.text, (body) => this.#bodyFor(key, body));
     // Otherwise the record would get the bucket's present default, or keep an expiry time that it got later.

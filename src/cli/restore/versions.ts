@@ -84,6 +84,14 @@ export function annotationResets(was: ExportLine, now: ExportLine): object[][] {
   });
 }
 
+/** True if the earlier record has a public version that isn't public now. */
+export function reopens(was: ExportLine, now: ExportLine | null): boolean {
+  const publicIn = (line: ExportLine | null): string[] =>
+    (line && versionsIn(line))?.flatMap(({ manifest, isPublic }) => (isPublic ? [manifest.id] : [])) ?? [];
+  const present = publicIn(now);
+  return publicIn(was).some((id) => !present.includes(id));
+}
+
 function assignment(field: string, text: string): object {
   const $b64 = Buffer.from(text).toString("base64");
   return { op: "update", field, ops: [{ op: "assign", $b64, contentType: MANIFEST_TYPE }] };
