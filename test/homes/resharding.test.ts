@@ -272,6 +272,30 @@ describe("a resharding", () => {
       { everyMs: 3_600_000, tuning: () => ({}) },
     ));
 
+  it("ends the warning that the last backup of the old shards couldn't reach a holder", () =>
+    withBackups(
+      1,
+      { eu: 2 },
+      async (c) => {
+        const unheard = async (): Promise<unknown> =>
+          (await verifyCluster(archiveIn(c, "eu"), placesOf(c, "eu"), null)).unheard;
+        await setHome(c, "eu", EU);
+        await counters(c, 1);
+        await c.stop("eu2");
+        await c.kernel.sleep(30_000);
+        await backUpNow(c, "eu1");
+        expect(await unheard()).toContainEqual(expect.objectContaining({ node: "eu2" }));
+        await startOne(c, "eu2");
+        await settled(c);
+        await pausedAt(c, "b0");
+        await changeMove(c, "eu1", "resume", "b0");
+        await ended(c);
+        await backUpNow(c, "eu1");
+        expect(await unheard()).toBeUndefined();
+      },
+      { everyMs: 3_600_000, tuning: () => ({}) },
+    ));
+
   it("can be restored as of before, during and after, and goes on in the restored cluster", () =>
     withBackups(
       1,

@@ -46,11 +46,14 @@ export async function verifyCluster(
   const { found, lacking } = await coverageOf(all, (await readAll(all)).manifests);
   if (found.length + lacking.length === 0) return everywhere;
   const [parts, shards]: [Verified[], VerifiedShard[]] = [[everywhere], []];
+  const unheard = [...(everywhere.unheard ?? [])];
   for (const shard of found) {
     const verified = await inAll((root) => root.ofShard(shard));
     const { backups, fromMs, toMs, lost, lackingObjects } = verified;
     parts.push(verified);
     const { name, number, isRemoved, isVacant } = shard;
+    // The last backup of a removed shard stays its newest for good, and later backups have its records elsewhere.
+    if (!isRemoved) unheard.push(...(verified.unheard ?? []));
     shards.push({
       shard: name,
       number,
@@ -65,7 +68,6 @@ export async function verifyCluster(
   }
   const { backups, files, sizeBytes, findings } = joined(parts);
   const missing = lacking.length === 0 ? [] : [{ kind: "missing", file: null, detail: lackingText(lacking) } as const];
-  const unheard = parts.flatMap((part) => part.unheard ?? []);
   const lackingObjects = lackingIn([everywhere, ...shards.filter(({ isRemoved }) => !isRemoved)]);
   return {
     ...everywhere,
