@@ -297,7 +297,8 @@ describe("the data that backups make", () => {
 it("a backup whose shards a holder has sealed with another key counts as failed, and health says so, too", () => {
   const keys = new Map<string, number>();
   const extras = (env: Env): object => {
-    env.disk.readText = async (path) => Buffer.alloc(32, keys.get(path) ?? 0).toString("base64");
+    env.disk.readText = async (path) =>
+      Buffer.alloc(Number.isNaN(keys.get(path)) ? 0 : 32, keys.get(path) ?? 0).toString("base64");
     return {};
   };
   const run = async (c: SimCluster): Promise<void> => {
@@ -316,6 +317,11 @@ it("a backup whose shards a holder has sealed with another key counts as failed,
     expect(await check()).toMatchObject({ ok: false, detail: expect.stringContaining("at eu1 with another key") });
     keys.set("/us1", 1);
     expect(await check()).toMatchObject({ ok: true });
+    for (const path of ["/eu1", "/us1"]) keys.set(path, 2);
+    expect(await backUpNow(c, "us1")).toMatchObject({ state: "done" });
+    expect(await c.getJson("us1", "/v1/backup")).toMatchObject({ trouble: null });
+    keys.set("/us1", Number.NaN);
+    expect(await check()).toMatchObject({ ok: true, warning: true });
   };
   return withBackups(1, { eu: 1, us: 1 }, run, {
     everyMs: HOUR_MS,

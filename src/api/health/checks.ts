@@ -7,7 +7,7 @@ import type { Access } from "../../security/auth/access.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { HttpDeps, MemberView } from "../http/deps.ts";
-import { type Finding, found, type MayRead, repairAdvice } from "./finding.ts";
+import { type Finding, found, type MayRead, repairAdvice, warning } from "./finding.ts";
 import { electionsFinding, lagFinding } from "./raft.ts";
 import { setsFinding } from "./sets.ts";
 import { homesFinding, shardsFinding } from "./shards.ts";
@@ -135,8 +135,8 @@ function consensus({ plane, config, members, upstream }: HttpDeps): Finding {
   if (upstream) return found(leader !== null, leader === null ? "no leader is known" : `${leader} leads`);
   if (leader !== null && state !== "failed") {
     const known = new Map<string, MemberView>(members().map((member) => [member.id, member]));
-    const warning = differingVoters(config.settings, voters, (node) => known.get(node));
-    return found(true, `${leader} leads in term ${term}${warning === null ? "" : `. Warning: ${warning}`}`);
+    const differing = differingVoters(config.settings, voters, (node) => known.get(node));
+    return found(true, `${leader} leads in term ${term}${differing === null ? "" : `. Warning: ${differing}`}`);
   }
   const why =
     state === "running" ? "no leader is known: the configuration can't be changed" : `${state}: ${reason ?? ""}`;
@@ -261,7 +261,8 @@ function backupFinding({ backups }: Pick<HttpDeps, "backups">): Finding | null {
       ? `no backup of shard ${shard} is known`
       : `shard ${shard} has waited longest, since ${rfc3339(atMs)}`;
   const details = [last, ...(shard === undefined ? [] : [ofShard]), ...(view.trouble === null ? [] : [view.trouble])];
-  return { ok: !view.isLate && !view.isLost && !view.hasOtherKey, detail: details.join("; ") };
+  const ok = !view.isLate && !view.isLost && !view.hasOtherKey;
+  return ok && view.trouble !== null ? warning(details.join("; ")) : found(ok, details.join("; "));
 }
 
 /** What health reports about a certificate: a warning 30 days before it expires, a more urgent one 7 days before, and a warning

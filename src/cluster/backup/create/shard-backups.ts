@@ -84,7 +84,10 @@ export class ShardBackups {
     if (held.config.settings["backup.to"] === "")
       return { reason: "backup.to isn't set there, and a shard goes to no other place" };
     try {
+      const keyBefore = held.backupKeyName;
       const run = await this.#open.get(held)?.makeOne();
+      // Whoever has asked looks at the keys next.
+      if (keyBefore !== undefined && keyBefore !== held.backupKeyName) await this.#parts.placement.reports.tellNow();
       if (!run?.ended) return { reason: "the shard was closed" };
       if (run.ended.made === null) return { reason: run.ended.reason };
       const without = run.ended.made.owners.flatMap((owner) => (owner.isLinked ? [] : [owner.node]));
