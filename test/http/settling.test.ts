@@ -237,6 +237,23 @@ describe("undo", () => {
     expect(await slugOf(await eu.call("POST", `/v1/conflicts/${id}/undo`, json({})))).toBe("undone-already");
   });
 
+  test.each([0, 5_000])(
+    "of two types, the one that showed shows again; the text is written %i ms later",
+    async (laterMs) => {
+      const { eu, us } = pair();
+      for (const { replica } of [eu, us]) replica.owners.featureLevel = 2;
+      eu.nowMs += laterMs;
+      await put(eu, "k", "text");
+      await ops(us, "k", field("f", 1));
+      exchange(eu, us);
+      const [id, shown] = [await idOf(eu, "k"), await eu.json("GET", "/v1/kv/b/k")];
+      expect(shown).toEqual(laterMs > 0 ? "text" : { f: 1 });
+      await eu.json("POST", `/v1/conflicts/${id}/resolve`, { value: "settled" });
+      await eu.json("POST", `/v1/conflicts/${id}/undo`, {});
+      expect(await eu.json("GET", "/v1/kv/b/k")).toEqual(shown);
+    },
+  );
+
   test("what was written since stays, with the old values beside it", async () => {
     const { eu, id } = await apart("k", undefined, ["eu", "us"]);
     await eu.json("POST", `/v1/conflicts/${id}/resolve`, { value: "settled" });

@@ -1,10 +1,12 @@
-import type { Add, Cell, Dot, Row, Trace, VersionVector } from "../../../crdt/index.ts";
+import type { Add, Cell, Dot, RegisterContent, Row, Trace, VersionVector } from "../../../crdt/index.ts";
 import { compareDots, comparePaths, dotKey, MAX_DEPTH, samePath, startsWith } from "../../../crdt/index.ts";
-import { isWellFormed } from "../kernel/bytes.ts";
+import { isWellFormed, utf8 } from "../kernel/bytes.ts";
+import { fnv1a } from "../kernel/hashing.ts";
 import { type ActorId, makeActorId, nodeOfActor, startOfActor } from "../kernel/ids.ts";
 import { isBeside, mergeJson } from "./json-merge.ts";
 import { jsonOf, membersOf } from "./json-text.ts";
 import type { OfflineWrite } from "./offline-timestamps.ts";
+import { contentOf } from "./orderings.ts";
 
 // Field-level provenance: finds out which fields a write changes, for json-merge.ts. This happens when the value is written, because only
 // then the value before it is here.
@@ -48,13 +50,30 @@ export function withTraces(
   const gone = new Set(removes.map(dotKey));
   return adds.map((add) => {
     const { path, content } = add;
-    if (content.kind !== "register") return add;
+    if (content.kind !== "register" || isRepeat(content)) return add;
     const before = [...row.cells.values()].filter((cell) => samePath(cell.path, path) && isRegister(cell));
     if (before.length === 0) return add;
     const isAlone = before.every(({ dot }) => gone.has(dotKey(dot)));
     const trace = isAlone ? traceOf(before, jsonOf(content)) : writer && traceBeside(before, path, writer);
     return trace ? { path, content: { ...content, trace } } : add;
   });
+}
+
+/** The trace of a write that repeats a removed value, and changes nothing itself. A value knows all earlier writes of its own run, which may
+ *  have written the value's siblings. So the steps stand under runs that no node has. */
+export function traceOfRepeat(cell: Cell): Trace {
+  const steps = allSteps(cell).slice(isBeside(cell) ? 1 : 0);
+  // A value without a trace knows nothing, not even of its own run.
+  const own = contentOf(cell).trace ? "" : dotKey(cell.dot);
+  const apart = steps.map(({ dot: { actor, seq }, paths }) => ({
+    dot: { actor: makeActorId(nodeOfActor(actor), startOfActor(actor), fnv1a(utf8(actor + own))), seq },
+    paths,
+  }));
+  return { own: [], before: stepsOf(apart, []) };
+}
+
+function isRepeat({ origin, trace }: RegisterContent): boolean {
+  return origin !== undefined && trace?.own.length === 0;
 }
 
 function isRegister({ content }: Cell): boolean {

@@ -203,6 +203,9 @@ async function writesBack(
     if (cells) cells.push(cell);
     else lives.set(untilMs, [cell]);
   }
+  const { featureLevel } = local.replica.owners;
+  // Beside a later write, the values come back as the latest ones.
+  const policy = replaced.length > 0 && featureLevel >= 2 ? local.policies.of(read.bucket, read.key) : undefined;
   const [documents, others]: [Back[], Back[]] = [[], []];
   for (const [untilMs, cells] of lives) {
     const life = untilMs === undefined ? {} : { life: { untilMs } };
@@ -211,7 +214,7 @@ async function writesBack(
       if (edits.length === 0) continue;
       documents.push({ ops: [{ path: [], back: [await documentBack(local, read, edits)] }], dots: [], life });
     }
-    const ops = bringBack(cells, local.replica.owners.featureLevel);
+    const ops = bringBack(cells, featureLevel, policy);
     if (ops.length > 0) others.push({ ops, dots: [], life });
   }
   if (replaced.length === 0) return [...documents, ...others];
