@@ -39,6 +39,8 @@ export interface Manifest {
   readonly chunks?: BackedUpChunks | undefined;
   /** How each other owner of the data stood. */
   readonly owners: readonly OwnerThen[];
+  /** The regions of members and former members, by their ids. Absent unless a policy ranks values by regions. */
+  readonly regions?: Readonly<Record<string, string>> | undefined;
   /** Encrypted buckets with the fingerprints of their keys; null: the key was destroyed. */
   readonly bucketKeys: readonly { readonly bucket: string; readonly fingerprint: string | null }[];
 }
@@ -132,6 +134,7 @@ const schema = z.object({
       heardMs: count.nullable(),
     }),
   ),
+  regions: z.record(text, text).optional(),
   bucketKeys: z.array(z.object({ bucket: text, fingerprint: text.nullable() })),
   isSealed: z.boolean(),
 });

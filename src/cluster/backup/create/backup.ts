@@ -36,7 +36,7 @@ export interface BackupProgress {
 }
 
 /** What a manifest says beside the data. */
-export type BackupMetadata = Pick<Manifest, "cluster" | "node" | "featureLevel" | "owners" | "bucketKeys">;
+export type BackupMetadata = Pick<Manifest, "cluster" | "node" | "featureLevel" | "owners" | "regions" | "bucketKeys">;
 
 /** The configuration, and what a manifest says about it. */
 export interface NamedControl extends Control, Pick<Manifest, "configuration" | "homes"> {

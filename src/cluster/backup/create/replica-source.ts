@@ -1,3 +1,4 @@
+import { regionsOf } from "../../../core/conflicts/policy.ts";
 import { toHex } from "../../../core/kernel/bytes.ts";
 import { isVacant } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
@@ -69,6 +70,8 @@ export function onOtherText(
 function circumstancesOf({ config, replica, plane }: ReplicaParts): BackupMetadata {
   const peers = new Map(replica.status().peers.map((peer) => [peer.node, peer]));
   const { id, name } = config.cluster;
+  const { state } = plane;
+  const isRanked = [...(state?.policies.values() ?? [])].some(({ policy }) => policy?.show === "region-order");
   return {
     cluster: { id, name: plane.state?.cluster.name ?? name },
     node: replica.node,
@@ -77,6 +80,7 @@ function circumstancesOf({ config, replica, plane }: ReplicaParts): BackupMetada
       const { link, behindEntries = null, heardMs = null } = peers.get(node) ?? {};
       return { node, region, isLinked: link === "up", behindEntries, heardMs: heardMs && Math.floor(heardMs) };
     }),
+    ...(state && isRanked && { regions: Object.fromEntries(regionsOf(state)) }),
     bucketKeys: [...(plane.state?.bucketKeys.values() ?? [])].map(({ bucket, fingerprint, wrapped }) => ({
       bucket,
       fingerprint: wrapped === null ? null : fingerprint,

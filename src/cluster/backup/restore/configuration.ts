@@ -2,6 +2,7 @@ import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import type { Plan } from "./plan.ts";
 import { rightsAfterRestore } from "./rights.ts";
 
 // Pure: derives the first metadata of a restored cluster from that of a backup.
@@ -91,6 +92,17 @@ export function restoredState(founded: ControlState, restored: Restored): Restor
     ...laterHomes(restored),
   ];
   return { state: { ...founded, ...copied, ...rights, ...keys, tables, version }, leftOut };
+}
+
+/** Policies know the regions of members and of former members only. */
+export function withFormerMembers(founded: ControlState, { state, regions }: Plan, atMs: number): ControlState {
+  if (![...state.policies.values()].some(({ policy }) => policy?.show === "region-order")) return founded;
+  const former = { how: "removed", by: "restore", atMs: Math.floor(atMs), version: founded.version } as const;
+  const others = [...(regions ?? [])].filter(([id]) => !founded.members.has(id));
+  return {
+    ...founded,
+    removed: { ids: new Map(others.map(([id, region]) => [id, { ...former, id, region }])), floorMs: 0 },
+  };
 }
 
 /** Work that an operator had begun, and that the members of the old cluster would have finished. */

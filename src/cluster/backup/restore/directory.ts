@@ -4,7 +4,7 @@ import type { Replica } from "../../../replica/replica.ts";
 import { DiskFullError } from "../../../storage/store.ts";
 import { folderOf, markOf, SHARD_NOTE, WHOLE_NOTE } from "../../placement/shards/folders.ts";
 import type { ShardPlan } from "./bucket-locations.ts";
-import { restoredState } from "./configuration.ts";
+import { restoredState, withFormerMembers } from "./configuration.ts";
 import { type BoundedCounter, countersWithBounds, reopen } from "./counters.ts";
 import { type MadeData, makeData, type RestoreDataOptions, type RestoreTarget } from "./data.ts";
 import { type ClusterPlan, withHomesOf } from "./homes.ts";
@@ -19,6 +19,8 @@ export interface DirectoryOptions extends Pick<RestoreDataOptions<unknown>, "onl
   readonly withTokens?: boolean;
   /** Begins counters with bounds anew at the values that they show. */
   readonly reopens?: boolean;
+  /** Counts the old nodes as former members, so that `region-order` shows what it showed. They can't join under their ids then. */
+  readonly ranksOldNodes?: boolean;
 }
 
 export interface RestoredShard extends Pick<MadeData<unknown>, "digest" | "records" | "waiting"> {
@@ -43,7 +45,7 @@ export interface RestoredDirectory extends Omit<MadeData<unknown>, "result"> {
 export async function makeDirectory(
   plan: Plan | ClusterPlan,
   place: RestoreTarget,
-  { withTokens = false, reopens = false, ...wishes }: DirectoryOptions = {},
+  { withTokens = false, reopens = false, ranksOldNodes = false, ...wishes }: DirectoryOptions = {},
 ): Promise<RestoredDirectory> {
   let vectors: readonly VersionVector[] = [];
   let objects: readonly ObjectRecord[] = [];
@@ -60,11 +62,9 @@ export async function makeDirectory(
   const shards: RestoredShard[] = [];
   for (const one of "shards" in plan ? plan.shards : []) shards.push(await makeShard(one, place, reopens));
   const nowMs = place.env.clock.wallMs();
-  const { state, leftOut } = restoredState(foundedState(place, plan.layout.partitionBits), {
-    ...plan,
-    withTokens,
-    nowMs,
-  });
+  const founded = foundedState(place, plan.layout.partitionBits);
+  const base = ranksOldNodes ? withFormerMembers(founded, plan, nowMs) : founded;
+  const { state, leftOut } = restoredState(base, { ...plan, withTokens, nowMs });
   await foundWith(place, "shards" in plan ? withHomesOf(state, plan, place.config.node.id) : state, vectors);
   const sum = (of: "records" | "waiting"): number => shards.reduce((all, shard) => all + shard[of], made[of]);
   const counters = [...(result ?? []), ...shards.flatMap((shard) => shard.counters)];

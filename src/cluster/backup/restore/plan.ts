@@ -17,6 +17,8 @@ export interface Plan {
   readonly archive: RestoreSource;
   /** True if some backup has chunks of objects. */
   readonly hasChunks?: boolean;
+  /** The regions of the nodes that the backups name, by their ids. */
+  readonly regions?: ReadonlyMap<string, string>;
   readonly chain: Chain;
   /** Entries that were written later are left out; Infinity: none. */
   readonly atMs: number;
@@ -42,7 +44,14 @@ export async function planRestore(
   const manifests = await archive.manifests();
   const plan = await planOf(archive, chainFor(manifests, atMs), atMs);
   const hasChunks = manifests.some(({ chunks }) => chunks);
-  return { ...plan, hasChunks, newestMs: present(manifests.at(-1), "a chain is of backups").atMs };
+  // Backups of earlier releases name only the other owners.
+  const regions = new Map(
+    manifests.flatMap(({ owners, regions: all = {} }) => [
+      ...owners.map(({ node, region }) => [node, region] as const),
+      ...Object.entries(all),
+    ]),
+  );
+  return { ...plan, hasChunks, regions, newestMs: present(manifests.at(-1), "a chain is of backups").atMs };
 }
 
 /** Like `planRestore`, for files that are known already. */

@@ -164,7 +164,7 @@ export class BackupRestorer {
       onRow(entry);
       if (entry.bucket === bucket && entry.stamp.suspect) suspects.add(nodeOfActor(entry.actor));
     };
-    const wishes = { only: { bucket, prefix }, onRow, onEntry };
+    const wishes = { only: { bucket, prefix }, onRow, onEntry, ranksOldNodes: true };
     const made = await makeDirectory(onlyKeyOf(plan, bucket), { config, env }, wishes);
     const node = await startPrivately(config, stoppedAt(env, plan), this.#start);
     const about = await aboutBucket(node, bucket).catch(async (error: unknown) => {
@@ -220,7 +220,7 @@ function onlyKeyOf(plan: Plan, bucket: string): Plan {
   const { defaultKey: _, ...withoutDefault } = plan.newest;
   const [needed, newest] = hasDerivedKey(plan.newest, bucket) ? [DEFAULT_KEY, plan.newest] : [bucket, withoutDefault];
   const known = keys.map((key) => (key.bucket === needed ? key : { ...key, wrapped: null }));
-  const { archive, chain, atMs, salt, hasChunks = false } = plan;
+  const { archive, chain, atMs, salt, hasChunks = false, regions = new Map() } = plan;
   const state = { ...plan.state, tables: new Map(), texts: new Map() };
   return {
     archive,
@@ -229,6 +229,7 @@ function onlyKeyOf(plan: Plan, bucket: string): Plan {
     salt,
     state,
     hasChunks,
+    regions,
     // The node that shows the records has them in its own store, also those of a shard.
     layout: { ...plan.layout, leafBits: LAYOUT.leafBits },
     newest: { ...newest, bucketKeys: new Map(own) },
