@@ -139,6 +139,14 @@ test("role set warns of a condition whose field the records won't have", async (
   expect(await said("update(/by=unchanged):shop/cart/")).toContain("the slash in /by");
   for (const right of ["update(by=unchanged):shop/team/", "update(bye=unchanged):shop/"])
     expect(await said(right)).not.toContain("may not guard");
+  const [a, b] = ["a", "b"].map((name) =>
+    JSON.stringify({ properties: { kind: true, [name]: true }, additionalProperties: false }),
+  );
+  for (const choice of [`{"oneOf":[${a},${b}]}`, `{"if":{"required":["a"]},"then":${a},"else":${b}}`]) {
+    await shop.admin("PUT", "/v1/schemas/shop?prefix=team/", JSON.parse(choice));
+    expect(await said("update(c=unchanged):shop/team/")).toContain("allows no field c");
+    expect(await said("update(b=unchanged):shop/team/")).not.toContain("may not guard");
+  }
 });
 
 test("a star in a right or in a stored prefix is accepted, with a warning that names the form that was probably meant", async () => {

@@ -8,6 +8,12 @@ interface ObjectSchema {
   readonly properties?: Readonly<Record<string, unknown>>;
   readonly patternProperties?: unknown;
   readonly additionalProperties?: unknown;
+  readonly allOf?: readonly unknown[];
+  readonly anyOf?: readonly unknown[];
+  readonly oneOf?: readonly unknown[];
+  readonly if?: unknown;
+  readonly then?: unknown;
+  readonly else?: unknown;
 }
 
 /** A warning for each condition whose field no record is likely to have. */
@@ -42,9 +48,22 @@ async function schemaOf(client: NodeClient, { bucketPrefix, keyPattern = "" }: W
   return (await client.get(`/v1/schemas/${encodeURIComponent(bucketPrefix)}?${query}`)).schema;
 }
 
-function rulesOut(schema: unknown, [name, ...rest]: readonly string[]): boolean {
-  if (name === undefined || typeof schema !== "object" || schema === null) return false;
-  const { properties = {}, patternProperties, additionalProperties } = schema as ObjectSchema;
+function rulesOut(schema: unknown, path: readonly string[]): boolean {
+  const [name, ...rest] = path;
+  if (name === undefined || typeof schema !== "object" || schema === null) return schema === false;
+  const {
+    properties = {},
+    patternProperties,
+    additionalProperties,
+    allOf,
+    anyOf,
+    oneOf,
+    ...branches
+  } = schema as ObjectSchema;
+  const inEach = (choices: readonly unknown[] | undefined): boolean =>
+    choices?.every((one) => rulesOut(one, path)) ?? false;
+  if (allOf?.some((one) => rulesOut(one, path)) || inEach(anyOf) || inEach(oneOf)) return true;
+  if ("if" in branches && inEach([branches.then, branches.else])) return true;
   if (Object.hasOwn(properties, name)) return rulesOut(properties[name], rest);
   return additionalProperties === false && patternProperties === undefined;
 }
