@@ -271,7 +271,7 @@ describe("conflicts", () => {
         code: 1,
         stderr: expect.stringContaining("nothing was settled"),
       });
-    expect(starling([...resolve, "--take", "shown"]).stderr).toContain("give no other choice");
+    expect(starling([...resolve, "--take", "shown"]).stderr).toContain("settle it in one way");
     expect(starling(["conflicts", "ls", "--author", "bob"]).stderr).toContain("--author ISSUER:bob");
     expect(printed(...resolve, "--bucket", "c", "--region", "eu", "--dry-run")).toContain(
       "would be settled; it shows one",

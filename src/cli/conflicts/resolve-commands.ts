@@ -97,7 +97,7 @@ async function resolveBody(
 ): Promise<Record<string, unknown>> {
   const forms = [choose ?? set, value, take].filter((form) => form !== undefined);
   if (forms.length > 1)
-    throw new CliError(EXIT.usage, "--value and --take each settle a conflict alone: give no other choice beside them");
+    throw new CliError(EXIT.usage, "settle it in one way: by --choose and --set, by --value, or by --take");
   if (forms.length === 0)
     throw new CliError(
       EXIT.usage,
