@@ -47,6 +47,7 @@ export type AskFileSystem = (directory: string) => Promise<{
   /** Exists from Node 24.16 on. */
   readonly frsize?: number;
   readonly blocks: number;
+  readonly bfree: number;
   readonly bavail: number;
 }>;
 
@@ -76,7 +77,8 @@ export class DiskSpace {
   async measure(): Promise<{ readonly freeBytes: number; readonly totalBytes: number }> {
     const found = await this.#ask(this.#directory);
     this.#blockBytes ??= found.frsize ?? (await blockBytes(this.#directory, found));
-    const totalBytes = found.blocks * this.#blockBytes;
+    // As in `df`, blocks that are reserved for root are not part of the disk. Else they would count as used.
+    const totalBytes = (found.blocks - found.bfree + found.bavail) * this.#blockBytes;
     const freeBytes = found.bavail * this.#blockBytes;
     const neededBytes = Math.min(AGAIN_BYTES_MAX, Math.floor(AGAIN_SHARE * totalBytes));
     if (!this.#isRefused || freeBytes < neededBytes) return { freeBytes, totalBytes };

@@ -4,6 +4,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import { BLOB_NAME, BlobError, type BlobStore } from "../../../storage/blobs/blob-store.ts";
+import { DiskSpace } from "../../../storage/sqlite/disk-space.ts";
 import { directoryTarget } from "./backup-targets/directory.ts";
 import { writeBlob } from "./blob-writers.ts";
 import { noteShortLived } from "./buffer-gc.ts";
@@ -19,6 +20,7 @@ const LEFT_MS = 3_600_000;
 /** Blobs in a folder, which is made with the first one. */
 export function blobFiles(root: string): BlobStore {
   const files = directoryTarget(root);
+  const space = new DiskSpace(root, false, () => statfs(root).catch(() => statfs(dirname(root))));
   /** The folders that are known to outlive a crash. Each sync makes the disk flush, and commits wait for that. */
   const durable = new Set<string>();
   const pathOf = (name: string): string => {
@@ -64,10 +66,7 @@ export function blobFiles(root: string): BlobStore {
       });
       return 0;
     },
-    async room() {
-      const { bavail, blocks, bsize } = await statfs(root).catch(() => statfs(dirname(root)).catch(failed));
-      return { freeBytes: bavail * bsize, totalBytes: blocks * bsize };
-    },
+    room: () => space.measure().catch(failed),
   };
 }
 
