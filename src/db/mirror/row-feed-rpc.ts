@@ -77,7 +77,7 @@ export async function openRowFeed(router: Router, shard: Shard, mirrored: Mirror
         return message ? batchIn(message) : null;
       } catch (error) {
         if (!isTransient(error)) throw error;
-        throw new Unavailable("bad-feed", `${node} sends rows that this node can't decode (${error.message})`);
+        throw new Unavailable("undecodable-rows", `${node} sends rows that this node can't decode (${error.message})`);
       }
     },
     raise: (barrier) => channel.send({ head: barrier }),
