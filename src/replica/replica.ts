@@ -25,6 +25,7 @@ import { BucketTransfer } from "./migration/bucket-transfer.ts";
 import type { Durability } from "./peers/durability.ts";
 import { FollowerRpc } from "./peers/follower-rpc.ts";
 import type { FollowerSync } from "./peers/follower-sync.ts";
+import { probeOwners } from "./peers/owner-probe.ts";
 import type { Peers } from "./peers/peers.ts";
 import { Readiness } from "./peers/readiness.ts";
 import { BucketCounts } from "./read/bucket-counts.ts";
@@ -383,6 +384,11 @@ export class Replica implements ReplicaApi {
   /** Is everything that this node had at that mark on other nodes, too? */
   isHandedOver(upTo: readonly VersionVector[]): boolean {
     return this.#parts.peers.isHandedOver(upTo);
+  }
+
+  /** For a backup: fetches what all owners have now, as far as they answer. Returns those that did. */
+  probeOwners(): Promise<ReadonlySet<NodeId>> {
+    return probeOwners(this.#parts);
   }
 
   async syncNow(): Promise<PeerSync[]> {

@@ -123,6 +123,11 @@ function tableOf(agreed: Agreed): ReadonlyMap<string, readonly Scoped[]> {
   return table;
 }
 
+/** True if some policy needs to know the regions of writers. */
+export function hasRegionOrder({ policies }: Pick<Agreed, "policies">): boolean {
+  return [...policies.values()].some(({ policy }) => policy?.show === "region-order");
+}
+
 /** The regions of members and of nodes that left: what those wrote still has its place in the order. */
 export function regionsOf({ members, removed }: Pick<Agreed, "members" | "removed">): ReadonlyMap<string, string> {
   const regions = new Map<string, string>();

@@ -3,7 +3,7 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { within } from "../../runtime/env/timeout.ts";
 import { AWAIT_MS } from "../relay/ack-requests.ts";
-import type { PartitionSeen } from "../types/records.ts";
+import { seenOf } from "../types/records.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Durability } from "./durability.ts";
@@ -125,8 +125,4 @@ export class FollowerSync {
     if (!this.#isStopped && this.#o.peers.nearestFirst().some(({ isUp }) => isUp))
       await this.#o.durability.reach(seenOf(mine), ONE_OWNER, COMPARE_EVERY_MS).catch(ignoreTransient);
   }
-}
-
-function seenOf(vectors: readonly VersionVector[]): PartitionSeen[] {
-  return vectors.map((vector, partition) => ({ partition, vector }));
 }

@@ -161,6 +161,11 @@ export interface PartitionSeen {
   readonly vector: VersionVector;
 }
 
+/** @param vectors one for each partition, in their order */
+export function seenOf(vectors: readonly VersionVector[]): PartitionSeen[] {
+  return vectors.map((vector, partition) => ({ partition, vector }));
+}
+
 /** A read as a client sent it: path and query unchanged, and the headers that matter. */
 export interface ReadRequest {
   readonly target: string;

@@ -1,7 +1,9 @@
 import { expect, test } from "vitest";
+import { VersionVector } from "../../../crdt/index.ts";
 import type { Archive } from "../../../src/cluster/backup/archive/archive.ts";
 import { chainFor } from "../../../src/cluster/backup/archive/chain.ts";
 import type { StoredManifest } from "../../../src/cluster/backup/archive/manifest.ts";
+import { fromBase64 } from "../../../src/core/kernel/bytes.ts";
 import { archiveOf, BACKUPS } from "../backups.ts";
 import { SimCluster, type SimClusterOptions } from "../cluster.ts";
 import { allReady, json, ops, put } from "./kit.ts";
@@ -89,6 +91,31 @@ test("one node makes each backup; when it is killed in the middle of one, anothe
     expect(() => chainFor([first, second, third] as StoredManifest[], third?.atMs ?? 0)).not.toThrow();
   });
 });
+
+test.each([
+  ["goes on", false, 1],
+  ["ends while the backup waits for an answer", true, 2],
+])(
+  "a backup in a young cut that %s has the other side's write, or says that it lacks it",
+  async (_, heals, entries) => {
+    const here = scene({ everyMs: 86_400_000 });
+    const { cluster } = here;
+    await cluster.kernel.run(async () => {
+      await allReady(cluster);
+      await put(cluster, "eu", "before", 1);
+      await backups(here, 1);
+      cluster.cutRegion("us");
+      await put(cluster, "eu", "behind the cut", 2);
+      await askFor(cluster, {});
+      await cluster.kernel.sleep(1_000);
+      if (heals) cluster.heal();
+      const { owners, partitions } = (await backups(here, 2))[1] as StoredManifest;
+      const seqs = partitions.flatMap(({ to }) => VersionVector.decode(fromBase64(to)).entries());
+      expect(seqs.reduce((sum, [, seq]) => sum + seq, 0)).toBe(entries);
+      expect(owners.map(({ isLinked }) => isLinked)).toEqual([heals, heals]);
+    });
+  },
+);
 
 test("where the log is shorter than the time between two backups, rows go into the next one anew", async () => {
   const here = scene({ historyMs: 2_000 });

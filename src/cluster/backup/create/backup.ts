@@ -36,7 +36,7 @@ export interface BackupProgress {
 }
 
 /** What a manifest says beside the data. */
-export type BackupMetadata = Pick<Manifest, "cluster" | "node" | "featureLevel" | "owners" | "regions" | "bucketKeys">;
+export type BackupMetadata = Pick<Manifest, "cluster" | "node" | "featureLevel" | "regions" | "bucketKeys">;
 
 /** The configuration, and what a manifest says about it. */
 export interface NamedControl extends Control, Pick<Manifest, "configuration" | "homes"> {
@@ -52,6 +52,8 @@ export interface BackupOptions {
   /** The newest backup, with which this one goes on; null if there is none. */
   readonly before: StoredManifest | null;
   readonly circumstances: () => BackupMetadata;
+  /** Asks the other owners, and says how much of their writes this node has. */
+  readonly owners: () => Promise<Manifest["owners"]>;
   readonly control: () => NamedControl;
   /** Absent for a shard, which has no objects. */
   readonly objects?: ObjectParts;
@@ -110,6 +112,8 @@ class Backup {
     let control = await this.#putControl(agreed);
     const parts = await this.#begin(await data.moment());
     for (const part of parts) if (part.rowsAt) part.from = commonOf(part.from, part.rowsAt);
+    // Right before the moment that is backed up: a cut may begin or end while files are stored.
+    const owners = await this.#o.owners();
     const now = await data.moment();
     const atMs = Math.floor(env.clock.wallMs());
     // Rows may take long, and a restore must know where buckets lived at the time of the backup.
@@ -131,6 +135,7 @@ class Backup {
     if (chunks?.lacking) env.log.warn("backup.lacks-objects", { objects: chunks.lacking });
     const manifest: Manifest = {
       ...this.#o.circumstances(),
+      owners,
       format: 1,
       replica: archive.replica,
       atMs,

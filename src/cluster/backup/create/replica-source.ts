@@ -1,4 +1,4 @@
-import { regionsOf } from "../../../core/conflicts/policy.ts";
+import { hasRegionOrder, regionsOf } from "../../../core/conflicts/policy.ts";
 import { toHex } from "../../../core/kernel/bytes.ts";
 import { isVacant } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
@@ -9,6 +9,7 @@ import type { Replica } from "../../../replica/replica.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Store } from "../../../storage/store.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
+import type { OwnerThen } from "../archive/manifest.ts";
 import type { BackupMetadata, NamedControl } from "./backup.ts";
 import { configurationOf } from "./configuration.ts";
 import type { BackupSchedulerOptions } from "./scheduler.ts";
@@ -40,6 +41,7 @@ export function optionsOf(parts: ReplicaParts): BackupSchedulerOptions {
     isFit: () => parts.plane.state !== null && replica.owners.notServing === null && replica.readiness.check().ready,
     isClockSuspect: () => replica.status().clock.suspect,
     circumstances: () => circumstancesOf(parts),
+    owners: () => ownersOf(parts),
     control: () => controlOf(parts),
   };
 }
@@ -67,20 +69,26 @@ export function onOtherText(
   return onChangeThat(plane, (before, now) => textOf(before) !== textOf(now), listener);
 }
 
-function circumstancesOf({ config, replica, plane }: ReplicaParts): BackupMetadata {
+async function ownersOf({ env, replica }: ReplicaParts): Promise<OwnerThen[]> {
+  const askedMs = env.clock.wallMs();
+  const answered = await replica.probeOwners();
   const peers = new Map(replica.status().peers.map((peer) => [peer.node, peer]));
+  return replica.owners.others.map(({ id: node, region }) => {
+    const { behindEntries = null, heardMs: beatMs = null } = peers.get(node) ?? {};
+    const isLinked = answered.has(node);
+    const heardMs = isLinked ? askedMs : beatMs;
+    return { node, region, isLinked, behindEntries, heardMs: heardMs && Math.floor(heardMs) };
+  });
+}
+
+function circumstancesOf({ config, replica, plane }: ReplicaParts): BackupMetadata {
   const { id, name } = config.cluster;
   const { state } = plane;
-  const isRanked = [...(state?.policies.values() ?? [])].some(({ policy }) => policy?.show === "region-order");
   return {
     cluster: { id, name: plane.state?.cluster.name ?? name },
     node: replica.node,
     featureLevel: replica.owners.featureLevel,
-    owners: replica.owners.others.map(({ id: node, region }) => {
-      const { link, behindEntries = null, heardMs = null } = peers.get(node) ?? {};
-      return { node, region, isLinked: link === "up", behindEntries, heardMs: heardMs && Math.floor(heardMs) };
-    }),
-    ...(state && isRanked && { regions: Object.fromEntries(regionsOf(state)) }),
+    ...(state && hasRegionOrder(state) && { regions: Object.fromEntries(regionsOf(state)) }),
     bucketKeys: [...(plane.state?.bucketKeys.values() ?? [])].map(({ bucket, fingerprint, wrapped }) => ({
       bucket,
       fingerprint: wrapped === null ? null : fingerprint,

@@ -8,7 +8,7 @@ import { Archive, type ShardName, timeOfManifest } from "../archive/archive.ts";
 import { parseBackupKey } from "../archive/encryption.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { ArchiveWatch, type LocalState } from "./archive-watch.ts";
-import { type BackupMetadata, type BackupProgress, makeBackup, type NamedControl } from "./backup.ts";
+import { type BackupOptions, type BackupProgress, makeBackup } from "./backup.ts";
 import type { ObjectParts } from "./objects.ts";
 import { lastOf } from "./schedule.ts";
 
@@ -58,15 +58,13 @@ export interface NewestBackup {
   readonly atMs: number;
 }
 
-export interface RunOptions {
+export interface RunOptions extends Pick<BackupOptions, "circumstances" | "owners" | "control"> {
   readonly config: Pick<Config, "settings" | "cluster">;
   readonly env: Env & { readonly archives: Archives };
   /** Absent for the data that every node holds. */
   readonly shard?: ShardName;
   readonly layout: Layout;
   readonly data: RawData;
-  readonly circumstances: () => BackupMetadata;
-  readonly control: () => NamedControl;
   readonly objects?: ObjectParts;
   readonly localState: LocalState;
 }

@@ -1,3 +1,4 @@
+import { hasRegionOrder } from "../../../core/conflicts/policy.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
@@ -96,7 +97,7 @@ export function restoredState(founded: ControlState, restored: Restored): Restor
 
 /** Policies know the regions of members and of former members only. */
 export function withFormerMembers(founded: ControlState, { state, regions }: Plan, atMs: number): ControlState {
-  if (![...state.policies.values()].some(({ policy }) => policy?.show === "region-order")) return founded;
+  if (!hasRegionOrder(state)) return founded;
   const former = { how: "removed", by: "restore", atMs: Math.floor(atMs), version: founded.version } as const;
   const others = [...(regions ?? [])].filter(([id]) => !founded.members.has(id));
   return {
