@@ -163,7 +163,7 @@ test("for a token that may not read the roles, each set counts that a role could
   });
   const members = new ReturningMembers(await livingSets(refusing));
   const set = (...value: unknown[]): object => ({ type: "set", value });
-  const many = Array.from({ length: 100 }, (_, i) => i);
+  const many = Array.from({ length: 100 }, (_, i) => `${i}`);
   const was = { "a/b": set("ada", 7, "\u009b2J"), "a/c": set(...many), "a/d": register(["x"]), plain: set("x") };
   for (const one of await compared(was, { "a/b": set("ada", "7") })) members.add("b", one);
   const notes: string[] = [];

@@ -45,6 +45,16 @@ test("one write invites a member, and one removes the member with a reason", asy
   expect(await may(ada, "team/red/x")).toBe(false);
 });
 
+test("a member has one element, so one removal ends the right, also where the claim is a number", async () => {
+  const { issuer, change, put, may } = await teams([rule("team/{uid in members/}/")]);
+  const token = issuer.token("ada", { uid: 42 });
+  await change("red", { ops: [{ op: "add", elements: [42, "42"] }] });
+  expect(await may(token, "team/red/x")).toBe(true);
+  await change("red", removing("42"));
+  const refusal = await put(token, "team/red/x");
+  expect([refusal.status, await refusal.text()]).toEqual([403, expect.stringContaining("only texts")]);
+});
+
 test("under the manual's role anybody founds a team, only its owners invite, and the last one can't leave", async () => {
   const rights = [
     "create:shop/owners/",
@@ -74,7 +84,7 @@ test("any claim can be an element, as it is, and so can the label of a token", a
   ]);
   const { secret } = await shop.admin("POST", "/v1/tokens", { roles: ["customer"], label: "robot" });
   expect(await may(secret, "own/red")).toBe(false);
-  await change("red", adding("ada@x.test/%", "robot", 17));
+  await change("red", adding("ada@x.test/%", "robot", "17"));
   const numbered = issuer.token("17");
   expect([await may(ada, "team/red/x"), await may(secret, "own/red"), await may(numbered, "own/red")]).toEqual([
     true,

@@ -70,7 +70,7 @@ export class ReturningMembers implements Returning {
 /** The elements that a claim can equal. */
 function membersOf(line: ExportLine | null): Set<string> {
   if (line?.type !== "set" || !Array.isArray(line.value) || hasExpired(line)) return new Set();
-  return new Set(line.value.filter((one) => typeof one === "string" || Number.isSafeInteger(one)).map(String));
+  return new Set(line.value.filter((one) => typeof one === "string"));
 }
 
 /** Names the memberships on standard error. */

@@ -122,7 +122,7 @@ function namesOf(claims: Claims, bucket: string, { claim, prefix }: SetSegment, 
   const why =
     names.length > RULES_OF_PATTERN_MAX
       ? `${who} is in more than ${RULES_OF_PATTERN_MAX} sets under ${prefix}, and only ${RULES_OF_PATTERN_MAX} give a right`
-      : `{${claim} in ${prefix}} gives no right to a NAME if ${who} is not in the set ${prefix}NAME`;
+      : `{${claim} in ${prefix}} gives no right to a NAME if ${who} is not in the set ${prefix}NAME (only texts that were added to a set count)`;
   return { segments: names.slice(0, RULES_OF_PATTERN_MAX), problem: problem ? `${why}; ${problem}` : why };
 }
 

@@ -79,8 +79,8 @@ function elementsIn(row: Row | null): Map<string, number> {
   const elements = new Map<string, number>();
   for (const { path, content, stamp } of row?.cells.values() ?? []) {
     if (path.length > 0 || content.kind !== "element") return new Map();
-    const value = decodeElement(content.element);
-    const text = Number.isSafeInteger(value) ? String(value) : value;
+    const text = decodeElement(content.element);
+    // To a set, 42 and "42" are two elements. If both gave a right, the removal of one would leave the member.
     if (typeof text !== "string" || text.length > ELEMENT_CHARS_MAX) continue;
     elements.set(text, Math.min(stamp.hlc.ms, elements.get(text) ?? stamp.hlc.ms));
   }
