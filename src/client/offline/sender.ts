@@ -305,14 +305,14 @@ export class Sender {
   }
 
   /** Refuses the edits after `last` that have such an operation on one of these records. */
-  #laterOn(records: readonly Part[], last: number, isMeant: (op: Op) => boolean): Edit[] {
+  #laterOn(records: readonly Part[], last: number, isMeant: (op: Op) => boolean, refusal: Refusal = LOST): Edit[] {
     const keys = new Set(records.map(({ key }) => key));
     return this.#copy.queue
       .filter(
-        ({ n, refusal, parts }) =>
-          n > last && n < Infinity && !refusal && parts.some(({ key, ops }) => keys.has(key) && ops.some(isMeant)),
+        ({ n, refusal: earlier, parts }) =>
+          n > last && n < Infinity && !earlier && parts.some(({ key, ops }) => keys.has(key) && ops.some(isMeant)),
       )
-      .map((edit) => ({ ...edit, refusal: LOST }));
+      .map((edit) => ({ ...edit, refusal }));
   }
 
   /** A context is needed while an edit in the queue has a token that doesn't cover it: the next edit may take over that token. */
@@ -341,7 +341,7 @@ export class Sender {
   ): Promise<boolean> {
     const { slug, status, message: detail, problem } = error;
     const { sending, place } = this.#copy;
-    const { seen, files } = edits[0] as Edit;
+    const { n, parts, saw, seen, files } = edits[0] as Edit;
     if (slug === "session-not-met") this.#sinceMs.lack ??= this.#copy.device.nowMs();
     const isRefusal = (status >= 400 && status < 500) || /quota/.test(slug);
     const mayPass = !isRefusal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug);
@@ -373,12 +373,18 @@ export class Sender {
       await this.#note({ sent: undefined });
       throw error;
     }
-    return this.#end(edits, {
+    const refusal = {
       slug,
       detail,
       field: problem.field as string | undefined,
       key: joined(edits)[problem.item as number]?.key,
-    });
+    };
+    // Somebody else's record may have the key, and later edits were not meant for that one.
+    const unmade = parts.filter(
+      ({ key }, at) => /^forbidden/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key),
+    );
+    const later = this.#laterOn(unmade, n, () => true, { slug, detail: `its record was refused: ${detail}` });
+    return this.#end(edits, refusal, {}, later);
   }
 
   /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */

@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { connect, type Options } from "../../../src/client/index.ts";
+import { grantOf } from "../../../src/security/auth/grant-text.ts";
 import type { Grant } from "../../../src/security/auth/principal.ts";
 import { CUSTOMER, withPersons } from "../../users/persons.ts";
 import { deviceKit, problem } from "./kit.ts";
@@ -105,6 +106,31 @@ test("a person who may read nothing any more keeps only her refused edits, and c
   await copy.refused[0]?.again();
   await kit.settled(copy);
   expect(copy.entries().map(([key]) => key)).toEqual(["cart/ada/1", "product/box"]);
+});
+
+test("edits of a record whose creation rules refuse don't land on somebody else's record with that key", async () => {
+  const { kit, setRole } = await customers();
+  kit.node.replica.owners.featureLevel = 4;
+  await setRole(["read:shop", "write(note=unchanged):shop/cart/"].map((right) => grantOf(right) as Grant));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  const present = { onlyIf: "present" } as const;
+  for (const key of ["cart/taken", "cart/free"] as const) {
+    await copy.at(key).edit((it) => it.note.set("of Ada"));
+    // The record of this refused edit is her own, so the next edit goes on.
+    if (key === "cart/free") await copy.at(key).edit((it) => it.note.set("of Cy"), present);
+    await copy.at(key).edit((it) => it.milk.increment(), present);
+  }
+  await kit.shop.at("cart/taken").edit((it) => it.note.set("of Bob"));
+  await kit.goOnline(copy);
+  await kit.settled(copy);
+  expect(await kit.shop.at("cart/taken").get()).toEqual({ note: "of Bob" });
+  expect(await kit.shop.at("cart/free").get()).toEqual({ note: "of Ada", milk: 1 });
+  expect(copy.refused).toMatchObject([
+    { key: "cart/taken", slug: "forbidden-field", field: "note" },
+    { key: "cart/taken", slug: "forbidden-field", detail: expect.stringMatching(/^its record was refused: .*note/) },
+    { key: "cart/free", slug: "forbidden-field", field: "note" },
+  ]);
 });
 
 test("no request of Ada's copy carries a token of somebody else, or none", async () => {
