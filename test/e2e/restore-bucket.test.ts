@@ -272,6 +272,7 @@ test("temporary files have no plain value, and a signal removes them", async () 
 test("after a home is removed, a restore says that records leave its region, and up to when it knows rights", async () => {
   await printed("home", "set", "fresh", "--buckets", "fr-", "--regions", "eu=1", "--shards", "1");
   await fill("fr-a", 2, 1);
+  expect(await printed("token", "create", "--role", "reader", "--label", "till")).toMatch(/^0 /);
   await printed("backup", "now");
   const at = await moment();
   await printed("backup", "now");
@@ -288,6 +289,7 @@ test("after a home is removed, a restore says that records leave its region, and
   const into = ["--into", join(cluster.dir, "new"), "--node.region", "eu", "--tokens", "--security.key_file", keyFile];
   const said = await printed("restore", "--from", backups, "--at", at, ...into);
   expect(Date.parse(/withdrawn after (\S+Z)/.exec(said)?.[1] ?? ""), said).toBeGreaterThan(removedMs);
+  expect(said).toContain("asks nobody for a token: add --security.clients tokens");
 });
 
 test("members who were removed from sets that a role names come back only with a yes", async () => {

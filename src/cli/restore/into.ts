@@ -105,6 +105,7 @@ export async function restoreInto(
         out.note(`the new cluster has a new authority: clients need ${authority} (--ca, STARLING_CA)`);
       if (isSecured && options.tokens !== true)
         out.note(`clients need new tokens: once the node runs, ${dataDir}/admin-token contains the first one`);
+      if (values["security.clients"] === "open") tellOpen(out, plan);
       out.note(`start its first node with: ${lineOf("node", effective, self)}`);
     });
   } catch (error) {
@@ -123,6 +124,14 @@ function tellDryRun(out: Output, plan: ClusterPlan, dataDir: string, sets: SetFa
     noteUnheard(out, [plan, ...plan.shards]);
     tellUnsure(out, plan);
   });
+}
+
+/** A backup has no settings of nodes, so only its tokens and issuers show that clients had to sign in. */
+function tellOpen(out: Output, { state }: ClusterPlan): void {
+  if (state.apiTokens.size + state.issuers.size > 0)
+    out.note(
+      "the old cluster had tokens or issuers, but with these settings the new one asks nobody for a token: add --security.clients tokens",
+    );
 }
 
 function tellWithdrawals(out: Output, { configuredMs }: ClusterPlan): void {
