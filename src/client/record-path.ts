@@ -3,6 +3,7 @@ import { refused } from "./json.ts";
 
 /** The part of a URL that names a record. It ends so that a query parameter can follow. */
 export function pathOf(bucket: string, key: string): string {
+  if (typeof key !== "string") throw refused(`a key is a text, not ${typeof key}`, "bad-key");
   try {
     encodeURIComponent(key);
   } catch {

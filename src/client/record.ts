@@ -1,4 +1,4 @@
-import { checkValue, toJson } from "./json.ts";
+import { checkValue, refused, toJson } from "./json.ts";
 import { download, withUploads } from "./online-files.ts";
 import { pathOf } from "./record-path.ts";
 import { onlyRemoves, recorded, takenBy } from "./recorder.ts";
@@ -72,6 +72,7 @@ export class Record {
   }
 
   async update(merge: (values: readonly unknown[]) => unknown, options?: WriteOptions): Promise<unknown> {
+    if (typeof merge !== "function") throw refused("update takes a function; to change fields, call edit", "bad-edit");
     const before = await this.read();
     const value = merge(before.siblings);
     await before.set(value, options);

@@ -134,6 +134,9 @@ test("a condition that could not hold where it stands is refused, and nothing is
   ];
   for (const mistake of mistakes) await expect(mistake()).rejects.toMatchObject({ slug: "bad-option" });
   await expect(shop.edit((at: typeof shop) => at("notice").delete({ onlyIf }))).rejects.toThrow("takes no argument");
+  for (const verb of ["edit", "update"])
+    await expect(shop.at("notice")[verb]({ title: "a" })).rejects.toThrow("takes a function");
+  expect(() => shop.at(undefined)).toThrow("a key is a text, not undefined");
   expect(await shop.at("notice").get()).toBeUndefined();
   await shop.at("notice").edit((it: typeof shop) => it.set({ ttl: "a value" }));
   expect(await ["notice"].map<typeof shop>(shop.at)[0].get()).toEqual({ ttl: "a value" });

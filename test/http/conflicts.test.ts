@@ -46,6 +46,12 @@ describe("conflicts", () => {
     }
   });
 
+  test("a region's bare name as `take` is refused with the form that is meant", async () => {
+    const { eu, id } = await twoWriters();
+    const refused: Json = await (await eu.call("POST", `/v1/conflicts/${id}/resolve`, json({ take: "eu" }))).json();
+    expect(refused).toMatchObject({ status: 400, detail: expect.stringContaining('{"region": NAME}') });
+  });
+
   test("two values can't both be chosen for one place", async () => {
     const { eu, id } = await twoWriters();
     const choose = [await dotOf(eu, id, "a"), await dotOf(eu, id, "b")];

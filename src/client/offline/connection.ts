@@ -67,7 +67,7 @@ export class Link {
       });
       const { sub, iss } = token ? (claimsOf(token) ?? (await this.within(end, labelOf()))) : ({} as Claims);
       if (sub !== person || (issuer && iss !== issuer))
-        throw new StarlingError("other-person", `no token of ${person}`, 401);
+        throw new StarlingError("other-person", `no token of ${person}${issuer ? ` with the iss ${issuer}` : ""}`, 401);
     }
     this.#stream = [end, token];
     return ask;

@@ -111,10 +111,15 @@ export const batchSchema = z
   })
   .openapi("Batch");
 
-const take = z.union([z.enum(["shown", "proposal"]), z.strictObject({ region: z.string().max(64) })]).openapi({
-  description:
-    "`shown` keeps the values that show. `proposal` joins what only one side changed. The name of a region keeps what was written there.",
-});
+const take = z
+  .union(
+    [z.enum(["shown", "proposal"]), z.strictObject({ region: z.string().max(64) })],
+    'expected "shown", "proposal" or {"region": NAME}',
+  )
+  .openapi({
+    description:
+      "`shown` keeps the values that show. `proposal` joins what only one side changed. `region` keeps what was written there.",
+  });
 export const resolveSchema = z
   .strictObject({
     choose: z
