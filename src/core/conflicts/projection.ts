@@ -96,7 +96,7 @@ function projectAt(cells: readonly Cell[], depth: number, policy: Policy): Shown
   return projectSlot(type, present(slots.get(type), "the winner's slot"), depth, policy);
 }
 
-function projectSlot(type: PlaceType, cells: readonly Cell[], depth: number, policy: Policy): Shown {
+export function projectSlot(type: PlaceType, cells: readonly Cell[], depth: number, policy: Policy): Shown {
   switch (type) {
     case "register":
       return showRegister(cells, policy);

@@ -1,13 +1,17 @@
-import { type Cell, startsWith } from "../../../crdt/index.ts";
+import type { Cell } from "../../../crdt/index.ts";
+import type { Conflict } from "../../core/conflicts/conflict.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
+import type { Policy } from "../../core/conflicts/policy.ts";
+import { placeOf, projectSlot } from "../../core/conflicts/projection.ts";
 import { UNDOES } from "../../core/conflicts/undo.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { forReaders } from "../values/file-values.ts";
 import { toJson, type View } from "../values/json.ts";
-import { besideShown } from "../values/record-line.ts";
+import { isHidden } from "../values/record-line.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { typedView } from "../values/typed-values.ts";
+import { exactValue } from "../values/values.ts";
 
 /** What only a device is told of a record. */
 export interface DeviceFacts {
@@ -15,7 +19,8 @@ export interface DeviceFacts {
   readonly lacks?: View | undefined;
 }
 
-/** A record as the feed tells it. It is a line of an export, except that a file is only its reference and that siblings have authors. */
+/** A record as the feed tells it. It is a line of an export, except that a file is only its reference and that siblings have authors
+ *  and may be of other types. */
 export function recordEvent({ bucket, key }: RowKey, facts: RecordView, forDevice: DeviceFacts): string {
   return toJson({
     bucket,
@@ -30,23 +35,33 @@ export function recordEvent({ bucket, key }: RowKey, facts: RecordView, forDevic
 
 /** Each sibling says who wrote it and when, and the same of the value that shows in its place. All of this
  *  stands inside the siblings, because an import refuses a line with other members. */
-function siblingsWithAuthors({ conflicts }: Pick<RecordView, "conflicts">): View[] | undefined {
+function siblingsWithAuthors({ conflicts, policy }: Pick<RecordView, "conflicts" | "policy">): View[] | undefined {
   if (conflicts.length === 0) return undefined;
-  const clashes = conflicts.filter(({ kind }) => kind === "clash");
-  const views = conflicts.flatMap((conflict) => {
-    if (conflict.kind === "clash") return [];
-    // A clash of types above a place may hide it.
-    const above = clashes.filter(({ path }) => startsWith(conflict.path, path));
-    const shown = conflict.shown ? authorOf(conflict.shown) : undefined;
-    return conflict.siblings.flatMap((sibling) =>
-      (besideShown({ conflicts: [...above, { ...conflict, siblings: [sibling] }] }) ?? []).map((view) => ({
-        ...(view as { readonly [name: string]: View }),
-        ...authorOf(latest(sibling.cells)),
-        shown,
-      })),
-    );
-  });
+  const views = conflicts
+    .filter((conflict) => !isHidden(conflict, conflicts))
+    .flatMap((conflict) => {
+      const path = conflict.path.length > 0 ? conflict.path : undefined;
+      const clash = conflict.kind === "clash" || undefined;
+      const shown = conflict.shown ? authorOf(conflict.shown) : undefined;
+      return valuesAt(conflict, policy)
+        .filter(({ cells }) => conflict.shown === null || !cells.includes(conflict.shown))
+        .map(({ view, cells }) => ({ path, ...view, clash, ...authorOf(latest(cells)), shown }));
+    });
   return views.length > 0 ? views : undefined;
+}
+
+interface Value {
+  readonly view: { readonly [name: string]: View | undefined };
+  readonly cells: readonly Cell[];
+}
+
+/** Each value of a register, and one value for each other type. */
+function valuesAt({ path, cells: all, siblings }: Conflict, policy: Policy): Value[] {
+  return [...placeOf(all, path.length).slots].flatMap(([type, cells]): Value[] =>
+    type === "register"
+      ? siblings.map((sibling) => ({ view: exactValue(forReaders(sibling)), cells: sibling.cells }))
+      : [{ view: typedView(projectSlot(type, cells, path.length, policy), forReaders), cells }],
+  );
 }
 
 /** The time is the one that policies go by: a device's value has that of its edit, and not that of its arrival. But an undo has

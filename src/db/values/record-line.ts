@@ -124,10 +124,12 @@ function placeName(op: Op): string {
 function siblingsFrom(list: unknown): Op[] {
   if (list === undefined) return [];
   if (!Array.isArray(list)) throw new InputError("bad-record", "siblings is an array");
-  return list.map((sibling: unknown) => {
+  return list.flatMap((sibling: unknown) => {
     const path = isObject(sibling) ? (member(sibling, "path") ?? []) : null;
     if (!isObject(sibling) || !isPath(path) || !Object.hasOwn(sibling, "value"))
       throw new InputError("bad-record", 'a sibling is {"path"?, "value", "contentType"?}');
+    // A stream of changes tells values of other types too, which no client can write.
+    if (member(sibling, "clash") === true) return [];
     path.reduce<readonly string[]>((above, field) => deeper(above, field), []);
     return { path, slot: assignFrom(sibling) };
   });
@@ -174,7 +176,7 @@ export function besideShown(
 }
 
 /** True if the conflict lies in a map that a value of another type hides. Hidden maps are not exported. */
-function isHidden({ path }: Conflict, all: readonly Conflict[]): boolean {
+export function isHidden({ path }: Conflict, all: readonly Conflict[]): boolean {
   return all.some(
     (above) =>
       above.kind === "clash" &&
