@@ -102,11 +102,13 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
 }
 
 /** Splits operations into those that can share an edit. An edit has one version. The device no longer has the bytes of a file, so an
- *  attach may be refused, and must not take other work with it. */
+ *  attach may be refused, and must not take other work with it. Files come last, so that fields which a schema wants
+ *  together stay in one edit. */
 function runsOf(own: readonly OwnOp[]): OwnOp[][] {
-  const kindOf = ({ op, version }: OwnOp): unknown => placeOf(op)[0].upload ?? version;
+  const uploadOf = ({ op }: OwnOp): unknown => placeOf(op)[0].upload;
+  const kindOf = (one: OwnOp): unknown => uploadOf(one) ?? one.version;
   const runs: OwnOp[][] = [];
-  for (const one of own) {
+  for (const one of [...own.filter((one) => !uploadOf(one)), ...own.filter(uploadOf)]) {
     const run = runs.at(-1);
     if (run && kindOf(run[0] as OwnOp) === kindOf(one)) run.push(one);
     else runs.push([one]);

@@ -132,6 +132,7 @@ test("work that a restore has lost is offered by its versions, and a file apart 
   const copy = await kit.opened({ version: 2, upgrade });
   await copy.at("cart/a").edit((it) => it.milk.increment(20));
   await copy.at("cart/a").edit((it) => (it.note as unknown as AttachmentEdit).attach(new Uint8Array()));
+  await copy.at("cart/a").edit((it) => it.tags.add("after the file"));
   await kit.settled(copy);
   copy.tab.kill();
 
@@ -141,7 +142,7 @@ test("work that a restore has lost is offered by its versions, and a file apart 
   const after = await restored.opened({ version: 2, upgrade });
   expect(after.refused.map(({ slug, ops }) => [slug, ...ops.map((op) => op.ops)])).toMatchObject([
     ["restored", [{ by: 1_000 }]],
-    ["restored", [{ by: 20 }]],
+    ["restored", [{ by: 20 }], [{ op: "add" }]],
     ["restored", [{ op: "attach" }]],
   ]);
   await expect(after.arrived()).rejects.toMatchObject({ slug: "restored" });
