@@ -58,6 +58,13 @@ it("a restore gets the backup that it lacks, or says why it can't: no right, ano
       // The newest backup is late enough now, and lacks that write all the same.
       c.heal();
       await c.converged();
+      // The data may have come over other links.
+      const isLinked = (): boolean =>
+        c
+          .replica("eu1")
+          .readiness.peers()
+          .every(({ isUp }) => isUp);
+      await c.until(isLinked, 20_000, "eu1 has its link to us1 again");
       expect(await cover(cutMs, { backUp: refused })).toContain("may lack writes of us1");
       expect(await cover(cutMs)).toBeNull();
     },
