@@ -105,7 +105,9 @@ test("commands name a follower that is away, and one that was removed meanwhile 
   await until("it knows the home", async () => (await textOf(`${shop.url}/cluster/homes`)).includes("eu-"), ANSWER_MS);
   const archive = join(cluster.dir, "archive");
   await cluster.kill("eu", "SIGTERM");
-  expect((await cluster.starling(shop, "conflicts", "ls")).stderr).toContain("shard eu.0 are left out");
+  // A follower catches up after a new home. If eu has stopped before that, the data without a home is named as well.
+  const { stderr } = await cluster.starling(shop, "conflicts", "ls");
+  expect(stderr).toMatch(/shard eu\.0(, everywhere)? are left out/);
   await cluster.start("eu", ["--backup.to", archive]);
   await cluster.leader();
   await cluster.printed(eu, "backup", "now");
