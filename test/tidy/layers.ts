@@ -26,6 +26,7 @@ export const LAYERS: readonly string[] = [
  *  them. */
 const DRIVERS: Readonly<Record<string, readonly string[]>> = {
   "src/storage/sqlite": ["src/runtime/env/real", "src/db/sql/sqlite", "src/main.ts"],
+  "src/storage/disk-space.ts": ["src/storage/sqlite", "src/runtime/env/real"],
   "src/storage/memory": [],
   "src/runtime/env/real": [
     "gossip/drivers/pool.ts",

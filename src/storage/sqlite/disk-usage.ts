@@ -1,5 +1,5 @@
+import type { DiskSpace } from "../disk-space.ts";
 import type { Store } from "../store.ts";
-import type { DiskSpace } from "./disk-space.ts";
 import { type DataFiles, dataBytes } from "./files.ts";
 
 // Cached disk usage, for admission control.

@@ -1,5 +1,5 @@
 import { dirname } from "node:path";
-import { hasRoomFor, isNoRoom, TRIED_BYTES } from "./disk-space.ts";
+import { hasRoomFor, isNoRoom, TRIED_BYTES } from "../disk-space.ts";
 
 // Classifies SQLite's result codes alike for both bindings. A full disk can be survived, and most other errors can't.
 

@@ -1,7 +1,7 @@
 import { writeSync } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { checksum } from "../checksum.ts";
-import { isNoRoom } from "./disk-space.ts";
+import { isNoRoom } from "../disk-space.ts";
 import { sizeOf } from "./files.ts";
 
 // Detects a truncated WAL, by which a Raft member would forget what it has acknowledged.

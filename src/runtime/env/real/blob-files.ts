@@ -4,7 +4,7 @@ import { dirname, join } from "node:path";
 import { assert } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import { BLOB_NAME, BlobError, type BlobStore } from "../../../storage/blobs/blob-store.ts";
-import { DiskSpace } from "../../../storage/sqlite/disk-space.ts";
+import { DiskSpace } from "../../../storage/disk-space.ts";
 import { directoryTarget } from "./backup-targets/directory.ts";
 import { writeBlob } from "./blob-writers.ts";
 import { noteShortLived } from "./buffer-gc.ts";

@@ -2,8 +2,8 @@ import { randomInt } from "node:crypto";
 import { constants, write } from "node:fs";
 import { type FileHandle, open, readdir, readFile, rm } from "node:fs/promises";
 import { join } from "node:path";
+import { isNoRoom } from "../../disk-space.ts";
 import { DiskFullError } from "../../store.ts";
-import { isNoRoom } from "../disk-space.ts";
 import { syncDirectory } from "../files.ts";
 import { decodeFrames, encodeFrame, ID_BYTES, type LogEntry } from "./frames.ts";
 
