@@ -5,7 +5,7 @@ import { parseActorId } from "../src/core/kernel/ids.ts";
 import type { Look } from "./blocks.ts";
 import { readContent, writeContent } from "./content.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
-import { readCopies, writeCopies } from "./duplicates.ts";
+import { readCopies, withoutDanglingCopies, writeCopies } from "./duplicates.ts";
 import type { Stamp } from "./hlc.ts";
 import { readStamp, writeStamp } from "./hlc.ts";
 import { readPath, writePath } from "./path.ts";
@@ -40,6 +40,11 @@ export function encodeRow(row: Row): Uint8Array {
   writeDots(out, [...row.stubs.values()]);
   if (row.copies) writeCopies(out, row.copies);
   return out.finish();
+}
+
+/** Encodes a row from which cells may have been left out, as for a reader. */
+export function encodePartialRow(row: Row): Uint8Array {
+  return encodeRow(withoutDanglingCopies(row));
 }
 
 /** The bytes of `encodeRow`, or a little more. For a large row, this encodes only cells that were not asked about before. */

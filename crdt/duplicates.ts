@@ -218,7 +218,7 @@ export function withoutCopies(row: Row): Row {
   return withUncounted(shown, row.copies.changes ?? []);
 }
 
-/** Makes a row from which cells were left out, as for a reader, fit to be encoded: its copies then name no dot that it lacks. */
+/** Drops the copies that name a dot which the row lacks, because `decodeRow` refuses them. */
 export function withoutDanglingCopies(row: Row): Row {
   if (!row.copies) return row;
   const { counts, changes = [] } = row.copies;

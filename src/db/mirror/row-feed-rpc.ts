@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { decodeRow, encodeRow, withoutDanglingCopies } from "../../../crdt/index.ts";
+import { decodeRow, encodePartialRow } from "../../../crdt/index.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { EMPTY_BYTES, fromUtf8, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts";
@@ -50,7 +50,7 @@ export function serveRowFeeds(router: Router): void {
 async function sendBatches(feed: RowFeed, channel: Channel): Promise<void> {
   for (let batch = await feed.next(); batch; batch = await feed.next()) {
     const out = new Writer();
-    for (const { key, row } of batch.rows) out.bytes(utf8(key)).bytes(encodeRow(withoutDanglingCopies(row)));
+    for (const { key, row } of batch.rows) out.bytes(utf8(key)).bytes(encodePartialRow(row));
     channel.send({ head: { passed: batch.passed }, bytes: out.finish() });
     await channel.room();
   }

@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { decodeRow, ENGINES, encodeRow, type Op, withoutDanglingCopies } from "../../../crdt/index.ts";
+import { decodeRow, ENGINES, encodePartialRow, type Op } from "../../../crdt/index.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
 import { isPreferred } from "../../core/kernel/prefer-header.ts";
@@ -158,7 +158,7 @@ export function readForm(viewsOf: (shard: Shard) => ViewOf): JsonForm<Read> {
     encode: ({ view, found: { row, keyHash, digest, expiresMs }, ...rest }) => ({
       ...rest,
       found: {
-        row: toBase64Url(encodeRow(withoutDanglingCopies(row))),
+        row: toBase64Url(encodePartialRow(row)),
         keyHash: toBase64Url(keyHash),
         digest: digest && toBase64Url(digest),
         expiresMs,

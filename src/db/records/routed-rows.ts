@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { decodeRow, encodeRow, type Row, withoutDanglingCopies } from "../../../crdt/index.ts";
+import { decodeRow, encodePartialRow, type Row } from "../../../crdt/index.ts";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
@@ -185,7 +185,7 @@ const NOTHING = asIs(z.null());
 
 const rowSchema = z.string().transform((text) => decodeRow(fromBase64Url(text)));
 const ROW_FORM: JsonForm<Row> = {
-  encode: (row) => toBase64Url(encodeRow(withoutDanglingCopies(row))),
+  encode: (row) => toBase64Url(encodePartialRow(row)),
   decode: (json) => parseBody(rowSchema, json),
 };
 

@@ -1,4 +1,4 @@
-import { decodeRow, encodeRow, withoutDanglingCopies } from "../../../../crdt/index.ts";
+import { decodeRow, encodePartialRow } from "../../../../crdt/index.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../../../core/kernel/ids.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
@@ -27,7 +27,7 @@ export async function* lateWritesIn(
         const cells = new Map([...(row?.cells ?? [])].filter(([, { dot }]) => isLate(dot.actor)));
         if (!row || cells.size === 0) continue;
         const receipts = await source.receiptsOf({ bucket, key: record.key });
-        records.push({ ...record, body: encodeRow(withoutDanglingCopies({ ...row, cells })), receipts });
+        records.push({ ...record, body: encodePartialRow({ ...row, cells }), receipts });
       }
       if (records.length > 0) yield { bucket, records };
       after = page.next;
