@@ -43,7 +43,7 @@ function siblingsWithAuthors({ conflicts, policy }: Pick<RecordView, "conflicts"
       const path = conflict.path.length > 0 ? conflict.path : undefined;
       const clash = conflict.kind === "clash" || undefined;
       const shown = conflict.shown ? authorOf(conflict.shown) : undefined;
-      return valuesAt(conflict, policy)
+      return valuesOfAllTypes(conflict, policy)
         .filter(({ cells }) => conflict.shown === null || !cells.includes(conflict.shown))
         .map(({ view, cells }) => ({ path, ...view, clash, ...authorOf(latest(cells)), shown }));
     });
@@ -56,7 +56,7 @@ interface Value {
 }
 
 /** Each value of a register, and one value for each other type. */
-function valuesAt({ path, cells: all, siblings }: Conflict, policy: Policy): Value[] {
+function valuesOfAllTypes({ path, cells: all, siblings }: Conflict, policy: Policy): Value[] {
   return [...placeOf(all, path.length).slots].flatMap(([type, cells]): Value[] =>
     type === "register"
       ? siblings.map((sibling) => ({ view: exactValue(forReaders(sibling)), cells: sibling.cells }))

@@ -7,6 +7,7 @@ import { seenOf } from "../types/records.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Durability } from "./durability.ts";
+import { askVectors } from "./owner-probe.ts";
 import type { Peers } from "./peers.ts";
 
 // Owners forget what all of them have: session tokens leave it out, and moves go on. A follower may lack it all the same. So it asks one
@@ -113,8 +114,7 @@ export class FollowerSync {
     const peer = able.find(({ node }) => node === this.source) ?? able[0];
     if (!peer) return false;
     const askedMs = env.clock.monotonicMs();
-    const theirs = seenOf(await peer.vectors());
-    for (const { partition, vector } of theirs) peers.acknowledge(peer.node, partition, vector);
+    const theirs = await askVectors(peers, peer);
     if ((await waiting.wait(theirs, COMPARE_EVERY_MS)).length > 0) return false;
     this.#completeMs = Math.max(this.#completeMs, askedMs);
     return true;

@@ -1,7 +1,7 @@
 import type { NodeId } from "../../core/kernel/ids.ts";
 import { AWAIT_MS } from "../relay/ack-requests.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
-import { seenOf } from "../types/records.ts";
+import { type PartitionSeen, seenOf } from "../types/records.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Peers } from "./peers.ts";
@@ -13,14 +13,19 @@ export interface OwnerProbeParts {
   readonly waiting: VectorWaiters;
 }
 
-/** Asks each owner what it has now, and waits a moment until that is here. What stays missing then counts as lag. Returns the owners
- *  that have answered. */
+/** Asks an owner what it has now. Whatever this node lacks of that counts as lag from then on. */
+export async function askVectors(peers: Pick<Peers, "acknowledge">, peer: OutboundPeer): Promise<PartitionSeen[]> {
+  const theirs = seenOf(await peer.vectors());
+  for (const { partition, vector } of theirs) peers.acknowledge(peer.node, partition, vector);
+  return theirs;
+}
+
+/** Asks each owner, and waits a moment until what it has is here. Returns the owners that have answered. */
 export async function probeOwners({ peers, waiting }: OwnerProbeParts): Promise<ReadonlySet<NodeId>> {
   const answered = new Set<NodeId>();
   const probe = async (peer: OutboundPeer): Promise<void> => {
-    const theirs = seenOf(await peer.vectors());
+    const theirs = await askVectors(peers, peer);
     answered.add(peer.node);
-    for (const { partition, vector } of theirs) peers.acknowledge(peer.node, partition, vector);
     await waiting.wait(theirs, AWAIT_MS);
   };
   await Promise.all(peers.outgoing.map((peer) => probe(peer).catch(ignoreTransient)));

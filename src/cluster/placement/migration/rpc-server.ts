@@ -4,6 +4,7 @@ import { parseActorId } from "../../../core/kernel/ids.ts";
 import { type PartitionSeen, Unavailable } from "../../../replica/api.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import type { Replica } from "../../../replica/replica.ts";
+import { seenOf } from "../../../replica/types/records.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { shardsNamed } from "./homes.ts";
@@ -112,7 +113,7 @@ export class MigrationRpcServer {
   }
 
   async #reach({ shard, replica }: LocalReplica, vectors: Vectors): Promise<void> {
-    const missing = await replica.waitFor(seenOf(decodeVectors(vectors)), PUSHED_MS);
+    const missing = await replica.waitFor(nonEmptySeenOf(decodeVectors(vectors)), PUSHED_MS);
     if (missing.length === 0) return;
     if (!this.#fetching.has(replica)) {
       this.#fetching.add(replica);
@@ -161,7 +162,7 @@ export class MigrationRpcServer {
       (record) => this.#markOf(record),
       new Set(ended),
     );
-    if (await replica.durability.reach(seenOf(replica.written()), MAJORITY, FETCH_MS)) return null;
+    if (await replica.durability.reach(nonEmptySeenOf(replica.written()), MAJORITY, FETCH_MS)) return null;
     throw new Unavailable("move-waits", "most holders lack the stray records");
   }
 
@@ -180,6 +181,6 @@ export class MigrationRpcServer {
   }
 }
 
-function seenOf(vectors: readonly PartitionSeen["vector"][]): PartitionSeen[] {
-  return vectors.flatMap((vector, partition) => (vector.size > 0 ? [{ partition, vector }] : []));
+function nonEmptySeenOf(vectors: readonly PartitionSeen["vector"][]): PartitionSeen[] {
+  return seenOf(vectors).filter(({ vector }) => vector.size > 0);
 }
