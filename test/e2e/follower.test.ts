@@ -103,11 +103,11 @@ test("commands name a follower that is away, and one that was removed meanwhile 
   await until("its copy is complete", async () => (await fetch(`${shop.url}/v1/conflicts`)).ok, ANSWER_MS);
   await cluster.printed(eu, "home", "set", "eu", "--buckets", "eu-", "--regions", "eu=1", "--shards", "1");
   await until("it knows the home", async () => (await textOf(`${shop.url}/cluster/homes`)).includes("eu-"), ANSWER_MS);
+  // After a new home, a follower answers no read by itself until it has asked a member.
+  await until("it has caught up", async () => (await fetch(`${shop.url}/readyz?for=read`)).ok, ANSWER_MS);
   const archive = join(cluster.dir, "archive");
   await cluster.kill("eu", "SIGTERM");
-  // A follower catches up after a new home. If eu has stopped before that, the data without a home is named as well.
-  const { stderr } = await cluster.starling(shop, "conflicts", "ls");
-  expect(stderr).toMatch(/shard eu\.0(, everywhere)? are left out/);
+  expect((await cluster.starling(shop, "conflicts", "ls")).stderr).toContain("shard eu.0 are left out");
   await cluster.start("eu", ["--backup.to", archive]);
   await cluster.leader();
   await cluster.printed(eu, "backup", "now");
