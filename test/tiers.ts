@@ -61,8 +61,9 @@ export const QUICK: readonly string[] = files("tidy", ...new Set(Object.values(Q
 /** Tests that start processes, or measure their own: what such a test leaves behind ends with its file. */
 export const ISOLATED: readonly string[] = files("{e2e,mutants,fuzz,contract}/**/*");
 
-/** What counts how much a node bears, and so needs the machine for itself. */
-export const ALONE: readonly string[] = files("e2e/flood");
+/** Tests that need the machine for themselves. One counts how much a node bears. The other adds and removes network interfaces,
+ *  at which Chromium ends the requests of all its pages with ERR_NETWORK_CHANGED. */
+export const ALONE: readonly string[] = files("e2e/flood", "e2e/faults-network");
 
 /** Tests that make the package anew, or measure time and memory. They run when no cluster does. */
 export const LAST: readonly string[] = files("e2e/package", "fuzz/fuzz");

@@ -32,9 +32,9 @@ const HOSTILE = [
   "a".repeat(1_000),
 ];
 
-/** Requests get no answer from a node that is killed on purpose. Chromium also ends them when another test changes this machine's network. */
+/** Requests get no answer from a node that is killed on purpose. */
 const NO_ANSWER =
-  /net::ERR_(?:CONNECTION|EMPTY_RESPONSE|INCOMPLETE_CHUNKED|CONTENT_LENGTH|SOCKET|NETWORK_CHANGED)|^WebSocket connection .* failed/;
+  /net::ERR_(?:CONNECTION|EMPTY_RESPONSE|INCOMPLETE_CHUNKED|CONTENT_LENGTH|SOCKET)|^WebSocket connection .* failed/;
 
 type Json = Record<string, unknown>;
 const ONE_CONFLICT = /\/v1\/conflicts\/[\w-]{30,}$/;
