@@ -200,7 +200,10 @@ test.for([0, 2])("with %i shards, a 403 says which claim gave less than it lists
     ).json();
     const items = [{ action: "put", bucket: "shop", key: "team/g120/x", value: 1 }];
     const batch = await (await shop.ask(token, { method: "POST", path: "/v1/batch", body: { items } })).text();
-    expect([refusal.status, refusal.detail.split("; ").slice(1)]).toEqual([403, [`the claim groups ${why}`]]);
+    expect([refusal.status, refusal.detail.split(": ")[1]]).toEqual([
+      403,
+      `the claim groups ${why}; otherwise, an administrator gives it by a role`,
+    ]);
     expect(batch).toContain(`the claim groups ${why}`);
   }
 });

@@ -39,7 +39,7 @@ test("one write invites a member, and one removes the member with a reason", asy
   await change("red", removing("bob"));
   expect(await (await put(bob, "team/red/x")).json()).toMatchObject({
     status: 403,
-    detail: expect.stringContaining('"bob" is not in the set members/NAME'),
+    detail: expect.stringMatching(/"bob" is not in the set members\/NAME.*; otherwise, an administrator/),
   });
   await shop.admin("DELETE", "/v1/kv/shop/members/red");
   expect(await may(ada, "team/red/x")).toBe(false);

@@ -251,8 +251,10 @@ export class Principal {
           !grant || (includesVerb(grant.verb, verb) && grant.bucketPrefix === (bucket ?? grant.bucketPrefix)),
       )
       .map(({ why }) => why);
-    const notes = [...new Set(reasons)].slice(0, SHORTFALLS_SHOWN).map((why) => `; ${why}`);
-    const message = `${JSON.stringify(this.name)} lacks the right to ${verb} on ${where}: an administrator gives it by a role${notes.join("")}`;
+    // A person who has left a team needs an invitation and no new role, so the reasons come first.
+    const notes = [...new Set(reasons)].slice(0, SHORTFALLS_SHOWN).map((why) => `${why}; `);
+    const advice = `${notes.length > 0 ? "otherwise, " : ""}an administrator gives it by a role`;
+    const message = `${JSON.stringify(this.name)} lacks the right to ${verb} on ${where}: ${notes.join("")}${advice}`;
     return new ProblemError("forbidden", message, { members: { verb } });
   }
 }
