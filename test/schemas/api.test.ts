@@ -82,6 +82,17 @@ describe("a schema", () => {
     expect(node.plane.state?.schemas.size).toBe(0);
   });
 
+  test("says so if the write that it refuses would create the record, as an edit after a delete does", async () => {
+    const node = makeNode();
+    await ask(node, `PUT ${APP}`, { required: ["title"], properties: { votes: { maximum: 1 } } });
+    const edit = (...ops: object[]): Promise<Json> => ask(node, "POST /v1/ops/app/task", { ops });
+    const vote = update("votes", { op: "increment", by: 1 });
+    expect((await edit(update("title", { op: "assign", value: "tea" }), vote)).status).toBe(200);
+    expect((await edit(vote)).detail).toMatch(/^field votes must be/);
+    await ask(node, "DELETE /v1/kv/app/task");
+    expect((await edit(vote)).detail).toMatch(/^field title of the new record is required/);
+  });
+
   test("applies to the keys for which it has the longest prefix, and refuses with the field", async () => {
     const node = makeNode();
     const of = (key: string, bucket = "app"): ReturnType<typeof validatorOf> =>

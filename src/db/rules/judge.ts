@@ -1,21 +1,19 @@
 import type { Row } from "../../../crdt/index.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
-import { project, type Shown } from "../../core/conflicts/projection.ts";
+import { project } from "../../core/conflicts/projection.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import type { Effect } from "../../core/metadata/field-rules.ts";
 import type { Judge, WriteEffect, WriteRequest } from "../../replica/api.ts";
 import type { Principal, WriteRule } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { DatabaseDeps } from "../deps.ts";
-import { validatorOf } from "../schemas/validator.ts";
+import { type Validator, validatorOf } from "../schemas/validator.ts";
 import type { ReadMembers } from "./field-values.ts";
 import { partialDelete, whyNotChanged, whyNotDeleted, whyNotLeft } from "./fields.ts";
 import { outcomesOf } from "./outcomes.ts";
 
 // The one check of what a client writes: the verbs of its rules, their conditions on fields, and the schema. Only the node that takes the
 // write makes it. Merging never refuses (I3).
-
-type Validator = (shown: Shown) => void;
 
 /** Undefined if the caller may write anything at this key, and no schema applies. The caller has passed `mustRecord`.
  *  @param verb `resolve` for a write that settles a conflict, or undoes that */
@@ -110,7 +108,8 @@ class RecordJudge implements Judge {
   }
 
   #mustBeValid(validate: Validator, { before, after }: WriteEffect, outcomes: readonly Row[]): void {
-    const check = (row: Row): void => validate(present(project(row, this.#policy), "the row has values"));
+    const isNew = before.cells.size === 0;
+    const check = (row: Row): void => validate(present(project(row, this.#policy), "the row has values"), isNew);
     for (const row of outcomes) check(row);
     if (outcomes[0] === after) return;
     // Siblings stay, and a policy may merge them with the new values. A record that was invalid without those is not their fault.

@@ -8,6 +8,10 @@ import { violationText } from "./violation.ts";
 
 // Finds the schema of a key: the one with the longest prefix.
 
+/** Throws a ProblemError `invalid-record`.
+ *  @param isNew the write would create the record */
+export type Validator = (shown: Shown, isNew?: boolean) => void;
+
 /** A schema that applies now. */
 export interface ActiveSchema {
   /** `BUCKET` or `BUCKET/PREFIX`. */
@@ -16,11 +20,11 @@ export interface ActiveSchema {
   readonly version: number;
   /** Both are undefined if the schema allows everything. */
   readonly check: RecordCheck | undefined;
-  readonly validate: ((shown: Shown) => void) | undefined;
+  readonly validate: Validator | undefined;
 }
 
-/** The check of a client's write to this key; undefined if no schema applies. The check throws a ProblemError `invalid-record`. */
-export function validatorOf(state: ControlState | null, key: RowKey): ((shown: Shown) => void) | undefined {
+/** The check of a client's write to this key; undefined if no schema applies. */
+export function validatorOf(state: ControlState | null, key: RowKey): Validator | undefined {
   if (state === null || state.schemas.size === 0) return undefined;
   for (const schema of schemasOf(state, key.bucket)) if (key.key.startsWith(schema.prefix)) return schema.validate;
   return undefined;
@@ -61,11 +65,12 @@ function tableOf(schemas: ReadonlyMap<string, RecordSchema>): ReadonlyMap<string
   return table;
 }
 
-function refusing(check: RecordCheck, place: string, version: number): (shown: Shown) => void {
-  return (shown) => {
+function refusing(check: RecordCheck, place: string, version: number): Validator {
+  return (shown, isNew) => {
     const violation = check(shown);
     if (violation === null) return;
-    throw new ProblemError("invalid-record", `${violationText(violation)} (schema ${place}, version ${version})`, {
+    const message = `${violationText(violation, isNew)} (schema ${place}, version ${version})`;
+    throw new ProblemError("invalid-record", message, {
       status: 422,
       members: { field: violation.field, schema: place, schemaVersion: version },
     });

@@ -12,8 +12,10 @@ export interface Violation {
 /** Clients choose the names of fields, and operators the lists of allowed values. */
 export const CHARS_MAX = 256;
 
-export function violationText({ field, why }: Violation): string {
-  return `${field === "" ? "the record" : `field ${field}`} ${why}`;
+/** @param isNew the write would create the record. Its writer may not know that: somebody may have deleted what it meant to edit. */
+export function violationText({ field, why }: Violation, isNew = false): string {
+  if (field === "") return `the ${isNew ? "new " : ""}record ${why}`;
+  return `field ${field}${isNew ? " of the new record" : ""} ${why}`;
 }
 
 /** @param errors those of the alternatives that were tried, and at the end the keyword that has failed */
