@@ -26,8 +26,9 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
   if (op === "delete") return undefined;
   const type = Object.entries(TYPES).find(([, names]) => names.test(op))?.[0] ?? "counter";
   const hasBounds = (now?.min ?? now?.max) !== undefined;
-  if (now && (now.type !== type || (hasBounds && op === "reset") || op === "bound"))
-    throw refused(`this ${now.type} has no ${op}`, "wrong-type");
+  if (now && now.type !== type) throw refused(`this is a ${now.type}, not a ${type}`, "wrong-type");
+  if (hasBounds && op === "reset") throw refused("this counter has bounds, so it has no reset", "wrong-type");
+  if (now && op === "bound") throw refused("only a new counter can get bounds", "wrong-type");
   if (type === "map") {
     const field = args.field as string;
     const after = op === "update" ? applied(typed(fieldOf(now, field)), args.ops as Op[], begun) : undefined;
