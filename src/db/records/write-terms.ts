@@ -124,10 +124,14 @@ export function guardOf(
       throw new InputError(
         "precondition-failed",
         tag === null
-          ? "If-Match asks for a record, and there is none"
-          : (whyTooWeak(wanted) ?? "this node's record is not the one in If-Match: read it again"),
+          ? "this node has no such record, and the write's condition (If-Match) asks for one"
+          : (whyTooWeak(wanted) ??
+              "this node's record is not the one that the write's condition (If-Match) names: read it again"),
       );
     if (unwanted !== null && isIn(unwanted, "weak"))
-      throw new InputError("precondition-failed", "this node's record is one that If-None-Match rules out");
+      throw new InputError(
+        "precondition-failed",
+        "this node has a record that the write's condition (If-None-Match) rules out",
+      );
   };
 }
