@@ -34,17 +34,11 @@ import {
 } from "./options.ts";
 import { type Changes, isReplacing, Named, RestorePlan } from "./plan.ts";
 import { pastOf } from "./point-in-time.ts";
-import { confirmExposure, confirmMemberships, type Exposure, isEncryptedNow, livingSets } from "./protection.ts";
-import {
-  bucketRecordOf,
-  changedSettings,
-  changedSettingsText,
-  changedVersioning,
-  type Versioning,
-  versioningText,
-} from "./s3-settings.ts";
+import { confirmExposure, confirmMemberships, isEncryptedNow, livingSets } from "./protection.ts";
+import { printResult } from "./report.ts";
+import { bucketRecordOf, changedSettings, changedVersioning, type Versioning } from "./s3-settings.ts";
 import { Sealing, withoutPlainBodies } from "./sealing.ts";
-import { type RestoredSettings, restoreSettings, settingsText, unsureText } from "./settings.ts";
+import { restoreSettings, unsureText } from "./settings.ts";
 import { DELETES_NOTHING, foreseenRefusals, writeChanges } from "./writes.ts";
 
 /** One run of `restore --bucket`. */
@@ -192,7 +186,9 @@ async function bringBack(
   const differing = dryRun ? [] : await writeChanges(client, scopeOf(options), changes, reason);
   // After the records: the type or the quota would refuse records that are older than that setting.
   const settings = await restoreSettings(client, past.settings, dryRun ? null : reason, job.unsure);
-  tell(job, changes, {
+  printResult(job.out, changes, {
+    bucket,
+    dryRun,
     asOf,
     suspects: past.suspects,
     ...exposure,
@@ -347,100 +343,4 @@ async function compare(
 
 function isOnlySealed({ now, was }: Difference): boolean {
   return now !== null && was !== null && isSame(was, withoutSealing(now, was));
-}
-
-function tell(
-  { out, options: { bucket, dryRun = false } }: Job,
-  {
-    counts,
-    kept,
-    documents,
-    counters,
-    holds,
-    liveHolds,
-    clashes,
-    expired,
-    expiredHolds,
-    madePrivate,
-    madePublic,
-  }: Changes,
-  more: Exposure & {
-    readonly asOf: string;
-    readonly suspects: readonly string[];
-    readonly settings?: RestoredSettings;
-    readonly versioning?: Versioning;
-    readonly s3Settings?: readonly string[];
-  },
-): void {
-  const { suspects, settings, versioning } = more;
-  const { "bring back": gone, "set back": changed, delete: later } = counts;
-  const facts = {
-    bucket,
-    dryRun,
-    broughtBack: gone,
-    setBack: changed,
-    deleted: later,
-    kept: kept.count + documents.count,
-    ...more,
-  };
-  out.result(
-    {
-      ...facts,
-      expired: expired.count + expiredHolds.count,
-      counters: counters.count,
-      holds: holds.count,
-      liveHolds: liveHolds.count,
-      ...(madePrivate.count > 0 && { madePrivate: madePrivate.count }),
-      ...(madePublic.count > 0 && { madePublic: madePublic.count }),
-    },
-    () => {
-      const be = dryRun ? "would be" : "are";
-      out.line(
-        `${formatCount(gone)} records ${be} brought back, ${formatCount(changed)} ${be} set back, ${formatCount(later)} ${be} deleted`,
-      );
-      if (expired.count > 0)
-        out.note(
-          `${formatCount(expired.count)} records of that time have expired since. They stay away, or stay as they are if they were renewed: ${expired}`,
-        );
-      if (expiredHolds.count > 0)
-        out.note(
-          `these holds of that time have expired since: ${expiredHolds}. A counter that is restored still lacks what they had taken: give it back with \`starling kv give-back\``,
-        );
-      if (settings) out.note(settingsText(settings, dryRun));
-      if (versioning) out.note(versioningText(versioning));
-      if (more.s3Settings) out.note(changedSettingsText(more.s3Settings));
-      if (madePrivate.count > 0)
-        out.note(
-          `these objects were public, and the versions that come back are private: ${madePrivate}. \`aws s3api put-object-acl --acl public-read\` opens one again`,
-        );
-      if (madePublic.count > 0)
-        out.note(
-          `${formatCount(madePublic.count)} objects ${be} made public again, as at that time: ${madePublic}. \`aws s3api put-object-acl --acl private\` closes one`,
-        );
-      if (kept.count > 0)
-        out.note(
-          `${formatCount(kept.count)} records were changed since, and stay as they are: ${kept}. --changed sets them back`,
-        );
-      if (documents.count > 0)
-        out.note(
-          `${formatCount(documents.count)} documents were changed since, and stay as they are: ${documents}. To get one as it was, delete it ` +
-            "(starling kv del), and restore again with --at. That drops its later edits",
-        );
-      if (counters.count > 0)
-        out.note(
-          `what was taken from these counters with bounds since then can be taken again: ${counters}. They begin anew, so nothing can be taken from them while a node is down or cut off, until it has heard of this restore. Holds that have taken from them give nothing back: when such a hold ends unkept, use \`starling kv give-back\``,
-        );
-      if (holds.count > 0) out.note(`these holds come back as plain values, which give nothing back: ${holds}`);
-      if (clashes.count > 0)
-        out.note(
-          `these records had a conflict, whose values come back with you as their author. If it was between two types, only the type that showed comes back: ${clashes}`,
-        );
-      if (liveHolds.count > 0)
-        out.note(`these holds stay until they end, because they have taken from counters: ${liveHolds}`);
-      if (suspects.length > 0)
-        out.note(
-          `the clocks of these nodes were off, so some of their writes may be of another time than they say: ${suspects.join(", ")}`,
-        );
-    },
-  );
 }
