@@ -14,6 +14,11 @@ export class StarlingError extends Error {
   }
 }
 
+/** True for the `type` of a node's refusal, such as `bad-base64`. The problems of proxies have a URI there, or nothing. */
+export function isSlug(type: unknown): type is string {
+  return typeof type === "string" && /^[a-z][a-z\d-]*$/.test(type);
+}
+
 /** A write was sent, but no node said whether it was stored. It counts once or not at all. */
 export class OutcomeUnknownError extends StarlingError {
   override name = "OutcomeUnknownError";

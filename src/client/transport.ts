@@ -1,4 +1,4 @@
-import { NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
+import { isSlug, NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
 import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
@@ -319,7 +319,7 @@ export class Transport {
     }
     if (isUnderWay) throw new Error(`${node} has taken longer than ${LIMITED_MS} ms`);
     // A node that can't read a request refuses it without its own name, by a slug.
-    const isProblem = /problem\+json/.test(headers.get("content-type") ?? "") && /^[a-z-]+$/.test(String(type));
+    const isProblem = /problem\+json/.test(headers.get("content-type") ?? "") && isSlug(type);
     if (!isNamed && !isProblem) throw new StrangerError(node, status, String(detail));
     const isLate = type === "level-not-met" && !isRead(ask);
     const Kind = isLate ? NotYetDurableError : StarlingError;

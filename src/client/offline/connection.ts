@@ -1,4 +1,4 @@
-import { StarlingError } from "../errors.ts";
+import { isSlug, StarlingError } from "../errors.ts";
 import { type Claims, claimsOf, haveSameRights } from "../token.ts";
 import type { NamedBucket } from "../types.ts";
 import type { Device } from "./device.ts";
@@ -95,8 +95,7 @@ export class Link {
       const { ok, status } = response;
       if (ok && response.headers.has("starling-node")) return response;
       const problem = (await response.json().catch(() => ({}))) as { type?: string; detail: string };
-      if (/^[a-z-]+$/.test(problem.type ?? ""))
-        throw new StarlingError(problem.type as string, problem.detail, status, problem);
+      if (isSlug(problem.type)) throw new StarlingError(problem.type, problem.detail, status, problem);
       const detail = `a proxy at ${node} answered ${status}`;
       // Any other refusal of a proxy, or the sign-in page of a hotel's network, says nothing about an edit.
       throw new StarlingError("proxy", detail, status === 413 ? status : 0);

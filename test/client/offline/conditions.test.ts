@@ -51,6 +51,17 @@ test("the record may be one that an earlier edit of the queue creates", async ()
   expect([await kit.shop.at("count/a").get(), copy.refused, kit.batches().length]).toEqual([6, [], 2]);
 });
 
+test("an edit with bytes that are no base64 is refused, and the edits behind it count", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("note/photo").set({ $b64: "data:image/jpeg;base64,/9j/4A==" });
+  await copy.at("count/a").edit((it) => it.increment());
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "bad-base64", key: "note/photo" }]);
+  expect(await kit.shop.at("count/a").get()).toBe(1);
+});
+
 test("a draft moves in one step, and stays if the copy is refused", async () => {
   const kit = await deviceKit();
   for (const key of ["note/1", "note/2"] as const) await kit.shop.at(key).set("draft");
