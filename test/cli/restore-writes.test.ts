@@ -31,9 +31,8 @@ test("a restore names the records that were refused", async () => {
   plan.add({ key: "bad", was: lineOf("bad", "register", 1), now: null });
   const request: NodeClient["request"] = async (method, path, { body, headers = {} } = {}) =>
     node.call(method, path, { headers, body: await new Response(body as string).text() });
-  await expect(writeChanges({ request } as NodeClient, { bucket: "b", prefix: "" }, plan, "a test")).rejects.toThrow(
-    /^1 records were refused \(bad\)/,
-  );
+  const { refusal } = await writeChanges({ request } as NodeClient, { bucket: "b", prefix: "" }, plan, "a test");
+  expect(refusal).toMatch(/^1 records were refused \(bad\)/);
 });
 
 test("a dry run names the records that a schema refuses, and a restore then deletes none", () =>

@@ -18,8 +18,8 @@ async function printed(node: string, ...args: string[]): Promise<string> {
   return `${code} ${stdout}${stderr}`;
 }
 
-async function ask(method: string, path: string, body?: string): Promise<string> {
-  const headers = { "content-type": "application/x-ndjson" };
+async function ask(method: string, path: string, body?: string, type = "application/x-ndjson"): Promise<string> {
+  const headers = { "content-type": type };
   const response = await fetch(cluster.node("eu").url + path, { method, ...(body && { body, headers }) });
   expect(response.ok).toBe(true);
   return response.text();
@@ -73,4 +73,30 @@ test("two restores on both sides of a cut count once, also when they repeat an e
   await cluster.network({});
   await cluster.converged();
   expect(await ask("GET", "/v1/export?bucket=shop")).toBe(before);
+});
+
+test("a restore that is refused one record still warns of those that it wrote, and the next one restores the settings", async () => {
+  const backups = join(cluster.dir, "backups");
+  expect(await printed("eu", "bucket", "create", "gear", "--ttl", "30d")).toMatch(/^0 /);
+  await importing([
+    { bucket: "gear", key: "loan", value: "text" },
+    { bucket: "gear", key: "stock", type: "counter", value: 9, min: 0 },
+  ]);
+  await cluster.converged();
+  expect(await printed("eu", "backup", "now", "--to", backups)).toMatch(/^0 /);
+  const at = new Date().toISOString();
+  expect(await printed("eu", "bucket", "drop", "gear", "--confirm", "gear")).toMatch(/^0 /);
+  await ask("PUT", "/v1/schemas/gear?prefix=loan", '{"type":"object"}', "application/json");
+  const restore = (): Promise<string> => printed("eu", "restore", "--from", backups, "--bucket", "gear", "--at", at);
+
+  const refused = await restore();
+  expect(refused).toMatch(/^1 .*1 records were refused \(loan\), 1 are back/s);
+  expect(refused).toContain("can be taken again: stock");
+  expect(refused).toContain("the bucket's settings are not restored");
+  expect(refused).not.toContain("are brought back");
+  expect(JSON.parse(await ask("GET", "/v1/buckets/gear")).ttl).toBeNull();
+
+  await ask("DELETE", "/v1/schemas/gear?prefix=loan");
+  expect(await restore()).toMatch(/^0 1 records are brought back/);
+  expect(JSON.parse(await ask("GET", "/v1/buckets/gear")).ttl).not.toBeNull();
 });

@@ -35,11 +35,11 @@ import {
 import { type Changes, isReplacing, Named, RestorePlan } from "./plan.ts";
 import { pastOf } from "./point-in-time.ts";
 import { confirmExposure, confirmMemberships, isEncryptedNow, livingSets } from "./protection.ts";
-import { printResult } from "./report.ts";
+import { noteSideEffects, printResult } from "./report.ts";
 import { bucketRecordOf, changedSettings, changedVersioning, type Versioning } from "./s3-settings.ts";
 import { Sealing, withoutPlainBodies } from "./sealing.ts";
 import { restoreSettings, unsureText } from "./settings.ts";
-import { DELETES_NOTHING, foreseenRefusals, writeChanges } from "./writes.ts";
+import { DELETES_NOTHING, foreseenRefusals, type Outcome, writeChanges } from "./writes.ts";
 
 /** One run of `restore --bucket`. */
 interface Job extends Context, Pick<OpenedArchive, "archive" | "places" | "cluster"> {
@@ -65,6 +65,7 @@ interface ObjectRules {
 /** How long to wait for other nodes, so that this one has what they have. */
 const JOIN_MS = 10_000;
 const FORBIDDEN = 403;
+const NOT_WRITTEN: Outcome = { differing: [], refusal: null };
 
 /** `starling restore --bucket`: brings records back into the living cluster, as new writes. */
 export async function restoreBucket(open: OpenRestoring, options: Job["options"], self: Command): Promise<void> {
@@ -183,35 +184,47 @@ async function bringBack(
     ({ changes } = final);
   }
   const reason = RESTORED + asOf;
-  const differing = dryRun ? [] : await writeChanges(client, scopeOf(options), changes, reason);
-  // After the records: the type or the quota would refuse records that are older than that setting.
-  const settings = await restoreSettings(client, past.settings, dryRun ? null : reason, job.unsure);
-  printResult(job.out, changes, {
+  const { differing, refusal } = dryRun ? NOT_WRITTEN : await writeChanges(client, scopeOf(options), changes, reason);
+  // After all records: the type or the quota would refuse records that are older than that setting.
+  const settings = await restoreSettings(client, past.settings, dryRun || refusal ? null : reason, job.unsure);
+  const areSettingsLeftOut = refusal !== null && settings?.outcome === "restored";
+  // The plan's counts would include the refused records. But what it says of the others holds.
+  (refusal ? noteSideEffects : printResult)(job.out, changes, {
     bucket,
     dryRun,
     asOf,
     suspects: past.suspects,
     ...exposure,
     ...rights,
-    ...(settings && { settings }),
+    ...(settings && !areSettingsLeftOut && { settings }),
     ...(versioning && { versioning }),
     ...(s3Settings.length > 0 && { s3Settings }),
   });
-  if (job.unsure && (settings || job.unsure.knownBy === "none")) job.out.note(unsureText(job.unsure));
-  const isUnchanged = Object.values(changes.counts).every((count) => count === 0) && changes.kept.count === 0;
-  if (!wasEmpty && isUnchanged && options.at === undefined)
-    job.out.note("the newest backup may be from after the accident: name an earlier time with --at");
-  if (wasEmpty)
+  if (areSettingsLeftOut)
     job.out.note(
-      "the bucket had no such records at that time: if they were deleted before it, name an earlier time with --at",
+      `the bucket's settings are not restored, because records were refused. To set them: ${settings.command}`,
     );
+  if (job.unsure && (settings || job.unsure.knownBy === "none")) job.out.note(unsureText(job.unsure));
+  adviseEarlierTime(job, changes, wasEmpty);
   const foreseen = dryRun && isWriting ? await foreseenRefusals(client, bucket, changes) : null;
   const failures = [
+    ...(refusal ? [refusal] : []),
     ...(foreseen ? [changes.deletions.length > 0 ? `${foreseen}. ${DELETES_NOTHING}` : foreseen] : []),
     ...(lacking.length > 0 ? [lackingText(lacking, "are left out")] : []),
     ...(differing.length > 0 ? [differingText(differing)] : []),
   ];
   if (failures.length > 0) throw new CliError(EXIT.failed, failures.join("; "));
+}
+
+/** A restore that finds nothing to do has most likely been given a time after the accident. */
+function adviseEarlierTime({ out, options }: Job, { counts, kept }: Changes, wasEmpty: boolean): void {
+  const isUnchanged = Object.values(counts).every((count) => count === 0) && kept.count === 0;
+  if (wasEmpty)
+    out.note(
+      "the bucket had no such records at that time: if they were deleted before it, name an earlier time with --at",
+    );
+  else if (isUnchanged && options.at === undefined)
+    out.note("the newest backup may be from after the accident: name an earlier time with --at");
 }
 
 /** Returns the records that would lack some chunks. */

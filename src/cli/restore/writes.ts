@@ -24,14 +24,20 @@ const READ_BACK_MS = 2_000;
 
 export const DELETES_NOTHING = "This restore would also delete records, so nothing is written";
 
-/** Makes the changes of `restore --bucket` in the living cluster. Returns the keys of records whose counters don't show what was written.
- *  Throws a CliError if some changes are refused. */
+export interface Outcome {
+  /** The keys of records whose counters don't show what was written. */
+  readonly differing: readonly string[];
+  /** Names the records that were refused while the others were written; null if there are none. */
+  readonly refusal: string | null;
+}
+
+/** Makes the changes of `restore --bucket` in the living cluster. Throws a CliError if it stops before it writes the records. */
 export async function writeChanges(
   client: NodeClient,
   scope: Scope,
   changes: Changes,
   reason: string,
-): Promise<readonly string[]> {
+): Promise<Outcome> {
   const { counts, deletions, lines, counterWrites, additions } = changes;
   // A refused record can be restored later, but a deleted one may be in no backup.
   const foreseen = deletions.length > 0 ? await foreseenRefusals(client, scope.bucket, changes) : null;
@@ -45,14 +51,13 @@ export async function writeChanges(
     ? await counterWrites.writeTo(targetOf(client, scope, reason))
     : await importAll(client, counterWrites.lines, reason);
   const refusedCount = plain.refusedCount + counters.refusedCount;
-  if (refusedCount === 0) return counters.differing;
+  const { differing } = counters;
+  if (refusedCount === 0) return { differing, refusal: null };
   const written = counts["bring back"] + counts["set back"] - refusedCount;
   const refused = new Named();
   for (const key of [...plain.refusedKeys, ...counters.refusedKeys]) refused.add(key);
-  throw new CliError(
-    EXIT.failed,
-    `${formatCount(refusedCount)} records were refused (${refused}), ${formatCount(written)} are back, and ${formatCount(deletions.length)} were deleted. The first refusal: ${plain.firstRefusal ?? counters.firstRefusal}`,
-  );
+  const refusal = `${formatCount(refusedCount)} records were refused (${refused}), ${formatCount(written)} are back, and ${formatCount(deletions.length)} were deleted. The first refusal: ${plain.firstRefusal ?? counters.firstRefusal}`;
+  return { differing, refusal };
 }
 
 /** A schema may refuse what the backup has. In a bucket with one, this names the records that `writeChanges` would fail to write; null if
