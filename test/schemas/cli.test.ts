@@ -46,6 +46,16 @@ function fileWith(bytes: Uint8Array): string {
 
 const TASK = { required: ["größe"] };
 
+test("a schema for a prefix that no key has is set, with a note", async () => {
+  const node = makeNode();
+  await node.call("PUT", "/v1/kv/app/item/1", { body: "a" });
+  const ended = await commandsAt(node)(`schema set app/items/ ${fileWith(Buffer.from(JSON.stringify(TASK)))}`);
+  expect(ended).toMatchObject({
+    code: 0,
+    stderr: expect.stringContaining('no key of bucket app begins with "items/"'),
+  });
+});
+
 test.each(["utf8", "utf16le"] as const)("a schema in %s is tried, set, shown and removed", async (encoding) => {
   const node = makeNode();
   const items = [{ größe: 1 }, {}].map((value, i) => ({
@@ -67,7 +77,7 @@ test.each(["utf8", "utf16le"] as const)("a schema in %s is tried, set, shown and
   expect((await starling(`schema set app/my ${file} --dry-run --if-version 9`)).code).toBe(EXIT.refused);
   expect(node.plane.state?.schemas.size).toBe(0);
 
-  expect(await starling(`schema set app/my ${file} --reason sizes`)).toMatchObject({ code: 0 });
+  expect(await starling(`schema set app/my ${file} --reason sizes`)).toMatchObject({ code: 0, stderr: "" });
   expect((await starling("schema ls")).stdout).toMatch(/^app\/my\t2\t.*sizes$/m);
   expect((await starling("schema invalid")).code).toBe(1);
   expect(await starling("conflicts ls")).toMatchObject({

@@ -130,10 +130,24 @@ async function noteUnknown(command: Command): Promise<void> {
   const [bucket, regions] = [bucketOf(command), regionsOf(command)];
   const list = bucket ? await tryGet(client, `/v1/buckets?bucket=${encodeURIComponent(bucket)}`) : null;
   if (list?.absent) out.note(`there is no bucket ${bucket} so far: it has neither records nor settings`);
+  else if (list && lineOf(command) === "schema set") await noteUnusedPrefix(command);
   const view = regions.length > 0 ? await tryGet(client, "/cluster/nodes") : null;
   const known = [...new Set(view?.nodes?.flatMap(({ region }) => region ?? []))].sort();
   for (const region of known.length > 0 ? regions : [])
     if (!known.includes(region)) out.note(`no node is in region ${region}; the regions are ${known.join(", ")}`);
+}
+
+/** A schema for a mistyped prefix leaves the records that were meant unchecked. */
+async function noteUnusedPrefix(command: Command): Promise<void> {
+  const { out, client } = contextOf(command);
+  const [, bucket, prefix] = /^([^/]+)\/(.+)$/s.exec(command.processedArgs[0]) ?? [];
+  if (!bucket || !prefix) return;
+  const page = await tryGet(
+    client,
+    `/v1/kv/${encodeURIComponent(bucket)}?limit=1&prefix=${encodeURIComponent(prefix)}`,
+  );
+  if (page?.complete && page.items.length === 0)
+    out.note(`no key of bucket ${bucket} begins with ${JSON.stringify(prefix)} so far`);
 }
 
 function bucketOf(command: Command): string | undefined {
