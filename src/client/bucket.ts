@@ -4,7 +4,7 @@ import { refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
 import { checkListOptions, checkNoMore, checkNoTerms, checkPrefix } from "./options.ts";
 import { Record } from "./record.ts";
-import { type Op, onlyRemoves, record } from "./recorder.ts";
+import { checkFunction, type Op, onlyRemoves, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import { newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
@@ -55,7 +55,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
       const begun = new Map<string, { readonly draft: Draft; readonly edit: object }>();
       const files = record(
         (begin) =>
-          change((key, { onlyIf, ttl: own, ...others } = {}) => {
+          checkFunction(change)((key, { onlyIf, ttl: own, ...others } = {}) => {
             checkNoTerms(others, "belongs to the whole edit");
             const terms = { ...(own !== undefined && { ttl: own }), ...conditionOf(onlyIf) };
             const earlier = begun.get(key);

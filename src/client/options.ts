@@ -28,7 +28,7 @@ export function checkReadOptions(options: object): void {
 /** The same for a write, which also refuses the names that other databases have for conditions, expiry and merging. */
 export function checkWriteOptions(options: object): void {
   const isOwn = /^(?:onlyIf|ttl|idempotencyKey|durable)$/;
-  checkEach(options, (name) => /^(?:only|if|ttl|expir|idem|dura|merge)/i.test(name) && !isOwn.test(name));
+  checkEach(options, (name) => /^(?:only|if|ttl|expir|idem|dura|merge|upsert)/i.test(name) && !isOwn.test(name));
   checkSpelling(options, "onlyIf idempotencyKey durable reason");
 }
 

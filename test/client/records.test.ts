@@ -14,7 +14,7 @@ test("a write may ask that there is no record, that there is one, or that it is 
   const notice = shop.at("notice");
   const refusal = { slug: "precondition-failed", status: 412 };
   await expect(notice.set("open", { onlyIf: "present" })).rejects.toMatchObject(refusal);
-  for (const misspelt of [{ onlyif: "present" }, { ifMatch: "*" }, { onlyIf: "presnt" }] as object[])
+  for (const misspelt of [{ onlyif: "present" }, { ifMatch: "*" }, { onlyIf: "presnt" }, { upsert: false }] as object[])
     await expect(notice.set("open", misspelt)).rejects.toMatchObject({ slug: "bad-option" });
   const nothing = await notice.read();
   await notice.set("open", { onlyIf: "absent" });

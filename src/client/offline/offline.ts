@@ -3,7 +3,7 @@
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
 import { checkListOptions, checkNoMore, checkNoTerms, checkPrefix } from "../options.ts";
-import { type Files, onlyRemoves, record } from "../recorder.ts";
+import { checkFunction, type Files, onlyRemoves, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";
@@ -116,7 +116,7 @@ class OfflineCopy {
     const edit = (
       change: (value: { set(value: unknown): void; delete(): void }) => unknown,
       options?: OfflineEditOptions,
-    ) => this.edit((at) => change(at(key, options)));
+    ) => this.edit((at) => checkFunction(change)(at(key, options)));
     return {
       get shown() {
         return copy.shown(key);
@@ -159,7 +159,7 @@ class OfflineCopy {
     const parts: Part[] = [];
     const files = record(
       (begin) =>
-        change((key, { ttl, onlyIf = options.onlyIf, ...others } = {}) => {
+        checkFunction(change)((key, { ttl, onlyIf = options.onlyIf, ...others } = {}) => {
           checkNoOptions(others);
           const { ops, edit } = begin();
           parts.push({ key, ops, ttl, onlyIf });

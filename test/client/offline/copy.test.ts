@@ -44,6 +44,8 @@ test("an edit that no node would take is refused at once, and nothing of it stay
     "out-of-bounds out-of-bounds no-bounds wrong-type bad-value async-edit not-seen",
   );
   const box = copy.at("count/box");
+  for (const edited of [box, copy, kit.shop])
+    await expect(edited.edit({ name: "x" } as never)).rejects.toThrow("an edit takes a function");
   await expect(copy.at("count/box" as "note/").set("text")).rejects.toThrow("this is a counter, not a register");
   await expect(box.edit((it) => it.reset())).rejects.toThrow("this counter has bounds");
   await expect(box.edit((it) => it.keepWithin({ value: 1, min: 0 }))).rejects.toThrow("only a new counter");

@@ -122,7 +122,10 @@ function settingsOf(
   const { buckets, regions, shards, outside, together } = old ?? NEW_HOME;
   const listed = asked ? Object.entries(asked).map(([region, copies]) => ({ region, copies })) : [...regions];
   if (listed.length === 0)
-    throw new ProblemError("bad-home", 'name the regions of the home, each with its copies: {"regions": {"eu": 3}}');
+    throw new ProblemError(
+      "bad-home",
+      `${old ? "" : "there is no such home so far: to make it, "}name the regions of the home, each with its copies: {"regions": {"eu": 3}}`,
+    );
   listed.sort((a, b) => compareText(a.region, b.region));
   return check(homeSettingsSchema, { buckets, shards, outside, together, ...rest, regions: listed }, "bad-home");
 }
