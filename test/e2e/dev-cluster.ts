@@ -29,7 +29,8 @@ export interface DevCluster {
 /** Starts `starling dev`, however it is called, which never has certificates or tokens; resolves with its addresses when it says that it is ready. */
 export async function startDev(command: string, args: readonly string[], cwd: string = ROOT): Promise<DevCluster> {
   const child = spawn(command, [...args, "--json"], { cwd, stdio: ["ignore", "pipe", "pipe"] });
-  const ended = new Promise<number | null>((resolve) => child.once("exit", resolve));
+  // npm exits at a signal while `dev` still stops its nodes. The pipes close only when `dev` has ended, too.
+  const ended = new Promise<number | null>((resolve) => child.once("close", resolve));
   let output = "";
   for (const stream of [child.stdout, child.stderr])
     stream.on("data", (bytes: Buffer) => {
