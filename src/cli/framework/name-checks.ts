@@ -3,6 +3,7 @@ import type { ResponseAt } from "../../api/http/response-types.ts";
 import { contextOf, outputOf } from "./context.ts";
 import { CliError, EXIT, type ExitCode } from "./exit.ts";
 import type { NodeClient } from "./http-client.ts";
+import { splitPlace } from "./place.ts";
 import { prefixWarnings } from "./wildcards.ts";
 
 // Many commands may name a bucket that has no record yet, or a region that has no node yet. A mistyped name looks the same, so these
@@ -140,8 +141,8 @@ async function noteUnknown(command: Command): Promise<void> {
 /** A schema for a mistyped prefix leaves the records that were meant unchecked. */
 async function noteUnusedPrefix(command: Command): Promise<void> {
   const { out, client } = contextOf(command);
-  const [, bucket, prefix] = /^([^/]+)\/(.+)$/s.exec(command.processedArgs[0]) ?? [];
-  if (!bucket || !prefix) return;
+  const { bucket, prefix } = splitPlace(command.processedArgs[0]);
+  if (prefix === undefined) return;
   const page = await tryGet(
     client,
     `/v1/kv/${encodeURIComponent(bucket)}?limit=1&prefix=${encodeURIComponent(prefix)}`,
@@ -154,7 +155,7 @@ function bucketOf(command: Command): string | undefined {
   const argument = (name: string): string | undefined =>
     command.processedArgs[command.registeredArguments.findIndex((one) => one.name() === name)];
   const place = argument("bucket[/prefix]");
-  if (place !== undefined) return place.split("/")[0];
+  if (place !== undefined) return splitPlace(place).bucket;
   // A table shows the bucket of its own name unless another one is given.
   return argument("bucket") ?? command.opts<{ bucket?: string }>().bucket ?? argument("table");
 }

@@ -5,6 +5,7 @@ import { contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
+import { type Place, splitPlace } from "../framework/place.ts";
 import { bytesIfThere, fileValue } from "../framework/text-file.ts";
 import { preview } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
@@ -28,17 +29,12 @@ const FILE = ["<file>", "a JSON Schema of draft 7 or 2020-12; - reads standard i
 const LIMIT = ["--limit <n>", "stop after this many invalid records", "100"] as const;
 const JSON_TYPE = "application/json";
 
-interface Place {
-  readonly bucket: string;
-  readonly prefix?: string | undefined;
-}
-
 function placeOf(text: string): Place {
-  const [, bucket = "", prefix] = /^([^/]*)\/?(.*)$/s.exec(text) ?? [];
+  const place = splitPlace(text);
   // A URL would drop the last two, and lead to another call.
-  if (["", ".", ".."].includes(bucket))
+  if (["", ".", ".."].includes(place.bucket))
     throw new CliError(EXIT.usage, `${JSON.stringify(text)} names no bucket: write BUCKET or BUCKET/PREFIX`);
-  return { bucket, prefix: prefix || undefined };
+  return place;
 }
 
 function textOf({ bucket, prefix }: Place): string {
