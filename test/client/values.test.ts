@@ -113,3 +113,16 @@ test("an edit is no async function: what it did later would be lost", async () =
   await shop.at("sold").edit((it) => [1, 2].map((by) => it.increment(by)));
   expect(asked).toHaveLength(1);
 });
+
+test("an update that takes the array of siblings for the value is refused, and changes nothing", async () => {
+  const { starling } = await served();
+  const at = starling.bucket("b").at("k");
+  await at.set({ a: 1, b: 2 });
+  await expect(at.update((values) => ({ ...values, a: 5 }))).rejects.toThrow("array of all concurrent values");
+  await expect(at.update({ a: 5 } as never)).rejects.toThrow("update takes a function");
+  expect(await at.get()).toEqual({ a: 1, b: 2 });
+  await at.update(([before]) => ({ ...(before as object), a: 5 }));
+  expect(await at.get()).toEqual({ a: 5, b: 2 });
+  await at.update((values) => values);
+  expect(await at.get()).toEqual([{ a: 5, b: 2 }]);
+});
