@@ -3,7 +3,7 @@ import type { Look } from "./blocks.ts";
 import { slotTypeOf } from "./content.ts";
 import { samePath, startsWith } from "./path.ts";
 import type { Cell, LargeCells } from "./row.ts";
-import type { SlotType, TypeName } from "./type-names.ts";
+import type { TypeName } from "./type-names.ts";
 import { TYPE_NAMES } from "./type-names.ts";
 
 // A hash index by path, which finds the cells of a large row that stand at one place. Each block of cells remembers hashes of its places
@@ -57,7 +57,7 @@ function hashOfPath(path: readonly string[]): number {
 }
 
 /** Is there nothing at this place but values of this type, and nothing but maps on the way to it? False also if that isn't certain. */
-export function hasOnly(cells: LargeCells, path: readonly string[], type: SlotType): boolean {
+export function hasOnly(cells: LargeCells, path: readonly string[], type: TypeName): boolean {
   const blocks = cells.each(placesIn);
   const hasOthers = (place: number, bits: number): boolean =>
     blocks.some(({ types }) => ((types.get(place) ?? 0) & (ONE_VALUE - 1) & ~bits) !== 0);

@@ -4,6 +4,7 @@ import { toHex } from "../../src/core/kernel/bytes.ts";
 import type { Context } from "../../src/db/context.ts";
 import { fingerprintOf } from "../../src/db/records/fingerprint.ts";
 import { Idempotency } from "../../src/db/records/idempotency.ts";
+import { opsFrom } from "../../src/db/values/ops.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 
 // These are the hashes of 09f2954. With others, a node of that release would refuse a repetition as `other-body`.
@@ -20,6 +21,16 @@ it.each([
     ops: [{ path: [], slot }],
   });
   expect(mark && toHex(mark.body)).toBe(hash);
+});
+
+it("the removal of a field has the mark that earlier releases give it", () => {
+  const markOf = (ops: unknown): unknown =>
+    new Idempotency(sha256, () => {}).markOf({ idempotencyKey: "a name" } as Context, "me", {
+      bucket: "b",
+      key: "k",
+      ops,
+    });
+  expect(markOf(opsFrom([{ op: "removeField", field: "a" }], 10))).toEqual(markOf([{ path: ["a"], removeAll: true }]));
 });
 
 it("any request is hashed as the JSON that earlier releases hash", () => {

@@ -94,6 +94,12 @@ const opPath = fc.constantFrom<string[]>([], ["f"], ["f", "g"], ["x"], ["tags"],
 const op: fc.Arbitrary<Op | BackOp> = fc.oneof(
   { weight: 8, arbitrary: fc.record({ path: opPath, slot }) },
   { weight: 1, arbitrary: fc.record({ path: opPath, removeAll: fc.constant(true as const) }) },
+  {
+    weight: 1,
+    arbitrary: opPath
+      .filter((path) => path.length > 0)
+      .map((path) => ({ path, removeAll: true, needsMap: true }) as const),
+  },
   { weight: 1, arbitrary: fc.record({ path: opPath, back: few.map((content) => [content]) }) },
 );
 

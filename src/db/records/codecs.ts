@@ -51,7 +51,10 @@ const slot = z.discriminatedUnion("op", [
   z.strictObject({ op: z.enum(["add", "remove"]), elements: z.array(bytes) }),
   z.strictObject({ op: z.enum(["reset", "enable", "disable", "clear"]) }),
 ]);
-const op: z.ZodType<Op> = z.union([z.object({ path, slot }), z.object({ path, removeAll: z.literal(true) })]);
+const op: z.ZodType<Op> = z.union([
+  z.object({ path, slot }),
+  z.object({ path, removeAll: z.literal(true), needsMap: z.literal(true).exactOptional() }),
+]);
 
 export const WRITE_OPTIONS = {
   ...rowKey,

@@ -149,5 +149,11 @@ function repeated<A>({ answer, wrote }: Outcome<A>): Outcome<A> {
 }
 
 function asked({ bucket, key, ops, life }: Write): readonly unknown[] {
-  return life === undefined ? [bucket, key, ops] : [bucket, key, ops, life];
+  const plain = Array.isArray(ops) && ops.some((op) => op?.needsMap) ? ops.map(withoutNeedsMap) : ops;
+  return life === undefined ? [bucket, key, plain] : [bucket, key, plain, life];
+}
+
+/** Earlier releases hash a removal without this member, and a request that one of them took may be repeated here. */
+function withoutNeedsMap({ needsMap: _, ...op }: { readonly needsMap?: true }): object {
+  return op;
 }

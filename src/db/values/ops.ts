@@ -39,7 +39,7 @@ function flatten(list: readonly OpJson[], path: readonly string[], out: Op[], bu
   if (budget.ops > budget.maxOps) throw tooManyOps(budget.maxOps);
   for (const op of list) {
     if (op.op === "update") flatten(op.ops, deeper(path, op.field), out, budget);
-    else if (op.op === "removeField") out.push({ path: deeper(path, op.field), removeAll: true });
+    else if (op.op === "removeField") out.push({ path: deeper(path, op.field), removeAll: true, needsMap: true });
     else out.push({ path, slot: slotOp(op, budget) });
   }
 }
