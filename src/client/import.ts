@@ -1,6 +1,7 @@
 import type { StarlingError } from "./errors.ts";
 import { utf8Header } from "./headers.ts";
 import { checkLine, toJson } from "./json.ts";
+import { checkImportOptions } from "./options.ts";
 import { type Ask, newName, type Transport } from "./transport.ts";
 import type { TypeName } from "./types.ts";
 
@@ -46,8 +47,10 @@ const RETRY_MS = 500;
 export async function importRows(
   transport: Transport,
   rows: Iterable<ImportRow | string> | AsyncIterable<ImportRow | string>,
-  { name = newName(), reason }: ImportOptions = {},
+  options: ImportOptions = {},
 ): Promise<Imported> {
+  checkImportOptions(options);
+  const { name = newName(), reason } = options;
   const headers = {
     "content-type": "application/x-ndjson",
     "idempotency-key": utf8Header(name),

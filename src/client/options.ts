@@ -2,6 +2,9 @@
 
 import { refused } from "./json.ts";
 
+/** How the options of a write begin, here and in other databases: conditions, expiry, merging, a part of a record, and a dry run. */
+const OF_WRITES = /^(?:only|if|ttl|expir|idem|dura|merge|upsert|overw|ignoreDup|exists|lastUp|fields?$|dry)/i;
+
 /** Throws if an option has another name than these, which spaces separate. */
 export function checkNames(options: object | undefined, names: string): void {
   checkEach(options, (name) => !names.split(" ").includes(name));
@@ -25,11 +28,17 @@ export function checkReadOptions(options: object): void {
   checkSpelling(options, "evenIfOlder maxStaleness");
 }
 
-/** The same for a write, which also refuses the names that other databases have for conditions, expiry and merging. */
+/** The same for a write, which also refuses the names of other databases' options. */
 export function checkWriteOptions(options: object): void {
   const isOwn = /^(?:onlyIf|ttl|idempotencyKey|durable)$/;
-  checkEach(options, (name) => /^(?:only|if|ttl|expir|idem|dura|merge|upsert)/i.test(name) && !isOwn.test(name));
+  checkEach(options, (name) => OF_WRITES.test(name) && !isOwn.test(name));
   checkSpelling(options, "onlyIf idempotencyKey durable reason");
+}
+
+/** The same for an import, which has none of a write's options but its reason. */
+export function checkImportOptions(options: object): void {
+  checkEach(options, (name) => name === "w" || OF_WRITES.test(name));
+  checkSpelling(options, "name reason");
 }
 
 /** Throws if a call has more arguments than it takes: the options of a write, or a second part of a key. */

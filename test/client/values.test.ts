@@ -126,3 +126,11 @@ test("an update that takes the array of siblings for the value is refused, and c
   await at.update((values) => values);
   expect(await at.get()).toEqual([{ a: 5, b: 2 }]);
 });
+
+test("an import refuses the options of a write and a dry run, which it would ignore", async () => {
+  const { asked, starling } = recording(() => new Response());
+  const rows = [{ bucket: "b", key: "k", value: 1 }];
+  for (const name of ["dryRun", "onlyIf", "ttl", "upsert", "durable", "w", "idempotencyKey", "nmae"])
+    await expect(starling.import(rows, { [name]: "x" })).rejects.toThrow(`there is no option ${name}`);
+  expect(asked).toEqual([]);
+});

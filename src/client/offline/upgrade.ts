@@ -72,7 +72,8 @@ export function checkParts(parts: readonly Part[], prefix = ""): void {
     if (ttl && typeof ttl !== "string") throw refused('a ttl is a text, such as "60s"', "bad-option");
     // The feed's token covers more than the prefix, but the author saw nothing else.
     if (!key.startsWith(prefix)) throw refused(`${key} has another prefix`, "not-seen");
-    if (onlyIf && onlyIf !== "present") throw refused('onlyIf needs the online client, or "present"', "bad-option");
+    if (onlyIf !== undefined && onlyIf !== "present")
+      throw refused('onlyIf needs the online client, or "present"', "bad-option");
   }
   for (const { key, ops, ttl } of joined([{ parts }]))
     if (ops.some(({ op }) => op === "delete") && (ttl || ops.some(({ op }) => op !== "delete")))

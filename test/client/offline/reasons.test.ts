@@ -157,6 +157,7 @@ test("an edit that would do something else than it says rejects", async () => {
   await expect(cart.edit((it) => void Object.assign(it, { note: "crack" }))).rejects.toThrow("note.set(");
   await expect(cart.edit((it) => void Reflect.deleteProperty(it, "note"))).rejects.toThrow("note.drop(");
   await expect(cart.edit((it) => it.milk.increment(1.5))).rejects.toThrow("whole numbers");
+  await expect(copy.at("note/1").set(1, { onlyIf: false } as object)).rejects.toThrow("onlyIf needs the online client");
   await expect(copy.at("note/1").set(1, condition)).rejects.toThrow("onlyIf needs the online client");
   await expect(copy.edit((at) => at("note/1").set(1), condition)).rejects.toThrow("onlyIf needs the online client");
   await expect(copy.at("note/1").set(1, { onlyif: "present" } as object)).rejects.toThrow("no option onlyif");
