@@ -94,6 +94,7 @@ const CASES: readonly (readonly [line: string, code: number, said: RegExp])[] = 
   ["home set x --regions ue=1", 4, REGION],
   ["home set x --regions EU=1 --dry-run", 4, REGION],
   ["dev cut ue", 4, REGION],
+  ["limits set ada --writes 1/s", 0, /no role and no token ada.*ISSUER:ada/],
   ["home ls ue", 3, HOME],
   ["home rm ue", 3, HOME],
   ["move start shop --to ue", 3, HOME],
@@ -114,6 +115,8 @@ test("`doc watch` says that there is no bucket before it waits", async () => {
 test("names that exist get no note", async () => {
   for (const line of ["kv ls shop --prefix z", "kv ls eu-shop", "policy set shop region-order --regions eu"])
     expect(await starling(line)).toMatchObject({ code: 0, stderr: "" });
+  for (const who of ["reader", "shop:ada"])
+    expect(await starling(`limits set ${who} --reads 9999/s`)).toMatchObject({ code: 0, stderr: "" });
   expect((await starling("kv get shop other")).stderr).not.toContain("no bucket");
 });
 

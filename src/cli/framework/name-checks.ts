@@ -36,6 +36,7 @@ const LINES: Readonly<Record<When, readonly string[]>> = {
     "bucket ls",
     "table set",
     "token create",
+    "limits set",
     "policy get",
     "policy set",
     "policy simulate",
@@ -132,6 +133,7 @@ async function noteUnknown(command: Command): Promise<void> {
   const list = bucket ? await tryGet(client, `/v1/buckets?bucket=${encodeURIComponent(bucket)}`) : null;
   if (list?.absent) out.note(`there is no bucket ${bucket} so far: it has neither records nor settings`);
   else if (list && lineOf(command) === "schema set") await noteUnusedPrefix(command);
+  if (lineOf(command) === "limits set") await noteUnknownClient(command);
   const view = regions.length > 0 ? await tryGet(client, "/cluster/nodes") : null;
   const known = [...new Set(view?.nodes?.flatMap(({ region }) => region ?? []))].sort();
   for (const region of known.length > 0 ? regions : [])
@@ -149,6 +151,17 @@ async function noteUnusedPrefix(command: Command): Promise<void> {
   );
   if (page?.complete && page.items.length === 0)
     out.note(`no key of bucket ${bucket} begins with ${JSON.stringify(prefix)} so far`);
+}
+
+/** Limits for a mistyped role or label bind nobody, and neither do those for a person without the issuer's name. */
+async function noteUnknownClient(command: Command): Promise<void> {
+  const { out, client } = contextOf(command);
+  const who: string = command.processedArgs[0];
+  if (who === "anonymous" || who.includes(":")) return;
+  const [roles, tokens] = await Promise.all([tryGet(client, "/v1/roles"), tryGet(client, "/v1/tokens")]);
+  if (!roles || !tokens) return;
+  if (!roles.roles.some(({ role }) => role === who) && !tokens.tokens.some(({ label }) => label === who))
+    out.note(`there is no role and no token ${who} so far. For a signed-in person, write ISSUER:${who}`);
 }
 
 function bucketOf(command: Command): string | undefined {
