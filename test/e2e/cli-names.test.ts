@@ -95,6 +95,8 @@ const CASES: readonly (readonly [line: string, code: number, said: RegExp])[] = 
   ["home set x --regions EU=1 --dry-run", 4, REGION],
   ["dev cut ue", 4, REGION],
   ["limits set ada --writes 1/s", 0, /no role and no token ada.*ISSUER:ada/],
+  ["limits set shpo:ada --writes 1/s", 0, /there is no issuer shpo/],
+  ["limits set shop:jürgen --writes 1/s", 0, /bind nobody.*shop#/],
   ["home ls ue", 3, HOME],
   ["home rm ue", 3, HOME],
   ["move start shop --to ue", 3, HOME],
@@ -115,7 +117,8 @@ test("`doc watch` says that there is no bucket before it waits", async () => {
 test("names that exist get no note", async () => {
   for (const line of ["kv ls shop --prefix z", "kv ls eu-shop", "policy set shop region-order --regions eu"])
     expect(await starling(line)).toMatchObject({ code: 0, stderr: "" });
-  for (const who of ["reader", "shop:ada"])
+  await starling("issuer set shop --url http://127.0.0.1:1 --audience starling --role reader");
+  for (const who of ["reader", "shop:ada", "shop:*", "shop#jrgen#hash"])
     expect(await starling(`limits set ${who} --reads 9999/s`)).toMatchObject({ code: 0, stderr: "" });
   expect((await starling("kv get shop other")).stderr).not.toContain("no bucket");
 });

@@ -153,15 +153,21 @@ async function noteUnusedPrefix(command: Command): Promise<void> {
     out.note(`no key of bucket ${bucket} begins with ${JSON.stringify(prefix)} so far`);
 }
 
-/** Limits for a mistyped role or label bind nobody, and neither do those for a person without the issuer's name. */
+/** Limits for a mistyped role, label or issuer bind nobody, and neither do those for a person without the issuer's name. */
 async function noteUnknownClient(command: Command): Promise<void> {
   const { out, client } = contextOf(command);
   const who: string = command.processedArgs[0];
-  if (who === "anonymous" || who.includes(":")) return;
+  if (who === "anonymous") return;
   const [roles, tokens] = await Promise.all([tryGet(client, "/v1/roles"), tryGet(client, "/v1/tokens")]);
   if (!roles || !tokens) return;
-  if (!roles.roles.some(({ role }) => role === who) && !tokens.tokens.some(({ label }) => label === who))
+  if (roles.roles.some(({ role }) => role === who) || tokens.tokens.some(({ label }) => label === who)) return;
+  const issuer = /^[^:#]*(?=[:#])/.exec(who)?.[0];
+  const known = issuer === undefined ? null : await tryGet(client, "/v1/issuers");
+  if (issuer === undefined)
     out.note(`there is no role and no token ${who} so far. For a signed-in person, write ISSUER:${who}`);
+  else if (/[^ -~]/.test(who))
+    out.note(`these limits bind nobody: name this person as \`starling history\` does, by ${issuer}#… with a hash`);
+  else if (known?.issuers.every((one) => one.issuer !== issuer)) out.note(`there is no issuer ${issuer} so far`);
 }
 
 function bucketOf(command: Command): string | undefined {
