@@ -2,7 +2,7 @@
 
 import { bucketOf } from "./bucket.ts";
 import { type Imported, type ImportOptions, type ImportRow, importRows } from "./import.ts";
-import { checkConnectOptions } from "./options.ts";
+import { checkBody, checkConnectOptions } from "./options.ts";
 import type { Ask, Options } from "./transport.ts";
 import { Transport } from "./transport.ts";
 import type { Bucket, Keys, Register } from "./types.ts";
@@ -35,7 +35,8 @@ export class Starling {
   /** Sends any request to a node that answers, for calls that have no method here. A write counts once: if its route accepts an
    *  `Idempotency-Key`, the client repeats it under the same key. Otherwise the client doesn't repeat a write that may have arrived,
    *  and rejects with OutcomeUnknownError. */
-  send(ask: Ask): Promise<Response> {
+  async send(ask: Ask): Promise<Response> {
+    checkBody(ask);
     return this.#transport.send(ask);
   }
 

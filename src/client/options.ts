@@ -3,7 +3,7 @@
 import { refused } from "./json.ts";
 
 /** How the options of a write begin, here and in other databases: conditions, expiry, merging, a part of a record, and a dry run. */
-const OF_WRITES = /^(?:only|if|ttl|expir|idem|dura|merge|upsert|overw|ignoreDup|exists|lastUp|fields?$|dry)/i;
+const OF_WRITES = /^(?:only|if|ttl|expir|idem|dura|merge|upsert|overw|ignoreDup|exists|lastUp|e?tag$|fields?$|dry)/i;
 
 /** Throws if an option has another name than these, which spaces separate. */
 export function checkNames(options: object | undefined, names: string): void {
@@ -37,8 +37,15 @@ export function checkWriteOptions(options: object): void {
 
 /** The same for an import, which has none of a write's options but its reason. */
 export function checkImportOptions(options: object): void {
-  checkEach(options, (name) => name === "w" || OF_WRITES.test(name));
+  checkEach(options, (name) => /^(?:w|bucket|prefix)$/.test(name) || OF_WRITES.test(name));
   checkSpelling(options, "name reason");
+}
+
+/** `fetch` sends an object as the text "[object Object]", and no body at all for the names that other libraries have for it. */
+export function checkBody(ask: { readonly body?: unknown }): void {
+  checkEach(ask, (name) => /^(?:data|json)$/.test(name));
+  if (Array.isArray(ask.body) || (ask.body && Object.getPrototypeOf(ask.body) === Object.prototype))
+    throw refused("a body must be a text: pass JSON.stringify(value)", "bad-option");
 }
 
 /** Throws if a call has more arguments than it takes: the options of a write, or a second part of a key. */

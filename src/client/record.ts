@@ -21,8 +21,9 @@ interface Seen {
 
 type Change = (value: never) => unknown;
 
-/** In other databases `update` passes one value, so plain JavaScript writes `(value) => ({ ...value, a: 5 })`. */
-function isSpreadOf(merged: unknown, siblings: readonly unknown[]): boolean {
+/** In other databases `update` passes one value, so plain JavaScript writes `(value) => ({ ...value, a: 5 })`, or assigns to it. */
+function takesArrayForValue(merged: unknown, siblings: readonly unknown[]): boolean {
+  if (Object.keys(siblings).length > siblings.length) return true;
   if (siblings.length === 0 || !merged || Object.getPrototypeOf(merged) !== Object.prototype) return false;
   return siblings.every((sibling, i) => Reflect.get(merged as object, i) === sibling);
 }
@@ -81,7 +82,7 @@ export class Record {
     if (typeof merge !== "function") throw refused("update takes a function; to change fields, call edit", "bad-edit");
     const before = await this.read();
     const value = merge(before.siblings);
-    if (isSpreadOf(value, before.siblings))
+    if (takesArrayForValue(value, before.siblings))
       throw refused("update passes the array of all concurrent values: write ([value]) => ({ ...value })", "bad-edit");
     await before.set(value, options);
     return value;

@@ -18,7 +18,7 @@ test("a write may ask that there is no record, that there is one, or that it is 
     await expect(notice.set("open", misspelt)).rejects.toMatchObject({ slug: "bad-option" });
   const nothing = await notice.read();
   await notice.set("open", { onlyIf: "absent" });
-  for (const name of ["ignoreDuplicates", "overwrite", "exists", "lastUpdateTime", "dryRun", "field"]) {
+  for (const name of ["ignoreDuplicates", "overwrite", "exists", "lastUpdateTime", "dryRun", "field", "tag", "etag"]) {
     await expect(notice.set("closed", { [name]: true })).rejects.toThrow(`there is no option ${name}`);
     await expect(notice.delete({ [name]: true })).rejects.toThrow(`there is no option ${name}`);
   }

@@ -119,6 +119,9 @@ test("an update that takes the array of siblings for the value is refused, and c
   const at = starling.bucket("b").at("k");
   await at.set({ a: 1, b: 2 });
   await expect(at.update((values) => ({ ...values, a: 5 }))).rejects.toThrow("array of all concurrent values");
+  await expect(at.update((values) => Object.assign(values, { a: 5 }))).rejects.toThrow(
+    "array of all concurrent values",
+  );
   await expect(at.update({ a: 5 } as never)).rejects.toThrow("update takes a function");
   expect(await at.get()).toEqual({ a: 1, b: 2 });
   await at.update(([before]) => ({ ...(before as object), a: 5 }));
@@ -130,7 +133,16 @@ test("an update that takes the array of siblings for the value is refused, and c
 test("an import refuses the options of a write and a dry run, which it would ignore", async () => {
   const { asked, starling } = recording(() => new Response());
   const rows = [{ bucket: "b", key: "k", value: 1 }];
-  for (const name of ["dryRun", "onlyIf", "ttl", "upsert", "durable", "w", "idempotencyKey", "nmae"])
+  for (const name of ["dryRun", "onlyIf", "ttl", "upsert", "durable", "w", "idempotencyKey", "nmae", "bucket"])
     await expect(starling.import(rows, { [name]: "x" })).rejects.toThrow(`there is no option ${name}`);
+  expect(asked).toEqual([]);
+});
+
+test("send refuses a body that fetch would change or leave out", async () => {
+  const { asked, starling } = recording(() => new Response());
+  for (const more of [{ body: { a: 2 } }, { body: [1] }, { data: "text" }] as object[])
+    await expect(starling.send({ method: "PUT", path: "/v1/kv/b/k", ...more })).rejects.toMatchObject({
+      slug: "bad-option",
+    });
   expect(asked).toEqual([]);
 });
