@@ -179,7 +179,14 @@ async function bundleForBrowsers(name, source) {
     external: OF_THE_APPLICATION,
     makeAbsoluteExternalsRelative: false,
     plugins: [{ name: "shared errors", resolveId }],
-    output: { file: join(out, "exports", `${name}.js`), format: "esm", codeSplitting: false, comments: false },
+    output: {
+      file: join(out, "exports", `${name}.js`),
+      format: "esm",
+      codeSplitting: false,
+      comments: false,
+      // Names and lines stay: Node prints the line of an uncaught error.
+      minify: { compress: true, mangle: false, codegen: { removeWhitespace: false } },
+    },
   });
   const imports = bundle.output.flatMap((chunk) => chunk.imports ?? []);
   const foreign = imports.filter((target) => target !== errors && !OF_THE_APPLICATION.includes(target));

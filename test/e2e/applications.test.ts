@@ -94,7 +94,11 @@ test("the client is as small as the page says", async () => {
     platform: "browser",
     write: false,
     // As bin/bundle.mjs makes it.
-    output: { format: "esm", comments: false },
+    output: {
+      format: "esm",
+      comments: false,
+      minify: { compress: true, mangle: false, codegen: { removeWhitespace: false } },
+    },
   });
   const sizeBytes = gzipSync(output[0].code).length;
   expect(PAGE).toContain(`\`starlingdb/client\` (${Math.round(sizeBytes / 1_000)} kB)`);
