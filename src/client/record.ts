@@ -1,4 +1,5 @@
 import { checkValue, refused, toJson } from "./json.ts";
+import { merged } from "./merge.ts";
 import { download, withUploads } from "./online-files.ts";
 import { pathOf } from "./record-path.ts";
 import { onlyRemoves, recorded, takenBy } from "./recorder.ts";
@@ -20,13 +21,6 @@ interface Seen {
 }
 
 type Change = (value: never) => unknown;
-
-/** In other databases `update` passes one value, so plain JavaScript writes `(value) => ({ ...value, a: 5 })`, or assigns to it. */
-function takesArrayForValue(merged: unknown, siblings: readonly unknown[]): boolean {
-  if (Object.keys(siblings).length > siblings.length) return true;
-  if (siblings.length === 0 || !merged || Object.getPrototypeOf(merged) !== Object.prototype) return false;
-  return siblings.every((sibling, i) => Reflect.get(merged as object, i) === sibling);
-}
 
 export class Record {
   readonly #transport: Transport;
@@ -81,9 +75,7 @@ export class Record {
   async update(merge: (values: readonly unknown[]) => unknown, options?: WriteOptions): Promise<unknown> {
     if (typeof merge !== "function") throw refused("update takes a function; to change fields, call edit", "bad-edit");
     const before = await this.read();
-    const value = merge(before.siblings);
-    if (takesArrayForValue(value, before.siblings))
-      throw refused("update passes the array of all concurrent values: write ([value]) => ({ ...value })", "bad-edit");
+    const value = merged(merge, before.siblings);
     await before.set(value, options);
     return value;
   }

@@ -122,12 +122,27 @@ test("an update that takes the array of siblings for the value is refused, and c
   await expect(at.update((values) => Object.assign(values, { a: 5 }))).rejects.toThrow(
     "array of all concurrent values",
   );
+  await expect(at.update((values) => ({ a: 5, b: Reflect.get(values, "b") }))).rejects.toThrow("array of all");
   await expect(at.update({ a: 5 } as never)).rejects.toThrow("update takes a function");
   expect(await at.get()).toEqual({ a: 1, b: 2 });
   await at.update(([before]) => ({ ...(before as object), a: 5 }));
   expect(await at.get()).toEqual({ a: 5, b: 2 });
   await at.update((values) => values);
   expect(await at.get()).toEqual([{ a: 5, b: 2 }]);
+});
+
+test("an update that adds to the array of siblings, or nests a list in it, is refused", async () => {
+  const { starling } = await served();
+  const bucket = starling.bucket("b");
+  const [count, list, text] = [bucket.at("count"), bucket.at("list"), bucket.at("text")];
+  await expect(count.update((values) => (values as never) + 1)).rejects.toThrow("array of all");
+  await Promise.all([count.set(5), list.set(["a"]), text.set("a")]);
+  await expect(count.update((values) => (values as never) + 1)).rejects.toThrow("array of all");
+  await expect(list.update((values) => [...values, "b"])).rejects.toThrow("array of all");
+  await expect(list.update((values) => values.filter((one) => one !== "a"))).rejects.toThrow("array of all");
+  expect([await count.get(), await list.get()]).toEqual([5, ["a"]]);
+  expect(await list.update((values) => [...structuredClone(values).flat(), "b"])).toEqual(["a", "b"]);
+  expect(await text.update((values) => `${values}b`)).toBe("ab");
 });
 
 test("an import refuses the options of a write and a dry run, which it would ignore", async () => {
