@@ -47,6 +47,7 @@ test("a selection orders values of all kinds, keeps equals in order, and puts mi
     { where: { done: true } },
     { orderBy: "due" },
     { orderBy: (a: number, b: number) => a - b },
+    { orderBy: (a: { n: number } | null, b: { n: number }) => ((a?.n ?? 0) > b.n ? 1 : -1) },
     { limit: 1 },
     () => true,
     { where: async () => false },

@@ -23,8 +23,9 @@ export function select<E extends Pair>(entries: Iterable<E>, selection: Selectio
   const { where, orderBy = (_, key) => key, descending } = selection;
   const kept = [...entries].filter(([key, value]) => !where || atOnce(where(value, key)));
   const sorted = kept.map((entry) => ({ entry, by: [atOnce(orderBy(entry[1], entry[0]))].flat() }));
-  // A comparator gets the key as its second record, and returns NaN for each.
-  if (orderBy.length > 1 && sorted.length > 1 && sorted.every(({ by }) => Number.isNaN(by[0])))
+  // A comparator gets the key as its second record. If records are numbers, it returns NaN for each.
+  const isNaNs = sorted.length > 1 && sorted.every(({ by }) => Number.isNaN(by[0]));
+  if (orderBy.length > 1 && kept[0] && (isNaNs || readsFieldOfKey(orderBy, kept[0])))
     throw badOption("orderBy returns what one record is sorted by, as in (value) => value.n, and compares no two");
   sorted.sort(({ by: a }, { by: b }) => {
     let order = 0;
@@ -32,6 +33,20 @@ export function select<E extends Pair>(entries: Iterable<E>, selection: Selectio
     return order;
   });
   return sorted.map(({ entry }) => entry);
+}
+
+/** True if the function looks in the key for a field that no text has. */
+function readsFieldOfKey<E extends Pair>(orderBy: NonNullable<Selection<E>["orderBy"]>, [key, value]: E): boolean {
+  let isRead = false;
+  const get = (text: object, name: string | symbol): unknown => {
+    isRead ||= typeof name === "string" && !(name in text) && !/^\d+$/.test(name);
+    const member: unknown = Reflect.get(text, name);
+    return typeof member === "function" ? member.bind(key) : member;
+  };
+  try {
+    orderBy(value, new Proxy(Object(key), { get }));
+  } catch {} // it may insist on a real text
+  return isRead;
 }
 
 /** An option that was ignored would give a wrong list without a word. */
