@@ -96,7 +96,6 @@ const CASES: readonly (readonly [line: string, code: number, said: RegExp])[] = 
   ["dev cut ue", 4, REGION],
   ["limits set ada --writes 1/s", 0, /no role and no token ada.*ISSUER:ada/],
   ["limits set shpo:ada --writes 1/s", 0, /there is no issuer shpo/],
-  ["limits set shop:jürgen --writes 1/s", 0, /bind nobody.*shop#/],
   ["home ls ue", 3, HOME],
   ["home rm ue", 3, HOME],
   ["move start shop --to ue", 3, HOME],

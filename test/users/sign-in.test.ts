@@ -190,7 +190,7 @@ test("a known token follows the configuration and the clock, and so does a strea
 });
 
 test("limits count for each person, with all of that person's tokens", async () => {
-  const { issuer, ask } = await shop();
+  const { node, issuer, ask } = await shop();
   const taken = async (sub: string): Promise<number> => {
     const answers = await Promise.all(Array.from({ length: 9 }, (_, jti) => ask(issuer.token(sub, { jti }))));
     return answers.filter(({ status }) => status !== 429).length;
@@ -200,6 +200,17 @@ test("limits count for each person, with all of that person's tokens", async () 
   await ask(DISK, "PUT", "/v1/limits/shop:*", { reads: 3 });
   await ask(DISK, "PUT", "/v1/limits/shop:dan", { reads: 5 });
   expect([await taken("cy"), await taken("dan")]).toEqual([3, 5]);
+  // The names of these persons have a hash.
+  for (const [sub, reads] of [
+    ["jürgen", 4],
+    ["x".repeat(80), 6],
+  ] as const) {
+    const path = `/v1/limits/shop:${encodeURIComponent(sub)}`;
+    await ask(DISK, "PUT", path, { reads });
+    expect(await taken(sub)).toBe(reads);
+    await node.call("DELETE", path, { headers: bearer(DISK) });
+  }
+  expect((await ask(DISK, "GET", "/v1/limits")).limits).toHaveLength(3);
 });
 
 test("a cookie takes a JWT, and only administrators see issuers", async () => {

@@ -165,8 +165,6 @@ async function noteUnknownClient(command: Command): Promise<void> {
   const known = issuer === undefined ? null : await tryGet(client, "/v1/issuers");
   if (issuer === undefined)
     out.note(`there is no role and no token ${who} so far. For a signed-in person, write ISSUER:${who}`);
-  else if (/[^ -~]/.test(who))
-    out.note(`these limits bind nobody: name this person as \`starling history\` does, by ${issuer}#… with a hash`);
   else if (known?.issuers.every((one) => one.issuer !== issuer)) out.note(`there is no issuer ${issuer} so far`);
 }
 

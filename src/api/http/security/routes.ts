@@ -1,9 +1,4 @@
-import { limited } from "../../../core/metadata/schemas.ts";
-import { sorted } from "../../../core/metadata/state.ts";
-import { check } from "../../../db/values/validate.ts";
-import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
-import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
-import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";
+import type { Api } from "../handler/api.ts";
 import { get, type Method, type Route, type RouteBase } from "../handler/route.ts";
 import {
   apiTokenRequestSchema,
@@ -16,6 +11,7 @@ import {
 import { createApiToken, listApiTokens, login, logout, renewApiToken, revokeApiToken, whoAsks } from "./access.ts";
 import { readAudit } from "./audit.ts";
 import { deleteIssuer, getIssuer, issuerRequestSchema, listIssuers, putIssuer } from "./issuers.ts";
+import { deleteLimits, listLimits, putLimits } from "./limits.ts";
 import {
   deleteRole,
   listRoles,
@@ -282,32 +278,4 @@ function roleRoutes(api: Api): Route[] {
       handle: (call, id) => tryRole(api, call, id),
     },
   ];
-}
-
-// The handlers that set how much each caller may ask of a node.
-
-/** `GET /v1/limits`. */
-function listLimits(api: Api, call: HttpRequest): Response {
-  checkParameters(parseQuery(call.search), []);
-  const { version, limits } = stateOf(api);
-  return jsonResponse(api, call, { version, limits: sorted(limits).map((one) => ({ ...one })) });
-}
-
-/** `PUT /v1/limits/{id}`: replaces all limits of a label, a role, or callers without a token. */
-async function putLimits(api: Api, call: HttpRequest, id: string): Promise<Response> {
-  checkWrite(call);
-  const other = elsewhere(api, call);
-  if (other) return other;
-  const who = check(limited, id, "bad-limits");
-  const limits = check(limitsRequestSchema, await readSmallJson(call), "bad-limits");
-  const version = await agree(api, call, { kind: "set-limits", who, limits });
-  return jsonResponse(api, call, { who, ...limits, version });
-}
-
-async function deleteLimits(api: Api, call: HttpRequest, id: string): Promise<Response> {
-  checkWrite(call);
-  const other = elsewhere(api, call);
-  if (other) return other;
-  await agree(api, call, { kind: "set-limits", who: check(limited, id, "bad-limits"), limits: null });
-  return new Response(null, { status: 204, headers: baseHeaders(api, call) });
 }
