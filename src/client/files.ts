@@ -3,7 +3,7 @@
 import { StarlingError } from "./errors.ts";
 import { refused } from "./json.ts";
 import { checkNames } from "./options.ts";
-import { pathOf } from "./record-path.ts";
+import { encodedPathOf } from "./record-path.ts";
 import type { Files, Op } from "./recorder.ts";
 import type { AttachedFile, DownloadOptions, FileBytes } from "./types.ts";
 
@@ -32,7 +32,7 @@ export async function upload(
     if (op.op === "update") await upload(ask, bucket, key, op.ops as Op[], files);
     const bytes = files[op.upload as string];
     if (!bytes?.size) continue;
-    const path = `/v1/uploads${pathOf(bucket, key)}upload=${op.upload}`;
+    const path = `/v1/uploads${encodedPathOf(bucket, key)}upload=${op.upload}`;
     const { parts } = (await (await ask(path, { method: "GET" })).json()) as { parts: readonly number[] };
     try {
       for (let part = 0; part * PART_BYTES < bytes.size; part++)
@@ -78,6 +78,6 @@ export function downloadOf(bucket: string, key: string, file: AttachedFile, opti
   const isWhole = from === 0 && to === file.size;
   if (!isWhole && !(Number.isInteger(from) && Number.isInteger(to) && from >= 0 && from < to))
     throw refused(`a file of ${file.size} bytes has none from ${from} to ${end}`, "bad-range");
-  const path = `/v1/files${pathOf(bucket, key)}file=${encodeURIComponent(file.$file)}`;
+  const path = `/v1/files${encodedPathOf(bucket, key)}file=${encodeURIComponent(file.$file)}`;
   return { path, from, to, headers: isWhole ? {} : { range: `bytes=${from}-${to - 1}` } };
 }

@@ -1,19 +1,25 @@
 import { base64 } from "./headers.ts";
 import { refused } from "./json.ts";
 
-/** The part of a URL that names a record. It ends so that a query parameter can follow. */
+/** The part of a URL that names a record, legibly if a URL can hold the key. It ends so that a query parameter can follow. */
 export function pathOf(bucket: string, key: string): string {
   if (typeof key !== "string") throw refused(`a key is a text, not ${typeof key}`, "bad-key");
+  const encoded = encodedPathOf(bucket, key);
+  // A segment that a URL would lose: empty, `.` or `..`.
+  if (/(?:^|\/)\.{0,2}(?:\/|$)/.test(key)) return encoded;
+  return `/${encodeURIComponent(bucket)}/${key.split("/").map(encodeURIComponent).join("/")}?`;
+}
+
+/** The same in the form that holds any key. */
+export function encodedPathOf(bucket: string, key: string): string {
   try {
     encodeURIComponent(key);
   } catch {
     throw refused("a key must be valid Unicode, and this one has half of a surrogate pair", "bad-key");
   }
-  // A segment that a URL would lose: empty, `.` or `..`.
-  const isPlain = !/(?:^|\/)\.{0,2}(?:\/|$)/.test(key);
-  return `/${encodeURIComponent(bucket)}${isPlain ? `/${key.split("/").map(encodeURIComponent).join("/")}?` : `?key64=${base64Url(key)}&`}`;
+  return `/${encodeURIComponent(bucket)}?key64=${base64Url(key)}&`;
 }
 
 function base64Url(text: string): string {
-  return base64(text).replaceAll("+", "-").replaceAll("/", "_").replace(/=+$/, "");
+  return base64(text).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "");
 }

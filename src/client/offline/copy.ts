@@ -3,7 +3,7 @@ import { applied, fieldOf } from "./apply.ts";
 import type { Change, Device, Edit, News, Part, Place, Sending, Status, Told, ToldSibling } from "./device.ts";
 import { withLackedOps } from "./own-writes.ts";
 import type { Authorship, OfflineOptions, Shown } from "./types.ts";
-import { upgraded } from "./upgrade.ts";
+import { checkKey, upgraded } from "./upgrade.ts";
 
 // Timers overflow after 24 days.
 const TIMER_MAX_MS = 1_000_000_000;
@@ -204,6 +204,7 @@ export class Copy {
       const [, last = ""] = this.#pending.get(key)?.at(-1) ?? [];
       const isUnsent = (this.#edits.get(last)?.n ?? 0) > this.sending.answered;
       try {
+        checkKey(key, this.options.prefix);
         // An edit that replaces the value that shows also replaces those beside it.
         const siblings = (told?.siblings ?? [])
           .filter(({ path = [] }) => path.reduce<unknown>(fieldOf, told) === path.reduce<unknown>(fieldOf, now))

@@ -15,7 +15,7 @@ import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
 import { isForgottenWork } from "./own-ops.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
-import { checkParts, isOfUpgrade, upgraded } from "./upgrade.ts";
+import { checkKey, checkParts, isOfUpgrade, upgraded } from "./upgrade.ts";
 
 type Change = (at: (key: string, options?: OfflineEditOptions) => never) => unknown;
 
@@ -142,15 +142,20 @@ class OfflineCopy {
   entries(prefix = "", misplaced?: object): unknown[] {
     checkPrefix(prefix);
     checkListOptions(misplaced);
-    const keys = this.#copy.keys().filter((key) => key.startsWith(prefix));
-    const entries = keys.sort().map((key) => [key, this.#copy.shown(key).value]);
+    const entries = this.#keys(prefix).map((key) => [key, this.#copy.shown(key).value]);
     return entries.filter(([, value]) => value !== undefined);
   }
 
   unreadable(prefix = ""): string[] {
-    return this.#copy
+    return this.#keys(prefix).filter((key) => this.#copy.shown(key).error);
+  }
+
+  #keys(prefix: string): string[] {
+    const copy = this.#copy;
+    if (!copy.options.prefix?.startsWith(prefix)) checkKey(prefix, copy.options.prefix);
+    return copy
       .keys()
-      .filter((key) => key.startsWith(prefix) && this.#copy.shown(key).error)
+      .filter((key) => key.startsWith(prefix))
       .sort();
   }
 

@@ -25,7 +25,7 @@ export function useEntries<S, P extends string = string>(
   selection?: Selection<Entry<Under<S, P>>>,
 ): readonly Entry<Under<S, P>>[] {
   type Entries = readonly Entry<Under<S, P>>[];
-  const read = useCallback((open: Offline<S>): Entries => open.entries(prefix), [prefix]);
+  const read = useCallback((open: Offline<S>): Entries => entriesOf(open, prefix), [prefix]);
   const all = useVersioned(copy, read, NO_ENTRIES);
   const now = useMemo(() => (selection ? select(all, selection) : all), [all, selection]);
   const last = useRef(now);
@@ -38,6 +38,16 @@ export function useEntries<S, P extends string = string>(
 /** Returns the state of the copy, and the edits that wait or were refused. */
 export function useSync<S>(copy: Offline<S> | undefined): Sync {
   return useVersioned(copy, syncOf, NOT_LOADED);
+}
+
+/** When a page goes to another prefix, it renders with the old copy until the new one is open. */
+function entriesOf<S, P extends string>(copy: Offline<S>, prefix: P | undefined): readonly Entry<Under<S, P>>[] {
+  try {
+    return copy.entries(prefix);
+  } catch (error) {
+    if ((error as { slug?: string }).slug === "not-seen") return NO_ENTRIES;
+    throw error;
+  }
 }
 
 function syncOf({ status, why, isLoaded, unsent, refused }: Sync): Sync {

@@ -66,12 +66,17 @@ function isOnePlace({ op, ops }: Op): boolean {
   return op !== "update" || ((ops as Op[]).length === 1 && (ops as Op[]).every(isOnePlace));
 }
 
+/** Throws if the key is outside the copy, which knows nothing of its record. */
+export function checkKey(key: string, prefix = ""): void {
+  if (!key.startsWith(prefix)) throw refused(`${key} has another prefix`, "not-seen");
+}
+
 /** Throws if a batch can't do what these parts say. */
 export function checkParts(parts: readonly Part[], prefix = ""): void {
   for (const { key, onlyIf, ttl } of parts) {
     if (ttl && typeof ttl !== "string") throw refused('a ttl is a text, such as "60s"', "bad-option");
     // The feed's token covers more than the prefix, but the author saw nothing else.
-    if (!key.startsWith(prefix)) throw refused(`${key} has another prefix`, "not-seen");
+    checkKey(key, prefix);
     if (onlyIf !== undefined && onlyIf !== "present")
       throw refused('onlyIf needs the online client, or "present"', "bad-option");
   }

@@ -43,6 +43,9 @@ test("an edit that no node would take is refused at once, and nothing of it stay
   expect((await Promise.all(slugs)).join(" ")).toBe(
     "out-of-bounds out-of-bounds no-bounds wrong-type bad-value async-edit not-seen",
   );
+  for (const read of [() => copy.at("note/a").now, () => copy.entries("note/")])
+    expect(read).toThrow(expect.objectContaining({ slug: "not-seen" }));
+  expect([copy.entries(), copy.entries("cou")]).toEqual([copy.entries("count/"), copy.entries("count/")]);
   const box = copy.at("count/box");
   for (const edited of [box, copy, kit.shop])
     await expect(edited.edit({ name: "x" } as never)).rejects.toThrow("an edit takes a function");

@@ -163,6 +163,7 @@ test("an edit that would do something else than it says rejects", async () => {
   await expect(copy.at("note/1").set(1, { onlyif: "present" } as object)).rejects.toThrow("no option onlyif");
   expect(() => Reflect.apply(copy.at, copy, ["note/1", { onlyIf: "present" }])).toThrow("belong to the write");
   await expect(cart.edit((it) => it.note.set(it.milk as never))).rejects.toThrow("can't read a field");
+  await expect(cart.edit((it) => it.note.set(it.milk ? "a" : "b"))).rejects.toThrow("can't read a field");
   await expect(cart.edit(() => {}, { ttl: "1h" })).rejects.toThrow("a ttl needs a change");
   await expect(cart.edit(() => ({ note: "crack" }) as never)).rejects.toThrow("ignores what its function returns");
   const late: (() => void)[] = [];
