@@ -93,6 +93,10 @@ it("a dry run names the data that would leave a region, and changes nothing", ()
     for (const [answer, ...regionChanges] of cases)
       expect(answer).toMatchObject([200, { dryRun: true, regionChanges }]);
     expect(await ask(c, "DELETE", "/cluster/homes/eu?dryRun")).toMatchObject([409, { type: "bucket-has-records" }]);
+    expect(await set("new", { regions: { us: 1 }, buckets: ["all"] })).toMatchObject([
+      409,
+      { detail: expect.stringContaining("Make the home with another prefix first") },
+    ]);
     expect([newestState(c).homes, newestState(c).moves.size]).toEqual([homes, 0]);
     expect(await set("eu", { regions: { EU: 2 } })).toMatchObject([
       400,

@@ -207,9 +207,11 @@ async function mustStayWhereTheyAre(api: Api, found: Buckets, before: HomeMap, a
   if (!homeOf(before, first)) await mustBeFreeOfGateways(api, first, OTHER_PREFIX);
   const to = nameIn(after, first);
   const others = taken.length > 1 ? ` (and ${taken.length - 1} more)` : "";
+  const isNew = homeOf(after, first) !== null && !before.homes.has(to);
+  const meanwhile = isNew ? "Make the home with another prefix first" : "Leave its prefix as it is for now";
   throw new ProblemError(
     "bucket-has-records",
-    `bucket ${first}${others} has records in ${nameIn(before, first)}, and would live in ${to} after this change. Leave its prefix as it is for now, run \`starling move ${first} --to ${to}\`, and change the prefix afterwards`,
+    `bucket ${first}${others} has records in ${nameIn(before, first)}, and would live in ${to} after this change. ${meanwhile}, run \`starling move ${first} --to ${to}\`, and change the prefix afterwards`,
     { status: 409, members: { buckets: taken.slice(0, 100) } },
   );
 }
