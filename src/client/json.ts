@@ -22,12 +22,10 @@ function isJson(value: unknown): boolean {
 
 /** Checks the value that a register is set to. Throws if a read would return something else. */
 export function checkValue(value: unknown): void {
-  if (value === undefined || typeof value === "function" || typeof value === "symbol")
+  if (value === undefined || typeof value === "function")
     throw refused(`a register can't hold ${typeof value}: set a value, or null, or delete the record`);
   if (value instanceof Date)
-    throw refused(
-      "a register can't hold a Date, because it would come back as text: set date.toISOString() or date.getTime()",
-    );
+    throw refused("a register can't hold a Date, which would come back as text: set date.toISOString()");
 }
 
 /** Checks that a text is one line. Streams of files return pieces of text, which can end anywhere. */

@@ -15,7 +15,7 @@ export function encodedPathOf(bucket: string, key: string): string {
   try {
     encodeURIComponent(key);
   } catch {
-    throw refused("a key must be valid Unicode, and this one has half of a surrogate pair", "bad-key");
+    throw refused("a key must be valid Unicode", "bad-key");
   }
   return `/${encodeURIComponent(bucket)}?key64=${base64Url(key)}&`;
 }

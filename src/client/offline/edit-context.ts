@@ -11,6 +11,7 @@ import { areAlong, placeOf, removes } from "./places.ts";
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;
 const OVERTAKEN = { slug: "seen-lost", detail: "this device has written there since" };
+const UNSEEN = { slug: "seen-lost", detail: "this device had not seen the record" };
 const AWAY = { slug: "own-edit-away", detail: "the node that has this device's earlier edit of this value is away" };
 
 /** Returns what an edit with these parts stores beside them.
@@ -23,7 +24,13 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   if (old && !old.repeats && !/seen-lost|restored|own-edit-away/.test(old.refusal?.slug ?? "")) {
     const { seen, counted, saw, atMs, clock, firstN = old.n } = old;
     const isLate = parts.some((part) => wouldRemoveLater(copy, part, firstN));
-    return { ...made, seen, counted, saw, atMs, clock, firstN, ...(isLate && { refusal: OVERTAKEN }) };
+    // Such as a person who had no rights then: the removal would succeed, and leave all that shows.
+    const isUnseen = parts.some(({ key, ops }, at) => {
+      const told = copy.records.get(key);
+      return told && !told.own && saw?.[at]?.revision === null && ops.some(onlyRemoves);
+    });
+    const refusal = isLate ? OVERTAKEN : isUnseen && UNSEEN;
+    return { ...made, seen, counted, saw, atMs, clock, firstN, ...(refusal && { refusal }) };
   }
   // An edit that waits may hide what the feed has told since. An edit of the same place has seen no more than that one.
   const waiting = first && first.seen !== place.token ? copy.queue : [];

@@ -55,6 +55,21 @@ test("an application that renews a refused token never shows `sign-in`", async (
   expect([[...states], session.calls.filter(Boolean).length]).toEqual([["live"], 1]);
 });
 
+test("a refused delete of a record that its author could not see doesn't pass for done when it is repeated", async () => {
+  const { kit, setRole } = await customers();
+  const copy = await kit.opened();
+  const cart = copy.at("cart/bob/1");
+  await cart.delete();
+  await kit.until(copy, () => copy.refused.length === 1);
+  await setRole(["read:shop", "write:shop/cart/"].map((right) => grantOf(right) as Grant));
+  await kit.until(copy, () => cart.now !== undefined);
+  await copy.refused[0]?.again();
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost" }]);
+  await copy.refused[0]?.again();
+  await kit.settled(copy);
+  expect([copy.refused, await kit.shop.at("cart/bob/1").get()]).toEqual([[], undefined]);
+});
+
 test("the online client asks its function for each request, and again after a refusal", async () => {
   const { kit, issuer, session, token } = await customers();
   const send: NonNullable<Options["fetch"]> = (url, init) => kit.node.call(init?.method ?? "GET", String(url), init);
