@@ -128,6 +128,16 @@ function namesSince(dots: readonly Dot[], first: Dot): boolean {
   return dots.some(({ actor, seq }) => actor === first.actor && seq >= first.seq);
 }
 
+/** The first dots of the sums in which a writer has counted together with others, unseen. Its context can't name such a sum, or a reset
+ *  would take their counts, too. It names the first dot, so that only a removal of this counter is refused. */
+export function sharedSums({ row, dots }: WriteResult, seen: Seen, own: readonly Dot[]): Dot[] {
+  const isKnown = hasSeen({ dots: own, vector: seen.vector });
+  const counted = new Set([...dots, ...seen.dots].map(dotKey));
+  return [...row.cells.values()]
+    .filter(({ dot, content }) => content.kind === "counter" && !isKnown(dot))
+    .flatMap((cell) => beginnings(cell).filter((first) => counted.has(dotKey(cell.dot)) || counted.has(dotKey(first))));
+}
+
 /** What a writer sends with its next edit of the record, until the stream has told this one. */
 export interface KnownRevision {
   /** The record's revision, if the writer knows all of it. */
@@ -149,6 +159,9 @@ export function knownAfter(
   const isKnown = hasSeen({ dots: own, vector: seen.vector });
   const unknown = [...result.row.cells.values()].filter(({ dot }) => !isKnown(dot));
   const shown = new Set([...result.dots, ...seen.dots].map(dotKey));
+  const named = new Set(own.map(dotKey));
+  const isNamed = (cell: Cell): boolean =>
+    cell.content.kind === "counter" && beginnings(cell).some((first) => named.has(dotKey(first)));
   // A move gives values new dots, so those of a repeated request may be among the unknown ones.
   const isRenamed =
     result.isRepeated && item.mayHaveMoved && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
@@ -156,6 +169,8 @@ export function knownAfter(
     revision:
       unknown.length === 0 && doubt !== "not-here" ? revisionOf(local.writtenFactsOf(request, result)) : undefined,
     // If no node can tell what the writer saw, it may have seen any of them.
-    sawMore: unknown.some(({ dot }) => isRenamed || doubt === "lost" || shown.has(dotKey(dot))) || undefined,
+    sawMore:
+      unknown.some((cell) => isRenamed || doubt === "lost" || (shown.has(dotKey(cell.dot)) && !isNamed(cell))) ||
+      undefined,
   };
 }

@@ -21,7 +21,7 @@ import {
 } from "./batch.ts";
 import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
 import { withMarks } from "./idempotency.ts";
-import { byRevision, knownAfter, type OfflineItem, offlineRequest } from "./offline-items.ts";
+import { byRevision, knownAfter, type OfflineItem, offlineRequest, sharedSums } from "./offline-items.ts";
 import { meetClaim, ownDots, type ResolvedClaim, type Seen, vectorOf, withoutUndone } from "./seen.ts";
 
 // Atomic batches with a token of changes as their causal context: the edits of a device. It follows changes, so results show no values.
@@ -75,7 +75,8 @@ export async function runSeenBatch(
   const { results, last } = await write(local, context, asked, { requests, mark, marks: marks ?? "" });
   const waits = await untilDurable(local, awaited, items, results);
   const views = results.map((result, at): View => {
-    const own = result.dots.length === 0 ? [] : ownDots(result, seenAt(at));
+    const values = result.dots.length === 0 ? [] : ownDots(result, seenAt(at));
+    const own = offline[at] && result.dots.length > 0 ? [...values, ...sharedSums(result, seenAt(at), values)] : values;
     const token = own.length === 0 ? null : local.tokens.contextOfDots(present(items[at], "it has a result"), own);
     const known = offline[at] && knownAfter(local, offline[at], result, token === null ? [] : own);
     return { status: 204, context: token ?? undefined, ...known, durable: durableText(local, [wroteOf(result)]) };

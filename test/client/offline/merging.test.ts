@@ -95,6 +95,22 @@ test("a reset that can't tell its counts from later ones is refused, and `again`
   expect([copy.at("count/a").now, copy.refused]).toEqual([0, []]);
 });
 
+test("a count beside unseen ones leaves later edits of other fields exact, and no later reset passes for done", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/1").edit((it) => it.note.set("old"));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await kit.shop.at("cart/1").edit((it) => [it.milk.increment(5), it.note.set("bob")]);
+  // Edits with different TTLs travel in different batches.
+  await copy.at("cart/1").edit((it) => it.milk.increment(), { ttl: "1h" });
+  await copy.at("cart/1").edit((it) => it.note.set("ada"), { ttl: "2h" });
+  await copy.at("cart/1").edit((it) => it.milk.reset(), { ttl: "3h" });
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", ops: [{ field: "milk" }] }]);
+  const { now, siblings } = copy.at("cart/1");
+  expect([now?.milk, [now?.note, ...siblings.map(({ value }) => value)].sort()]).toEqual([6, ["ada", "bob"]]);
+});
+
 test("a delete behind a batch whose answer is lost for good is refused, not dropped", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();
