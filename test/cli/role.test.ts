@@ -149,6 +149,15 @@ test("role set warns of a condition whose field the records won't have", async (
   }
 });
 
+test("table set warns of a column whose field the records won't have", async () => {
+  const shop = new Shop(0);
+  shop.node.replica.owners.featureLevel = 4;
+  await shop.admin("PUT", "/v1/schemas/shop?prefix=team/", { properties: { by: true }, additionalProperties: false });
+  const table = commandsFor(shop, "table");
+  const [, said] = await table("set t --bucket shop --prefix team/ --column by --column who=bye --column all:json=");
+  expect(said.match(/column \w+ will be null/g)).toEqual(["column who will be null"]);
+});
+
 test("a star in a right or in a stored prefix is accepted, with a warning that names the form that was probably meant", async () => {
   const shop = new Shop(0);
   const role = commandsFor(shop);
@@ -159,7 +168,7 @@ test("a star in a right or in a stored prefix is accepted, with a warning that n
   const warned = [0, expect.stringContaining("write --prefix 'claim/'")];
   expect(await commandsFor(shop, "policy")("set app lww --prefix claim/*")).toEqual(warned);
   const table = commandsFor(shop, "table");
-  vi.spyOn(NodeClient.prototype, "json").mockResolvedValue({ version: 1 });
+  vi.spyOn(NodeClient.prototype, "json").mockResolvedValue({ version: 1, schemas: [] });
   expect(await table("set claims --column title --prefix claim/*")).toEqual(warned);
   expect(await table("set claims --column title --prefix claim/{sub}/")).toEqual(warned);
   expect((await table("set claims --column a --column b=c --column d:text=e"))[1]).toContain("after 100: a, b. For");

@@ -2,6 +2,7 @@ import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
+import { rulesOut, schemaOfKeys } from "../framework/schema-fields.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
@@ -69,6 +70,10 @@ function setCommand(): Command {
         out.note(
           `columns without a type are text, in which 9 comes after 100: ${untyped.join(", ")}. For numbers and counters, write NAME:integer or NAME:real`,
         );
+      const schema = await schemaOfKeys(client, bucket, prefix ?? "");
+      for (const { name, path } of declaration.columns)
+        if (path.length > 0 && rulesOut(schema, path))
+          out.note(`column ${name} will be null: the schema of these keys allows no field ${path.join(".")}`);
       out.result(answer, () =>
         out.line(`table ${table} shows the records of ${bucket} (version ${answer.version}); it is being built now`),
       );
