@@ -156,11 +156,11 @@ function isEarlierRun(run: ActorId, of: ActorId): boolean {
 }
 
 /** Whoever has cancelled all of it left nothing to keep. */
-function isLeft({ plus, minus, cancelled }: RunSums): boolean {
+export function isLeft({ plus, minus, cancelled }: RunSums): boolean {
   return plus > cancelled.plus || minus > cancelled.minus;
 }
 
-function inOrder(a: SeenSums, b: SeenSums): number {
+export function inOrder(a: SeenSums, b: SeenSums): number {
   return compareText(a.actor, b.actor) || a.base - b.base;
 }
 

@@ -22,6 +22,10 @@ import type { Cell, CopiedChange, Row, ShareChange } from "./row.ts";
 // use again what that copy took, and can't use what that copy added. Copies are usually alike. But if one node kept what a hold had taken
 // and another gave it back, it counts as kept.
 
+/** The versions of a share fall into epochs of this length. The changes of earlier epochs are settled in the share's amounts
+ *  (duplicate-rewrites.ts). */
+export const EPOCH_VERSIONS: number = 2 ** 40;
+
 const NO_AMOUNTS: Amounts = { value: 0n, down: 0n, up: 0n };
 
 const NONE: readonly Amounts[] = [];
@@ -114,7 +118,11 @@ export function withUncounted<T extends Pick<Row, "cells">>(row: T, copied: read
   const shares = sharesOf(row);
   const uncounted = new Map<DotKey, Uncounted>();
   const halfGone = new Set<DotKey>();
+  const epochOf = (version = 0): number => Math.floor(version / EPOCH_VERSIONS);
+  const isSettled = ({ share, version }: ShareChange): boolean =>
+    epochOf(shares.get(dotKey(share))?.version) > epochOf(version);
   for (const copies of copied) {
+    if (copies.flat().some(isSettled)) continue;
     const areAllThere = copies.every((copy) => copy.every(({ share }) => shares.has(dotKey(share))));
     for (const { share, version, ...more } of (areAllThere ? allButLeast(copies) : copies).flat()) {
       const name = dotKey(share);

@@ -6,6 +6,7 @@ import {
   dotKey,
   largeCells,
   PAST_LEVEL,
+  rejoined,
   writeContent,
   writeDots,
 } from "../../../crdt/index.ts";
@@ -101,7 +102,7 @@ function writeCounter(out: Writer, cells: readonly Cell[]): void {
   }
   const { hlc } = latest(cells).stamp;
   out.uint(hlc.ms).uint(hlc.counter);
-  for (const sums of countedAgain(cells, PAST_LEVEL)) writeContent(out, sums);
+  for (const sums of countedAgain(cells, PAST_LEVEL)) writeContent(out, rejoined(sums));
 }
 
 /** A hash of 64 bits. SHA-256 of each cell would take longer than the write. It guards against chance only: whoever could plan a

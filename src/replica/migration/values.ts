@@ -9,7 +9,9 @@ import {
   runOf,
   samePath,
   slotTypeOf,
+  splitAtCopies,
   valuesOf,
+  versionPastCopies,
 } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
 import { InputError } from "../../core/kernel/assert.ts";
@@ -60,11 +62,13 @@ export function valuesToCarry({ row: stored, parts, doubled, ended }: SourceRow,
       together.set(name, group);
       group.cells.push(cell);
     } else if (content.kind === "share")
-      values.push({ path, stamp, untilMs, content: shareOf(cell, heir, ended, twice) });
+      values.push({ path, stamp, untilMs, content: shareOf(cell, heir, ended, twice, stored.copies) });
     else if (!doubled.some(({ copies }) => copies.some((copy) => isOf(copy, dot))))
       values.push({ path, stamp, untilMs, content: content.kind === "register" ? registerOf(cell, row) : content });
   }
-  for (const group of together.values()) values.push(...joined(group.cells, group.untilMs, parts, twice));
+  for (const group of together.values())
+    for (const value of joined(group.cells, group.untilMs, parts, twice))
+      values.push({ ...value, content: splitAtCopies(value.content, value.path, stored.copies) });
   return values;
 }
 
@@ -115,6 +119,7 @@ function shareOf(
   heir: ActorId,
   ended: SourceRow["ended"],
   twice: readonly TakenCopy[],
+  copies: Row["copies"],
 ): Content {
   if (content.kind !== "share") return content;
   const { uncounted, waiting: _, ...share } = content;
@@ -127,7 +132,8 @@ function shareOf(
     if (up !== null) up -= less.up;
   }
   const run = runOf(share, name);
-  return { ...share, name, heir: run === NOBODY || ended.has(run) ? NOBODY : heir, value, down, up };
+  const version = versionPastCopies(name, share.version, copies);
+  return { ...share, name, version, heir: run === NOBODY || ended.has(run) ? NOBODY : heir, value, down, up };
 }
 
 /** Policies rank a value by its origin. Its trace names the old dot: by the new ones, each sibling would seem to know those before it. */

@@ -1,5 +1,5 @@
 import type { Cell, DotKey, Entry, Life, Row, Stamp } from "../../../crdt/index.ts";
-import { compareDots, decodeRow, dotKey, encodeRow, parseDotKey } from "../../../crdt/index.ts";
+import { compareDots, decodeRow, dotKey, encodeRow, parseDotKey, splitCell } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
 import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
@@ -58,6 +58,8 @@ export function conflictState(sha256: Sha256, keyHash: Uint8Array, row: Row): Co
 export interface RowChange {
   /** When the values of `before` end; null if none does. */
   readonly life?: Life | null;
+  /** What the stored row knew of duplicated requests before. */
+  readonly copies?: Row["copies"];
   readonly before: Row;
   readonly row: Row;
   readonly was: ConflictState;
@@ -67,12 +69,12 @@ export interface RowChange {
 }
 
 /** The journal's record of a change. Null if the change opened, changed or settled no conflict. */
-export function journalRecord({ before, row, was, is, entry, life }: RowChange): Uint8Array | null {
+export function journalRecord({ before, row, was, is, entry, life, copies }: RowChange): Uint8Array | null {
   if (was.id === is.id) return null;
   const gone = [...before.cells.values()].filter(({ dot }) => !row.cells.has(dotKey(dot)));
   const added = [...row.cells.values()].filter(({ dot }) => !before.cells.has(dotKey(dot)));
   const stamp = entry?.stamp ?? added[0]?.stamp;
-  const { cells, dropped } = keep(gone);
+  const { cells, dropped } = keep(gone.map((cell) => splitCell(cell, before, copies)));
   const ends = life && cells !== null ? endsOfAll(cells, life) : [];
   const body: JournalBody = {
     event: is.id === null ? "settled" : was.id === null ? "opened" : "changed",

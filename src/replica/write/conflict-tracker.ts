@@ -66,7 +66,8 @@ export class ConflictTracker {
     // Who changes another field, or a value that all agree on, is not who made or settled the conflict.
     if (known) Object.assign(known, was.id === is.id ? { is } : { is, writer: entry, isAsked: false });
     else this.#noted.set(id, { key: { bucket, key }, was, is, writer: entry, isAsked: false });
-    const body = was.id === is.id ? null : journalRecord({ before, row, was, is, entry, life: lifeOf(old) });
+    const body =
+      was.id === is.id ? null : journalRecord({ before, row, was, is, entry, life: lifeOf(old), copies: old.copies });
     if (body) this.#records.push({ key: { bucket, key }, body });
   }
 
