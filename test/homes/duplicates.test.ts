@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import type { Config } from "../../src/runtime/config/types.ts";
 import { inCluster } from "../control-plane/clusters.ts";
 import type { SimCluster } from "../sim/cluster.ts";
 import { founded, heldAt, nodesIn, sendJson, setHome } from "../sim/homes.ts";
@@ -8,7 +9,10 @@ import { shardOf } from "./records-kit.ts";
 
 // A request that two holders took counts once, also at a holder that later gets its receipts by a sync.
 
-const NODES = { nodes: nodesIn({ eu: 1, us: 1, ap: 1, sa: 1 }) };
+const NODES = {
+  nodes: nodesIn({ eu: 1, us: 1, ap: 1, sa: 1 }),
+  config: (usual: Config): Config => ({ ...usual, replication: { ...usual.replication, historyMs: 2_000 } }),
+};
 const HOLDERS = ["eu1", "us1"];
 
 async function homes(c: SimCluster): Promise<void> {
@@ -32,7 +36,9 @@ async function atBoth(c: SimCluster, key: string, op: object, name = key): Promi
 /** Without the log, the new holder needs a copy of the rows and their receipts. */
 async function handOver(c: SimCluster): Promise<void> {
   await c.kernel.sleep(30_000);
-  for (const node of c.names) await heldAt(c, node, shardOf(c, "k", "b"))?.replica.cutLog();
+  const holders = c.names.flatMap((node) => heldAt(c, node, shardOf(c, "k", "b")) ?? []);
+  for (const { replica } of holders) await replica.syncNow();
+  for (const { replica } of holders) await replica.cutLog();
   await setHome(c, "first", { regions: { sa: 1 } });
 }
 
