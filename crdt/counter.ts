@@ -136,16 +136,14 @@ function planPast({ live, actor, featureLevel }: SlotView): Plan {
   const earlier = live.filter(({ dot, content }) => dot && content.kind !== "reset" && isEarlierRun(dot.actor, actor));
   if (featureLevel < PAST_LEVEL || earlier.length === 0) return { adds: [], removes: [] };
   const own = live.filter(({ dot, content }) => content.kind === "past" && (dot === null || dot.actor === actor));
-  const runs = runsOf([...earlier, ...own], actor, live)
-    .filter(isLeft)
-    .sort(inOrder);
+  const runs = toKeep(runsOf([...earlier, ...own], actor, live));
   return { adds: runs.length > 0 ? [{ kind: "past", runs }] : [], removes: [...earlier, ...own] };
 }
 
 /** The contents that bring back sums that were removed. If all members can read it, they keep the names of their runs: sums that are
  *  brought back twice, or on two nodes at once, then count once. */
 export function countedAgain(cells: readonly SeenCell[], featureLevel: number): Content[] {
-  const runs = runsOf(cells, null).filter(isLeft).sort(inOrder);
+  const runs = toKeep(runsOf(cells, null));
   if (featureLevel >= PAST_LEVEL && runs.length > 0) return [{ kind: "past", runs }];
   const sum = (of: keyof Sums): bigint => runs.reduce((total, run) => total + run[of] - run.cancelled[of], 0n);
   return [{ kind: "counter", base: 0, plus: sum("plus"), minus: sum("minus"), cancelled: ZERO }];
@@ -153,6 +151,17 @@ export function countedAgain(cells: readonly SeenCell[], featureLevel: number): 
 
 function isEarlierRun(run: ActorId, of: ActorId): boolean {
   return run !== of && nodeOfActor(run) === nodeOfActor(of) && startOfActor(run) < startOfActor(of);
+}
+
+/** Is added to the base of sums that are split off a run (duplicate-rewrites.ts). No actor has so many dots. */
+export const SPLIT_BASE: number = 2 ** 48;
+
+/** Returns the sums that still count, in order. A run stays as long as a part that was split off it counts: its cancelled sums keep that
+ *  part from counting twice if the whole run turns up again. */
+export function toKeep(runs: readonly RunSums[]): RunSums[] {
+  const hasPart = ({ actor, base }: RunSums): boolean =>
+    runs.some((part) => part.base === base + SPLIT_BASE && part.actor === actor && isLeft(part));
+  return runs.filter((run) => isLeft(run) || hasPart(run)).sort(inOrder);
 }
 
 /** Whoever has cancelled all of it left nothing to keep. */

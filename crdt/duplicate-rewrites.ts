@@ -1,5 +1,5 @@
 import type { Content, RunSums, Sums } from "./content.ts";
-import { inOrder, isLeft, runsOf, sumsKey } from "./counter.ts";
+import { inOrder, isLeft, runsOf, SPLIT_BASE, sumsKey, toKeep } from "./counter.ts";
 import { compareDots, type Dot } from "./dot.ts";
 import { EPOCH_VERSIONS } from "./duplicate-shares.ts";
 import { samePath } from "./path.ts";
@@ -8,9 +8,6 @@ import type { Cell, Copies, Row } from "./row.ts";
 // A move and an undo write counters anew as readers see them, so a duplicated request is already left out of their sums. But its receipts
 // outlast the row, and a node that gets them by a sync notes the copies again. What is written anew must be out of reach of such notes, or
 // that node would leave the request out a second time (I14).
-
-/** Is added to the base of the sums that are split off. No actor has so many dots. */
-const SPLIT_BASE = 2 ** 48;
 
 const least = (a: bigint, b: bigint): bigint => (a < b ? a : b);
 const most = (a: bigint, b: bigint): bigint => (a < b ? b : a);
@@ -30,13 +27,14 @@ export function splitAtCopies(content: Content, path: readonly string[], copies:
     const end = ends.get(sumsKey(run));
     if (!end || !isLeft(run)) return [run];
     const first = each(least, end, run);
-    const parts = [
+    return [
       { ...run, cancelled: each(most, run.cancelled, first) },
       { ...run, ...first, base: run.base + SPLIT_BASE, cancelled: each(least, run.cancelled, first) },
     ];
-    return parts.filter(isLeft);
   });
-  return { kind: "past", runs: runsOf([{ dot: null, content: { kind: "past", runs } }], null).sort(inOrder) };
+  const kept = toKeep(runsOf([{ dot: null, content: { kind: "past", runs } }], null));
+  // A counter at zero is still a counter.
+  return kept.length > 0 ? { kind: "past", runs: kept } : content;
 }
 
 /** Returns the sums as they were before `splitAtCopies`, so that a record keeps its revision when it moves. */
