@@ -12,7 +12,7 @@ import { areAlong, placeOf, removes } from "./places.ts";
 const DEPTH_MAX = 16;
 const OVERTAKEN = { slug: "seen-lost", detail: "this device has written there since" };
 const UNSEEN = { slug: "seen-lost", detail: "this device had not seen the record" };
-const AWAY = { slug: "own-edit-away", detail: "the node that has this device's earlier edit of this value is away" };
+const AWAY = { slug: "own-edit-away", detail: "the node that has this device's earlier edit is away" };
 
 /** Returns what an edit with these parts stores beside them.
  *  @param first the first edit of these records that waits

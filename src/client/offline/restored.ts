@@ -18,7 +18,7 @@ const BUILDS_ON = {
 };
 const IS_BACK = {
   slug: "outcome-unknown",
-  detail: "a restore has lost this delete, and somebody has written a record at its key since",
+  detail: "a restore has lost this delete, and its key has a new record",
 };
 
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };

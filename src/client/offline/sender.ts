@@ -379,9 +379,11 @@ export class Sender {
       field: problem.field as string | undefined,
       key: joined(edits)[problem.item as number]?.key,
     };
-    // Somebody else's record may have the key, and later edits were not meant for that one.
+    // Somebody else's record may have the key, and later edits were not meant for that one, nor for one that this edit deletes.
     const unmade = parts.filter(
-      ({ key }, at) => /^forbidden/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key),
+      ({ key, ops }, at) =>
+        /forbidden|apart/.test(slug) &&
+        (ops[0]?.op === "delete" || (saw?.[at]?.revision === null && !sending.wrote?.has(key))),
     );
     const later = this.#laterOn(unmade, n, () => true, { slug, detail: `its record was refused: ${detail}` });
     return this.#end(edits, refusal, {}, later);

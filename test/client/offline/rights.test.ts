@@ -123,6 +123,19 @@ test("a person who may read nothing any more keeps only her refused edits, and c
   expect(copy.entries().map(([key]) => key)).toEqual(["cart/ada/1", "product/box"]);
 });
 
+test("after a refused delete, the edits of the new record with that key don't land on the old one", async () => {
+  const { kit, setRole } = await customers();
+  kit.node.replica.owners.featureLevel = 4;
+  await setRole(["read:shop", "create:shop/cart/", "update:shop/cart/"].map((right) => grantOf(right) as Grant));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/bob/1").delete();
+  await copy.at("cart/bob/1").edit((it) => it.milk.increment(40));
+  await kit.goOnline(copy);
+  await kit.settled(copy);
+  expect([await kit.shop.at("cart/bob/1").get(), copy.refused.length]).toEqual([{ note: "of bob" }, 2]);
+});
+
 test("edits of a record whose creation rules refuse don't land on somebody else's record with that key", async () => {
   const { kit, setRole } = await customers();
   kit.node.replica.owners.featureLevel = 4;
