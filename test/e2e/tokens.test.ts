@@ -1,13 +1,14 @@
 import { readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { HocuspocusProvider, HocuspocusProviderWebsocket } from "@hocuspocus/provider";
-import { afterAll, beforeAll, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, onTestFinished, test } from "vitest";
 import WebSocket from "ws";
 import { WebsocketProvider } from "y-websocket";
 import * as Y from "yjs";
 import { connect } from "../../src/client/index.ts";
 import { RealCluster } from "./cluster.ts";
 import { type Ended, starlingWith } from "./command.ts";
+import { LifeCluster } from "./life.ts";
 
 // A cluster whose clients must show who they are, from its first token on.
 
@@ -42,6 +43,19 @@ test("the token on a node's disk makes the first one, which says at every node w
   expect((await run("", "token", "ls", "--token-file", disk)).stdout).toContain(`${id}\tvalid\tci\twriter`);
   expect(await run("", "token", "revoke", id, "--token-file", disk)).toMatchObject({ code: 0 });
   expect(await run(token, "kv", "get", "shop", "a")).toMatchObject({ code: 4 });
+});
+
+test("a node that joins at a member which asks for tokens does so, too, without the setting", async () => {
+  const life = new LifeCluster(false);
+  onTestFinished(() => life.stopAll());
+  const first = await life.found("eu1");
+  const token = await life.token(first);
+  await life.kill("eu1", "SIGTERM");
+  await life.start("eu1", ["--security.clients", "tokens"]);
+  const joiner = await life.add("eu2");
+  await life.printed(null, "join", first.url, "--token", token, ...joiner.flags);
+  await life.start("eu2");
+  expect((await fetch(`${joiner.url}/v1/kv`)).status).toBe(401);
 });
 
 test("SQL sees the tables of those buckets alone that its caller may read", async () => {

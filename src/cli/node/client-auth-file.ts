@@ -4,10 +4,10 @@ import { readIfThere, writeSecretFile } from "./cluster-file.ts";
 
 const pathIn = (dataDir: string): string => join(dataDir, "security", "clients");
 
-/** Stores whether clients must show a token, when a node founds or joins a secured cluster. If the node is later started without this
- *  setting, it must not be open to everybody. */
-export function keepClients(dataDir: string, values: Values): void {
-  writeSecretFile(pathIn(dataDir), `${values["security.clients"]}\n`);
+/** Stores whether clients must show a token, when a node founds or joins a secured cluster, or joins at a member that asks for
+ *  tokens. If the node is later started without this setting, it must not be open to everybody. */
+export function keepClients(dataDir: string, clients: Values["security.clients"]): void {
+  writeSecretFile(pathIn(dataDir), `${clients}\n`);
 }
 
 /** Returns the stored `security.clients`; null if there is none. */

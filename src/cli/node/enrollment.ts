@@ -23,7 +23,7 @@ export async function foundCluster(
   const dataDir = values["node.data_dir"];
   const named = values["cluster.name"] ?? DEFAULT_NAME;
   const authority = isSecure ? await foundSecurity(dataDir, values, named) : null;
-  if (isSecure) keepClients(dataDir, values);
+  if (isSecure) keepClients(dataDir, values["security.clients"]);
   return { own: keepOwnCluster(dataDir, { ...makeOwnCluster(named), label }), authority };
 }
 
@@ -77,8 +77,8 @@ export async function enterCluster(values: Values, entry: Entry): Promise<Entere
   if (keys) {
     const { authority: authorities, ...rest } = securityOf(answer, client.url);
     keepSecurity(dataDir, { ...rest, authorities, authorityKeys: "", key: keys.privateKey, takesPlain: false });
-    keepClients(dataDir, values);
-  }
+    keepClients(dataDir, values["security.clients"]);
+  } else if (answer.clients === "tokens") keepClients(dataDir, answer.clients);
   const { version, lostShards = [] } = answer;
   return { own: keepOwnCluster(dataDir, own), node: asked.node.id, version, lostShards, off };
 }

@@ -56,7 +56,7 @@ export async function restoreInto(
   beginRestore(dataDir);
   try {
     const authority = isSecured ? await foundSecurity(dataDir, values, name) : null;
-    if (isSecured) keepClients(dataDir, values);
+    if (isSecured) keepClients(dataDir, values["security.clients"]);
     const own = { ...makeOwnCluster(name), salt: plan.salt };
     const config = makeConfig(effectiveSettings(self).values, own);
     const { counters, leftOut, waiting, lacking, ...made } = await restoring.directory(plan, config, {

@@ -206,6 +206,7 @@ async function welcome(api: Api, call: HttpRequest, admitted: Admitted, status: 
     upstreams,
     lostShards: lostShards?.length ? lostShards : undefined,
     security,
+    clients: api.config.clients,
   };
   return jsonResponse(api, call, view, { status, headers: { "cache-control": "no-store" } });
 }

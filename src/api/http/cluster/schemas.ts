@@ -399,6 +399,7 @@ export const joined = z
     upstreams: z.record(z.string(), z.string()).optional().describe("for a follower: the peer addresses of members"),
     lostShards: z.array(z.string()).optional().describe("the shards of which only the replaced member had a copy"),
     security: z.object({ certificate: z.string(), authority: z.string(), gossipKeys: z.array(z.string()) }).optional(),
+    clients: z.enum(["open", "tokens"]).optional().describe("whether this member asks its clients for a token"),
   })
   .openapi("Joined");
 
