@@ -61,6 +61,10 @@ test("a table has the records that were there, whatever they are, with all digit
       { n: -1, ends: 1 },
       { n: MANY + 1, ends: null },
     ]);
+    await expect(query(starling, 'SELECT sum("whoel") FROM things')).rejects.toThrow("no such column: whoel");
+    expect(
+      await ask('SELECT "whole" AS "hole", "text" AS kind FROM things WHERE key = "count" ORDER BY "hole"'),
+    ).toEqual([{ hole: 7, kind: "text" }]);
     // Else the slower way was taken.
     expect(cluster.log(node.name)).not.toContain("queries.copies-refused");
   }

@@ -1,5 +1,6 @@
 import { parse as parseToml, TomlError } from "smol-toml";
 import { InputError } from "../../core/kernel/assert.ts";
+import { editDistance } from "../../core/kernel/edit-distance.ts";
 import { areRead, settingsElsewhere, whatKeyIs } from "./aliases-in-use.ts";
 import { foundersVariable, impliedSettings } from "./listed-nodes.ts";
 import type { Setting, SettingName, Values } from "./settings.ts";
@@ -178,17 +179,4 @@ export function nearestName(name: string, known: readonly string[]): string {
     }
   }
   return best;
-}
-
-function editDistance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, j) => j);
-  for (let i = 1; i <= a.length; i++) {
-    const next = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const change = (row[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
-      next.push(Math.min(change, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
 }

@@ -5,7 +5,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
 import type { QueryResult, SqlValue } from "../api.ts";
 import type { Engine, EngineQuery, Followed } from "../backend.ts";
-import { readStatement } from "../statement.ts";
+import { readStatement, withStrictNames } from "../statement.ts";
 import { fileOf } from "./paths.ts";
 import type { Job, QueryReply, RunJob } from "./queries.worker.ts";
 import type { TableSource } from "./reader.ts";
@@ -84,8 +84,10 @@ export class QueryProcess implements Engine {
     { sql, params, tables }: EngineQuery,
     live: number | null,
   ): Promise<{ answer: Exclude<End, { readonly slug: string }>; rows: Call["rows"] }> {
-    const statement = readStatement(sql, params);
-    const named = tables.filter(({ table }) => statement.words.has(table));
+    const asRead = readStatement(sql, params);
+    const named = tables.filter(({ table }) => asRead.words.has(table));
+    const columns = named.flatMap(({ declaration }) => declaration.columns.map(({ name }) => name));
+    const statement = withStrictNames(asRead, columns);
     if (named.length > ATTACHED_MAX)
       throw new InputError("bad-sql", `a statement names ${ATTACHED_MAX} tables at most; this one ${named.length}`);
     if (this.#waiting.length >= this.#limits.waitingMax)
