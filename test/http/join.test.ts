@@ -17,6 +17,7 @@ describe("a node that joins", () => {
       leafBits: node.replica.layout.leafBits,
       version: 3,
       seeds: ["127.0.0.1:7002", "127.0.0.1:7002"],
+      clients: "open",
     });
     expect(node.plane.state?.members.get("ap-1")).toMatchObject({
       state: "joining",
