@@ -166,6 +166,8 @@ test("an edit that would do something else than it says rejects", async () => {
   await expect(cart.edit((it) => it.note.set(it.milk ? "a" : "b"))).rejects.toThrow("can't read a field");
   await expect(cart.edit(() => {}, { ttl: "1h" })).rejects.toThrow("a ttl needs a change");
   await expect(cart.edit(() => ({ note: "crack" }) as never)).rejects.toThrow("ignores what its function returns");
+  const both = cart.edit((it) => ({ note: "crack", milk: it.milk.increment() }));
+  await expect(both).rejects.toThrow("ignores what its function returns");
   const late: (() => void)[] = [];
   await cart.edit((it) => void late.push(() => it.milk.increment()));
   expect(late[0]).toThrow("this edit has ended");
