@@ -156,6 +156,8 @@ test("table set warns of a column whose field the records won't have", async () 
   const table = commandsFor(shop, "table");
   const [, said] = await table("set t --bucket shop --prefix team/ --column by --column who=bye --column all:json=");
   expect(said.match(/column \w+ will be null/g)).toEqual(["column who will be null"]);
+  await shop.admin("PUT", "/v1/schemas/shop?prefix=team/red/", { type: "object" });
+  expect((await table("set t --bucket shop --prefix team/ --column bye"))[1]).toContain("will be null, except");
 });
 
 test("a star in a right or in a stored prefix is accepted, with a warning that names the form that was probably meant", async () => {

@@ -15,22 +15,27 @@ interface ObjectSchema {
   readonly else?: unknown;
 }
 
-/** Undefined unless one schema applies to all keys that begin so, and the caller may read it. */
-export function schemaOfKeys(client: NodeClient, bucket: string, start: string): Promise<unknown> {
+export interface KeysSchema {
+  /** The schema of the keys that begin so; undefined if there is none, or if the caller may not read it. */
+  readonly schema?: unknown;
+  /** True if some of these keys have another one, for a longer prefix. */
+  readonly hasExceptions?: boolean;
+}
+
+export function schemaOfKeys(client: NodeClient, bucket: string, start: string): Promise<KeysSchema> {
   return fetchSchema(client, bucket, start).catch((error: unknown) =>
-    error instanceof CliError ? undefined : Promise.reject(error),
+    error instanceof CliError ? {} : Promise.reject(error),
   );
 }
 
-async function fetchSchema(client: NodeClient, name: string, start: string): Promise<unknown> {
+async function fetchSchema(client: NodeClient, name: string, start: string): Promise<KeysSchema> {
   const { schemas } = await client.get("/v1/schemas");
-  const [prefix] = schemas
-    .flatMap(({ bucket, prefix = "" }) => (bucket === name ? [prefix] : []))
-    .filter((one) => start.startsWith(one) || one.startsWith(start))
-    .sort((a, b) => b.length - a.length);
-  if (prefix === undefined || prefix.length > start.length) return undefined;
+  const prefixes = schemas.flatMap(({ bucket, prefix = "" }) => (bucket === name ? [prefix] : []));
+  const [prefix] = prefixes.filter((one) => start.startsWith(one)).sort((a, b) => b.length - a.length);
+  if (prefix === undefined) return {};
   const query = prefix === "" ? "" : `prefix=${encodeURIComponent(prefix)}`;
-  return (await client.get(`/v1/schemas/${encodeURIComponent(name)}?${query}`)).schema;
+  const { schema } = await client.get(`/v1/schemas/${encodeURIComponent(name)}?${query}`);
+  return { schema, hasExceptions: prefixes.some((one) => one !== start && one.startsWith(start)) };
 }
 
 /** True if no valid record has this field. */

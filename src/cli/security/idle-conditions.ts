@@ -10,10 +10,10 @@ export async function idleConditions(client: NodeClient, grants: readonly Writte
   for (const grant of grants) {
     if (!grant.fields) continue;
     const [start = ""] = (grant.keyPattern ?? "").split("{");
-    const schema = await schemaOfKeys(client, grant.bucketPrefix, start);
+    const { schema, hasExceptions } = await schemaOfKeys(client, grant.bucketPrefix, start);
     for (const { field } of grant.fields) {
       const warning = `${grantText(grant)} may not guard what you mean`;
-      if (rulesOut(schema, field.split(".")))
+      if (!hasExceptions && rulesOut(schema, field.split(".")))
         warnings.push(`${warning}: the schema of its keys allows no field ${field}`);
       else if (field.startsWith("/")) warnings.push(`${warning}: the slash in ${field} is part of the field's name`);
     }

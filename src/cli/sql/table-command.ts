@@ -70,10 +70,11 @@ function setCommand(): Command {
         out.note(
           `columns without a type are text, in which 9 comes after 100: ${untyped.join(", ")}. For numbers and counters, write NAME:integer or NAME:real`,
         );
-      const schema = await schemaOfKeys(client, bucket, prefix ?? "");
+      const { schema, hasExceptions } = await schemaOfKeys(client, bucket, prefix ?? "");
+      const where = hasExceptions ? ", except under longer prefixes with schemas of their own" : "";
       for (const { name, path } of declaration.columns)
         if (path.length > 0 && rulesOut(schema, path))
-          out.note(`column ${name} will be null: the schema of these keys allows no field ${path.join(".")}`);
+          out.note(`column ${name} will be null${where}: the schema of these keys allows no field ${path.join(".")}`);
       out.result(answer, () =>
         out.line(`table ${table} shows the records of ${bucket} (version ${answer.version}); it is being built now`),
       );
