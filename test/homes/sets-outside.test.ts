@@ -55,6 +55,38 @@ it("a node outside the home reads a set in which a removal hides the copy of a r
   return inCluster(1, run, OPTIONS);
 });
 
+it("a removal with w=all succeeds only when the node outside the home decides by it, too", () => {
+  const run = async (c: SimCluster): Promise<void> => {
+    const { eu, reads } = await teamOfAdaAndBob(c);
+    const remove = () => eu("POST /v1/ops/b/members/red?w=all", removing("bob"), { "idempotency-key": "once" });
+    const items = [{ action: "ops", bucket: "b", key: "members/red", ...removing("ada") }];
+    const removeInBatch = () => eu("POST /v1/batch?w=all", { items }, { "idempotency-key": "batch" });
+    c.cutRegion("ap");
+    const unmet = { type: "level-not-met", written: true, have: ["eu1", "us1"], missing: ["ap1"] };
+    expect(await remove()).toMatchObject({ status: 504, json: unmet });
+    expect(await removeInBatch()).toMatchObject({ status: 504, json: { ...unmet, results: [expect.anything()] } });
+    expect((await eu("PUT /v1/kv/b/team/red/plan?w=all", 2)).status).toBe(204);
+    expect((await eu("POST /v1/ops/b/members/red", adding("cy"))).status).toBe(200);
+    c.heal();
+    await c.kernel.sleep(30_000);
+    expect([(await remove()).status, (await removeInBatch()).status]).toEqual([200, 200]);
+    expect(await reads()).toEqual([403, 403]);
+    await eu("POST /v1/ops/b/members/red?w=all", adding("bob"));
+    expect(await reads()).toEqual([403, 200]);
+  };
+  return inCluster(4, run, OPTIONS);
+});
+
+it("w=all on a set doesn't wait for a node that may not serve the home", () => {
+  const run = async (c: SimCluster): Promise<void> => {
+    const { eu } = await teamOfAdaAndBob(c);
+    await setHome(c, "eu", { buckets: ["b"], regions: { eu: 1, us: 1 }, shards: 1, outside: "refuse" });
+    c.cutRegion("ap");
+    expect((await eu("POST /v1/ops/b/members/red?w=all", removing("bob"))).status).toBe(200);
+  };
+  return inCluster(5, run, OPTIONS);
+});
+
 it("health says that removals don't take effect in a cut, and after a restart that members get 503", () => {
   const run = async (c: SimCluster): Promise<void> => {
     const { outside, reads, check } = await teamOfAdaAndBob(c);

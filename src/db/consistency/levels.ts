@@ -15,7 +15,7 @@ export interface WriteLevel {
 
 /** How long to wait for other nodes, which may be far away and busy. With less, clients would hear of trouble where there is
  *  none. */
-const LEVEL_MS = 3_000;
+export const LEVEL_MS = 3_000;
 const AUTO: WriteLevel = { level: "auto", name: "auto", timeoutMs: LEVEL_MS };
 
 /** The level that the context names, else from the bucket's policy, else from this node's settings. Errors refuse the write before it is made: `bad-level`,

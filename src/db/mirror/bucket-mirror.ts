@@ -96,8 +96,8 @@ export class BucketMirror {
     return this.#patiently((source) => source.meetReadLevel());
   }
 
-  /** Waits until the listener has what a session has written to these keys. */
-  async catchUp(keys: readonly string[], session: string): Promise<void> {
+  /** Waits until the listener has what a session has written to these keys; without a session, what their holders have now. */
+  async catchUp(keys: readonly string[], session: string | null): Promise<void> {
     const work = (source: Source): Promise<void> => source.catchUp(keys, session);
     // The first attempt needs no other shard than those of the keys.
     if (this.#source) await work(this.#source).catch(() => this.#patiently(work));

@@ -79,7 +79,7 @@ export class HomeSource implements Source {
   }
 
   /** The write may have gone to another holder than the one that feeds this node. */
-  async catchUp(keys: readonly string[], session: string): Promise<void> {
+  async catchUp(keys: readonly string[], session: string | null): Promise<void> {
     const router = this.#router;
     // The id of a request names one node's request.
     const context = { ...OWN, requestId: `mirror-${router.everywhere.replica.node}` };
@@ -88,7 +88,9 @@ export class HomeSource implements Source {
       this.#readers
         .filter(({ shard }) => numbers.has(shard.number))
         .map((reader) =>
-          reader.atHolder((node) => router.one(reader.shard, AWAIT_SESSION, context, { session }, { node })),
+          reader.atHolder(
+            async (node) => session && router.one(reader.shard, AWAIT_SESSION, context, { session }, { node }),
+          ),
         ),
     );
   }

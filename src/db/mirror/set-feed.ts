@@ -1,13 +1,9 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { within } from "../../runtime/env/timeout.ts";
 import type { OpenSetFeed, SetFeed } from "../../security/auth/memberships.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { problemOf } from "../problems.ts";
 import type { Router } from "../router/router.ts";
 import { BucketMirror } from "./bucket-mirror.ts";
-
-/** How long the answer to a write of a set waits until this node's rules show it. */
-const CATCH_UP_MS = 2_000;
 
 /** Feeds the index of the sets that roles name from a mirror of their prefix. */
 export function openSetFeed(router: Router, ...[bucket, prefix, take]: Parameters<OpenSetFeed>): SetFeed {
@@ -39,13 +35,7 @@ export function openSetFeed(router: Router, ...[bucket, prefix, take]: Parameter
       if (!mirror.hasHome) await mustBeReadable(everywhere);
       await mirror.whole();
     },
-    // The write has counted either way, and the feed tells it when it can.
-    catchUp: (keys, session) =>
-      within(
-        everywhere.env,
-        CATCH_UP_MS,
-        mirror.catchUp(keys, session).catch(() => {}),
-      ),
+    catchUp: (keys, session) => mirror.catchUp(keys, session),
     stop: () => mirror.stop(),
   };
 }

@@ -35,7 +35,7 @@ export interface Source {
   /** Also resolves when the source is stopped. */
   whole(): Promise<void>;
   meetReadLevel(): Promise<void>;
-  catchUp(keys: readonly string[], session: string): Promise<void>;
+  catchUp(keys: readonly string[], session: string | null): Promise<void>;
   write(writer: Writer, changes: readonly PlainChange[], slots: Semaphore): Promise<void>;
   stop(): void;
 }

@@ -17,6 +17,8 @@ const SHARE_OF_HEAP = 1 / 8;
 const HEAP_BYTES = 2 ** 32;
 /** How long a caller waits for sets that are still being read. */
 const WAIT_MS = 4_000;
+/** How long the answer to a write of a set waits until this node's rules show it. */
+const CATCH_UP_MS = 2_000;
 /** Sets that didn't fit are read again at most this often. */
 const FULL_MS = 10_000;
 
@@ -30,8 +32,8 @@ export interface SetFeed {
   readonly trouble: string | null;
   /** Resolves when all records have been told. After a rejection it may be called again. */
   whole(): Promise<void>;
-  /** Resolves when the writes of a session to these keys have been told, or after a short time. Never rejects. */
-  catchUp(keys: readonly string[], session: string): Promise<void>;
+  /** Resolves when the writes of a session to these keys have been told; without a session, what their holders have now. */
+  catchUp(keys: readonly string[], session: string | null): Promise<void>;
   stop(): void;
 }
 
@@ -139,13 +141,31 @@ export class Memberships {
     return new ProblemError("too-many-members", why, { status: 503 });
   }
 
-  /** Resolves when the rules show what a session has written to these keys. Null if there is nothing to wait for. Never rejects. */
+  /** Those of these records that are sets of which an index may hear only after their write was answered. */
+  laggingOf(written: readonly RowKey[]): RowKey[] {
+    const lagging = this.all.filter(({ feed }) => feed.lagsBehind);
+    return written.filter((record) => lagging.some((sets) => isAmong(record, sets)));
+  }
+
+  /** Resolves when the rules show what a session has written to these keys, or after a short time: the write has counted either way, and
+   *  the feed tells it when it can. Null if there is nothing to wait for. Never rejects. */
   catchUp(written: readonly RowKey[], session: string): Promise<unknown> | null {
-    const waits = [...this.#all.values()].flatMap(({ bucket, prefix, feed, isKnown }) => {
-      const keys = written.filter((one) => one.bucket === bucket && one.key.startsWith(prefix)).map(({ key }) => key);
-      return isKnown && feed.lagsBehind && keys.length > 0 ? [feed.catchUp(keys, session)] : [];
+    const waits = [...this.#all.values()].flatMap((sets) => {
+      const keys = keysAmong(written, sets);
+      const mustWait = sets.isKnown && sets.feed.lagsBehind && keys.length > 0;
+      return mustWait ? [sets.feed.catchUp(keys, session).catch(() => {})] : [];
     });
-    return waits.length > 0 ? Promise.all(waits) : null;
+    return waits.length > 0 ? within(this.#deps.env, CATCH_UP_MS, Promise.all(waits)) : null;
+  }
+
+  /** Resolves when no rule goes by an older state of these sets any more. Rejects if this node can't make sure of that. */
+  async confirm(written: readonly RowKey[], session: string | null): Promise<void> {
+    for (const sets of this.all) {
+      const keys = keysAmong(written, sets);
+      if (keys.length === 0 || sets.refusal || sets.fullAtMs !== null) continue;
+      if (!sets.isKnown) await sets.feed.whole();
+      await sets.feed.catchUp(keys, session);
+    }
   }
 
   #follow(): void {
@@ -228,6 +248,14 @@ export class Memberships {
     this.#changes += 1;
     this.onChange();
   }
+}
+
+function isAmong({ bucket, key }: RowKey, sets: Sets): boolean {
+  return bucket === sets.bucket && key.startsWith(sets.prefix);
+}
+
+function keysAmong(records: readonly RowKey[], sets: Sets): string[] {
+  return records.filter((record) => isAmong(record, sets)).map(({ key }) => key);
 }
 
 function setsNamedIn({ roles }: ControlState): Map<string, Pick<Sets, "bucket" | "prefix">> {

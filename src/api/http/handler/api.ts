@@ -1,6 +1,7 @@
 import type { SessionState } from "../../../db/consistency/session.ts";
 import { type Database, openDatabase } from "../../../db/database.ts";
 import type { LocalShard } from "../../../db/local-shard.ts";
+import { SetBarrier } from "../../../db/mirror/set-barrier.ts";
 import { openSetFeed } from "../../../db/mirror/set-feed.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
@@ -50,7 +51,7 @@ export function makeApi(deps: HttpDeps): Api {
     ...deps,
     db,
     access,
-    setWrites: new SetWrites(access.memberships),
+    setWrites: new SetWrites(access.memberships, new SetBarrier(db.router, access.memberships)),
     credentials: new Credentials(config.client),
     requests,
     ports: new OpenPorts(),

@@ -1,0 +1,75 @@
+import { z } from "zod";
+import { copyBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { homeOf, isInside } from "../../core/metadata/homes.ts";
+import { ignoreTransient } from "../../replica/api.ts";
+import { within } from "../../runtime/env/timeout.ts";
+import type { Channel } from "../../runtime/transport/channels.ts";
+import { decodeBody, encodeBody, parseBody } from "../../runtime/transport/frames.ts";
+import type { Memberships } from "../../security/auth/memberships.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { stateOf } from "../local-shard.ts";
+import { asRefusal } from "../router/fan-out.ts";
+import type { Router } from "../router/router.ts";
+
+// In a home, each node decides on rights by its own mirror of the sets, also a node that doesn't hold them. So a write that is on the disks
+// of all holders is in effect only when all those mirrors have it. Sets need feature level 4, so each member knows this channel.
+
+const CHANNEL = "set-barrier";
+const askedSchema = z.object({
+  written: z.array(z.object({ bucket: z.string(), key: z.string() })),
+  session: z.string().nullable(),
+});
+
+/** Which members decide by the written sets now, and which have not said so. */
+export interface BarrierResult {
+  readonly have: readonly string[];
+  readonly missing: readonly string[];
+}
+
+export class SetBarrier {
+  readonly #router: Router;
+  readonly #memberships: Pick<Memberships, "confirm">;
+
+  constructor(router: Router, memberships: Pick<Memberships, "confirm">) {
+    this.#router = router;
+    this.#memberships = memberships;
+    router.everywhere.placement?.links.serve(CHANNEL, async (channel, { bytes = EMPTY_BYTES }) => {
+      const { written, session } = parseBody(askedSchema, decodeBody(bytes));
+      channel.send({ head: await this.#confirmHere(written, session), isLast: true });
+    });
+  }
+
+  /** Waits until each member that serves these sets decides by what a session has written to them. */
+  async reach(written: readonly RowKey[], session: string | null, timeoutMs: number): Promise<BarrierResult> {
+    const { everywhere } = this.#router;
+    const state = stateOf(everywhere);
+    const confirmed = new Set<string>();
+    const channels: Channel[] = [];
+    const members = [...state.members.values()].flatMap(({ id, region }) => {
+      // The name of a set must not leave a home that refuses requests from outside.
+      const served = written.filter(({ bucket }) => {
+        const home = homeOf(state, bucket);
+        return home?.outside !== "refuse" || isInside(home, region);
+      });
+      return served.length > 0 ? [{ id, served }] : [];
+    });
+    const ask = async (node: string, served: readonly RowKey[]): Promise<boolean> => {
+      if (node === everywhere.replica.node) return this.#confirmHere(served, session);
+      const bytes = copyBytes(encodeBody({ written: served, session }));
+      const channel = await this.#router.placement.links.open(node, CHANNEL, { bytes, isLast: true });
+      channels.push(channel);
+      return (await channel.next()).head === true;
+    };
+    const asking = members.map(async ({ id, served }) => {
+      if (await ask(id, served).catch(ignoreTransient)) confirmed.add(id);
+    });
+    await within(everywhere.env, timeoutMs, Promise.all(asking));
+    for (const channel of channels) channel.close("no answer in time");
+    const ids = members.map(({ id }) => id);
+    return { have: ids.filter((id) => confirmed.has(id)), missing: ids.filter((id) => !confirmed.has(id)) };
+  }
+
+  async #confirmHere(written: readonly RowKey[], session: string | null): Promise<boolean> {
+    return !((await this.#memberships.confirm(written, session).catch(asRefusal)) instanceof Error);
+  }
+}
