@@ -4,9 +4,34 @@ import { LWW } from "../../src/core/conflicts/policy.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { parseActorId } from "../../src/core/kernel/ids.ts";
 import type { RowChange } from "../../src/db/sql/api.ts";
+import { withStrictNames } from "../../src/db/sql/quoted-names.ts";
 import { differences, nameRows } from "../../src/db/sql/result-diff.ts";
 import { storedRow, tableRow } from "../../src/db/sql/rows.ts";
 import { readStatement } from "../../src/db/sql/statement.ts";
+
+describe("a word in double quotes", () => {
+  const strict = (sql: string): string => withStrictNames(readStatement(sql, []), ["title", "cents"]).sql;
+
+  it.each([
+    'SELECT "price" FROM t',
+    'SELECT title, "price" FROM t',
+    'SELECT sum("price") AS n FROM t',
+    'SELECT 1 FROM t WHERE cents BETWEEN 1 AND 2 AND "price" > 3',
+    'SELECT 1 FROM t WHERE ("price" = 1 OR cents = 2)',
+    'SELECT 1 FROM t ORDER BY cents, "price"',
+    'SELECT 1 FROM (SELECT cents, "price" FROM t)',
+    'SELECT cents * "price" AS n FROM t',
+    'SELECT "titel" AS name, coalesce("cnets", 0) FROM t',
+  ])("is a name in %s", (sql) => expect(strict(sql)).toBe(sql.replaceAll('"', "`")));
+
+  it.each([
+    'SELECT 1 FROM t WHERE title = "titel" OR "tea" = title',
+    'SELECT 1 FROM t WHERE title IN ("tea", "milk") AND title BETWEEN "a" AND "b"',
+    'SELECT "sum" AS kind, "no" || title, coalesce(title, "none"), upper("tea"), "two words" FROM t',
+    'SELECT CASE title WHEN "tea" THEN "hot" ELSE "cold" END FROM t',
+    'VALUES ("tea", "milk"), ("rum", "gin")',
+  ])("may be a text in %s", (sql) => expect(strict(sql)).toBe(sql));
+});
 
 describe("a statement", () => {
   it("has its parameters numbered, whatever way they are written, and none in texts and comments", () => {

@@ -1,5 +1,4 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import { editDistance } from "../../core/kernel/edit-distance.ts";
 import type { SqlValue } from "./api.ts";
 
 // Tokenizes a client's SQL and binds its parameters, before SQLite sees it.
@@ -22,33 +21,11 @@ const PARAMS_MAX = 1_000;
 
 /** Splits SQL into tokens as SQLite does: texts, quoted names, comments, parameters, words. SQLite itself refuses whatever is
  *  wrong. */
-const TOKENS =
+export const TOKENS: RegExp =
   /'(?:[^']|'')*'|"(?:[^"]|"")*"|`(?:[^`]|``)*`|\[[^\]]*\]|--[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|\?\d*|[$:@#][\w$:]+|[\w$\u0080-\uffff]+|[\s\S]/g;
 /** Tables and functions that would tell where the files are, how large they are, or what other callers have done. */
 const INNER = /^["'`[]?(?:pragma_|(?:dbstat|_facts|total_changes|sqlite_(?:dbpage|stmt|memstat|stat\d))\b)/i;
-const BLANK = /^(?:\s|--|\/\*)/;
-
-const TYPO_EDITS_MAX = 2;
-const BEFORE_VALUE = /^(?:[=<>|]|like|glob|is|then|else)$/i;
-
-/** SQLite reads an unknown name in double quotes as a text, so a sum of a mistyped column would be 0. Programs rely on that for their texts,
- *  so only what looks like one of these columns gets backticks, in which an unknown name is an error. */
-export function withStrictNames(statement: Statement, columns: readonly string[]): Statement {
-  if (!statement.sql.includes('"')) return statement;
-  const isTypo = (name: string): boolean => {
-    const edits = Math.min(...columns.map((column) => editDistance(name.toLowerCase(), column.toLowerCase())));
-    return edits > 0 && edits <= Math.min(TYPO_EDITS_MAX, name.length >> 1);
-  };
-  const strict = (sql: string): string => {
-    let before = "";
-    return sql.replaceAll(TOKENS, (token) => {
-      const name = BEFORE_VALUE.test(before) ? undefined : /^"(\w{3,64})"$/.exec(token)?.[1];
-      if (!BLANK.test(token)) before = token;
-      return name !== undefined && isTypo(name) ? `\`${name}\`` : token;
-    });
-  };
-  return { ...statement, sql: strict(statement.sql), bare: strict(statement.bare) };
-}
+export const BLANK: RegExp = /^(?:\s|--|\/\*)/;
 
 /** Prepares a statement. Throws InputError `bad-sql`, `bad-params`. */
 export function readStatement(text: string, params: readonly SqlValue[]): Statement {
