@@ -149,6 +149,20 @@ test("role set warns of a condition whose field the records won't have", async (
   }
 });
 
+test("role set warns of a right that lifts another's condition, and names the rights that it takes away", async () => {
+  const shop = new Shop(0);
+  shop.node.replica.owners.featureLevel = 4;
+  const role = commandsFor(shop);
+  const said = async (other: string): Promise<string> =>
+    (await role(`set member update(by={sub}):shop/team/{groups}/ ${other} --dry-run`))[1];
+  for (const other of ["write:sh", "write:shop/team/", "update(author=unchanged):shop/team/{groups}/"])
+    expect(await said(other)).toContain(`rights add up, and ${other} doesn't guard by`);
+  for (const other of ["read", "create:shop/team/", "write:shop/team/{sub}", "write(by=unchanged):shop/team/"])
+    expect(await said(other)).not.toContain("rights add up");
+  expect((await role("set member read:shop/a/ read:shop/b/"))[1]).not.toContain("has lost");
+  expect((await role("set member read:shop/b/"))[1]).toContain("member has lost read:shop/a/");
+});
+
 test("table set warns of a column whose field the records won't have", async () => {
   const shop = new Shop(0);
   shop.node.replica.owners.featureLevel = 4;

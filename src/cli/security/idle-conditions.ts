@@ -3,8 +3,11 @@ import type { NodeClient } from "../framework/http-client.ts";
 import { rulesOut, schemaOfKeys } from "../framework/schema-fields.ts";
 
 // A condition on a misspelt field guards nothing. Records may have any field, so only its form or a schema can show the mistake.
+// Neither does a condition that another right of the role lacks, since rights add up.
 
-/** A warning for each condition whose field no record is likely to have. */
+const WRITES: readonly string[] = ["create", "update", "delete"];
+
+/** A warning for each condition whose field no record is likely to have, or that another of these rights lifts. */
 export async function idleConditions(client: NodeClient, grants: readonly WrittenGrant[]): Promise<string[]> {
   const warnings: string[] = [];
   for (const grant of grants) {
@@ -13,10 +16,36 @@ export async function idleConditions(client: NodeClient, grants: readonly Writte
     const { schema, hasExceptions } = await schemaOfKeys(client, grant.bucketPrefix, start);
     for (const { field } of grant.fields) {
       const warning = `${grantText(grant)} may not guard what you mean`;
+      const lifting = grants.find((other) => lifts(other, grant, field));
+      if (lifting) warnings.push(`${warning}: rights add up, and ${grantText(lifting)} doesn't guard ${field}`);
       if (!hasExceptions && rulesOut(schema, field.split(".")))
         warnings.push(`${warning}: the schema of its keys allows no field ${field}`);
       else if (field.startsWith("/")) warnings.push(`${warning}: the slash in ${field} is part of the field's name`);
     }
   }
   return warnings;
+}
+
+/** True if `other` allows a write on all keys of `grant` without the condition that `grant` has on the field for that verb. */
+function lifts(other: WrittenGrant, grant: WrittenGrant, field: string): boolean {
+  const [guarded, alsoGuarded] = [verbsGuarding(grant, field), verbsGuarding(other, field)];
+  return (
+    coversKeys(other, grant) && verbsOf(other).some((verb) => guarded.includes(verb) && !alsoGuarded.includes(verb))
+  );
+}
+
+function verbsOf({ verb }: WrittenGrant): readonly string[] {
+  return verb === "write" || verb === "admin" ? WRITES : [verb];
+}
+
+function verbsGuarding(grant: WrittenGrant, field: string): readonly string[] {
+  const conditions = (grant.fields ?? []).filter((one) => `${field}.`.startsWith(`${one.field}.`));
+  return conditions.flatMap(({ is }) => (grant.verb === "write" && is === "unchanged" ? ["update"] : verbsOf(grant)));
+}
+
+function coversKeys({ bucketPrefix, keyPattern }: WrittenGrant, grant: WrittenGrant): boolean {
+  if (keyPattern === undefined) return grant.bucketPrefix.startsWith(bucketPrefix);
+  const isPrefix = keyPattern === "" || keyPattern.endsWith("/");
+  const pattern = grant.keyPattern ?? "";
+  return bucketPrefix === grant.bucketPrefix && (isPrefix ? pattern.startsWith(keyPattern) : pattern === keyPattern);
 }

@@ -101,6 +101,8 @@ async function setRole(
   const answer = await client.json("PUT", path, { grants, cases }, { headers });
   for (const warning of [...grants.flatMap(rightWarnings), ...(await idleConditions(client, grants))])
     out.note(warning);
+  if (!dryRun && answer.removed?.length)
+    out.note(`these rights replace the earlier ones, so ${role} has lost ${answer.removed.join(", ")}`);
   out.result(answer, () => {
     if (cases) out.line(`all ${cases.length} cases hold`);
     if (!dryRun) return out.line(`${role} may ${grants.map(grantText).join(", ")} (version ${answer.version})`);
