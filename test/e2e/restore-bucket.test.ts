@@ -109,6 +109,7 @@ test("a time before the first record deletes nothing, and a key that never exist
     expect(await restore("young", "--at", at, "--exact", ...scope)).toMatch(/^3 .*kv del.*Nothing is written/s);
   expect(await textAt(`${s3}/young/a`)).toBe("one");
   expect(await restore("young", "--record", "b")).toMatch(/^3 .*has no record b, neither now nor/s);
+  expect(await restore("young", "--prefix", "b")).toMatch(/^3 .*has no key that begins with b, neither now nor/s);
   expect(await restore("young", "--record", "")).toMatch(/^2 .*--record needs a key/s);
 });
 

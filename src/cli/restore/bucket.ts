@@ -282,7 +282,7 @@ async function mustMeanNewest({ options, out }: Job, { overwritten, counts }: Ch
 /** A time before the first record is most likely a mistake, after which `--exact` would delete all records. */
 async function mustAllowEmpty({ options, client }: Job, asOf: string): Promise<void> {
   const { bucket, prefix } = scopeOf(options);
-  if (!options.exact && options.record === undefined) return;
+  if (!options.exact && options.record === undefined && !prefix) return;
   const hasNow = await hasRecords(livingLines(client, bucket, prefix), options);
   const lack = `bucket ${preview(bucket)} had no such records as of ${asOf}`;
   if (hasNow && options.exact)
@@ -294,6 +294,11 @@ async function mustAllowEmpty({ options, client }: Job, asOf: string): Promise<v
     throw new CliError(
       EXIT.notFound,
       `bucket ${preview(bucket)} has no record ${preview(options.record)}, neither now nor as of ${asOf}: check the key, or name another time with --at. Nothing is written`,
+    );
+  if (!hasNow && prefix)
+    throw new CliError(
+      EXIT.notFound,
+      `bucket ${preview(bucket)} has no key that begins with ${preview(prefix)}, neither now nor as of ${asOf}: check the prefix, or name another time with --at. Nothing is written`,
     );
 }
 
