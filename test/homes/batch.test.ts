@@ -71,6 +71,18 @@ describe("a batch over several replicas", () => {
 });
 
 describe("what needs one transaction", () => {
+  it("counts as one write against a rate limit if its keys are apart", () =>
+    withHome(6, {}, async (c) => {
+      const ask = clientAt(c, OUTSIDE);
+      await ask("PUT /v1/limits/anonymous", { writes: 5 });
+      await c.kernel.sleep(2_000);
+      const atomic = (keys: string[]) => ask("POST /v1/batch?atomic", { items: puts("homed", keys) });
+      expect([(await atomic(KEYS)).json.type, (await atomic(["one"])).status]).toEqual(["apart", 200]);
+      const together = KEYS.map(() => "one").map((key) => count("homed", key));
+      expect((await ask("POST /v1/batch", { items: together })).status).toBe(200);
+      expect((await atomic(["one"])).status).toBe(429);
+    }));
+
   it("is refused across shards, with the keys and the setting that brings them together", () =>
     withHome(5, { together: "/" }, async (c) => {
       const ask = clientAt(c, OUTSIDE);

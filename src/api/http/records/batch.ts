@@ -9,12 +9,14 @@ import { checkType, readList } from "../../listener/body.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { batchSchema } from "../handler/schemas.ts";
-import { MINIMAL, prefers, writeContextOf } from "../request/context.ts";
+import { contextOf, MINIMAL, prefers, writeContextOf } from "../request/context.ts";
 import { refuseClaim } from "./writes.ts";
 
 /** Reads a client's batch, and counts its items against the caller's rate limit. */
 export async function admitBatch(api: Api, call: HttpRequest): Promise<Batch> {
   const asked = await readBatch(api, call);
+  // A device finds by trial which of its edits share a shard. If each refused item counted, its queue would never get an allowance.
+  if (call.caller.meter && asked.isAtomic) api.db.records.shardOfAtomic(contextOf(call), asked);
   call.caller.meter?.admitItems(call, asked.items, api.env.clock.monotonicMs());
   api.setWrites.noteItems(call, asked.items);
   return asked;
