@@ -31,8 +31,10 @@ export async function deleteLimits(api: Api, call: HttpRequest, id: string): Pro
   const other = elsewhere(api, call);
   if (other) return other;
   // Earlier releases stored a person's limits under the name as it was typed.
-  const who = check(limited, stateOf(api).limits.has(id) ? id : meteredName(api, id), "bad-limits");
-  await agree(api, call, { kind: "set-limits", who, limits: null });
+  const metered = meteredName(api, id);
+  const stored = [...new Set([id, metered])].filter((name) => stateOf(api).limits.has(name));
+  for (const name of stored.length > 0 ? stored : [metered])
+    await agree(api, call, { kind: "set-limits", who: check(limited, name, "bad-limits"), limits: null });
   return new Response(null, { status: 204, headers: baseHeaders(api, call) });
 }
 
