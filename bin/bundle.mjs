@@ -8,6 +8,7 @@ import { basename, dirname, join, relative } from "node:path";
 import { fileURLToPath } from "node:url";
 import { brotliCompressSync, constants } from "node:zlib";
 import { writeBuildId } from "./build-id.mjs";
+import { CLIENT_MINIFY } from "./client-minify.mjs";
 import { unpackPrebuild } from "./prebuilds.mjs";
 
 const root = join(dirname(fileURLToPath(import.meta.url)), "..");
@@ -184,8 +185,7 @@ async function bundleForBrowsers(name, source) {
       format: "esm",
       codeSplitting: false,
       comments: false,
-      // Names and lines stay: Node prints the line of an uncaught error.
-      minify: { compress: true, mangle: false, codegen: { removeWhitespace: false } },
+      minify: CLIENT_MINIFY,
     },
   });
   const imports = bundle.output.flatMap((chunk) => chunk.imports ?? []);

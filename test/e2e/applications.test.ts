@@ -88,17 +88,13 @@ test("each piece of the guide has right types, runs, and prints what stands behi
 });
 
 test("the client is as small as the page says", async () => {
+  const { CLIENT_MINIFY } = await import(join(ROOT, "bin/client-minify.mjs"));
   const { output } = await build({
     cwd: ROOT,
     input: CLIENT["starlingdb/client"],
     platform: "browser",
     write: false,
-    // As bin/bundle.mjs makes it.
-    output: {
-      format: "esm",
-      comments: false,
-      minify: { compress: true, mangle: false, codegen: { removeWhitespace: false } },
-    },
+    output: { format: "esm", comments: false, minify: CLIENT_MINIFY },
   });
   const sizeBytes = gzipSync(output[0].code).length;
   expect(PAGE).toContain(`\`starlingdb/client\` (${Math.round(sizeBytes / 1_000)} kB)`);
