@@ -3,9 +3,10 @@ import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import { build } from "rolldown";
 import sqlite3 from "sqlite3";
-import { afterEach, describe, expect, test, vi } from "vitest";
+import { afterEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Change, Edit, FileBytes } from "../../../src/client/offline/device.ts";
 import { connect, openOffline } from "../../../src/client/offline/index.ts";
+import { driverOf } from "../../../src/client/offline/sqlite/drivers.ts";
 import { openSqlite, type SqliteDatabase, type SqlValue } from "../../../src/client/offline/sqlite/index.ts";
 import { decode, encode } from "../../../src/client/offline/storage/index.ts";
 import { checkStorage } from "../../../src/client/offline/test-kit/index.ts";
@@ -21,6 +22,18 @@ const add = (name: string, files?: Edit["files"]): Change => [
   undefined,
   { name, parts: [], seen: "", counted: 0, atMs: 0, files },
 ];
+
+test("a synchronous driver lets timers run between its statements", async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const all = vi.fn(() => [vi.setSystemTime(Date.now() + 10)]);
+  const driver = driverOf({ prepare: () => ({ all, run() {} }), close() {} });
+  for (let done = 0; done < 5; done++) await driver.query("SELECT 1", []);
+  const next = driver.query("SELECT 1", []);
+  expect([all.mock.calls.length, vi.getTimerCount()]).toEqual([5, 1]);
+  await vi.runAllTimersAsync();
+  expect(await next).toHaveLength(1);
+});
 
 describe("the test kit", () => {
   const withDriver = async (open: (file: string) => SqliteDatabase): Promise<void> => {

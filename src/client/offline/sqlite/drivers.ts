@@ -2,6 +2,9 @@
 
 import { StarlingError } from "../../errors.ts";
 
+/** How long a synchronous driver works before it lets the rest of the program run. */
+const TURN_MS = 50;
+
 export type SqlValue = string | number | Uint8Array;
 
 /** One connection. It gets one call at a time, and must run each statement on this same connection. */
@@ -59,22 +62,36 @@ export function driverOf(database: SqliteDatabase): SqliteDriver {
       close: () =>
         new Promise<void>((resolve, reject) => database.close((error) => (error ? reject(error) : resolve()))),
     };
-  if (has<Synchronous>(database, "prepare") && !("all" in database))
-    return {
-      query(sql, params) {
-        const statement = database.prepare(sql);
-        if (statement.reader !== false) return statement.all(...params);
-        statement.run(...params);
-        return [];
-      },
-      close: () => database.close(),
-    };
+  if (has<Synchronous>(database, "prepare") && !("all" in database)) return synchronousDriver(database);
   if (has<SqliteDriver>(database, "query")) return database;
   throw new StarlingError(
     "bad-option",
     "openSqlite needs an open database of node:sqlite, better-sqlite3, sqlite3, expo-sqlite or op-sqlite, or an object with query and close: not a path, and not a promise",
     0,
   );
+}
+
+/** Promises alone would run thousands of waiting transactions in one turn, in which the program's timers and sockets stand still. */
+function synchronousDriver(database: Synchronous): SqliteDriver {
+  let busyMs = 0;
+  return {
+    async query(sql, params) {
+      if (busyMs >= TURN_MS) {
+        await new Promise((resume) => setTimeout(resume));
+        busyMs = 0;
+      }
+      const startMs = Date.now();
+      try {
+        const statement = database.prepare(sql);
+        if (statement.reader !== false) return statement.all(...params);
+        statement.run(...params);
+        return [];
+      } finally {
+        busyMs += Date.now() - startMs;
+      }
+    },
+    close: () => database.close(),
+  };
 }
 
 /** All versions of op-sqlite take an ArrayBuffer as a blob. */
