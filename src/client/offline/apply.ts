@@ -4,6 +4,7 @@ import { refused } from "../json.ts";
 import type { Op } from "../recorder.ts";
 import { isTyped, type Typed } from "../typed-values.ts";
 import type { TypeName } from "../types.ts";
+import { memberOf } from "./places.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -72,8 +73,7 @@ export function checkSizes(ops: readonly Op[], bytesMax: number = VALUE_BYTES_MA
 
 /** Returns a field of a map as it stands there. */
 export function fieldOf(map: unknown, field: string): unknown {
-  const fields = (map as Typed | undefined)?.value ?? {};
-  return Object.hasOwn(fields, field) ? (fields as Fields)[field] : undefined;
+  return memberOf((map as Typed | undefined)?.value, field);
 }
 
 /** Registers stand in a map without their type. */

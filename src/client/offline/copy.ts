@@ -1,9 +1,10 @@
 import { plain, type Typed } from "../typed-values.ts";
 import { applied, fieldOf } from "./apply.ts";
+import { checkKey } from "./checks.ts";
 import type { Change, Device, Edit, News, Part, Place, Sending, Status, Told, ToldSibling } from "./device.ts";
 import { withLackedOps } from "./own-writes.ts";
 import type { Authorship, OfflineOptions, Shown } from "./types.ts";
-import { checkKey, upgraded } from "./upgrade.ts";
+import { upgraded } from "./upgrade.ts";
 
 // Timers overflow after 24 days.
 const TIMER_MAX_MS = 1_000_000_000;
@@ -107,12 +108,13 @@ export class Copy {
   #takeAtEnd({ edits = [], gone = [], ...rest }: News): boolean {
     const { queue } = this;
     const [edit] = edits;
-    if (!edit || edit.refusal || (edit.version ?? 0) < (this.options.version ?? 0)) return false;
+    if (!edit || (edit.version ?? 0) < (this.options.version ?? 0)) return false;
     if (edits.length + gone.length + Object.keys(rest).length > 1) return false;
     const old = this.#edits.get(edit.name);
     const at = old ? queue.lastIndexOf(old) : queue.length;
     const isInOrder = (queue[at - 1]?.n ?? 0) <= edit.n && edit.n <= (queue[at + 1]?.n ?? edit.n);
-    if (!isInOrder || old?.refusal || edit.n <= Math.max(this.place.counted, this.sending.answered)) return false;
+    if (!isInOrder || (old && old.refusal !== edit.refusal)) return false;
+    if (edit.n <= Math.max(this.place.counted, this.sending.answered)) return false;
     queue[at] = { ...old, ...edit };
     this.#edits.set(edit.name, queue[at]);
     if (!old) this.#index(edit, at);

@@ -6,7 +6,7 @@ import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
 import { undoesLacked } from "./own-writes.ts";
-import { areAlong, placeOf, removes } from "./places.ts";
+import { areAlong, isObject, memberOf, placeOf, removes } from "./places.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;
@@ -100,12 +100,4 @@ function differences(before: unknown, after: unknown, path: Path): Path[] {
   return Object.keys({ ...before, ...after }).flatMap((name) =>
     differences(memberOf(before, name), memberOf(after, name), [...path, name]),
   );
-}
-
-export function memberOf(value: unknown, name: string): unknown {
-  return isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined;
-}
-
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -17,7 +17,7 @@ export type * from "./types.ts";
 
 export interface OpenOptions extends OfflineOptions {
   /** Where the copy is kept, such as `await openSqlite(database)`. The default is the browser's IndexedDB. */
-  readonly storage?: OfflineStorage | undefined;
+  readonly storage?: OfflineStorage | Promise<OfflineStorage> | undefined;
 }
 
 /** Opens the person's copy of a bucket. Resolves when the disk is read; it waits for no node. */
@@ -28,7 +28,7 @@ export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOption
   checkPrefix(prefix);
   const source = bucket.source();
   const name = JSON.stringify(["starling", issuer, person, source.bucket, prefix]);
-  return openOn(await (storage ? storage.open(name, source.options) : openBrowser(name)), bucket, options);
+  return openOn(await (storage ? (await storage).open(name, source.options) : openBrowser(name)), bucket, options);
 }
 
 /** The same as `connect` of `starlingdb/client`, for applications that use buckets only through `openOffline`. They need not load

@@ -7,6 +7,7 @@ import { checkFunction, type Files, onlyRemoves, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";
+import { checkKey, checkParts } from "./checks.ts";
 import { Link } from "./connection.ts";
 import { Copy } from "./copy.ts";
 import type { Device, Edit, News, Part, Refusal, Status } from "./device.ts";
@@ -15,7 +16,7 @@ import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
 import { isForgottenWork } from "./own-ops.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
-import { checkKey, checkParts, isOfUpgrade, upgraded } from "./upgrade.ts";
+import { isOfUpgrade, upgraded } from "./upgrade.ts";
 
 type Change = (at: (key: string, options?: OfflineEditOptions) => never) => unknown;
 

@@ -1,4 +1,4 @@
-// Where an operation acts, and whether it removes values there.
+// Places in a record: where an operation acts, whether it removes values there, and what a value has there.
 
 import { type Op, onlyRemoves } from "../recorder.ts";
 import type { Path } from "./device.ts";
@@ -19,4 +19,12 @@ export function removes(op: Op): boolean {
 export function areAlong(a: Op, b: Op): boolean {
   const other = placeOf(b)[1];
   return placeOf(a)[1].every((field, at) => at >= other.length || field === other[at]);
+}
+
+export function memberOf(value: unknown, name: string): unknown {
+  return isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined;
+}
+
+export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

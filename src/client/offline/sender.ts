@@ -8,7 +8,7 @@ import type { Edit, Part, Refusal, Sending, Wrote } from "./device.ts";
 import { termsOf } from "./items.ts";
 import type { Save } from "./persistence.ts";
 import { placeOf, removes } from "./places.ts";
-import { upgraded } from "./upgrade.ts";
+import { upgradedQueue } from "./upgrade.ts";
 
 // Nodes know the name of a request for a day at least.
 const NAME_LIFE_MS = 20 * 3_600_000;
@@ -27,7 +27,7 @@ const NOT_HERE = { slug: "seen-not-here", detail: "the node that has what the au
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
 const ROLLED_BACK = {
   ...UNKNOWN,
-  detail: "this device's data is from a backup, and it may have sent this edit before",
+  detail: "this device was restored from a backup, and may have sent this edit",
 };
 
 interface Answer {
@@ -189,7 +189,7 @@ export class Sender {
     const { sent } = copy.sending;
     // A batch that another version may have sent stays as it is. One of this version is still old on a disk that was full.
     if (sent && sent.version !== copy.options.version) return stored;
-    const all = stored.map((edit) => upgraded(edit, copy.options));
+    const all = upgradedQueue(stored, copy.options);
     const changed = all.filter((edit, at) => edit !== stored[at]);
     // An edit that was dismissed meanwhile must not come back. With `sending`, the news doesn't wake the sender again.
     if (changed.length > 0)
@@ -224,7 +224,7 @@ export class Sender {
       if (nodes.length === 0) return this.#halve(edits, true);
       await this.#note({ sent: { ...sent, nodes } });
     }
-    throw new Error("a large batch broke off, and is sent again in parts");
+    throw new Error("a large batch broke off, and is sent in parts");
   }
 
   #halve(edits: readonly Edit[], isTooLarge: boolean): Promise<boolean> {

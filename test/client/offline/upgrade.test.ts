@@ -81,6 +81,24 @@ test.each<[string, OfflineOptions["upgrade"]]>([
   expect(Object.fromEntries(fixed.entries())).toEqual({ "count/b": 1, "count/new/a": 1 });
 });
 
+test("old edits that build on one that can't be upgraded are refused with it", async () => {
+  const kit = await deviceKit();
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  await old.at("count/a").edit((it) => it.increment(7));
+  for (const key of ["count/a", "count/b"] as const) await old.at(key).edit((it) => it.increment());
+  old.tab.kill();
+  const copy = await kit.open({ version: 2, upgrade: (parts) => (parts[0]?.ops[0]?.by === 7 ? [] : parts) });
+  await copy.at("count/a").edit((it) => it.increment(100));
+  await kit.goOnline(copy);
+  await kit.until(copy, () => copy.unsent.length === 0);
+  expect(slugsOf(copy)).toEqual(["upgrade-failed", "upgrade-failed"]);
+  expect([await kit.shop.at("count/a").get(), await kit.shop.at("count/b").get()]).toEqual([100, 1]);
+  await copy.refused[1]?.again();
+  await kit.until(copy, () => copy.unsent.length === 0);
+  expect(await kit.shop.at("count/a").get()).toBe(101);
+});
+
 test("a removal that upgrade moves to another key is refused, and `again` removes what shows there", async () => {
   const kit = await deviceKit();
   await kit.shop.at("count/a").edit((it) => it.increment());
