@@ -26,7 +26,7 @@ const add = (name: string, files?: Edit["files"]): Change => [
 test("a synchronous driver lets timers run between its statements", async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
-  const all = vi.fn(() => [vi.setSystemTime(Date.now() + 10)]);
+  const all = vi.fn(() => [vi.advanceTimersByTime(10)]);
   const driver = driverOf({ prepare: () => ({ all, run() {} }), close() {} });
   for (let done = 0; done < 5; done++) await driver.query("SELECT 1", []);
   const next = driver.query("SELECT 1", []);
