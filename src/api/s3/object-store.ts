@@ -11,7 +11,7 @@ import { LifecycleWorker } from "./lifecycle/worker.ts";
 import { admit, denied } from "./operations/authentication.ts";
 import { createBucket } from "./operations/bucket-settings.ts";
 import { crossOriginOf, refusedPreflight } from "./operations/cross-origin.ts";
-import { handlerOf, nameOfCall } from "./operations/dispatch.ts";
+import { handlerOf, mustSpellParameters, nameOfCall } from "./operations/dispatch.ts";
 import { isForm, postForm } from "./operations/forms.ts";
 import { mustBeOffered } from "./operations/metadata.ts";
 import { Payload } from "./operations/payload.ts";
@@ -91,6 +91,7 @@ export class ObjectStore implements Gateway {
     if (bucket === "" && (!isRead || key !== ""))
       throw s3Error("MethodNotAllowed", "name a bucket in the path, or in a host under s3.domain");
     mustBeOffered(request.headers);
+    mustSpellParameters(request);
     await storage.mustBeReady();
     if (key !== "") checkKey(key, this.#parts.config.limits.keyBytes);
     const isOfOneObject = key !== "" && !request.query.has("uploadId");

@@ -15,7 +15,7 @@ import { grantsIn, POLICY_BYTES_MAX } from "../settings/policy.ts";
 import { BUCKET_TAGS_MAX, tagsIn, tagsOfNewBucket } from "../settings/tags.ts";
 import { documentOf } from "../wire/documents.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
-import { type Element, parseXml, type Xml, xmlAnswer } from "../wire/xml.ts";
+import { Element, malformed, parseXml, type Xml, xmlAnswer } from "../wire/xml.ts";
 import { allKnowSettings, mustBeKnownToAll } from "./feature-level.ts";
 import { mustStayIn } from "./location.ts";
 import { accessListAsked } from "./object-annotations.ts";
@@ -150,13 +150,29 @@ export const SETTING_CALLS: Readonly<Record<string, Handler>> = Object.assign(
   } satisfies Record<string, Handler>,
 );
 
+const CONFIGURATION = "CreateBucketConfiguration";
+const CONFIGURED: readonly string[] = ["LocationConstraint", "Tags"];
+
+/** An upload whose key is missing, or was taken for the bucket, is a CreateBucket with the object as its body. It must not succeed. */
+async function configurationIn({ payload, storage }: Omit<RequestContext, "found">): Promise<Element> {
+  const body = await payload().whole(SETTING_BYTES_MAX);
+  const text = new TextDecoder().decode(body).trim();
+  if (text === "") return new Element(CONFIGURATION);
+  if (!text.includes(CONFIGURATION))
+    throw malformed(
+      `this PUT names no key, so it creates a bucket, and takes a ${CONFIGURATION}. For an upload, check the key and s3.domain`,
+    );
+  const configuration = await finishInTurns(parseXml(text, CONFIGURATION), storage.pause);
+  const other = configuration.children.find(({ name }) => !CONFIGURED.includes(name));
+  if (other) throw notImplemented(`${other.name.slice(0, 80)} in a ${CONFIGURATION}`);
+  return configuration;
+}
+
 export async function createBucket(exchange: Omit<RequestContext, "found">): Promise<BufferedResponse> {
   const { storage, buckets, call, bucket, headers } = exchange;
-  const body = fromUtf8(await exchange.payload().whole(SETTING_BYTES_MAX));
-  mustStayIn(storage.parts.plane.state, bucket, /<LocationConstraint>([^<]*)</.exec(body)?.[1]?.trim() ?? "");
-  const tagging = /<Tags[\s>]/.test(body)
-    ? tagsOfNewBucket(await finishInTurns(parseXml(body, "CreateBucketConfiguration"), storage.pause))
-    : [];
+  const configuration = await configurationIn(exchange);
+  mustStayIn(storage.parts.plane.state, bucket, configuration.textOf("LocationConstraint")?.trim() ?? "");
+  const tagging = tagsOfNewBucket(configuration);
   if (tagging.length > 0) mustBeKnownToAll(storage.parts, "tagging");
   const ownership = headers.get("x-amz-object-ownership");
   const wanted: BucketSettings = {

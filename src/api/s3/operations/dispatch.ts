@@ -1,3 +1,4 @@
+import { editDistance } from "../../../core/kernel/edit-distance.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
@@ -58,6 +59,11 @@ const SUBJECTS: readonly string[] = [
   "read-stats",
 ];
 
+/** The parameters without which a request would do something else. */
+const DECISIVE: readonly string[] = [...SUBJECTS, "versionId", "partNumber"];
+const DECISIVE_CHARS_MAX = 32;
+const TYPO_EDITS_MAX = 2;
+
 /** Clients ask for these settings by themselves, and expect this code if a bucket has none. */
 const notSet =
   (code: string): Handler =>
@@ -116,6 +122,22 @@ const OF_OBJECT: Readonly<Record<string, Handler>> = {
   "GET attributes": getAttributes,
   ...ANNOTATION_CALLS,
 };
+
+/** Without its parameter, `DELETE ?taging` would delete the object, and `?versionid=` the current version. Other unknown parameters pass,
+ *  as they do in S3: people add their own to presigned URLs. */
+export function mustSpellParameters({ call, query }: S3Request): void {
+  const isRead = call.method === "GET" || call.method === "HEAD";
+  for (const name of query.keys()) {
+    if (DECISIVE.includes(name) || name.length > DECISIVE_CHARS_MAX) continue;
+    const editsMax = isRead ? 0 : Math.min(TYPO_EDITS_MAX, name.length >> 2);
+    const meant = DECISIVE.find((one) => isNear(name.toLowerCase(), one.toLowerCase(), editsMax));
+    if (meant) throw s3Error("InvalidArgument", `there is no parameter ${name}: did you mean ${meant}?`);
+  }
+}
+
+function isNear(a: string, b: string, editsMax: number): boolean {
+  return a === b || (editsMax > 0 && Math.abs(a.length - b.length) <= editsMax && editDistance(a, b) <= editsMax);
+}
 
 /** Such as `GET` or `POST uploads`. */
 export function nameOfCall({ call, query }: S3Request): string {
