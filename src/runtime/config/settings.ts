@@ -3,6 +3,7 @@ import type { ValueParser } from "./value-parsers.ts";
 import {
   address,
   boolean,
+  domainNames,
   duration,
   gossipKeys,
   hostNames,
@@ -221,7 +222,7 @@ export const SETTINGS = {
   "dns.networks": live(networks, PRIVATE_NETWORKS, "networks that may ask DNS, which has no tokens"),
 
   "s3.bind": optional(address, "address of the object store for S3's clients (TCP); its usual port is 9000", "off"),
-  "s3.domain": setting(hostNames, "", "domain under which a host names a bucket, as in photos.s3.example.com"),
+  "s3.domain": setting(domainNames, "", "domain under which a host names a bucket, as in photos.s3.example.com"),
   "s3.keep": live(duration(0), "24h", "how long a node keeps the files of a deleted object, for undo"),
   "s3.sweep_every": live(duration(1000), "24h", "how often a node looks for files that no object needs"),
 
@@ -268,7 +269,7 @@ export const SETTINGS = {
   "cluster.expect": setting(
     nodeAddresses,
     "",
-    "the nodes that found the cluster, in the same order on all: [name=]host:port, where their clients' API is; needs cluster.secret_file, loopback or security.insecure",
+    "the nodes that found the cluster, in the same order on all: [name=]host:port, where their clients' API is; needs cluster.secret_file, unless the nodes ask for no token and use loopback or security.insecure",
   ),
   "cluster.owners": optional(owners, "all nodes that hold the data, each as ID/REGION@PEER_ADDRESS", "this node alone"),
 

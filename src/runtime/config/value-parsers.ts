@@ -204,6 +204,12 @@ export const hostNames: ValueParser<readonly string[]> = {
   show: (value) => value.join(","),
 };
 
+/** People write a domain with a dot before it, as for cookies, or behind it, as in DNS. */
+export const domainNames: ValueParser<readonly string[]> = {
+  ...hostNames,
+  parse: (raw) => hostNames.parse(raw).map((name) => name.replace(/^\.|\.$/g, "")),
+};
+
 /** A list separated by commas, or an array in TOML. */
 export const networks: ValueParser<readonly Network[]> = {
   parse: (raw) =>
