@@ -3,6 +3,7 @@ import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { promisify } from "node:util";
 import { parseAesKey } from "../../../core/kernel/aead.ts";
+import { encodingOf, withoutMark } from "../../../core/kernel/text-encoding.ts";
 import type { WrappingKeys } from "../env.ts";
 
 // Loads the key-encryption keys of buckets, which are kept outside the data directory.
@@ -12,6 +13,7 @@ import type { WrappingKeys } from "../env.ts";
 export type KeySource = { readonly file: string } | { readonly command: string };
 
 const FILE_BYTES_MAX = 2 ** 20;
+const NEWLINE = 10;
 const COMMAND_MS = 30_000;
 /** Stands where a key was: whoever brings back an old copy of the data must not wait for it. */
 const DESTROYED = "destroyed";
@@ -74,8 +76,13 @@ class KeyFile implements WrappingKeys {
 async function keysOf(file: FileHandle, bucket: string): Promise<{ readonly text: string; readonly at: number }[]> {
   const { buffer, bytesRead } = await file.read(Buffer.alloc(FILE_BYTES_MAX + 1), 0, FILE_BYTES_MAX + 1, 0);
   if (bytesRead > FILE_BYTES_MAX) throw new Error(`the file of keys has more than ${FILE_BYTES_MAX} bytes`);
-  // A character for each byte, so that places in the text are places in the file.
-  const lines = buffer.toString("latin1", 0, bytesRead).matchAll(/^([^\s#]\S*)([ \t]+)(\S+)/gm);
+  const bytes = buffer.subarray(0, bytesRead);
+  if (encodingOf(bytes) !== "UTF-8") throw new Error(`the file of keys is ${encodingOf(bytes)}: save it as UTF-8`);
+  // A character for each byte, so that places in the text are places in the file. The byte order mark becomes empty lines.
+  const lines = bytes
+    .fill(NEWLINE, 0, bytesRead - withoutMark(bytes).length)
+    .toString("latin1")
+    .matchAll(/^([^\s#]\S*)([ \t]+)(\S+)/gm);
   return [...lines].flatMap(({ index, 1: name = "", 2: gap = "", 3: text = "" }) =>
     name === bucket ? [{ text, at: index + name.length + gap.length }] : [],
   );
