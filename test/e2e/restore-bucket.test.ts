@@ -19,7 +19,8 @@ beforeAll(async () => {
   const [port] = await freePorts(1);
   [url, s3] = [cluster.node("eu").url, `http://127.0.0.1:${port}`];
   [backups, keyFile] = [join(cluster.dir, "backups"), join(cluster.dir, "keys")];
-  writeFileSync(keyFile, `vault ${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
+  // With a byte order mark, as some editors save it.
+  writeFileSync(keyFile, `\ufeffvault ${randomBytes(32).toString("base64")}\n`, { mode: 0o600 });
   const places = { STARLING_BACKUP_TO: backups, STARLING_SECURITY_KEY_FILE: keyFile };
   await cluster.startAll({ ...places, STARLING_S3_BIND: `127.0.0.1:${port}` });
   await cluster.founded();
@@ -111,6 +112,26 @@ test("a time before the first record deletes nothing, and a key that never exist
   expect(await restore("young", "--record", "b")).toMatch(/^3 .*has no record b, neither now nor/s);
   expect(await restore("young", "--prefix", "b")).toMatch(/^3 .*has no key that begins with b, neither now nor/s);
   expect(await restore("young", "--record", "")).toMatch(/^2 .*--record needs a key/s);
+});
+
+test("objects that a lifecycle rule would delete again at once come back only when it is disabled", async () => {
+  await textAt(`${s3}/expiring`, { method: "PUT" });
+  for (const key of ["old/a", "new/b"]) await textAt(`${s3}/expiring/${key}`, { method: "PUT", body: "one" });
+  await printed("backup", "now");
+  const at = await moment();
+  for (const key of ["old/a", "new/b"]) await textAt(`${s3}/expiring/${key}`, { method: "DELETE" });
+  const setRule = async (status: string): Promise<void> => {
+    const rule = `<ID>tidy</ID><Filter><Prefix>old/</Prefix></Filter><Status>${status}</Status><Expiration><Date>2020-01-01T00:00:00Z</Date></Expiration>`;
+    const body = `<LifecycleConfiguration><Rule>${rule}</Rule></LifecycleConfiguration>`;
+    expect(await textAt(`${s3}/expiring?lifecycle`, { method: "PUT", body })).toBe("");
+  };
+  await setRule("Enabled");
+  expect(await restore("expiring", "--at", at)).toMatch(/^1 .*rule "tidy" has passed.*old\/a.*Nothing is written/s);
+  expect(await textAt(`${s3}/expiring/new/b`)).toContain("NoSuchKey");
+  expect(await restore("expiring", "--at", at, "--prefix", "new/")).toMatch(/^0 /);
+  await setRule("Disabled");
+  expect(await restore("expiring", "--at", at)).toMatch(/^0 /);
+  expect(await textAt(`${s3}/expiring/old/a`)).toBe("one");
 });
 
 test("what has expired since the moment is named, and a record that was renewed stays", async () => {

@@ -20,6 +20,7 @@ import { preview } from "../output/output.ts";
 import { terminal } from "../output/prompt.ts";
 import { columnsOf, type Difference, differences, type ExportLine, isSame } from "./export-diff.ts";
 import { coverMoment } from "./fresh-backup.ts";
+import { expiryCheck } from "./lifecycle.ts";
 import { withoutSealing } from "./line-bodies.ts";
 import { catchUpWith, livingLines } from "./live-cluster.ts";
 import { type NamedSets, type Returning, ReturningMembers } from "./memberships.ts";
@@ -329,6 +330,7 @@ async function compare(
 ): Promise<Compared> {
   const { record } = options;
   const { bucket, prefix } = scopeOf(options);
+  const mustNotExpire = past.bucketLine === null ? null : await expiryCheck(client, bucket);
   const now = livingLines(client, bucket, prefix);
   const isPrinted = options.dryRun === true && !out.json;
   const byKey = new Map(past.objects.map((object) => [object.key, object]));
@@ -343,6 +345,7 @@ async function compare(
     const object = byKey.get(difference.key);
     if (object && (leftOut?.has(object) || isOnlySealed(difference))) return;
     if (plan.add(difference) === "keep") return;
+    if (difference.was) mustNotExpire?.(difference.key);
     members.add(bucket, difference);
     if (object) objects.push(object);
     if (!isPrinted) return;

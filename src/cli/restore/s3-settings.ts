@@ -49,7 +49,7 @@ export function changedSettings(record: Difference | null): string[] {
 }
 
 /** The field of a setting has it in `value`, which is null if it was deleted. */
-function settingsIn(line: string): Map<string, string> {
+export function settingsIn(line: string): Map<string, string> {
   const { value } = JSON.parse(line) as { value: Record<string, { value?: unknown } | null> | null };
   return new Map(
     Object.entries(value ?? {}).flatMap(([name, field]) => (field?.value ? [[name, JSON.stringify(field.value)]] : [])),
