@@ -85,7 +85,7 @@ function waysOf(values: Values, { log }: ClusterDiscoveryOptions["env"]): Bootst
       if (!isSecure && !values["security.insecure"] && !isOpenToAll(values))
         throw new CliError(
           EXIT.refused,
-          "the cluster has no certificates: run `starling security enable` there, or set security.insecure here",
+          "the cluster has no certificates: run `starling security enable` there, or set security.insecure on the node that joins",
         );
       const entered = await enterCluster(values, {
         address: addressKind.show(member),
