@@ -109,6 +109,7 @@ it("parts go to any node, and a Complete that is repeated at another node makes 
     const answers = await Promise.all([eu, us].map((at) => at.complete("/box/k", upload, [first, last])));
     await settled(c);
     answers.push(await ap.complete("/box/k", upload, [first, last]));
+    expect(outcomeOf(await ap.complete("/box/k", upload, [first]))).toBe("404 NoSuchUpload");
     expect(answers.map(({ headers }) => headers.get("x-amz-version-id"))).toEqual([upload, upload, upload]);
     expect([(await ap.versions("/box")).length, await sumAt(ap, "/box/k")]).toEqual([
       1,
@@ -205,7 +206,13 @@ it("an encrypted bucket has no plain byte in a file, and a copy out of it has ch
     10,
     async ([eu, us], c) => {
       await eu.ask("PUT /open");
+      const early = await eu.begin("/box/early");
       expect((await sendJson(c, "eu", "PUT", "/v1/buckets/box/key", {})).status).toBeLessThan(300);
+      expect([
+        await eu.tries(`PUT /box/early?uploadId=${early}&partNumber=1`, content("secret")),
+        outcomeOf(await eu.complete("/box/early", early, [content("secret")])),
+        await eu.tries(`DELETE /box/early?uploadId=${early}`),
+      ]).toEqual(["400 InvalidRequest", "400 InvalidRequest", "204"]);
       const upload = await eu.begin("/box/parts");
       await eu.ask(`PUT /box/parts?uploadId=${upload}&partNumber=1`, content("secret"));
       await eu.complete("/box/parts", upload, [content("secret")]);
@@ -286,6 +293,9 @@ it("bad requests get the code that names their cause, and change nothing", () =>
       ["400 InvalidArgument", "GET /box?max-keys=-1"],
       ["400 InvalidArgument", "PUT /box/k?taging", "<Tagging/>"],
       ["400 InvalidArgument", "DELETE /box?lifecyle"],
+      ["400 InvalidArgument", "DELETE /box?bucket-policy"],
+      ["400 InvalidArgument", "PUT /box/k?tags", "<Tagging/>"],
+      ["400 InvalidArgument", "PUT /box/k?partNumber=1", "a"],
       ["400 InvalidArgument", "GET /box/k?versionid=1"],
       ["404 NoSuchKey", "GET /box/k?version=1&x-id=GetObject"],
       ["400 MalformedXML", "POST /box?delete", '<!DOCTYPE a [<!ENTITY b "c">]><Delete/>'],

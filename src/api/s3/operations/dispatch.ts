@@ -63,6 +63,8 @@ const SUBJECTS: readonly string[] = [
 const DECISIVE: readonly string[] = [...SUBJECTS, "versionId", "partNumber"];
 const DECISIVE_CHARS_MAX = 32;
 const TYPO_EDITS_MAX = 2;
+/** Presigned URLs carry headers as parameters, also empty ones. */
+const HOISTED_HEADER = /^(?:x|content)-/i;
 
 /** Clients ask for these settings by themselves, and expect this code if a bucket has none. */
 const notSet =
@@ -123,15 +125,19 @@ const OF_OBJECT: Readonly<Record<string, Handler>> = {
   ...ANNOTATION_CALLS,
 };
 
-/** Without its parameter, `DELETE ?taging` would delete the object, and `?versionid=` the current version. Other unknown parameters pass,
- *  as they do in S3: people add their own to presigned URLs. */
+/** Without its parameter, `DELETE ?taging` would delete the object, and `?versionid=` the current version. A parameter without a value
+ *  names a call, so a write must have no unknown one. Other unknown parameters pass, as in S3: people add their own to presigned URLs. */
 export function mustSpellParameters({ call, query }: S3Request): void {
   const isRead = call.method === "GET" || call.method === "HEAD";
-  for (const name of query.keys()) {
+  if (!isRead && query.has("partNumber") && !query.has("uploadId"))
+    throw s3Error("InvalidArgument", "a partNumber needs the uploadId of its upload");
+  for (const [name, value] of query) {
     if (DECISIVE.includes(name) || name.length > DECISIVE_CHARS_MAX) continue;
     const editsMax = isRead ? 0 : Math.min(TYPO_EDITS_MAX, name.length >> 2);
     const meant = DECISIVE.find((one) => isNear(name.toLowerCase(), one.toLowerCase(), editsMax));
     if (meant) throw s3Error("InvalidArgument", `there is no parameter ${name}: did you mean ${meant}?`);
+    if (!isRead && value === "" && !HOISTED_HEADER.test(name))
+      throw s3Error("InvalidArgument", `there is no call ${call.method} ?${name}`);
   }
 }
 

@@ -1,4 +1,5 @@
 import { fromBase64, fromHex, toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import type { BodyLease, StoredBody } from "../../../db/objects/object-bodies.ts";
 import { ignoreTransient } from "../../../db/records/rows.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
@@ -6,7 +7,7 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { finishInTurns } from "../../../storage/mutex.ts";
 import { type Facts, factsOf } from "../lifecycle/due.ts";
 import { writeConditions } from "../records/conditions.ts";
-import { type Checksum, isoTime, type Manifest, partsOf, quoted, UPLOADS } from "../records/layout.ts";
+import { type Checksum, isoTime, type Manifest, partsOf, quoted, UPLOADS, type Version } from "../records/layout.ts";
 import { keyOfPart, noSuchUpload, type Upload } from "../records/uploads.ts";
 import { OWNER } from "../settings/access-lists.ts";
 import { combiningCrcs, isCrc } from "../wire/crc-combine.ts";
@@ -28,12 +29,22 @@ const PART_BYTES_MIN = 5 * 2 ** 20;
 const OBJECT_BYTES_MAX = 2 ** 40;
 /** The checksums of parts stand in the manifest, which each download and listing reads. */
 const PART_CHECKSUMS_MAX = 100;
+const MD5 = /^[0-9a-f]{32}$/;
 
 async function uploadOf(exchange: RequestContext): Promise<Upload> {
   const id = exchange.query.get("uploadId") ?? "";
   const upload = await exchange.uploads.find(exchange, id);
   if (!upload) throw noSuchUpload(id);
   return upload;
+}
+
+/** One key seals all parts of an upload, so an upload that began without one can't go on in an encrypted bucket. */
+function mustBeSealed({ storage, bucket }: RequestContext, upload: Upload): void {
+  if (upload.sealedBy === undefined && isEncrypted(storage.parts.plane.state, bucket))
+    throw s3Error(
+      "InvalidRequest",
+      `this upload began before bucket ${bucket} was encrypted: abort it, and begin anew`,
+    );
 }
 
 export async function createUpload(exchange: RequestContext): Promise<BufferedResponse> {
@@ -63,6 +74,7 @@ function storePart(exchange: RequestContext, upload: Upload, bytes: ChecksummedB
   const { storage, uploads, call, bucket } = exchange;
   const number = partNumberOf(exchange);
   if (number === undefined) throw s3Error("InvalidArgument", "a part needs a partNumber");
+  mustBeSealed(exchange, upload);
   const record = { bucket, key: keyOfPart(upload.id, number) };
   return storage.bodies.withLease(record, async (lease) => {
     const body = await lease.write(bytes, { key: upload.sealedBy, mayInline: false });
@@ -149,16 +161,10 @@ export async function completeUpload(exchange: RequestContext): Promise<Buffered
   const upload = await uploads.find(exchange, id);
   const done = async () => (await objects.versions(exchange)).find((version) => version.id === id);
   const object = upload ? await done() : await storage.find("everywhere", exchange, done);
-  if (object) return completed(exchange, object, object.version, factsOf(object));
+  if (object) return completedBefore(exchange, object);
   if (!upload) throw noSuchUpload(id);
-  const asked = await exchange.payload(null).xml("CompleteMultipartUpload", storage.pause);
-  const named: Named = asked.all("Part").map((part) => ({
-    number: Number(part.textOf("PartNumber")),
-    etag: (part.textOf("ETag") ?? "").trim().replaceAll('"', ""),
-  }));
-  if (named.length === 0 || named.length > PARTS_MAX) throw malformed(`name 1 to ${PARTS_MAX} parts`);
-  if (named.some(({ number }, at) => !(number > (named[at - 1]?.number ?? 0))))
-    throw s3Error("InvalidPartOrder", "name the parts in the order of their numbers, each once");
+  mustBeSealed(exchange, upload);
+  const named = await partsNamed(exchange);
   const parts = await storage.find("everywhere", { bucket: exchange.bucket, prefix: partsOf(id) }, () =>
     chosen(exchange, upload, named),
   );
@@ -171,6 +177,31 @@ export async function completeUpload(exchange: RequestContext): Promise<Buffered
     exchange,
     storage.bodies.withLease(exchange, (lease) => join(exchange, lease, upload, parts)),
   );
+}
+
+async function partsNamed({ payload, storage }: RequestContext): Promise<Named> {
+  const asked = await payload(null).xml("CompleteMultipartUpload", storage.pause);
+  const named: Named = asked.all("Part").map((part) => ({
+    number: Number(part.textOf("PartNumber")),
+    etag: (part.textOf("ETag") ?? "").trim().replaceAll('"', ""),
+  }));
+  if (named.length === 0 || named.length > PARTS_MAX) throw malformed(`name 1 to ${PARTS_MAX} parts`);
+  if (named.some(({ number }, at) => !(number > (named[at - 1]?.number ?? 0))))
+    throw s3Error("InvalidPartOrder", "name the parts in the order of their numbers, each once");
+  return named;
+}
+
+/** Only a request that names the object's parts is a repetition. */
+async function completedBefore(exchange: RequestContext, object: Version): Promise<BufferedResponse> {
+  const named = await partsNamed(exchange);
+  if (!named.every(({ etag }) => MD5.test(etag)) || etagOf(exchange, named) !== object.etag)
+    throw s3Error("NoSuchUpload", "this upload was completed with other parts", { UploadId: object.id });
+  return completed(exchange, object, object.version, factsOf(object));
+}
+
+function etagOf({ storage }: RequestContext, parts: readonly { readonly etag: string }[]): string {
+  const md5 = hashOf(storage.parts.env.cryptography, "md5", ...parts.map(({ etag }) => fromHex(etag)));
+  return `${toHex(md5)}-${parts.length}`;
 }
 
 type Part = Manifest & StoredBody;
@@ -211,8 +242,7 @@ async function join(
   upload: Upload,
   parts: readonly Part[],
 ): Promise<BufferedResponse> {
-  const { storage, uploads, call, bucket, headers } = exchange;
-  const { cryptography } = storage.parts.env;
+  const { uploads, call, bucket, headers } = exchange;
   const conditions = writeConditions(headers);
   const checksum = await checksumOf(exchange, upload, parts);
   const runs: [number, number][] = [];
@@ -222,7 +252,7 @@ async function join(
     else runs.push([body.size, 1]);
   }
   const body = await lease.concat(parts, upload.sealedBy);
-  const etag = `${toHex(hashOf(cryptography, "md5", ...parts.map((part) => fromHex(part.etag))))}-${parts.length}`;
+  const etag = etagOf(exchange, parts);
   const put = { id: upload.id, etag, body, headers: upload.headers, checksum, parts: runs };
   const { annotations } = upload;
   const { version, atMs } = await change(exchange, { put, conditions, annotations, ends: UPLOADS + upload.id }, lease);
