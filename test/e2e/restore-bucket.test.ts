@@ -374,6 +374,14 @@ test("commands say that all new buckets are encrypted, and name the plain ones; 
   expect(await printed("bucket", "encrypt", "--all-new")).toMatch(said);
   expect(await printed("security", "status")).toMatch(said);
   expect(await printed("bucket", "ls")).toMatch(/older\tplain\n.*all others\)\tencrypted/s);
+  for (const [name, argument] of [
+    ["*", "--all-new"],
+    ["vault", "vault"],
+  ] as const) {
+    expect(await printed("bucket", "rewrap", argument)).toMatch(/^1 .*nothing has changed.*keep that line/s);
+    writeFileSync(keyFile, `${name} ${randomBytes(32).toString("base64")}\n`, { flag: "a" });
+    expect(await printed("bucket", "rewrap", argument)).toMatch(/^0 /);
+  }
 
   // After a drop the name counts as new, but the backup has plain chunks.
   const addresses = [`${s3}/scans/large`, firstVersion, `${s3}/scans/parts`, `${s3}/scans/parts?partNumber=2`, file];

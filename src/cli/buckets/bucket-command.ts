@@ -12,6 +12,7 @@ import { showDefaultKey } from "./default-key.ts";
 // polls for its end.
 
 type KeyAnswer = ResponseOf<"GET /v1/buckets/{bucket}/key">;
+type DefaultKeyAnswer = ResponseOf<"PUT /v1/default-key">;
 
 const PLAIN_IS_LEFT =
   "its log has older values in plain text, and older objects above 4 KiB stay plain: see docs/operate/security.md";
@@ -78,7 +79,7 @@ function encryptCommand(): Command {
     .action(async (bucket: string | undefined, options: KeyOptions, self: Command) => {
       const context = contextOf(self);
       mustNameOneKey(bucket, options);
-      if (bucket === undefined) return putDefaultKey(context, options);
+      if (bucket === undefined) return showDefault(context, await putDefault(context, options));
       show(context, await put(context, bucket, options));
     });
   return withExamples(
@@ -101,12 +102,12 @@ function rewrapCommand(): Command {
         const { config } = await context.client.get("/v1/config");
         if (!config.defaultKey)
           throw new CliError(EXIT.failed, "new buckets are not encrypted: see starling bucket encrypt --help");
-        return putDefaultKey(context, options);
+        return showDefault(context, rewrapped("*", await putDefault(context, options)));
       }
       const { nodes } = await context.client.get(pathOf(bucket));
       if (nodes[0]?.state !== "encrypted")
         throw new CliError(EXIT.failed, `bucket ${bucket} is not encrypted: see starling bucket ls`);
-      show(context, await put(context, bucket, options));
+      show(context, rewrapped(bucket, await put(context, bucket, options)));
     });
   return withExamples(command, ["after you have added the new line on every node", "bucket rewrap patients"]);
 }
@@ -115,8 +116,20 @@ function mustNameOneKey(bucket: string | undefined, { allNew = false }: KeyOptio
   if (allNew === (bucket !== undefined)) throw new CliError(EXIT.usage, "give either a bucket or --all-new");
 }
 
-async function putDefaultKey(context: Context, options: ReasonOption): Promise<void> {
-  const answer = await context.client.json("PUT", "/v1/default-key", undefined, { headers: writeHeaders(options) });
+/** The operator's next step is to remove the old line, which would lose the data if that line still wraps the key. */
+function rewrapped<T extends Pick<KeyAnswer, "changed">>(name: string, answer: T): T {
+  if (answer.changed !== false) return answer;
+  throw new CliError(
+    EXIT.failed,
+    `nothing has changed: the last line "${name} KEY" of security.key_file wraps the key already, so keep that line. A new line needs the same name, and must stand below it`,
+  );
+}
+
+function putDefault({ client }: Context, options: ReasonOption): Promise<DefaultKeyAnswer> {
+  return client.json("PUT", "/v1/default-key", undefined, { headers: writeHeaders(options) });
+}
+
+function showDefault(context: Context, answer: DefaultKeyAnswer): void {
   context.out.result(answer, () => {
     showNodes(context, "new buckets", answer.nodes);
     showDefaultKey(context, answer);

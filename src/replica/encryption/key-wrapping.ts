@@ -53,13 +53,18 @@ export class KeyWrapping {
     throw noKey(bucket, found.length === 0 ? "there is none for it" : "none of those for it is the right one");
   }
 
-  /** Makes a key for a bucket that has none, or takes the one that it has, and wraps it with the newest wrapping key. */
+  /** Makes a key for a bucket that has none, or takes the one that it has, and wraps it with the newest wrapping key. A key that is wrapped
+   *  so already keeps its bytes, which tells the caller that nothing has changed. */
   async wrap(bucket: string, agreed: AgreedKey | undefined): Promise<Wrapped> {
     const found = await this.#find(bucket);
     const newest = found === "destroyed" ? undefined : found.at(-1);
     if (!newest) throw noKey(bucket, found === "destroyed" ? "it is destroyed" : "there is none for it");
     const dataKey = (agreed && (await this.unwrap(agreed))) ?? this.#env.secretBytes(DATA_KEY_BYTES);
-    const wrapped = toBase64(this.#env.aead.seal(newest, dataKey, aboutKey(bucket)));
+    const { aead } = this.#env;
+    const wrapped =
+      agreed?.wrapped && aead.open(newest, fromBase64(agreed.wrapped), aboutKey(bucket))
+        ? agreed.wrapped
+        : toBase64(aead.seal(newest, dataKey, aboutKey(bucket)));
     const key = { bucket, wrapped, fingerprint: toHex(this.#env.sha256(dataKey)) };
     return { key, wrapping: this.#fingerprint(newest) };
   }

@@ -98,6 +98,10 @@ export const simulated = z
 export const bucketKey = z
   .object({
     bucket: z.string(),
+    changed: z
+      .boolean()
+      .optional()
+      .openapi({ description: "After a PUT: false if the newest line of the key file wrapped the key already." }),
     nodes: z.array(
       z.object({
         node: z.string(),
@@ -116,6 +120,7 @@ export const bucketKey = z
 export const defaultKey = z
   .object({
     plainBuckets: z.array(z.string()).openapi({ description: "The buckets that stay in plain text." }),
+    changed: bucketKey.shape.changed,
     nodes: bucketKey.shape.nodes,
   })
   .openapi("DefaultKey");

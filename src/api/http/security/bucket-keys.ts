@@ -47,7 +47,8 @@ export async function putBucketKey(api: Api, call: HttpRequest, name: string): P
   if (agreed?.wrapped === null) throw destroyed(bucket);
   const key = await api.bucketKeys.wrap(bucket, agreed, nodesNeedingKey(stateOf(api), bucket));
   await agree(api, call, { kind: "set-bucket-key", ...key });
-  return answer(api, call, bucket, await untilAll(api, call, bucket, "encrypted"));
+  const nodes = await untilAll(api, call, bucket, "encrypted");
+  return answer(api, call, bucket, nodes, { changed: key.wrapped !== agreed?.wrapped });
 }
 
 /** `DELETE /v1/buckets/{bucket}/key`: destroys the key, so nobody can read the bucket or its older copies any more. `?dryRun`
@@ -97,6 +98,7 @@ export async function putDefaultKey(api: Api, call: HttpRequest): Promise<Respon
   }
   return jsonResponse(api, call, {
     plainBuckets: plainBucketsOf(stateOf(api)),
+    changed: wrapped !== agreed?.wrapped,
     nodes: nodes.map(({ saved: _, ...node }) => node),
   });
 }
@@ -166,6 +168,12 @@ async function untilAll(
   }
 }
 
-function answer(api: Api, call: HttpRequest, bucket: string, nodes: readonly KeyStateOf[]): Response {
-  return jsonResponse(api, call, { bucket, nodes: nodes.map((node) => ({ ...node })) });
+function answer(
+  api: Api,
+  call: HttpRequest,
+  bucket: string,
+  nodes: readonly KeyStateOf[],
+  more: { readonly changed?: boolean } = {},
+): Response {
+  return jsonResponse(api, call, { bucket, ...more, nodes: nodes.map((node) => ({ ...node })) });
 }
