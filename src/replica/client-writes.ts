@@ -2,6 +2,7 @@ import { type Dot, lastSeq } from "../../crdt/index.ts";
 import { present } from "../core/kernel/assert.ts";
 import type { ActorId } from "../core/kernel/ids.ts";
 import { RefusedItem, type WriteRequest, type WriteResult } from "./api.ts";
+import { mayMissShares } from "./escrow/moved-shares.ts";
 import { mayNeedShares } from "./escrow/share-transfers.ts";
 import { type ExpiryFilter, withEnd } from "./expiry/expiry-filter.ts";
 import { checkRequest } from "./limits/admission.ts";
@@ -52,7 +53,7 @@ export class ClientWrites {
   async write(request: WriteRequest): Promise<WriteResult> {
     this.#admit(request);
     const mayWait = this.#forwardedReads.hasAny() || this.#parts.ofNode.clockCheck.isPending;
-    const isPlain = !mayWait && !mayNeedShares(request);
+    const isPlain = !mayWait && !mayNeedShares(request) && !mayMissShares(request);
     let results = await (isPlain ? this.#parts.pipeline.write([request]) : this.#write([request], false));
     if (isPlain && isLacking(results)) results = await this.#writeAgain([request], false, results);
     const [result] = results;

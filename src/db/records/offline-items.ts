@@ -7,10 +7,10 @@ import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { RESTORED } from "../../core/kernel/restore-reason.ts";
-import type { WriteRequest, WriteResult } from "../../replica/api.ts";
+import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { type Doubt, hasSeen, notHere, type OfflineTerms, type Seen } from "./seen.ts";
+import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
 

@@ -130,11 +130,6 @@ export async function meetClaim(
   };
 }
 
-export function hasSeen({ dots, vector }: Seen): (dot: Dot) => boolean {
-  const named = new Set(dots.map(dotKey));
-  return (dot) => vector.covers(dot) || named.has(dotKey(dot));
-}
-
 /** True if the bucket may have moved away and back since that time. Its values have other dots then, although the token is of this home. */
 function hasLeftSince({ plane, shard }: LocalShard, bucket: string | undefined, sinceMs: number): boolean {
   const since = (plane.state?.endedMoves ?? []).filter(({ endedAtMs }) => endedAtMs >= sinceMs);

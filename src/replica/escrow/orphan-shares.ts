@@ -1,28 +1,22 @@
-import type { Cell, Content, Dot, Entry, Op } from "../../../crdt/index.ts";
+import type { Dot, Entry, Op } from "../../../crdt/index.ts";
 import { decodeEntry, dotKey, isDeleted, runOf, withoutCopies } from "../../../crdt/index.ts";
 import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
-import type { Store } from "../../storage/store.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import type { WorkingRow } from "../write/transaction.ts";
+import { isShare, type Log, nameOf, type ShareCell, stateAt } from "./share-log.ts";
 
 // Garbage collection of escrow shares that a concurrent transfer has left behind after their counter was deleted.
 
 const GONE = { author: "starling", reason: "its counter was deleted" };
-/** Reads one entry, even the largest that there is. */
-const ENTRY = { limit: 1, maxBytes: 2 ** 26 };
-
-interface Share extends Cell {
-  readonly content: Extract<Content, { readonly kind: "share" }>;
-}
 
 /** A client that deletes a counter with bounds can't have seen what nodes are moving between its shares just then. Such a move is no
  *  client's write, and must not outlive the delete as one would. So each node removes those of its own shares that only a move has left. */
 export class OrphanShares {
   readonly #node: NodeId;
-  readonly #store: Pick<Store, "readLogOf">;
+  readonly #store: Log;
   readonly #pipeline: Pick<Pipeline, "write">;
 
-  constructor(node: NodeId, store: Pick<Store, "readLogOf">, pipeline: Pick<Pipeline, "write">) {
+  constructor(node: NodeId, store: Log, pipeline: Pick<Pipeline, "write">) {
     this.#node = node;
     this.#store = store;
     this.#pipeline = pipeline;
@@ -41,7 +35,7 @@ export class OrphanShares {
     const entries = others.map(({ body }) => decodeEntry(body));
     const counted = shares.filter(({ content }) => !isDeleted([content])).map(({ path }) => JSON.stringify(path));
     const alive = new Set(counted);
-    const gone: Share[] = [];
+    const gone: ShareCell[] = [];
     for (const share of moved) {
       const isLeft = !alive.has(JSON.stringify(share.path));
       if (isLeft || (await this.#hasSeen(this.#removedBy(entries, share), share, place.partition))) gone.push(share);
@@ -58,7 +52,7 @@ export class OrphanShares {
   }
 
   /** Dots of this node that other nodes removed. An heir that goes on with the share replaces its dot, and deletes nothing. */
-  #removedBy(entries: readonly Entry[], share: Share): Dot[] {
+  #removedBy(entries: readonly Entry[], share: ShareCell): Dot[] {
     const name = dotKey(nameOf(share));
     const goesOn = ({ adds }: Entry): boolean =>
       adds.some(({ content }) => content.kind === "share" && content.name !== null && dotKey(content.name) === name);
@@ -66,22 +60,11 @@ export class OrphanShares {
   }
 
   /** Had the delete seen what clients did in this share? */
-  async #hasSeen(removed: readonly Dot[], share: Share, partition: number): Promise<boolean> {
+  async #hasSeen(removed: readonly Dot[], share: ShareCell, partition: number): Promise<boolean> {
     for (const dot of removed) {
-      const entry = await this.#entryOf(dot, partition);
-      const content = entry?.adds[dot.seq - entry.first]?.content;
-      if (content?.kind !== "share" || dotKey(content.name ?? dot) !== dotKey(nameOf(share))) continue;
-      if (content.version >= share.content.counted) return true;
+      const state = await stateAt(this.#store, partition, share, dot);
+      if (state && state.version >= share.content.counted) return true;
     }
     return false;
   }
-
-  /** Null where the log doesn't reach back so far. */
-  async #entryOf({ actor, seq }: Dot, partition: number): Promise<Entry | null> {
-    const [record] = await this.#store.readLogOf(partition, actor, seq, ENTRY.limit, ENTRY.maxBytes);
-    return record && record.first <= seq ? decodeEntry(record.body) : null;
-  }
 }
-
-const isShare = (cell: Cell): cell is Share => cell.content.kind === "share";
-const nameOf = ({ dot, content }: Share): Dot => content.name ?? dot;

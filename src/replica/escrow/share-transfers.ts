@@ -21,6 +21,7 @@ import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Accepted } from "../write/jobs.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
+import { mayMissShares, withSeenCounts } from "./moved-shares.ts";
 import { OrphanShares } from "./orphan-shares.ts";
 import { type Counter, EscrowHandoff, type Passed } from "./share-handoff.ts";
 
@@ -88,9 +89,14 @@ export class EscrowTransfers {
   }
 
   /** Like `Pipeline.write`. A request that is refused because others hold the rest is tried again with what they give. */
-  async write(requests: readonly WriteRequest[], isAtomic = false): Promise<(Accepted | Error)[]> {
-    const { wasLevel } = this.#o.pipeline.runs;
-    const results = await this.#o.pipeline.write(requests, isAtomic);
+  async write(sent: readonly WriteRequest[], isAtomic = false): Promise<(Accepted | Error)[]> {
+    const { store, pipeline } = this.#o;
+    const requests =
+      this.#hasAny && sent.some(mayMissShares)
+        ? await Promise.all(sent.map((request) => withSeenCounts(store, pipeline, request)))
+        : sent;
+    const { wasLevel } = pipeline.runs;
+    const results = await pipeline.write(requests, isAtomic);
     for (const [at, request] of requests.entries()) this.#lookAhead(request, results[at]);
     if (!shortageIn(results)) return results;
     if (isAtomic) return this.#insist(requests, true, results, wasLevel);

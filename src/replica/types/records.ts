@@ -10,6 +10,7 @@ import type {
   Stamp,
   VersionVector,
 } from "../../../crdt/index.ts";
+import { dotKey } from "../../../crdt/index.ts";
 import type { OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Span } from "../../core/kernel/span.ts";
@@ -27,6 +28,8 @@ export interface WriteRequest extends RowKey {
     | { readonly dots: readonly Dot[] }
     | { readonly vector: VersionVector }
     | { readonly dots: readonly Dot[]; readonly vector: VersionVector };
+  /** By the names of escrow shares, the version of the last count that the writer saw (escrow/moved-shares.ts). */
+  readonly seenCounts?: ReadonlyMap<string, number>;
   readonly author: string;
   readonly reason?: string;
   readonly requestId?: string;
@@ -159,6 +162,12 @@ export interface Deletion {
 export interface PartitionSeen {
   readonly partition: number;
   readonly vector: VersionVector;
+}
+
+/** Whether a causal context covers a dot. */
+export function hasSeen(seen: Exclude<WriteRequest["seen"], "blind">): (dot: Dot) => boolean {
+  const named = new Set("dots" in seen ? seen.dots.map(dotKey) : []);
+  return (dot) => ("vector" in seen && seen.vector.covers(dot)) || named.has(dotKey(dot));
 }
 
 /** @param vectors one for each partition, in their order */

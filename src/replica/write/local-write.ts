@@ -38,6 +38,7 @@ import type { Limits } from "../../runtime/config/types.ts";
 import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import type { LogRecord } from "../../storage/store.ts";
 import { mustLeaveHolds } from "../escrow/hold.ts";
+import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { planCompensation } from "../idempotency/compensation.ts";
 import { alikeOf, checkSame, type Doubled } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
@@ -175,6 +176,8 @@ function planOf(
   const { owners, policies, expiryFilter } = batch.context;
   const ops = countingFor(row, request.ops, mayCountFor, (dot) => hasAllHeard(place.partition, dot));
   const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, wish.nowMs).row, request.seen);
+  if (seen !== "blind" && request.seenCounts)
+    seen.push(...dotsOfSeenShares(expiryFilter.show(row, wish.nowMs).row, request.seenCounts));
   const plan = withRoomForLives(() => planRecord(withoutCopies(row), ops, seen, actor, owners.featureLevel, wish));
   const isMerged = owners.featureLevel >= 2 && policies.of(request.bucket, request.key).name === "json-merge";
   if (!isMerged) return plan;

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { SimCluster } from "../cluster.ts";
-import { allReady, everywhere, get, json, ops, said } from "./kit.ts";
+import { allReady, del, everywhere, get, json, ops, said } from "./kit.ts";
 
 // Who sells from a counter with bounds can't sell more than there is, though its bounds are not everywhere yet.
 
@@ -86,4 +86,39 @@ describe("a counter with bounds", () => {
       expect(await clash.json()).not.toHaveProperty("because");
     });
   });
+});
+
+describe("a delete with the context of a client's last count", () => {
+  it.each(["eu", "us"])(
+    "at %s takes the shares that nodes have moved since, and leaves a count that it never saw",
+    async (node) => {
+      const cluster = new SimCluster({ seed: 33 });
+      await cluster.kernel.run(async () => {
+        await allReady(cluster);
+        const contextOf = async (key: string, list: object[]): Promise<Record<string, string>> => {
+          const { headers } = await ops(cluster, "eu", key, list);
+          return { "starling-context": headers.get("starling-context") ?? "" };
+        };
+        const whole = await contextOf("whole", [open(50)]);
+        const field = await contextOf("field", [inField(open(50))]);
+        const sold = await contextOf("sold", [open(50)]);
+        // The other nodes ask for their shares only after the cut, so the count stands between two states.
+        cluster.cutRegion("eu");
+        await ops(cluster, "eu", "counted", [open(50)]);
+        const counted = await contextOf("counted", [take]);
+        cluster.heal();
+        await cluster.kernel.sleep(10_000);
+        await ops(cluster, "eu", "sold", [take]);
+        await cluster.converged();
+        await del(cluster, node, "whole", whole);
+        await ops(cluster, node, "field", [{ op: "removeField", field: "free" }], "", field);
+        await del(cluster, node, "counted", counted);
+        await del(cluster, node, "sold", sold);
+        const values = () => Promise.all(["whole", "field", "counted", "sold"].map((key) => get(cluster, node, key)));
+        expect(await values()).toEqual([404, 404, 404, expect.any(Number)]);
+        await cluster.converged();
+        expect(await values()).toEqual([404, 404, 404, expect.any(Number)]);
+      });
+    },
+  );
 });

@@ -1,0 +1,64 @@
+import type { Dot, Row } from "../../../crdt/index.ts";
+import { dotKey, hasKind } from "../../../crdt/index.ts";
+import { hasSeen, type WriteRequest } from "../types/records.ts";
+import { isShare, type Log, nameOf, type ShareCell, stateAt } from "./share-log.ts";
+
+// A transfer gives a share a new dot, although no client has written. So a removal whose writer saw the last count in a share takes its
+// new dot, too. orphan-shares.ts does the same for transfers that the removing node doesn't have yet.
+
+/** How many states of a share are read from the log. Beyond them, the share counts as unseen. */
+const STATES_MAX = 64;
+
+interface Rows {
+  readonly rows: { read(key: WriteRequest): Promise<Row | null | undefined> };
+  place(key: WriteRequest): { readonly partition: number };
+}
+
+/** True if the request removes a record or a field by a causal context. */
+export function mayMissShares({ seen, ops }: WriteRequest): boolean {
+  if (seen === "blind") return false;
+  return ops.some((op) => "removeAll" in op || ("slot" in op && op.slot.op === "assign" && op.path.length === 0));
+}
+
+/** Adds `seenCounts` to a request. It names versions and not dots, because nodes may transfer again before the commit. */
+export async function withSeenCounts(log: Log, pipeline: Rows, request: WriteRequest): Promise<WriteRequest> {
+  if (request.seen === "blind" || !mayMissShares(request)) return request;
+  const row = await pipeline.rows.read(request);
+  if (!row || !hasKind(row, "share")) return request;
+  const [isSeen, { partition }] = [hasSeen(request.seen), pipeline.place(request)];
+  const seenCounts = new Map<string, number>();
+  for (const share of [...row.cells.values()].filter(isShare))
+    if (share.content.counted > 0 && (await sawLastCount(log, partition, share, isSeen)))
+      seenCounts.set(dotKey(nameOf(share)), share.content.counted);
+  return { ...request, seenCounts };
+}
+
+async function sawLastCount(
+  log: Log,
+  partition: number,
+  share: ShareCell,
+  isSeen: (dot: Dot) => boolean,
+): Promise<boolean> {
+  const { version, counted } = share.content;
+  // A share's name is the dot of its first version, so that one is known after the log has forgotten it.
+  if (isSeen(share.dot) || (counted === 1 && isSeen(nameOf(share)))) return true;
+  const dots = version > counted ? [share.dot] : [];
+  for (const dot of dots) {
+    const state = await stateAt(log, partition, share, dot);
+    if (!state || state.version < counted) continue;
+    if (isSeen(dot)) return true;
+    if (state.version > counted) dots.push(...state.replaced.slice(0, STATES_MAX - dots.length));
+  }
+  return false;
+}
+
+/** The present dots of the shares in which no client has counted since the writer saw them. Shares that only nodes wrote go with the last
+ *  of the others. */
+export function dotsOfSeenShares({ cells }: Row, seenCounts: ReadonlyMap<string, number>): Dot[] {
+  const shares = [...cells.values()].filter(isShare);
+  const isUnseen = (share: ShareCell): boolean => share.content.counted > (seenCounts.get(dotKey(nameOf(share))) ?? 0);
+  const staying = new Set(shares.filter(isUnseen).map(({ path }) => JSON.stringify(path)));
+  const goes = (share: ShareCell): boolean =>
+    share.content.counted > 0 ? !isUnseen(share) : !staying.has(JSON.stringify(share.path));
+  return shares.filter(goes).map(({ dot }) => dot);
+}

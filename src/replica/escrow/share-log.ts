@@ -1,0 +1,33 @@
+import type { Cell, Dot, ShareContent } from "../../../crdt/index.ts";
+import { decodeEntry, dotKey } from "../../../crdt/index.ts";
+import type { Store } from "../../storage/store.ts";
+
+// Reads the earlier states of an escrow share from the log, because a row has only the last one.
+
+/** Reads one entry, even the largest that there is. */
+const ENTRY = { limit: 1, maxBytes: 2 ** 26 };
+
+export type Log = Pick<Store, "readLogOf">;
+
+export interface ShareCell extends Cell {
+  readonly content: ShareContent;
+}
+
+export interface ShareState {
+  readonly version: number;
+  /** What the entry that wrote this state has removed. The state before it is among these. */
+  readonly replaced: readonly Dot[];
+}
+
+export const isShare = (cell: Cell): cell is ShareCell => cell.content.kind === "share";
+export const nameOf = ({ dot, content }: ShareCell): Dot => content.name ?? dot;
+
+/** Null if the dot is no state of this share, or if the log doesn't reach back so far. */
+export async function stateAt(log: Log, partition: number, share: ShareCell, dot: Dot): Promise<ShareState | null> {
+  const [record] = await log.readLogOf(partition, dot.actor, dot.seq, ENTRY.limit, ENTRY.maxBytes);
+  if (!record || record.first > dot.seq) return null;
+  const { adds, first, removes } = decodeEntry(record.body);
+  const content = adds[dot.seq - first]?.content;
+  const isOfShare = content?.kind === "share" && dotKey(content.name ?? dot) === dotKey(nameOf(share));
+  return isOfShare ? { version: content.version, replaced: removes } : null;
+}
