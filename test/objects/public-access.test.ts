@@ -76,6 +76,7 @@ it("a policy opens the current objects under its prefix, and nothing else", () =
     for (const text of [
       "{",
       "[".repeat(9_000),
+      `${policy({ Effect: "Deny" }).slice(0, -1)},${policy({}).slice(1)}`,
       policy({ Resource: "arn:aws:s3:::box" }),
       policy({ Resource: "arn:aws:s3:::other/*" }),
     ])

@@ -72,9 +72,9 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     ],
   },
   "lossless-json": {
-    why: "JSON on the command line with all digits",
+    why: "JSON on the command line with all digits, and members that stand twice",
     insteadOf: "JSON.rawJSON (not in Node 20)",
-    where: ["src/cli", "src/api/http/cluster/text-syntax.ts"],
+    where: ["src/cli", "src/api/http/cluster/text-syntax.ts", "src/api/s3/settings/policy.ts"],
   },
   msgpackr: {
     why: "Bodies of peer frames, and the rare parts of commits in the commit log",

@@ -1,3 +1,4 @@
+import { parse } from "lossless-json";
 import { z } from "zod";
 import { repeated } from "../wire/documents.ts";
 import { notImplemented, s3Error } from "../wire/errors.ts";
@@ -64,11 +65,17 @@ function statementsIn(text: string): z.infer<typeof statementSchema>[] {
   // JSON.stringify would run out of stack on what nests thousands deep.
   if ((text.match(/[[{]/g)?.length ?? 0) > 1_000) throw malformedPolicy("a policy has 1,000 lists and objects at most");
   try {
+    parse(text, null, { onDuplicateKey: refuseDuplicate });
     return policySchema.safeParse(JSON.parse(text)).data?.Statement ?? [];
   } catch (error) {
     if (error instanceof SyntaxError) return [];
     throw error;
   }
+}
+
+/** JSON.parse keeps only the last of two members, which would drop a statement that denies. */
+function refuseDuplicate({ key }: { readonly key: string }): never {
+  throw malformedPolicy(`${shown(key)} stands twice in one object`);
 }
 
 function actionNamed(name: string): PublicAction {
