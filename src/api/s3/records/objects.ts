@@ -91,7 +91,11 @@ export class Objects {
           throw s3Error("SlowDown", "an object has changed meanwhile");
       };
       const all = due.needsMarker ? [...ops, this.#markerOver(stored)] : ops;
-      return [{ ops: all, ...(seen && { seen }), guard, life: "kept", reason: "a lifecycle rule" }, true];
+      // A full bucket takes the marker, because old versions expire only after it.
+      return [
+        { ops: all, ...(seen && { seen }), guard, life: "kept", settles: true, reason: "a lifecycle rule" },
+        true,
+      ];
     });
   }
 
@@ -191,6 +195,8 @@ export class Objects {
     const change = {
       ops: [...removals, ...forgotten, assign([field], manifest), ...opsToAnnotate(made.id, annotations)],
       seen,
+      // A full bucket lets an object be deleted, but takes no marker that hides nothing.
+      ...(!put && meant && !meant.isMarker && { settles: true }),
       // An operation on a map would keep the record's expiry time, which is that of an earlier upload.
       ...(put && { life: expiresMs === undefined ? null : { untilMs: expiresMs } }),
       ...(field !== NULL_VERSION && removals.length === 0 && { guard: put ? mustHaveRoom : mustHaveRoomForMarker }),
