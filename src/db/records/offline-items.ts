@@ -15,7 +15,7 @@ import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
- *  `settled`: a policy has written an earlier value of the writer anew. `restored`: a restore of the bucket has written a value anew. */
+ *  `settled`: a policy has written anew a value that the writer saw. `restored`: a restore of the bucket has written a value anew. */
 type Reason = Doubt | "counted" | "settled" | "restored";
 
 export interface OfflineItem {
@@ -77,7 +77,7 @@ const DETAILS: Readonly<Record<Reason, string>> = {
   counted:
     "others have counted here since, and their counts can't be told from those that the writer saw: look at the record, and decide again",
   settled:
-    "a policy has settled a conflict with an earlier value of this writer, which would show in place of this edit: look at the record, and decide again",
+    "a policy has settled a conflict with a value that this edit replaces or removes, and that value would still show: look at the record, and decide again",
   restored:
     "a restore has brought back a value here, which this edit would leave: look at the record, and decide again",
   "not-here":
@@ -89,7 +89,7 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
   if (removals.length === 0) return null;
   if (doubt === "not-here") return doubt;
   const isSeen = hasSeen(seen);
-  const gone = seen.dots.filter((dot) => !seen.vector.covers(dot) && !row.cells.has(dotKey(dot)));
+  const hasLostOwn = seen.dots.some((dot) => !seen.vector.covers(dot) && !row.cells.has(dotKey(dot)));
   for (const cell of row.cells.values()) {
     const isSum = cell.content.kind === "counter" || cell.content.kind === "past";
     const isRestored = cell.stamp.reason?.startsWith(RESTORED);
@@ -99,7 +99,7 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
     if (!last) continue;
     if (doubt) return doubt;
     if (isRestored) return "restored";
-    if (outlives(cell, last, gone, policy)) return "settled";
+    if (outlives(cell, last, { isSeen, hasLostOwn }, policy)) return "settled";
     // In a region, too, a delete leaves a sum that has grown. But a reset there is exact, and the region's own counts lie apart.
     // To drop a field is meant as exactly as to reset it.
     const isReset = met.some((op) => ("slot" in op ? op.slot.op === "reset" : op.path.length > 0));

@@ -70,3 +70,34 @@ it.each([
   };
   await inCluster(1, run, { nodes: nodesIn({ eu: 1 }) });
 });
+
+it.each(["set", "delete"])(
+  "under max --settle, a %s that saw the winner of a conflict doesn't pass for done",
+  async (verb) => {
+    const run = async (c: SimCluster) => {
+      await founded(c);
+      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1) });
+      c.cutRegion("us");
+      await sendJson(c, "eu1", "PUT", "/v1/kv/b/dev-status", "50");
+      await sendJson(c, "us1", "PUT", "/v1/kv/b/dev-status", "30");
+      c.heal();
+      await c.converged();
+      await phone.load();
+      const score = phone.copy.at("dev-status");
+      phone.connect();
+      await c.until(() => score.siblings.length === 1, 60_000, "the conflict on the device");
+      phone.disconnect();
+      await (verb === "set" ? score.set("20") : score.delete());
+      await sendJson(c, "eu1", "PUT", "/v1/policies/b", { show: "max", settle: true });
+      await c.kernel.sleep(30_000);
+      phone.connect();
+      await c.until(() => phone.copy.status === "live" && phone.copy.unsent.length === 0, 120_000, "all is sent");
+      expect([score.now, phone.copy.refused.map(({ slug }) => slug)]).toEqual(["50", ["seen-lost"]]);
+      await phone.copy.refused[0]?.again();
+      await c.kernel.sleep(10_000);
+      expect([score.now, phone.copy.refused]).toEqual([verb === "set" ? "20" : undefined, []]);
+      phone.kill();
+    };
+    await inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 1 }) });
+  },
+);
