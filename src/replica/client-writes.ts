@@ -7,13 +7,14 @@ import { mayNeedShares } from "./escrow/share-transfers.ts";
 import { type ExpiryFilter, withEnd } from "./expiry/expiry-filter.ts";
 import { checkRequest } from "./limits/admission.ts";
 import type { ForwardedReads } from "./read/forwarded-reads.ts";
+import { withSettledSeen } from "./resolver/settled-context.ts";
 import type { Parts, ReplicaOptions } from "./wiring.ts";
 import { isLacking, writeAgain } from "./write/causal-wait.ts";
 import type { Accepted } from "./write/jobs.ts";
 
 // The write path for clients, from admission control to the commit pipeline.
 
-type Options = Pick<ReplicaOptions, "owners" | "config">;
+type Options = Pick<ReplicaOptions, "owners" | "config" | "policies">;
 type Results = (Accepted | Error)[];
 
 /** The way of clients' writes into a replica: admission, then shares and waiting if the write needs them, then the pipeline. */
@@ -36,8 +37,14 @@ export class ClientWrites {
     this.#parts.room.admit(request);
   }
 
-  async #write(requests: readonly WriteRequest[], isAtomic: boolean): Promise<Results> {
-    const { escrow, pipeline, ofNode } = this.#parts;
+  readonly #mayMissSettled = ({ bucket, key, seen, settles }: WriteRequest): boolean =>
+    seen !== "blind" && !settles && this.#o.policies.of(bucket, key).settles;
+
+  async #write(sent: readonly WriteRequest[], isAtomic: boolean): Promise<Results> {
+    const { escrow, pipeline, ofNode, store } = this.#parts;
+    const requests = sent.some(this.#mayMissSettled)
+      ? await Promise.all(sent.map((one) => (this.#mayMissSettled(one) ? withSettledSeen(store, pipeline, one) : one)))
+      : sent;
     if (ofNode.clockCheck.isPending)
       await ofNode.clockCheck.admit(requests, this.#o.owners.ttls, (request) => pipeline.rows.read(request));
     if (this.#forwardedReads.hasAny()) await this.#forwardedReads.arrived(requests);
@@ -53,7 +60,7 @@ export class ClientWrites {
   async write(request: WriteRequest): Promise<WriteResult> {
     this.#admit(request);
     const mayWait = this.#forwardedReads.hasAny() || this.#parts.ofNode.clockCheck.isPending;
-    const isPlain = !mayWait && !mayNeedShares(request) && !mayMissShares(request);
+    const isPlain = !mayWait && !mayNeedShares(request) && !mayMissShares(request) && !this.#mayMissSettled(request);
     let results = await (isPlain ? this.#parts.pipeline.write([request]) : this.#write([request], false));
     if (isPlain && isLacking(results)) results = await this.#writeAgain([request], false, results);
     const [result] = results;

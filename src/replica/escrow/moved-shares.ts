@@ -1,7 +1,8 @@
 import type { Dot, Row } from "../../../crdt/index.ts";
 import { dotKey, hasKind } from "../../../crdt/index.ts";
+import type { Log } from "../read/log-entry.ts";
 import { hasSeen, type WriteRequest } from "../types/records.ts";
-import { isShare, type Log, nameOf, type ShareCell, stateAt } from "./share-log.ts";
+import { isShare, nameOf, type ShareCell, stateAt } from "./share-log.ts";
 
 // A transfer gives a share a new dot, although no client has written. So a removal whose writer saw the last count in a share takes its
 // new dot, too. orphan-shares.ts does the same for transfers that the removing node doesn't have yet.

@@ -1,9 +1,10 @@
 import type { Dot, Entry, Op } from "../../../crdt/index.ts";
 import { decodeEntry, dotKey, isDeleted, runOf, withoutCopies } from "../../../crdt/index.ts";
 import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
+import type { Log } from "../read/log-entry.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import type { WorkingRow } from "../write/transaction.ts";
-import { isShare, type Log, nameOf, type ShareCell, stateAt } from "./share-log.ts";
+import { isShare, nameOf, type ShareCell, stateAt } from "./share-log.ts";
 
 // Garbage collection of escrow shares that a concurrent transfer has left behind after their counter was deleted.
 

@@ -1,13 +1,8 @@
 import type { Cell, Dot, ShareContent } from "../../../crdt/index.ts";
-import { decodeEntry, dotKey } from "../../../crdt/index.ts";
-import type { Store } from "../../storage/store.ts";
+import { dotKey } from "../../../crdt/index.ts";
+import { entryAt, type Log } from "../read/log-entry.ts";
 
 // Reads the earlier states of an escrow share from the log, because a row has only the last one.
-
-/** Reads one entry, even the largest that there is. */
-const ENTRY = { limit: 1, maxBytes: 2 ** 26 };
-
-export type Log = Pick<Store, "readLogOf">;
 
 export interface ShareCell extends Cell {
   readonly content: ShareContent;
@@ -24,9 +19,9 @@ export const nameOf = ({ dot, content }: ShareCell): Dot => content.name ?? dot;
 
 /** Null if the dot is no state of this share, or if the log doesn't reach back so far. */
 export async function stateAt(log: Log, partition: number, share: ShareCell, dot: Dot): Promise<ShareState | null> {
-  const [record] = await log.readLogOf(partition, dot.actor, dot.seq, ENTRY.limit, ENTRY.maxBytes);
-  if (!record || record.first > dot.seq) return null;
-  const { adds, first, removes } = decodeEntry(record.body);
+  const entry = await entryAt(log, partition, dot);
+  if (!entry) return null;
+  const { adds, first, removes } = entry;
   const content = adds[dot.seq - first]?.content;
   const isOfShare = content?.kind === "share" && dotKey(content.name ?? dot) === dotKey(nameOf(share));
   return isOfShare ? { version: content.version, replaced: removes } : null;

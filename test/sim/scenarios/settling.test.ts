@@ -43,6 +43,36 @@ it("json-merge joins by fields what both sides of a cut wrote, on every node", a
 });
 
 describe("a policy that settles", () => {
+  it("lets a write replace the winner if it had read the whole conflict, and not if it had read a part", async () => {
+    const cluster = new SimCluster({ seed: 19 });
+    await cluster.kernel.run(async () => {
+      await cluster.startAll();
+      await cluster.converged();
+      const contextOf = async (key: string): Promise<string> =>
+        (await cluster.request("eu", { method: "GET", path: `/v1/kv/b/${key}` })).headers.get("starling-context") ?? "";
+      cluster.cutRegion("eu");
+      for (const key of ["whole", "part"]) {
+        await put(cluster, "eu", `/v1/kv/b/${key}`, 5);
+        await put(cluster, "us", `/v1/kv/b/${key}`, 3);
+      }
+      const part = await contextOf("part");
+      cluster.heal();
+      await cluster.converged();
+      const contexts = { part, whole: await contextOf("whole") };
+      await put(cluster, "eu", "/v1/policies/b", { show: "max", settle: true });
+      await cluster.kernel.sleep(30_000);
+      expect(await open(cluster, "eu")).toBe(0);
+      for (const [key, context] of Object.entries(contexts)) {
+        const headers = { ...JSON_TYPE, "starling-context": context };
+        await cluster.request("eu", { method: "PUT", path: `/v1/kv/b/${key}`, headers, body: "2" });
+      }
+      await cluster.kernel.sleep(30_000);
+      expect([await cluster.getJson("us", "/v1/kv/b/whole"), await cluster.getJson("us", "/v1/kv/b/part")]).toEqual([
+        2, 5,
+      ]);
+    });
+  });
+
   it("ends conflicts of a healed cut by one write each, and what was written meanwhile stays", async () => {
     const cluster = new SimCluster({ seed: 11 });
     await cluster.kernel.run(async () => {

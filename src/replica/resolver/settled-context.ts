@@ -1,0 +1,36 @@
+import type { Dot } from "../../../crdt/index.ts";
+import { isSettled, POLICY_AUTHOR } from "../../core/conflicts/settled.ts";
+import { entryAt, type Log } from "../read/log-entry.ts";
+import { hasSeen, type WriteRequest } from "../types/records.ts";
+import type { Pipeline } from "../write/pipeline.ts";
+
+// A policy that settles writes the winner anew, some seconds after a client may have read the conflict. A writer that saw all values of
+// the conflict has seen all that the policy's value stands for, and replaces that value, too.
+
+/** How many entries are read from the log for one write. Beyond them, a value counts as unseen. */
+const ENTRIES_MAX = 64;
+
+/** Adds the dots of such values to the request's causal context. */
+export async function withSettledSeen(
+  log: Log,
+  pipeline: Pick<Pipeline, "rows" | "place">,
+  request: WriteRequest,
+): Promise<WriteRequest> {
+  const { seen } = request;
+  if (seen === "blind") return request;
+  const [isSeen, { partition }] = [hasSeen(seen), pipeline.place(request)];
+  const row = await pipeline.rows.read(request);
+  let entriesLeft = ENTRIES_MAX;
+  const isCovered = async (dot: Dot): Promise<boolean> => {
+    if (isSeen(dot)) return true;
+    const entry = entriesLeft-- > 0 ? await entryAt(log, partition, dot) : null;
+    if (!entry?.stamp.author.startsWith(POLICY_AUTHOR) || entry.removes.length === 0) return false;
+    for (const replaced of entry.removes) if (!(await isCovered(replaced))) return false;
+    return true;
+  };
+  const dots: Dot[] = [];
+  for (const cell of [...(row?.cells.values() ?? [])])
+    if (isSettled(cell) && !isSeen(cell.dot) && (await isCovered(cell.dot))) dots.push(cell.dot);
+  if (dots.length === 0) return request;
+  return { ...request, seen: { ...seen, dots: [...("dots" in seen ? seen.dots : []), ...dots] } };
+}
