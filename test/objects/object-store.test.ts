@@ -123,6 +123,23 @@ it("parts go to any node, and a Complete that is repeated at another node makes 
     ]);
   }));
 
+it("Complete checks the size and the checksums that it names, also if the upload announced no algorithm", () =>
+  withBox(5, async ([eu]) => {
+    const [part, crc32] = [Buffer.from("abc"), "NSRBwg=="];
+    const upload = await eu.begin("/box/k");
+    await eu.ask(`PUT /box/k?uploadId=${upload}&partNumber=1`, part, { "x-amz-checksum-crc32": crc32 });
+    const complete = async (headers: Record<string, string>) =>
+      outcomeOf(await eu.complete("/box/k", upload, [part], headers));
+    const named = `<Part><PartNumber>1</PartNumber><ETag>${md5(part)}</ETag><ChecksumCRC32>AAAAAA==</ChecksumCRC32></Part>`;
+    expect([
+      await eu.tries(`POST /box/k?uploadId=${upload}`, `<CompleteMultipartUpload>${named}</CompleteMultipartUpload>`),
+      await complete({ "x-amz-mp-object-size": "99" }),
+      await complete({ "x-amz-checksum-crc32": "AAAAAA==" }),
+      await complete({ "x-amz-checksum-crc64nvme": "AAAAAAAAAAA=" }),
+      await complete({ "x-amz-checksum-crc32": crc32, "x-amz-mp-object-size": "3" }),
+    ]).toEqual(["400 InvalidPart", "400 InvalidRequest", "400 BadDigest", "400 BadDigest", "200"]);
+  }));
+
 it("one of many clients at all nodes gets a lock, and a node that is cut off gives none", () =>
   withBox(6, async (clients, c) => {
     const lock = (at: Client, key: string, name: string): Promise<string> =>

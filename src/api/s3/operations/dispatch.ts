@@ -134,7 +134,8 @@ export function mustSpellParameters({ call, query }: S3Request): void {
   for (const [name, value] of query) {
     if (DECISIVE.includes(name) || name.length > DECISIVE_CHARS_MAX) continue;
     const editsMax = isRead ? 0 : Math.min(TYPO_EDITS_MAX, name.length >> 2);
-    const meant = DECISIVE.find((one) => isNear(name.toLowerCase(), one.toLowerCase(), editsMax));
+    const within = (edits: number) => DECISIVE.find((one) => isNear(name.toLowerCase(), one.toLowerCase(), edits));
+    const meant = within(0) ?? within(editsMax);
     if (meant) throw s3Error("InvalidArgument", `there is no parameter ${name}: did you mean ${meant}?`);
     if (!isRead && value === "" && !HOISTED_HEADER.test(name))
       throw s3Error("InvalidArgument", `there is no call ${call.method} ?${name}`);

@@ -1,16 +1,24 @@
-import { fromBase64, fromHex, toBase64, toHex } from "../../../core/kernel/bytes.ts";
+import { fromHex, toHex } from "../../../core/kernel/bytes.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
-import type { BodyLease, StoredBody } from "../../../db/objects/object-bodies.ts";
+import type { BodyLease } from "../../../db/objects/object-bodies.ts";
 import { ignoreTransient } from "../../../db/records/rows.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { finishInTurns } from "../../../storage/mutex.ts";
 import { type Facts, factsOf } from "../lifecycle/due.ts";
 import { writeConditions } from "../records/conditions.ts";
-import { type Checksum, isoTime, type Manifest, partsOf, quoted, UPLOADS, type Version } from "../records/layout.ts";
+import {
+  CHECKSUMS,
+  type Checksum,
+  isoTime,
+  type Manifest,
+  partsOf,
+  quoted,
+  UPLOADS,
+  type Version,
+} from "../records/layout.ts";
 import { keyOfPart, noSuchUpload, type Upload } from "../records/uploads.ts";
 import { OWNER } from "../settings/access-lists.ts";
-import { combiningCrcs, isCrc } from "../wire/crc-combine.ts";
+import { isCrc } from "../wire/crc-combine.ts";
 import { s3Error } from "../wire/errors.ts";
 import { countOf, pathOf } from "../wire/request.ts";
 import { malformed, xmlAnswer } from "../wire/xml.ts";
@@ -19,6 +27,7 @@ import { expirationHeaders, factsOfUpload } from "./expiration.ts";
 import { allKnowSettings } from "./feature-level.ts";
 import { withKeepAlive } from "./keep-alive.ts";
 import { checksumHeaders, checksumXml, keptHeaders } from "./metadata.ts";
+import { checksumOf, type Part } from "./multipart-checksums.ts";
 import { annotationsAsked } from "./object-annotations.ts";
 import { ChecksummedBody, checksumNamed, UPLOAD_BYTES_MAX } from "./payload.ts";
 import { emptyAnswer, type RequestContext, uploadHeaders } from "./request-context.ts";
@@ -27,8 +36,6 @@ import { change, sourceOf } from "./writes.ts";
 const PART_BYTES_MIN = 5 * 2 ** 20;
 /** A node has the list of an object's chunks in memory while it serves the object. */
 const OBJECT_BYTES_MAX = 2 ** 40;
-/** The checksums of parts stand in the manifest, which each download and listing reads. */
-const PART_CHECKSUMS_MAX = 100;
 const MD5 = /^[0-9a-f]{32}$/;
 
 async function uploadOf(exchange: RequestContext): Promise<Upload> {
@@ -152,7 +159,7 @@ export async function abortUpload(exchange: RequestContext): Promise<BufferedRes
   return emptyAnswer(204);
 }
 
-type Named = readonly { readonly number: number; readonly etag: string }[];
+type Named = readonly { readonly number: number; readonly etag: string; readonly checksums: readonly Checksum[] }[];
 
 /** The object has its upload's id. So a repeated request finds it, also at another node, and writes no second version. */
 export async function completeUpload(exchange: RequestContext): Promise<BufferedResponse | Response> {
@@ -184,6 +191,10 @@ async function partsNamed({ payload, storage }: RequestContext): Promise<Named> 
   const named: Named = asked.all("Part").map((part) => ({
     number: Number(part.textOf("PartNumber")),
     etag: (part.textOf("ETag") ?? "").trim().replaceAll('"', ""),
+    checksums: CHECKSUMS.flatMap((name) => {
+      const value = part.textOf(`Checksum${name.toUpperCase()}`)?.trim();
+      return value ? [{ name, value }] : [];
+    }),
   }));
   if (named.length === 0 || named.length > PARTS_MAX) throw malformed(`name 1 to ${PARTS_MAX} parts`);
   if (named.some(({ number }, at) => !(number > (named[at - 1]?.number ?? 0))))
@@ -204,36 +215,16 @@ function etagOf({ storage }: RequestContext, parts: readonly { readonly etag: st
   return `${toHex(md5)}-${parts.length}`;
 }
 
-type Part = Manifest & StoredBody;
-
 /** Null if a part is missing. */
 async function chosen({ uploads, bucket }: RequestContext, upload: Upload, named: Named): Promise<Part[] | null> {
   const all = await uploads.parts(bucket, upload);
-  const parts = named.flatMap(({ number, etag }) => {
+  const parts = named.flatMap(({ number, etag, checksums }) => {
     const part = all.get(number)?.find((one) => one.etag === etag);
+    if (checksums.some(({ name, value }) => name === part?.checksum?.name && value !== part.checksum.value))
+      throw s3Error("InvalidPart", `part ${number} has another checksum`);
     return part ? [{ ...part, record: { bucket, key: keyOfPart(upload.id, number) } }] : [];
   });
   return parts.length === named.length ? parts : null;
-}
-
-/** Throws 400 if the client expects another one. */
-async function checksumOf(
-  { storage, headers }: RequestContext,
-  upload: Upload,
-  parts: readonly Manifest[],
-): Promise<Checksum | undefined> {
-  const name = upload.checksum;
-  if (!name) return undefined;
-  const sums = parts.map(({ checksum, body }) => ({ crc: checksum?.value ?? "", size: body.size }));
-  const ofParts = sums.map(({ crc }) => crc);
-  const value =
-    upload.isFullObject && isCrc(name)
-      ? await finishInTurns(combiningCrcs(name, sums), storage.pause)
-      : `${toBase64(hashOf(storage.parts.env.cryptography, name, ...ofParts.map((sum) => fromBase64(sum))))}-${parts.length}`;
-  const sent = headers.get(`x-amz-checksum-${name}`);
-  if (sent !== undefined && sent.split("-")[0] !== value.split("-")[0])
-    throw s3Error("BadDigest", "the checksums of the parts don't fit that of the object");
-  return { name, value, ofParts: parts.length <= PART_CHECKSUMS_MAX ? ofParts : undefined };
 }
 
 async function join(
