@@ -105,6 +105,7 @@ it("a dry run names the data that would leave a region, and changes nothing", ()
   }));
 
 it.each([
+  ["file:///backups", [expect.stringContaining("backed up to /backups, which is also backup.to of us1 outside")]],
   ["/backups/", [expect.stringContaining("backed up to /backups, which is also backup.to of us1 outside")]],
   ["/backups-us", []],
   ["", []],

@@ -54,7 +54,9 @@ export function sharedBackupWarnings(
   placeOf: (node: string) => string | undefined,
 ): string[] {
   const all = [...members.values()].flatMap(({ id, region }) => {
-    const place = placeOf(id)?.replace(/(?<=.)\/+$/, "");
+    const place = placeOf(id)
+      ?.replace(/^file:(?:\/\/(?:localhost)?)?/i, "")
+      .replace(/(?<=.)\/+$/, "");
     return place ? [{ id, place, isOutside: !isInside(home, region) }] : [];
   });
   const places = new Set(all.filter(({ isOutside }) => !isOutside).map(({ place }) => place));
