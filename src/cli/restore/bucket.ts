@@ -168,7 +168,7 @@ async function bringBack(
   const isWriting = changes.counts["bring back"] + changes.counts["set back"] > 0;
   const exposure = isWriting ? await confirmExposure(job, { bucket, home: job.home }, options) : {};
   const rights = await confirmMemberships(job, members, named, options);
-  const lacking = dryRun ? [] : await sendChunks(job, objects, isSealing ? sealing : null);
+  const lacking = await sendChunks(job, objects, isSealing ? sealing : null);
   if (lacking.length > 0 || (isSealing && !dryRun)) {
     // No record is written whose chunks the cluster doesn't hold.
     const leftOut = new Set(past.objects);
@@ -230,10 +230,17 @@ function adviseEarlierTime({ out, options }: Job, { counts, kept }: Changes, was
 
 /** Returns the records that would lack some chunks. */
 async function sendChunks(
-  { restoring, client }: Job,
+  { restoring, client, options, out }: Job,
   objects: readonly ObjectRecord[],
   sealing: Sealing | null,
 ): Promise<readonly ObjectRecord[]> {
+  if (options.dryRun) {
+    if (objects.length > 0)
+      out.note(
+        "a dry run reads no bytes of objects: `starling backup verify --deep` names those that the archive lacks",
+      );
+    return [];
+  }
   const ask = askOf(client);
   if (!sealing) return restoring.chunks(objects, ask);
   const lacking = [
