@@ -40,6 +40,8 @@ export interface LifeWish {
   readonly firstEndMs?: number;
   /** True if the write repeats values that were there, so the record goes on. */
   readonly goesOn?: boolean;
+  /** True for a sum in which the writer has counted beside unseen others. A later end holds for it, so that these counts aren't lost. */
+  readonly hasOwnCounts?: ((cell: Cell) => boolean) | undefined;
 }
 
 /** Milliseconds of wall-clock time; -Infinity if nothing is known. */
@@ -87,7 +89,8 @@ export function planRecord(
   const waiting = over.waiting.filter((dot) => !removed.has(dotKey(dot)));
   const left = [...values.cells.values()].map(({ dot }) => dot).filter((dot) => !removed.has(dotKey(dot)));
   const begins = values.cells.size === 0 || (!wish.goesOn && ops.some(replacesRecord));
-  const end = nextEnd({ life, nowMs: wish.nowMs, left, adds, seen: known, begins }, wish);
+  const covering = known === "blind" || !life ? known : [...known, ...prolonged(life, values, wish)];
+  const end = nextEnd({ life, nowMs: wish.nowMs, left, adds, seen: covering, begins }, wish);
   const added: Add[] = end ? [endCell(end.atMs, end.covers, adds.length)] : [];
   const marks = life?.marks ?? [];
   const isMarked = waiting.every((dot) => marks.some(({ has }) => has(dot)));
@@ -99,6 +102,13 @@ export function planRecord(
   const isEdit = adds.some(({ content }) => content.kind === "document");
   if (isEdit) return { adds, removes, apart: { adds: added, removes: distinct(gone) } };
   return { adds: [...adds, ...added], removes: distinct([...removes, ...gone]) };
+}
+
+/** The sums with the writer's own counts that would end before the end that it says. */
+function prolonged({ untilMs }: Life, { cells }: Row, { endMs, hasOwnCounts }: LifeWish): Dot[] {
+  if (!hasOwnCounts || endMs === undefined) return [];
+  const endsSooner = ({ dot }: Cell): boolean => untilMs(dot) < (endMs ?? Number.POSITIVE_INFINITY);
+  return [...cells.values()].filter((cell) => hasOwnCounts(cell) && endsSooner(cell)).map(({ dot }) => dot);
 }
 
 interface Over {

@@ -1,4 +1,4 @@
-import { type Dot, lastSeq } from "../../crdt/index.ts";
+import { type Dot, dotKey, lastSeq } from "../../crdt/index.ts";
 import { present } from "../core/kernel/assert.ts";
 import type { ActorId } from "../core/kernel/ids.ts";
 import { RefusedItem, type WriteRequest, type WriteResult } from "./api.ts";
@@ -91,12 +91,16 @@ export class ClientWrites {
 }
 
 /** Turns an accepted write into the result that its caller gets. */
-function resultOf({ place, entry, row, digest, vector }: Accepted, expiryFilter: ExpiryFilter): WriteResult {
+function resultOf(
+  { place, entry, row, digest, vector, hiddenDots }: Accepted,
+  expiryFilter: ExpiryFilter,
+): WriteResult {
   const repeated = entry && "mark" in entry ? entry : null;
   const written = entry && "adds" in entry ? entry : null;
   const dots: Dot[] = [];
   if (written) addDots(dots, written.actor, written.first, lastSeq(written));
   if (repeated) for (const { actor, first, last } of repeated.copies.toReversed()) addDots(dots, actor, first, last);
+  const removed = written?.removes ?? repeated?.copies.flatMap((copy) => copy.removed) ?? [];
   const shown = expiryFilter.show(row);
   const result = {
     row: shown.row,
@@ -104,7 +108,7 @@ function resultOf({ place, entry, row, digest, vector }: Accepted, expiryFilter:
     digest: shown.row === row ? digest : undefined,
     partition: place.partition,
     dots,
-    removed: written?.removes ?? repeated?.copies.flatMap(({ removed }) => removed) ?? [],
+    removed: hiddenDots ? removed.filter((dot) => !hiddenDots.has(dotKey(dot))) : removed,
     isRepeated: repeated !== null,
     stamp: written?.stamp ?? null,
     vector,

@@ -61,7 +61,8 @@ export function offlineRequest(item: OfflineItem, device: string, arrivalMs: num
     if (reason === "not-here" && !item.isLate) throw notHere();
     if (reason) throw new ProblemError(SLUGS[reason], DETAILS[reason], { status: 409 });
   };
-  return { ...request, guard, offline: { device: fnv1a(utf8(device)), assigned } };
+  const hasOwnCounts = (cell: Cell): boolean => beginnings(cell).some((first) => namesSince(item.seen.dots, first));
+  return { ...request, guard, hasOwnCounts, offline: { device: fnv1a(utf8(device)), assigned } };
 }
 
 const SLUGS: Readonly<Record<Reason, string>> = {

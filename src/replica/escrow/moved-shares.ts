@@ -15,9 +15,10 @@ interface Rows {
   place(key: WriteRequest): { readonly partition: number };
 }
 
-/** True if the request removes a record or a field by a causal context. */
-export function mayMissShares({ seen, ops }: WriteRequest): boolean {
+/** True if the request removes a record or a field by a causal context, or gives them an expiry time. */
+export function mayMissShares({ seen, ops, life }: WriteRequest): boolean {
   if (seen === "blind") return false;
+  if (life !== undefined && life !== "kept") return true;
   return ops.some((op) => "removeAll" in op || ("slot" in op && op.slot.op === "assign" && op.path.length === 0));
 }
 

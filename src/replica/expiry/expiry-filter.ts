@@ -1,5 +1,5 @@
 import type { Dot, Life, LifeWish, Row, SureTimes } from "../../../crdt/index.ts";
-import { compareDots, lifeOf, onceOf, phaseAt, rowsBeforeCopies } from "../../../crdt/index.ts";
+import { compareDots, hasKind, lifeOf, onceOf, phaseAt, rowsBeforeCopies } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
@@ -99,8 +99,14 @@ export class ExpiryFilter {
       const goesOn = settles || life === "kept";
       return ttlMs === undefined ? { nowMs, sure, goesOn } : { nowMs, sure, goesOn, firstEndMs: nowMs + ttlMs };
     }
-    return { nowMs, sure, endMs: life && ("ttlMs" in life ? nowMs + life.ttlMs : life.untilMs) };
+    const endMs = life && ("ttlMs" in life ? nowMs + life.ttlMs : life.untilMs);
+    return { nowMs, sure, endMs, hasOwnCounts: request.hasOwnCounts };
   }
+}
+
+export function expiryDotsOf(row: Row): ReadonlySet<string> | undefined {
+  if (!hasKind(row, "expiry")) return undefined;
+  return new Set([...row.cells].filter(([, { content }]) => content.kind === "expiry").map(([key]) => key));
 }
 
 function lastDot(cells: readonly { readonly dot: Dot }[]): Dot {

@@ -1,6 +1,7 @@
 import type {
   Add,
   BackOp,
+  Cell,
   Digest,
   Dot,
   Entry,
@@ -55,6 +56,8 @@ export interface WriteRequest extends RowKey {
   readonly life?: { readonly ttlMs: number } | { readonly untilMs: number } | null | "kept";
   /** The values were written earlier, on a device. */
   readonly offline?: OfflineWrite;
+  /** As in `LifeWish`. */
+  readonly hasOwnCounts?: (cell: Cell) => boolean;
   /** The request is traced, and this is the span of its commit. */
   readonly span?: Span;
   /** The write brings values from another replica, or removes those that went there. `ops` is empty then. */

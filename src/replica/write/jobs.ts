@@ -14,6 +14,8 @@ export type Accepted = {
   readonly row: Row;
   readonly digest: Digest;
   readonly vector: VersionVector;
+  /** The dots of the expiry times that the row had before a write with a causal context. No reader is shown them. */
+  readonly hiddenDots?: ReadonlySet<string> | undefined;
 };
 
 /** The result of pushed entries: the gaps to ask for, by partition and actor, from the first missing seq on. */

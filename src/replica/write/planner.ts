@@ -18,6 +18,7 @@ import { nodeOfActor } from "../../core/kernel/ids.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
+import { expiryDotsOf } from "../expiry/expiry-filter.ts";
 import { joinReceipts } from "../idempotency/deduplication.ts";
 import { RECEIPTS_MAX, resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
 import { outlivedDeletes } from "../idempotency/duplicate-deletes.ts";
@@ -281,11 +282,12 @@ export class Planner {
 
   #writeOne(batch: Transaction, request: WriteRequest, nowMs: number): Accepted {
     const working = batch.rowOf(rowId(request));
+    const hiddenDots = request.seen === "blind" ? undefined : expiryDotsOf(working.row);
     const entry = write(batch, working, request, this.#author(request, nowMs));
     const { place, row, digests } = working;
     if (request.span && entry && "adds" in entry) this.#rows.traces?.wrote(place.partition, entry, request.span);
     const { vector } = stateOfLeaf(batch.stateNow(place.partition), place.leaf);
-    return { place, entry, row, digest: digests.digest, vector };
+    return { place, entry, row, digest: digests.digest, vector, hiddenDots };
   }
 
   #author({ author, reason }: Pick<WriteRequest, "author" | "reason">, nowMs: number): Author {

@@ -1,0 +1,56 @@
+import { expect, test } from "vitest";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { deviceKit } from "./kit.ts";
+
+// Edits with different TTLs travel in different batches, and each must know what the earlier ones wrote.
+
+const HOUR_MS = 3_600_000;
+const SEEDS = Number(process.env.TTL_SEEDS ?? 4);
+const TTLS = [undefined, undefined, "1h", "9h", "none"];
+
+type Kit = Awaited<ReturnType<typeof deviceKit>>;
+type Cart = Parameters<Parameters<ReturnType<typeof cartAt>["edit"]>[0]>[0];
+
+const cartAt = (kit: Kit, key: string) => kit.shop.at(`cart/${key}`);
+const CHANGES: readonly ((it: Cart) => void)[] = [
+  (it) => it.milk.increment(),
+  (it) => it.milk.increment(),
+  (it) => it.note.set("a"),
+  (it) => it.tags.add("a"),
+];
+
+test.each(Array.from({ length: SEEDS }, (_, n) => n + 1))(
+  "the queued edits of a record's only writer end it when the same edits would online, seed %i",
+  async (seed) => {
+    const [kit, rng] = [await deviceKit(), seededRng(seed)];
+    const pick = <T>(all: readonly T[]): T => all[Math.floor(rng.unit() * all.length)] as T;
+    const copy = await kit.opened();
+    await kit.goOffline(copy);
+    const keys = Array.from({ length: 12 }, (_, n) => n);
+    for (const n of keys)
+      for (let step = 0; step < 4; step++) {
+        const [change, ttl] = [pick(CHANGES), pick(TTLS)];
+        await copy.at(`cart/offline${n}`).edit(change, ttl ? { ttl } : {});
+        await cartAt(kit, `online${n}`).edit(change, ttl ? { ttl } : {});
+      }
+    await kit.goOnline(copy);
+    expect(copy.refused).toEqual([]);
+    const all = (side: string) => Promise.all(keys.map((n) => cartAt(kit, `${side}${n}`).get()));
+    for (const hours of [2, 10]) {
+      kit.node.advance(hours * HOUR_MS);
+      expect(await all("offline")).toEqual(await all("online"));
+    }
+  },
+);
+
+test.each(["none", "9h"])("a ttl of %s keeps the device's counts in a sum that it shares with others", async (ttl) => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await cartAt(kit, "a").edit((it) => it.milk.increment(5));
+  await copy.at("cart/a").edit((it) => it.milk.increment(), { ttl: "1h" });
+  await copy.at("cart/a").edit((it) => it.note.set("kept"), { ttl });
+  await kit.goOnline(copy);
+  kit.node.advance(2 * HOUR_MS);
+  expect([await cartAt(kit, "a").get(), copy.refused]).toEqual([{ milk: 6, note: "kept" }, []]);
+});
