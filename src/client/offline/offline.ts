@@ -26,7 +26,7 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
   // Without a version, no edit would ever be older, and so none would be rewritten.
   if (!Number.isInteger(version) || version < 0 || (options.upgrade && options.version === undefined)) {
     device.close();
-    throw refused("version must be a whole number from 0 on, and upgrade needs one", "bad-option");
+    throw refused("version must be a whole number, and upgrade needs one", "bad-option");
   }
   const copy = new Copy(device, options);
   const newLink = (): Link => new Link(device, bucket.source(), options);

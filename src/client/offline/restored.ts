@@ -29,7 +29,7 @@ type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly Ow
  *  @param told the snapshot of the restored cluster
  *  @param marks the device's last batches in the backup */
 export async function offerLost(copy: Copy, told: Map<string, Told>, marks: readonly string[]): Promise<Edit[]> {
-  const { counted, departed = [] } = copy.place;
+  const { counted, departed = [], forgotten: lastForgotten } = copy.place;
   const { gaps = [] } = copy.sending;
   const lasts = marks.map(numberIn);
   const skips = (last: number, n: number): boolean => gaps.some(([from, to]) => n <= from && from < last && last <= to);
@@ -71,11 +71,10 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     const isCut = forgotten && !isKept({ n: forgotten });
     // A delete can't share an edit with other operations of its record.
     offers.push(offer(copy, key, lost.filter(isDelete), why));
-    const detail = isCut ? `${why.detail}, of which only the last ${OWN_MAX} operations are here` : why.detail;
+    const detail = why.detail + (isCut ? `, of which only the last ${OWN_MAX} operations are here` : "");
     for (const run of runsOf(rest)) offers.push(offer(copy, key, run, { ...why, detail }));
   }
-  const { forgotten } = copy.place;
-  if (forgotten && !isKept({ n: forgotten }) && !copy.queue.some(isForgottenWork)) {
+  if (lastForgotten && !isKept({ n: lastForgotten }) && !copy.queue.some(isForgottenWork)) {
     const { prefix: key = "", version } = copy.options;
     const refusal = { ...FORGOTTEN, key };
     offers.push(queue(copy, [{ parts: [{ key, ops: [] }], atMs: copy.device.nowMs(), version, refusal, repeats: [] }]));
@@ -94,10 +93,12 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     );
   }
   return copy.unsent.flatMap((edit) => {
+    // It repeats work that an earlier restore had lost, and that this backup has.
+    const isBack = edit.repeats?.some(isKept);
     // An edit that is still on its way to the disk has no number under which its refusal could be stored.
-    if (edit.n === Infinity || !edit.parts.some(({ key }) => behind.has(key))) return [];
+    if (edit.n === Infinity || !(isBack || edit.parts.some(({ key }) => behind.has(key)))) return [];
     for (const { key } of edit.parts) behind.add(key);
-    return { ...edit, refusal: BUILDS_ON };
+    return { ...edit, refusal: isBack ? MAY_LACK : BUILDS_ON };
   });
 }
 

@@ -235,6 +235,29 @@ it("without a mark in the backup, work is offered as unsure, also that on a reco
     ]);
   }));
 
+it("lost work that is queued again doesn't count twice if a newer backup is restored before it is sent", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const counter = phone.copy.at("dev-title");
+    const countUntil = async (by: number): Promise<number> => {
+      await counter.edit((it) => it.increment(by));
+      await c.kernel.sleep(3_000);
+      return c.member("eu1").node?.clock.wallMs() ?? 0;
+    };
+    const olderMs = await countUntil(1);
+    await c.kernel.sleep(3_000);
+    await countUntil(10);
+    await backUpNow(c, "eu1");
+    await reconnectAfterRestore(olderMs, "restorer1");
+    phone.disconnect();
+    await phone.copy.refused[0]?.again();
+    expect(phone.copy.unsent).toHaveLength(1);
+    await reconnectAfterRestore(undefined, "restorer2");
+    await c.kernel.sleep(10_000);
+    expect([counter.now, phone.copy.refused.map(({ slug }) => slug)]).toEqual([11, ["outcome-unknown"]]);
+  }));
+
 it("an edit that waits goes after the lost work of its record, and hides none of it", () =>
   withPhone(async ({ c, phone, restoreCluster }) => {
     phone.connect();
