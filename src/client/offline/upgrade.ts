@@ -6,7 +6,6 @@ import type { Op } from "../recorder.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { checkParts } from "./checks.ts";
 import type { Edit, Part, Refusal } from "./device.ts";
-import { placeOf } from "./places.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** A removal takes only what its author saw, so at another place it would succeed and do nothing. */
@@ -62,9 +61,9 @@ export function isOfUpgrade({ slug, detail }: Refusal): boolean {
   return slug === "upgrade-failed" || detail === MOVED.detail;
 }
 
-/** The places at which these parts remove values without leaving a new one, which would show as a conflict. */
+/** The operations of these parts that remove values without leaving a new one, which would show as a conflict. */
 function removalsOf(parts: readonly Part[]): string[] {
-  return parts.flatMap(({ key, ops }) => ops.filter(onlyRemoves).map((op) => toJson([key, placeOf(op)[1]])));
+  return parts.flatMap(({ key, ops }) => ops.filter(onlyRemoves).map((op) => toJson([key, op])));
 }
 
 /** An update names one place, and a count its amount: a node would count 1. */

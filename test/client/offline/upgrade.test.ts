@@ -117,6 +117,21 @@ test("a removal that upgrade moves to another key is refused, and `again` remove
   expect(await kit.shop.at("count/new/a").get()).toBeUndefined();
 });
 
+test("a removal that upgrade gives another element is refused", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/a").edit((it) => it.tags.add("Saw"));
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  await old.at("cart/a").edit((it) => it.tags.remove("Saw"));
+  old.tab.kill();
+  const copy = await kit.open({
+    version: 2,
+    upgrade: (parts) => JSON.parse(JSON.stringify(parts).replace("Saw", "saw")),
+  });
+  await kit.goOnline(copy);
+  expect(slugsOf(copy)).toEqual(["seen-lost"]);
+});
+
 test("the edits of an old tab are rewritten by the new one that leads, and replace only what their author saw", async () => {
   const kit = await deviceKit();
   await kit.shop.at("note/a").set("seen");
