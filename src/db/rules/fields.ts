@@ -1,4 +1,4 @@
-import { type Row, startsWith } from "../../../crdt/index.ts";
+import { type Cell, type Row, startsWith } from "../../../crdt/index.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { UNCHANGED } from "../../core/metadata/field-rules.ts";
 import type { FilledField } from "../../security/auth/key-rules.ts";
@@ -42,10 +42,17 @@ export function whyNotChanged(
   return null;
 }
 
-/** What a write has put at this field of a map, or inside it. */
+/** What a write has put at this field of a map, or inside it. So does a JSON value above the field that takes the place of another type. */
 function newCellsIn({ cells, stubs }: Row, before: Row, path: readonly string[]): Row {
-  const inside = [...cells].filter(([dot, cell]) => !before.cells.has(dot) && startsWith(cell.path, path));
-  return { cells: new Map(inside), stubs };
+  const above = [...before.cells.values()].filter((cell) => isRegisterAbove(cell, path));
+  const setsAnew = (cell: Cell): boolean =>
+    startsWith(cell.path, path) ||
+    (isRegisterAbove(cell, path) && !above.some((old) => old.path.length === cell.path.length));
+  return { cells: new Map([...cells].filter(([dot, cell]) => !before.cells.has(dot) && setsAnew(cell))), stubs };
+}
+
+function isRegisterAbove(cell: Cell, path: readonly string[]): boolean {
+  return cell.content.kind === "register" && startsWith(path, cell.path);
 }
 
 /** Null if the conditions allow this record to be deleted. A record without the field, as a merge can leave it, belongs to nobody. */
