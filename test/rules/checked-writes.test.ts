@@ -40,6 +40,28 @@ test("a guarded field of a map can't be written anew with its value, which would
     expect([await save("eve", "approvedBy"), await save("ada", "title")]).toEqual(["ok", "ok"]);
   }));
 
+test("a guarded field can't be written anew by turning its map into a JSON value", () =>
+  withTeam(async (team) => {
+    await team.allow("update(author=unchanged,review.by=unchanged):app/");
+    const by = { op: "update", field: "review", ops: [assign("by", "eve")] };
+    await team.must("POST /v1/ops/app/nested", { ops: [assign("title", "a"), by] });
+    await team.import({ bucket: "app", key: "map", type: "map", value: BOBS });
+    const edit = (key: string, ...ops: object[]) => said(team.person("ada")(`POST /v1/ops/app/${key}`, { ops }));
+    const drop = (field: string): object => ({ op: "removeField", field });
+    expect([
+      await edit("map", drop("author"), drop("title"), { op: "assign", value: BOBS }),
+      await edit("nested", drop("review"), assign("review", { by: "eve" })),
+    ]).toEqual([AUTHOR, "422 forbidden-field review.by"]);
+  }));
+
+test("a value can't have the type of an answer with siblings, whose member `latest` clients take for the value", () =>
+  withTeam(async (team) => {
+    await team.allow(MEMBER);
+    const type = { "content-type": "application/vnd.starling.siblings+json" };
+    const forged = JSON.stringify({ author: "ada", latest: BOBS });
+    expect(await said(team.person("ada")("PUT /v1/kv/app/forged", forged, type))).toMatch(/^400 bad-content-type/);
+  }));
+
 test("a value is judged although it would be a hidden sibling, and so is one that would hide another", () =>
   withTeam(async (team) => {
     await team.allow(MEMBER);

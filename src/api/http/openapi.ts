@@ -1,11 +1,11 @@
 import { OpenAPIHono, z } from "@hono/zod-openapi";
+import { SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
 import { PROBLEM_TYPE } from "../../db/problems.ts";
 import { JSON_TYPE } from "../../db/values/values.ts";
 import { CALLS } from "../../runtime/config/aliases.ts";
 import type { Api } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
 import { problemSchema } from "./handler/schemas.ts";
-import { SIBLINGS_TYPE } from "./records/kv-read.ts";
 import * as data from "./records/schemas.ts";
 import { ANSWER_HEADERS, parametersOf, QUERY, REQUEST_HEADERS, type ResponseHeader } from "./request/parameters.ts";
 import { schemaNamed } from "./response-schemas.ts";

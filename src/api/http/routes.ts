@@ -1,4 +1,5 @@
 import { z } from "@hono/zod-openapi";
+import { SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
 import { MAX_TOKEN_CHARS } from "../../db/consistency/tokens.ts";
 import type { HttpRequest } from "../listener/request.ts";
 import { OFFER_TYPE, takeOffer } from "./cluster/backfill.ts";
@@ -38,7 +39,7 @@ import { watchChanges } from "./records/changes.ts";
 import { holds } from "./records/holds.ts";
 import { exportRecords, importRecords, NDJSON_TYPES } from "./records/import-export.ts";
 import { kv, ops } from "./records/kv.ts";
-import { keyHistory, SIBLINGS_TYPE } from "./records/kv-read.ts";
+import { keyHistory } from "./records/kv-read.ts";
 import { MERGE_PATCH_TYPE, OPS_TYPE } from "./records/kv-write.ts";
 import { getReceipt, VALUE_PARAMETERS, WRITE_PARAMETERS } from "./records/writes.ts";
 import { BOUND_PARAMETERS } from "./request/context.ts";

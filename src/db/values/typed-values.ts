@@ -2,6 +2,7 @@ import type { Cell, LineType, Op, RunSums, SlotOp, SlotType } from "../../../crd
 import { decodeElement, encodeElement, LINE_TYPES, MAX_ADDS, MAX_STEP, slotTypeOf } from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { assertNever, InputError, InternalError } from "../../core/kernel/assert.ts";
+import { SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
 import { isHoldType } from "../../replica/escrow/hold.ts";
 import type { ValueForm } from "./file-values.ts";
 import { isObject, type JsonObject, member, RawJson, type View } from "./json.ts";
@@ -90,8 +91,9 @@ export function assignFrom(value: JsonObject): SlotOp {
 
 function contentTypeOf(line: JsonObject): string | undefined {
   const contentType = member(line, "contentType");
-  // An imported hold has taken nothing from a counter here, so it becomes a plain value.
-  if (typeof contentType === "string") return isHoldType(contentType) ? JSON_TYPE : contentType;
+  // An imported hold has taken nothing from a counter here, so it becomes a plain value. Earlier releases stored the other type, too.
+  if (typeof contentType === "string")
+    return isHoldType(contentType) || contentType === SIBLINGS_TYPE ? JSON_TYPE : contentType;
   if (contentType === undefined) return contentType;
   throw new InputError("bad-content-type", "contentType must be text");
 }

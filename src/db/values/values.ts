@@ -2,7 +2,7 @@ import type { ElementValue } from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromUtf8, isWellFormed, utf8 } from "../../core/kernel/bytes.ts";
-import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
+import { isJsonType, isTextType, SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
 import { memoizeLast } from "../../core/kernel/memoize-last.ts";
 import { isHoldType } from "../../replica/escrow/hold.ts";
 import { FILE_TYPE } from "../../storage/blobs/manifest.ts";
@@ -29,6 +29,11 @@ export function checkContentType(contentType: string): string {
     throw new InputError("bad-content-type", "a content type looks like text/plain; charset=utf-8");
   if (isHoldType(contentType))
     throw new InputError("bad-content-type", "only /v1/holds makes values of this type: their end changes a counter");
+  if (contentType === SIBLINGS_TYPE)
+    throw new InputError(
+      "bad-content-type",
+      "clients would read a value of this type as a list of siblings: use application/json",
+    );
   return contentType;
 }
 

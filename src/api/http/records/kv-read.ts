@@ -1,4 +1,5 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
+import { SIBLINGS_TYPE } from "../../../core/kernel/content-types.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Read } from "../../../db/records/read.ts";
 import { etag, matchesView, parseTags, type ViewName } from "../../../db/values/etag.ts";
@@ -26,7 +27,6 @@ import { keyOf } from "../request/target.ts";
 
 const HISTORY = "/v1/history";
 
-export const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 const READ_PARAMETERS = ["view", "siblings", "int", "key64", "r", "timeoutMs", ...BOUND_PARAMETERS];
 
 /** `GET /v1/kv/{bucket}/{key}`, also as HEAD. */
