@@ -48,3 +48,20 @@ it.each([false, true])(
       { wrappingKeys: () => wrappingKeys },
     ),
 );
+
+it("all nodes serve the bytes that show if both sides of a cut have given one id to other bytes", () =>
+  withFiles(async ([eu, us, ap], c) => {
+    await quiet(c);
+    c.cutRegion("eu");
+    const later = Buffer.from(BYTES).fill(7);
+    for (const [client, bytes] of [
+      [eu, BYTES],
+      [us, later],
+    ] as const) {
+      await client.part("b/twice", "a", 0, bytes);
+      expect(await client.tries("POST /v1/ops/b/twice", EDIT)).toBe("200");
+    }
+    c.heal();
+    await quiet(c);
+    for (const client of [eu, us, ap]) expect(await client.has("b/twice", "a", later)).toBe(true);
+  }));

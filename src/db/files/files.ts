@@ -110,7 +110,11 @@ export class Files {
   async find(context: Context, key: RowKey, choice: FileChoice): Promise<{ read: Read; file: FileManifest | null }> {
     if ("id" in choice) checkUpload(choice.id);
     const read = await this.#records.get(context, key);
-    if ("id" in choice) return { read, file: filesIn(read.found.row).find(({ $file }) => $file === choice.id) ?? null };
+    if ("id" in choice) {
+      // Both sides of a cut may have given one id to other bytes. All nodes then serve those that show.
+      const files = [...filesShownIn(read.view?.shown), ...filesIn(read.found.row)];
+      return { read, file: files.find(({ $file }) => $file === choice.id) ?? null };
+    }
     const shown = choice.path.reduce<Shown | undefined>(
       (above, field) => (above?.type === "map" ? above.fields.get(field) : undefined),
       read.view?.shown,
@@ -174,4 +178,10 @@ async function* inParts(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8
     size += bytes.length;
   }
   if (size > 0) yield concatBytes(pieces);
+}
+
+function filesShownIn(shown: Shown | undefined): FileManifest[] {
+  if (shown?.type === "map") return [...shown.fields.values()].flatMap(filesShownIn);
+  const file = shown?.type === "register" && fileIn(shown);
+  return file ? [file] : [];
 }
