@@ -137,6 +137,11 @@ test("role set warns of a condition whose field the records won't have", async (
   const said = async (right: string): Promise<string> => (await role(`set member ${right} --dry-run`))[1];
   expect(await said("update(bye=unchanged):shop/team/{groups}/")).toContain("allows no field bye");
   expect(await said("update(/by=unchanged):shop/cart/")).toContain("the slash in /by");
+  expect(await said("update(by!={sub}):shop/cart/")).toContain("the ! in by!");
+  expect(await said("update(review.*=unchanged):shop/cart/")).toContain("the * in review.*");
+  expect(await said("update(lines.0.by=unchanged):shop/cart/")).toContain("doesn't look into arrays");
+  await shop.admin("PUT", "/v1/schemas/shop?prefix=order/", { properties: { lines: { type: "array" } } });
+  expect(await said("update(lines.by=unchanged):shop/order/")).toContain("allows no field lines.by");
   for (const right of ["update(by=unchanged):shop/team/", "update(bye=unchanged):shop/"])
     expect(await said(right)).not.toContain("may not guard");
   const [a, b] = ["a", "b"].map((name) =>

@@ -4,6 +4,7 @@ import type { NodeClient } from "./http-client.ts";
 // Finds misspelt fields for the warnings of commands. Records may have any field, so only a schema can show the mistake.
 
 interface ObjectSchema {
+  readonly type?: unknown;
   readonly properties?: Readonly<Record<string, unknown>>;
   readonly patternProperties?: unknown;
   readonly additionalProperties?: unknown;
@@ -55,6 +56,7 @@ export function rulesOut(schema: unknown, path: readonly string[]): boolean {
     choices?.every((one) => rulesOut(one, path)) ?? false;
   if (allOf?.some((one) => rulesOut(one, path)) || inEach(anyOf) || inEach(oneOf)) return true;
   if ("if" in branches && inEach([branches.then, branches.else])) return true;
+  if (branches.type === "array" && !/^\d+$/.test(name)) return true;
   if (Object.hasOwn(properties, name)) return rulesOut(properties[name], rest);
   return additionalProperties === false && patternProperties === undefined;
 }

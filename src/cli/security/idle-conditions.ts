@@ -20,10 +20,19 @@ export async function idleConditions(client: NodeClient, grants: readonly Writte
       if (lifting) warnings.push(`${warning}: rights add up, and ${grantText(lifting)} doesn't guard ${field}`);
       if (!hasExceptions && rulesOut(schema, field.split(".")))
         warnings.push(`${warning}: the schema of its keys allows no field ${field}`);
-      else if (field.startsWith("/")) warnings.push(`${warning}: the slash in ${field} is part of the field's name`);
+      else warnings.push(...oddFormsOf(field).map((why) => `${warning}: ${why}`));
     }
   }
   return warnings;
+}
+
+/** The notations of other systems, which mean nothing here. */
+function oddFormsOf(field: string): string[] {
+  const sign = /[/*[]|[!<>]$/.exec(field)?.[0];
+  if (sign) return [`the ${sign === "/" ? "slash" : sign} in ${field} is part of the field's name`];
+  return /\.\d+(?:\.|$)/.test(field)
+    ? [`a condition doesn't look into arrays, so ${field} names a member of an object`]
+    : [];
 }
 
 /** True if `other` allows a write on all keys of `grant` without the condition that `grant` has on the field for that verb. */
