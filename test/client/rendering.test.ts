@@ -43,6 +43,7 @@ test("a selection orders values of all kinds, keeps equals in order, and puts mi
   expect(keysOf({ where: Number, orderBy: (value, key) => [new Date(Number(value)), -key.charCodeAt(0)] })).toBe(
     "fdea",
   );
+  expect(keysOf({ orderBy: (_, key) => -BigInt(key.charCodeAt(0)) })).toBe("gfedcba");
   for (const wrong of [
     { where: { done: true } },
     { orderBy: "due" },

@@ -2,7 +2,7 @@
 
 import { StarlingError } from "../errors.ts";
 
-export type SortKey = string | number | boolean | Date | null | undefined;
+export type SortKey = string | number | bigint | boolean | Date | null | undefined;
 
 type Pair = readonly [key: string, value: unknown];
 
@@ -80,5 +80,5 @@ function compare(a: SortKey, b: SortKey, descending = false): number {
 function kindOf(value: unknown): number {
   // No record holds a Date, so the function has made it, and means it to be sorted.
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? -1 : KINDS.indexOf("number");
-  return Number.isNaN(value) ? -1 : KINDS.indexOf(typeof value);
+  return Number.isNaN(value) ? -1 : KINDS.indexOf(typeof value === "bigint" ? "number" : typeof value);
 }
