@@ -28,7 +28,7 @@ export async function idleConditions(client: NodeClient, grants: readonly Writte
 
 /** The notations of other systems, which mean nothing here. */
 function oddFormsOf(field: string): string[] {
-  const sign = /[/*[]|[!<>]$/.exec(field)?.[0];
+  const sign = /[/*["]|[!<>]$/.exec(field)?.[0];
   if (sign) return [`the ${sign === "/" ? "slash" : sign} in ${field} is part of the field's name`];
   return /\.\d+(?:\.|$)/.test(field)
     ? [`a condition doesn't look into arrays, so ${field} names a member of an object`]
