@@ -10,7 +10,7 @@ const LACKS = { slug: "restored", detail: "the cluster was restored from a backu
 const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster was restored from a backup that may lack this work" };
 const FORGOTTEN = {
   slug: "restored",
-  detail: `${MAY_LACK.detail}, and the device no longer has it: its records had left the copy`,
+  detail: "after a restore or a cut, nodes may lack work, and the device no longer has it",
 };
 const BUILDS_ON = {
   slug: "restored",
