@@ -40,6 +40,15 @@ test("a guarded field of a map can't be written anew with its value, which would
     expect([await save("eve", "approvedBy"), await save("ada", "title")]).toEqual(["ok", "ok"]);
   }));
 
+test("an absent guarded field of a map can't be set to null, which would hide a concurrent value", () =>
+  withTeam(async (team) => {
+    await team.allow(MEMBER);
+    await team.import({ bucket: "app", key: "map", type: "map", value: BOBS });
+    const set = (value: string | null) =>
+      said(team.person("ada")("POST /v1/ops/app/map", { ops: [assign("approvedBy", value)] }));
+    expect([await set(null), await set("ada"), await set(null)]).toEqual([APPROVER, "ok", "ok"]);
+  }));
+
 test("a guarded field can't be written anew by turning its map into a JSON value", () =>
   withTeam(async (team) => {
     await team.allow("update(author=unchanged,review.by=unchanged):app/");

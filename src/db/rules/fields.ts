@@ -24,9 +24,13 @@ export function whyNotChanged(
     const old = valuesAt(before, path, read);
     for (const row of outcomes()) {
       const now = valuesAt(row, path, read);
-      const written = valuesAt(newCellsIn(row, before, path), path, read);
+      const added = newCellsIn(row, before, path);
+      const written = valuesAt(added, path, read);
       const gained = [...now].filter((one) => !old.has(one)).concat([...written]);
       const lost = [...old].filter((one) => !now.has(one));
+      // A null is no value, but as a field of a map it would hide a concurrent one.
+      const setsNull = before.cells.size > 0 && [...added.cells.values()].some((cell) => startsWith(cell.path, path));
+      if (gained.length + lost.length === 0 && setsNull) gained.push("null");
       if (gained.length + lost.length === 0) continue;
       if (rule.is === UNCHANGED && verb === "create") return refusal(rule, "must be absent in a new record");
       if (rule.is === UNCHANGED)
