@@ -382,8 +382,8 @@ export class Sender {
     // Somebody else's record may have the key, and later edits were not meant for that one, nor for one that this edit deletes.
     const unmade = parts.filter(
       ({ key, ops }, at) =>
-        /forbidden|apart/.test(slug) &&
-        (ops[0]?.op === "delete" || (saw?.[at]?.revision === null && !sending.wrote?.has(key))),
+        ops[0]?.op === "delete" ||
+        (/forbidden|apart|type|bad/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key)),
     );
     const later = this.#laterOn(unmade, n, () => true, { slug, detail: `its record was refused: ${detail}` });
     return this.#end(edits, refusal, {}, later);

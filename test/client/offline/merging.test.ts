@@ -111,6 +111,24 @@ test("a count beside unseen ones leaves later edits of other fields exact, and n
   expect([now?.milk, [now?.note, ...siblings.map(({ value }) => value)].sort()]).toEqual([6, ["ada", "bob"]]);
 });
 
+test("after a delete that is refused with seen-lost, the edits of the new record don't land on the old one", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  const count = () => kit.shop.at("cart/1").edit((it) => it.milk.increment());
+  await copy.at("cart/1").edit((it) => it.milk.increment(3));
+  await kit.settled(copy);
+  await kit.goOffline(copy);
+  await copy.at("cart/1").edit((it) => it.milk.increment(), { ttl: "1h" });
+  await copy.at("cart/1").delete();
+  await copy.at("cart/1").edit((it) => it.milk.increment(50));
+  await count();
+  await kit.goOnline(copy);
+  expect([await kit.shop.at("cart/1").get(), copy.refused.map(({ slug }) => slug)]).toEqual([
+    { milk: 5 },
+    ["seen-lost", "seen-lost"],
+  ]);
+});
+
 test("a delete behind a batch whose answer is lost for good is refused, not dropped", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();
