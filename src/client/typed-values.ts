@@ -16,7 +16,7 @@ export function plain({ type, value, contentType }: Typed, key: string): unknown
   if (type === "counter" && !Number.isSafeInteger(value))
     throw new StarlingError(
       "integer-too-large",
-      `a ${type} at ${key} is ${value}: JavaScript numbers beyond 2^53 lose digits`,
+      `a counter at ${key} is ${value}: numbers beyond 2^53 lose digits`,
       406,
     );
   if (type !== "map") return value;

@@ -2,6 +2,7 @@ import { recorded } from "../../src/client/recorder.ts";
 import { startPrivately } from "../../src/cluster/backup/restore/private-node.ts";
 import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
 import type { PolicyName } from "../../src/core/conflicts/policy-names.ts";
+import type { Region } from "../../src/core/kernel/ids.ts";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
 import { startNode } from "../../src/node/node.ts";
 import { inCluster } from "../control-plane/clusters.ts";
@@ -53,12 +54,17 @@ export async function compareTwins(seed: number): Promise<Outcome> {
 }
 
 /** Restores `/eu` as of a time into a new cluster of one node. Returns the way to that node. */
-export async function restoredNode(c: SimCluster, atMs = Infinity, name = "restorer"): Promise<SimCluster["request"]> {
+export async function restoredNode(
+  c: SimCluster,
+  atMs = Infinity,
+  name = "restorer",
+  without?: string,
+): Promise<SimCluster["request"]> {
   const { restoring, env } = new Restorer(c, {}, name);
-  const plan = await restoring.plan(archiveIn(c, "eu"), atMs, { region: "eu" });
+  const plan = await restoring.plan(archiveIn(c, "eu"), atMs, { region: "eu", without });
   const made = configFor("/restored", plan);
   // Each restore founds a cluster of its own, which knows no token of the others.
-  const config = { ...made, cluster: { ...made.cluster, id: name } };
+  const config = { ...made, cluster: { ...made.cluster, id: name }, node: { ...made.node, region: "eu" as Region } };
   await restoring.directory(plan, config, {});
   const node = await startPrivately(config, env, startNode);
   return (_, { path, ...init }) => node.ask(path, init as RequestInit) as Promise<ClientResponse>;

@@ -169,7 +169,7 @@ function tellHomes(
     out.note(`each shard is as of its own newest backup; the oldest part is of ${new Date(newestMs).toISOString()}`);
   if (plan.without.length > 0)
     out.note(
-      `the records of ${without} are left out, and these shards begin empty once a node of their regions has joined. Offline copies may drop their work on these records without listing it`,
+      `the records of ${without} are left out, and these shards begin empty once a node of their regions has joined`,
     );
   if (plan.later.length === 0) return;
   const at = Number.isFinite(atMs) ? ` --at ${new Date(atMs).toISOString()}` : "";

@@ -71,6 +71,10 @@ export class Copy {
     );
   }
 
+  get refused(): Edit[] {
+    return this.queue.filter(({ refusal }) => refusal);
+  }
+
   async load(): Promise<void> {
     const [stored, edits] = await this.device.read();
     this.lastInherited ??= edits.at(-1)?.n ?? 0;
@@ -81,6 +85,15 @@ export class Copy {
       if (!one.isWhole) this.loose += one.records?.length ?? 0;
     }
     this.take({ edits, place: this.place });
+  }
+
+  /** Returns the edits after this number from the disk. A tab may have ended before it told of its last one, so all tabs hear of those
+   *  that are new. */
+  async readQueue(after: number): Promise<readonly Edit[]> {
+    const all = await this.device.queued(after);
+    const edits = all.filter(({ name, n }) => this.#edits.get(name)?.n !== n);
+    if (edits.length > 0) this.share({ edits });
+    return all;
   }
 
   /** Takes news of this tab or of another one. */

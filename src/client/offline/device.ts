@@ -168,9 +168,9 @@ export type Path = readonly string[];
 /** What the author of an edit saw of one record. */
 export interface Saw {
   /** Null if there was no record, and empty if it came without a revision. Undefined if not even that is known. */
-  readonly revision: string | null | undefined;
+  readonly revision?: string | null | undefined;
   /** More than the edit's token covers. */
-  readonly sawMore: boolean | undefined;
+  readonly sawMore?: boolean | undefined;
   /** For each operation that replaces a JSON value, the members that it changes. */
   readonly changed: readonly (readonly Path[] | undefined)[];
 }

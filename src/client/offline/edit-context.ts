@@ -5,7 +5,7 @@ import { onlyRemoves } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
-import { undoesLacked } from "./own-writes.ts";
+import { undoes, undoesLacked } from "./own-writes.ts";
 import { areAlong, isObject, memberOf, placeOf, removes } from "./places.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
@@ -19,18 +19,27 @@ const AWAY = { slug: "own-edit-away", detail: "the node that has this device's e
  *  @param old the refused edit that this one repeats */
 export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: Edit): Omit<Edit, "n" | "parts"> {
   const { place, sending, device } = copy;
-  const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, repeats: old?.repeats };
+  const firstN = old?.firstN ?? old?.n;
+  // A person who was told of the later work, and repeats the edit once more, has decided against it.
+  const isOvertaken =
+    firstN && old?.refusal?.detail !== OVERTAKEN.detail && parts.some((part) => undoesLater(copy, part, firstN));
+  const made = {
+    name: device.newName(),
+    atMs: device.nowMs(),
+    clock: sending.clock,
+    repeats: old?.repeats,
+    firstN,
+    ...(isOvertaken && { refusal: OVERTAKEN }),
+  };
   // After these refusals, the person decides on what shows now.
   if (old && !old.repeats && !/seen-lost|restored|own-edit-away/.test(old.refusal?.slug ?? "")) {
-    const { seen, counted, saw, atMs, clock, firstN = old.n } = old;
-    const isLate = parts.some((part) => wouldRemoveLater(copy, part, firstN));
+    const { seen, counted, saw, atMs, clock } = old;
     // Such as a person who had no rights then: the removal would succeed, and leave all that shows.
     const isUnseen = parts.some(({ key, ops }, at) => {
       const told = copy.records.get(key);
       return told && !told.own && saw?.[at]?.revision === null && ops.some(onlyRemoves);
     });
-    const refusal = isLate ? OVERTAKEN : isUnseen && UNSEEN;
-    return { ...made, seen, counted, saw, atMs, clock, firstN, ...(refusal && { refusal }) };
+    return { ...(isUnseen && { refusal: UNSEEN }), ...made, seen, counted, saw, atMs, clock };
   }
   // An edit that waits may hide what the feed has told since. An edit of the same place has seen no more than that one.
   const waiting = first && first.seen !== place.token ? copy.queue : [];
@@ -45,10 +54,10 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   const { seen = place.token, counted } = isBlind ? { seen: "", counted: 0 } : { ...place, ...below };
   const saw = parts.map((part, at): Saw => {
     const changed = part.ops.map((op) => changedBy(copy, part, op));
-    if (copy.hides(part.key)) return { revision: null, sawMore: undefined, changed };
+    if (copy.hides(part.key)) return { revision: null, changed };
     // Such a removal is meant for the whole record, of which the device has only its own part. So it must not pass if there is more.
     if (!place.token && !copy.records.has(part.key))
-      return { revision: null, sawMore: part.ops.some(onlyRemoves) || undefined, changed };
+      return { revision: null, sawMore: part.ops.some(onlyRemoves), changed };
     const told = copy.records.get(part.key);
     const now = told ? (told.revision ?? "") : null;
     const edit = hidden[at];
@@ -63,14 +72,15 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   return { ...made, seen, counted, saw, ...(missing && { refusal: { ...AWAY, key: missing.key } }) };
 }
 
-/** True if the device has written, after the edit with this number, at a place where the part removes values. Nodes take all of a
- *  device's own values for seen by its next edit. */
-function wouldRemoveLater(copy: Copy, { key, ops }: Part, number: number): boolean {
-  const waiting = copy.queue.flatMap(({ n, firstN, parts, refusal }) =>
-    parts.flatMap((part) => (refusal || part.key !== key ? [] : part.ops.map((op) => ({ n, firstN, op })))),
+/** True if the part would undo what the device has done after the edit with this number: remove its values, or bring back what it has
+ *  removed. Nodes take all of a device's own values for seen by its next edit. */
+function undoesLater(copy: Copy, { key, ops }: Part, number: number): boolean {
+  const waiting = copy.queue.flatMap((edit) =>
+    edit.parts.flatMap((part) => (edit.refusal || part.key !== key ? [] : part.ops.map((op) => ({ ...edit, op })))),
   );
-  return [...(copy.records.get(key)?.own ?? []), ...waiting].some(
-    ({ n, firstN = n, op: later }) => firstN > number && ops.some((op) => removes(op) && areAlong(op, later)),
+  const told = copy.records.get(key) ?? copy.place.departed?.find((record) => record.key === key);
+  return [...(told?.own ?? []), ...waiting].some(
+    ({ n, firstN = n, op: later }) => firstN > number && ops.some((op) => undoes(op, later) || undoes(later, op)),
   );
 }
 

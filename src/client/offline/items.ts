@@ -18,7 +18,7 @@ interface Assigned extends Ages {
 
 export interface OfflineTerms {
   readonly revision: string | null | undefined;
-  sawMore: true | undefined;
+  sawMore?: true;
   assigned?: readonly Assigned[];
 }
 
@@ -33,7 +33,7 @@ export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, nowMs
       // The device's last write of the record is part of what the author saw, unless the feed had told it.
       const own = last && edit.counted < last.n ? last : undefined;
       const revision = (own?.seen === edit.seen && own.revision) || (edit.seen || saw ? saw?.revision : null);
-      const item = terms.get(key) ?? { revision, sawMore: undefined };
+      const item = terms.get(key) ?? { revision };
       if (saw?.sawMore || own?.sawMore) item.sawMore = true;
       terms.set(key, item);
       const byPath = assigned.get(key) ?? new Map<string, Assigned>();

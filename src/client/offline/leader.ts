@@ -21,6 +21,7 @@ interface Line {
   readonly data: Told & {
     readonly values: readonly string[];
     readonly level?: string;
+    readonly shards?: readonly number[];
     readonly dots?: readonly (Omit<BatchDot, "n"> & { readonly name: string })[];
   };
 }
@@ -118,18 +119,12 @@ export class Leader {
     if (said && isForbidden) {
       await this.#sender.refuse({ slug: said.slug, detail: said.message });
       await this.#keep(new Map(), [], true, "", true);
-    } else await this.#readNewEdits();
+    } else {
+      const edits = await this.#copy.readQueue(Math.max(this.#lastRead, this.#copy.sending.answered));
+      this.#lastRead = edits.at(-1)?.n ?? this.#lastRead;
+    }
     const status = isForbidden ? "forbidden" : said?.status === 401 ? "sign-in" : "offline";
     this.#say(status, said?.message ?? this.#whyStuck);
-  }
-
-  /** A tab may have ended before it told of its last edit. */
-  async #readNewEdits(): Promise<void> {
-    const copy = this.#copy;
-    const edits = await copy.device.queued(this.#lastRead);
-    this.#lastRead = edits.at(-1)?.n ?? this.#lastRead;
-    const unknown = edits.filter(({ name, n }) => n > copy.sending.answered && !copy.has(name));
-    if (unknown.length > 0) copy.share({ edits: unknown });
   }
 
   /** Works with one node as long as that goes well. Resolves with the reason why it ended. */
@@ -197,6 +192,7 @@ export class Leader {
     const decoder = new TextDecoder();
     let [records, marks, isWhole, rest] = [new Map<string, Told>(), [] as string[], false, ""];
     let dots: BatchDot[] = [];
+    let shards: readonly number[] | undefined;
     for (;;) {
       const { done, value } = await link.within(end, reader.read(), SILENT_MS);
       if (done) return;
@@ -204,7 +200,7 @@ export class Leader {
       rest = lines.pop() as string;
       for (const line of lines) {
         const { kind, token, data } = JSON.parse(line || "{}") as Line;
-        if (kind === "snapshot") [records, isWhole] = [new Map(), true];
+        if (kind === "snapshot") [records, isWhole, shards] = [new Map(), true, data.shards];
         if (kind === "mark") {
           marks.push(...data.values);
           this.#needsAnswer = data.level !== undefined;
@@ -213,7 +209,7 @@ export class Leader {
         if (kind === "record" || kind === "deleted") records.set(data.key, data);
         if (kind !== "token") continue;
         if (isWhole && !this.#copy.place.token) {
-          const edits = await offerLost(this.#copy, records, marks);
+          const edits = await offerLost(this.#copy, records, marks, dots, shards);
           await this.#save(() => ({ edits }));
         } else await offerDormant(this.#copy, records);
         const isRolledBack = await this.#sender.noteRollback(marks);

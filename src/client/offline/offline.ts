@@ -2,7 +2,7 @@
 
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
-import { checkListOptions, checkNoMore, checkNoTerms, checkPrefix } from "../options.ts";
+import { checkNames, checkNoMore, checkNoTerms, checkPrefix } from "../options.ts";
 import { checkFunction, type Files, onlyRemoves, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
@@ -66,7 +66,7 @@ class OfflineCopy {
   constructor(copy: Copy, newLink: () => Link) {
     this.#copy = copy;
     this.#newLink = newLink;
-    this.#reported = copy.queue.filter(({ refusal }) => refusal && !isOfUpgrade(refusal));
+    this.#reported = copy.refused.filter(({ refusal }) => !isOfUpgrade(refusal as Refusal));
   }
 
   get version(): number {
@@ -92,7 +92,7 @@ class OfflineCopy {
 
   get refused(): RefusedEdit[] {
     // Work that a restore has lost joins the queue after the edits that build on it.
-    const edits = this.#copy.queue.filter(({ refusal }) => refusal).sort((a, b) => a.atMs - b.atMs);
+    const edits = this.#copy.refused.sort((a, b) => a.atMs - b.atMs);
     return edits.map((edit) => {
       const { slug, detail, field } = edit.refusal as Refusal;
       const end = async (isAgain: boolean): Promise<void> => {
@@ -142,7 +142,7 @@ class OfflineCopy {
 
   entries(prefix = "", misplaced?: object): unknown[] {
     checkPrefix(prefix);
-    checkListOptions(misplaced);
+    checkNames(misplaced, "");
     const entries = this.#keys(prefix).map((key) => [key, this.#copy.shown(key).value]);
     return entries.filter(([, value]) => value !== undefined);
   }
@@ -183,16 +183,15 @@ class OfflineCopy {
 
   arrived(): Promise<void> {
     const copy = this.#copy;
-    const refusedNow = (): Edit[] => copy.queue.filter(({ refusal }) => refusal);
     // A refusal may come before the call, and must not pass for an arrival.
-    const names = new Set([...copy.unsent, ...refusedNow()].map(({ name }) => name));
+    const names = new Set([...copy.unsent, ...copy.refused].map(({ name }) => name));
     for (const { name } of this.#reported) names.delete(name);
     const isMine = ({ name }: Edit): boolean => names.has(name);
     return new Promise((resolve, reject) => {
       const look = (): void => {
-        const refusal = copy.queue.find((edit) => edit.refusal && isMine(edit))?.refusal;
+        const refusal = copy.refused.find(isMine)?.refusal;
         if (refusal) {
-          this.#reported = refusedNow();
+          this.#reported = copy.refused;
           reject(new StarlingError(refusal.slug, refusal.detail, 0));
         } else if (copy.isClosed) reject(closed());
         // A node of an earlier release tells no clock. Only its answer, and not its feed, says that removals have missed.
@@ -223,9 +222,8 @@ class OfflineCopy {
     const copy = this.#copy;
     if (copy.isClosed) throw closed();
     await copy.device.remove(async () => {
-      // A tab may have ended before it told of its last edit.
-      copy.take({ edits: await copy.device.queued(copy.sending.answered) });
-      if (evenIfUnsent !== true && copy.unsent.length + this.refused.length > 0)
+      await copy.readQueue(copy.sending.answered);
+      if (evenIfUnsent !== true && copy.unsent.length + copy.refused.length > 0)
         throw new StarlingError("unsent", "this copy has unsent or refused edits", 0);
       this.close();
     });

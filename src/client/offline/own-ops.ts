@@ -46,7 +46,7 @@ export function noteOwn(
         forgotten,
       });
   }
-  for (const { n, firstN, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted
+  for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted
     ? copy.queue
     : [])
     for (const { key, ops, ttl, onlyIf: asked } of saw && !refusal && n > copy.place.counted && n <= counted

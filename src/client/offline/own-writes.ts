@@ -45,7 +45,8 @@ export function undoesLacked(told: Told | undefined, ops: readonly Op[]): boolea
   return lackedOps(told).some((lacked) => ops.some((op) => undoes(op, lacked)));
 }
 
-function undoes(op: Op, other: Op): boolean {
+/** True if the operation removes or replaces what the other one wrote. */
+export function undoes(op: Op, other: Op): boolean {
   const [these, those] = [op, other].map((one) => placeOf(one)[0].elements as unknown[] | undefined);
   return removes(op) && areAlong(op, other) && (!these || !those || these.some((one) => those.includes(one)));
 }

@@ -2,7 +2,7 @@
 
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
-import type { Edit, OwnOp, Refusal, Told } from "./device.ts";
+import type { BatchDot, Edit, OwnOp, Refusal, Told } from "./device.ts";
 import { afterExpiry, isDelete, isDormant, isForgottenWork, OWN_MAX } from "./own-ops.ts";
 import { placeOf } from "./places.ts";
 
@@ -14,11 +14,11 @@ const FORGOTTEN = {
 };
 const BUILDS_ON = {
   slug: "restored",
-  detail: "this edit builds on work that a restore may have lost: decide on that first",
+  detail: "the cluster was restored from a backup that may lack the work before this edit: decide on that first",
 };
 const IS_BACK = {
   slug: "outcome-unknown",
-  detail: "a restore has lost this delete, and its key has a new record",
+  detail: "the cluster was restored from a backup that lacks this delete, and its key has a new record",
 };
 
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
@@ -27,14 +27,23 @@ type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly Ow
  *  edits have the device's own operations and nobody else's, so that all devices can send theirs again.
  *  Returns the waiting edits that build on lost work. They are refused, too: otherwise they would count before it.
  *  @param told the snapshot of the restored cluster
- *  @param marks the device's last batches in the backup */
-export async function offerLost(copy: Copy, told: Map<string, Told>, marks: readonly string[]): Promise<Edit[]> {
+ *  @param marks the device's last batches in the backup
+ *  @param shards those of the bucket's home. Each is as of its own backup, so the marks of the others prove nothing about it */
+export async function offerLost(
+  copy: Copy,
+  told: Map<string, Told>,
+  marks: readonly string[],
+  dots: readonly BatchDot[],
+  shards?: readonly number[],
+): Promise<Edit[]> {
   const { counted, departed = [], forgotten: lastForgotten } = copy.place;
   const { gaps = [] } = copy.sending;
-  const lasts = marks.map(numberIn);
+  const shardOf = (dot?: BatchDot): unknown => shards?.find((number) => dot?.writer.startsWith(`${number}/`));
+  const lastsAt = (dot?: BatchDot): number[] =>
+    shardOf(dot) ? dots.filter((one) => shardOf(one) === shardOf(dot)).map(({ n }) => n) : marks.map(numberIn);
   const skips = (last: number, n: number): boolean => gaps.some(([from, to]) => n <= from && from < last && last <= to);
-  const isKept = ({ n, spans = [] }: Pick<OwnOp, "n" | "spans">): boolean =>
-    lasts.some(
+  const isKept = ({ n, dot, spans = [] }: Pick<OwnOp, "n" | "dot" | "spans">): boolean =>
+    lastsAt(dot).some(
       (last) =>
         (last >= n && !skips(last, n)) || spans.some(([from, to]) => from <= last && last <= to && !skips(last, from)),
     );
@@ -42,26 +51,35 @@ export async function offerLost(copy: Copy, told: Map<string, Told>, marks: read
     const record = told.get(key);
     told.set(key, { ...record, key, own: [...(record?.own ?? []), ...own] });
   };
-  const offered = copy.queue.filter(({ refusal, repeats }) => refusal && repeats) as Offered[];
+  const offered = copy.refused.filter(({ repeats }) => repeats) as Offered[];
   const spanned = new Set(
     offered.flatMap(({ refusal, repeats }) => repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${refusal.key}`)),
   );
   const offers: Promise<void>[] = [];
   const behind = new Set(offered.map(({ refusal }) => refusal.key));
   const asKept = (one: OwnOp): OwnOp => (isDormant(one) ? { ...one, n: counted + 1 } : one);
-  for (const { key, own: all, forgotten, revision } of [...copy.records.values(), ...departed]) {
+  for (const { key, type, own: all, forgotten, revision } of [...copy.records.values(), ...departed]) {
     if (!all) continue;
     const own = copy.hides(key) ? afterExpiry(all) : all;
     const now = told.get(key);
     const isSame = revision && revision === now?.revision;
-    keep(key, isSame ? own : own.filter(isKept).map(asKept));
+    // Work from before a move doesn't say in which shard it lies now. If its record is gone, that shard may have been left out.
+    const isThere = (one: OwnOp): unknown =>
+      isSame || (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
+    keep(key, own.filter(isThere).map(asKept));
     // The tab may have ended between an offer and its snapshot.
-    let lost = own.filter((one) => !isSame && !isKept(one) && !spanned.has(`${one.n} ${key}`));
+    let lost = own.filter((one) => !isThere(one) && !spanned.has(`${one.n} ${key}`));
     if (!now?.type) lost = lost.filter(({ isExpired }) => !isExpired);
     // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
     const why =
-      (now?.type && lasts.length === 0) || lost.some(({ n }) => lasts.some((last) => last >= n)) ? MAY_LACK : LACKS;
-    lost = lost.map((one) => ({ ...one, n: Infinity, spans: [...(one.spans ?? []), [one.n, counted]] }));
+      (now?.type && marks.length === 0) || lost.some(({ n, dot }) => lastsAt(dot).some((last) => last >= n))
+        ? MAY_LACK
+        : LACKS;
+    lost = lost.map((one) => ({
+      ...one,
+      n: Infinity,
+      spans: [...(one.spans ?? []), [one.n, counted]],
+    }));
     const rest = lost.filter((one) => !isDelete(one));
     if (!now?.type && rest.length === 0) {
       keep(key, lost);
@@ -136,7 +154,7 @@ async function offer(copy: Copy, key: string, repeats: readonly OwnOp[], why: Re
   const refusal = { ...why, key };
   await queue(
     copy,
-    repeats.slice(-1).map(({ atMs, version }) => ({ parts, atMs, version, refusal, repeats })),
+    repeats.slice(-1).map(({ firstN, atMs, version }) => ({ parts, firstN, atMs, version, refusal, repeats })),
     old,
   );
 }

@@ -47,8 +47,10 @@ export class Sender {
   #charsMax = CHARS_MAX;
   /** By node, how often the batch broke off on its way there, and when it last did. */
   readonly #broken = new Map<string, readonly [times: number, atMs: number]>();
-  /** The node is of an earlier release, which refuses the member `offline`. In a home, the holder of one batch may be. */
-  #isOld: { node?: boolean; holder?: boolean } = {};
+  /** The node is of an earlier release, which refuses the member `offline`. */
+  #isOld = false;
+  /** This batch goes without that member. In a home, its holder may be old although the node isn't. */
+  #isPlain = false;
   /** Since when nodes lack what the device saw, since when only a node that is away knows what became of a batch, and since when the
    *  feed has not told a batch that was taken. */
   #sinceMs: { lack?: number | undefined; doubt?: number; taken?: number } = {};
@@ -73,7 +75,7 @@ export class Sender {
   /** Notes what a node says of itself when its feed begins. */
   async begin(headers: Headers): Promise<void> {
     const nodeMs = Number(headers.get("starling-clock"));
-    this.#isOld = { node: !nodeMs };
+    this.#isPlain = this.#isOld = !nodeMs;
     if (nodeMs) await this.#note({ clock: { nodeMs, deviceMs: this.#copy.device.nowMs() } });
   }
 
@@ -88,16 +90,14 @@ export class Sender {
 
   /** Ends the batch up to this number without its answer. */
   #skip(edits: readonly Edit[], to: number): Promise<boolean> {
-    return this.#note({ sent: undefined, answered: to, wrote: this.#wrote(edits.filter(({ n }) => n <= to)) });
+    return this.#note({ ...this.#wrote(edits.filter(({ n }) => n <= to)), sent: undefined, answered: to });
   }
 
-  /** Reads the edits that have no answer from the disk, since a tab may have ended before it told of its last one. */
+  /** Returns the edits that have no answer. */
   async waiting(): Promise<readonly Edit[]> {
     const copy = this.#copy;
     const { sent, answered } = copy.sending;
-    const edits = await copy.device.queued(sent ? answered : Math.max(answered, copy.place.counted));
-    const known = new Set(copy.queue.map(({ n }) => n));
-    if (edits.some(({ n }) => !known.has(n))) copy.share({ edits });
+    const edits = await copy.readQueue(sent ? answered : Math.max(answered, copy.place.counted));
     return edits.filter(({ refusal }) => !refusal);
   }
 
@@ -234,10 +234,6 @@ export class Sender {
     return this.#note({ sent: undefined });
   }
 
-  get #isPlain(): boolean | undefined {
-    return this.#isOld.node || this.#isOld.holder;
-  }
-
   /** True if the edit removes values that its author saw. */
   #removes({ parts, saw, seen }: Edit): boolean {
     const sawSome = (key: string, at: number): unknown =>
@@ -275,23 +271,16 @@ export class Sender {
   #taken(edits: readonly Edit[], { results, after, late }: Answer, wasElsewhere: boolean): Promise<boolean> {
     const { sending, queue } = this.#copy;
     const last = (edits.at(-1) as Edit).n;
-    const counted = this.#leastCounted();
-    const own = new Map([...(sending.own ?? [])].filter(([, [, n]]) => counted < n));
-    for (const [at, { key }] of joined(edits).entries()) {
-      const context = results[at]?.context;
-      if (context) own.set(key, [context, last]);
-    }
     this.#editsMax = Math.min(EDITS_MAX, 2 * this.#editsMax);
     const { gaps = [], takenTo = 0 } = sending;
     const isGap = late && this.#isOver("lack") && gaps.at(-1)?.[1] !== Infinity;
     // As long as the node lacks something, the next batch would only wait again. The edits behind this batch have waited, too.
     if (!late && !(this.#isOver("lack") && queue.some(({ n }) => n > last))) delete this.#sinceMs.lack;
     const more = {
-      own,
+      ...this.#wrote(edits, results),
       after,
       takenTo: last,
       gaps: isGap ? [...gaps, [takenTo, Infinity] as const].slice(-GAPS_MAX) : gaps,
-      wrote: this.#wrote(edits, results),
     };
     // A node of an earlier release says only afterwards that removals may have missed. The other operations have counted.
     const missed = late && this.#isPlain ? edits.filter((edit) => this.#removes(edit)).map(asMissed) : [];
@@ -304,33 +293,34 @@ export class Sender {
     ]);
   }
 
-  /** Refuses the edits after `last` that have such an operation on one of these records. */
+  /** Refuses the edits after `last` that have such an operation on one of these records, or on another record of an edit that is
+   *  refused by this. */
   #laterOn(records: readonly Part[], last: number, isMeant: (op: Op) => boolean, refusal: Refusal = LOST): Edit[] {
     const keys = new Set(records.map(({ key }) => key));
-    return this.#copy.queue
-      .filter(
-        ({ n, refusal: earlier, parts }) =>
-          n > last && n < Infinity && !earlier && parts.some(({ key, ops }) => keys.has(key) && ops.some(isMeant)),
-      )
-      .map((edit) => ({ ...edit, refusal }));
+    return this.#copy.unsent.flatMap((edit) => {
+      const { n, parts } = edit;
+      if (n <= last || n === Infinity || !parts.some(({ key, ops }) => keys.has(key) && ops.some(isMeant))) return [];
+      for (const { key } of parts) keys.add(key);
+      return { ...edit, refusal };
+    });
   }
 
-  /** A context is needed while an edit in the queue has a token that doesn't cover it: the next edit may take over that token. */
-  #leastCounted(): number {
-    return this.#copy.queue.reduce((least, edit) => (edit.refusal ? least : Math.min(least, edit.counted)), Infinity);
-  }
-
-  /** @param results absent if the batch has counted, and its answer is lost for good */
-  #wrote(edits: readonly Edit[], results?: Answer["results"]): Map<string, Wrote> {
-    const counted = this.#leastCounted();
-    const wrote = new Map([...(this.#copy.sending.wrote ?? [])].filter(([, { n }]) => counted < n));
+  /** Returns what later edits need to know of the records that these have written.
+   *  @param results absent if the batch has counted, and its answer is lost for good */
+  #wrote(edits: readonly Edit[], results?: Answer["results"]): Pick<Sending, "own" | "wrote"> {
+    const { sending, queue } = this.#copy;
+    // A context is needed while an edit in the queue has a token that doesn't cover it: the next edit may take over that token.
+    const least = queue.reduce((least, edit) => (edit.refusal ? least : Math.min(least, edit.counted)), Infinity);
+    const own = new Map([...(sending.own ?? [])].filter(([, [, n]]) => least < n));
+    const wrote = new Map([...(sending.wrote ?? [])].filter(([, { n }]) => least < n));
     for (const [at, { key }] of joined(edits).entries()) {
       const { n, seen, counted } = edits.at(-1) as Edit;
-      const { revision, sawMore } = results?.[at] ?? { sawMore: true };
+      const { revision, sawMore, context } = results?.[at] ?? { sawMore: true };
       const last = wrote.get(key);
+      if (context) own.set(key, [context, n]);
       wrote.set(key, { n, seen, revision, sawMore: sawMore || (last && counted < last.n && last.sawMore) });
     }
-    return wrote;
+    return { own, wrote };
   }
 
   async #notTaken(
@@ -347,7 +337,7 @@ export class Sender {
     const mayPass = !isRefusal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug);
     if (mayPass && !isFinal) throw error;
     if (slug === "bad-item" && /"offline"/.test(detail) && !this.#isPlain) {
-      this.#isOld.holder = true;
+      this.#isPlain = true;
       return true;
     }
     // The cluster was restored. A node can still tell by a record's revision that the author saw all of it.
@@ -359,7 +349,7 @@ export class Sender {
       const wrote = new Map([...(sending.wrote ?? [])].map(([key, one]) => [key, { ...one, sawMore: true }]));
       return this.#note({ own: new Map(), wrote, after: undefined });
     }
-    if ((edits.at(-1) as Edit).n <= place.counted) return this.#end(edits, undefined, { wrote: this.#wrote(edits) });
+    if ((edits.at(-1) as Edit).n <= place.counted) return this.#end(edits, undefined, this.#wrote(edits));
     // The parts have expired, or went to another node.
     if (slug === "upload-incomplete" && files && this.#timesIncomplete++ < UPLOAD_TRIES) {
       this.#uploaded = "";
@@ -380,10 +370,11 @@ export class Sender {
       key: joined(edits)[problem.item as number]?.key,
     };
     // Somebody else's record may have the key, and later edits were not meant for that one, nor for one that this edit deletes.
+    // A stock that has run out, or a record that is gone, is no fault of the other records of the edit.
     const unmade = parts.filter(
       ({ key, ops }, at) =>
         ops[0]?.op === "delete" ||
-        (/forbidden|apart|type|bad/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key)),
+        (!/bounds|precondition/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key)),
     );
     const later = this.#laterOn(unmade, n, () => true, { slug, detail: `its record was refused: ${detail}` });
     return this.#end(edits, refusal, {}, later);
@@ -415,7 +406,7 @@ export class Sender {
   ): Promise<boolean> {
     const copy = this.#copy;
     this.#broken.clear();
-    this.#isOld.holder = false;
+    this.#isPlain = this.#isOld;
     this.#timesIncomplete = 0;
     this.#sinceMs = { lack: this.#sinceMs.lack };
     await this.#save(() => ({

@@ -30,7 +30,7 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
       const old = edit.parts[at]?.ops.map(toJson) ?? [];
       // The members that a value changes are known only for the operations that have stayed as they were.
       const changed = ops.map((op) => saw?.[at]?.changed[old.indexOf(toJson(op))]);
-      return { revision: undefined, sawMore: undefined, ...saw?.[at], changed };
+      return { ...saw?.[at], changed };
     });
     const before = removalsOf(edit.parts);
     const isMoved = before.length > 0 && removalsOf(parts).some((place) => !before.includes(place));

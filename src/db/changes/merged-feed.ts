@@ -168,7 +168,10 @@ export class MergedFeed implements Texts {
   }
 
   #snapshot(id: typeof ANEW | null): string {
-    return this.#o.form.event("snapshot", toJson({ bucket: this.#o.scope.bucket, prefix: this.#o.scope.prefix }), id);
+    const { bucket, prefix, marks } = this.#o.scope;
+    // Each shard has backups of its own. After a restore, only its own mark tells a device which batches a shard has.
+    const shards = marks && this.#o.shards.length > 1 ? this.#o.shards.map(({ number }) => number) : undefined;
+    return this.#o.form.event("snapshot", toJson({ bucket, prefix, shards }), id);
   }
 
   /** A snapshot replaces all that the reader has, so all shards begin anew if one must.

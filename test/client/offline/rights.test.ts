@@ -161,6 +161,26 @@ test("edits of a record whose creation rules refuse don't land on somebody else'
   ]);
 });
 
+test("whatever refuses a creation also refuses the edits that build on it, and those that build on these", async () => {
+  const kit = await deviceKit();
+  kit.node.replica.owners.featureLevel = 4;
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/taken").edit((it) => it.note.set("of Ada"));
+  await copy.edit((at) => [at("cart/taken").milk.increment(), at("cart/next").note.set("of Ada")], { ttl: "1h" });
+  await copy.at("cart/next").edit((it) => it.milk.increment());
+  await copy.at("cart/other").edit((it) => it.milk.increment());
+  for (const key of ["cart/taken", "cart/next"] as const) await kit.shop.at(key).edit((it) => it.note.set("of Bob"));
+  kit.fate = ({ body }) => (body?.items[0]?.key === "cart/taken" ? problem(422, "invalid-record") : undefined);
+  await kit.settled(copy);
+  expect(copy.refused.map(({ slug }) => slug)).toEqual(Array(3).fill("invalid-record"));
+  expect(copy.entries()).toEqual([
+    ["cart/next", { note: "of Bob" }],
+    ["cart/other", { milk: 1 }],
+    ["cart/taken", { note: "of Bob" }],
+  ]);
+});
+
 test("no request of Ada's copy carries a token of somebody else, or none", async () => {
   const { kit, issuer, session } = await customers();
   const ada = session.token;

@@ -1,7 +1,9 @@
 import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { backUpNow, withBackups } from "../../homes/backups-kit.ts";
+import { archiveIn, backUpNow, withBackups } from "../../homes/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
+import { setHome } from "../homes.ts";
+import { moved } from "../moves.ts";
 import { Phone } from "../phone.ts";
 import { restoredNode } from "../twins.ts";
 import { ops, put } from "./kit.ts";
@@ -12,9 +14,9 @@ interface Scene {
   /** Asks the cluster that the phone reaches. */
   readonly request: SimCluster["request"];
   /** From now on the phone reaches a new cluster, which has the backup. */
-  restoreCluster(atMs?: number, name?: string): Promise<void>;
+  restoreCluster(atMs?: number, name?: string, without?: string): Promise<void>;
   /** The same while the phone is offline. Resolves when it has the new cluster's snapshot. */
-  reconnectAfterRestore(atMs?: number, name?: string): Promise<void>;
+  reconnectAfterRestore(atMs?: number, name?: string, without?: string): Promise<void>;
 }
 
 /** Runs with one node that makes a backup only when it is asked to, and a phone that is not connected yet. */
@@ -23,13 +25,13 @@ function withPhone(run: (scene: Scene) => Promise<void>): Promise<void> {
     let request: SimCluster["request"] = c.request.bind(c);
     const way: typeof request = (...asked) => request(...asked);
     const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request: way });
-    const restoreCluster: Scene["restoreCluster"] = async (atMs, name) => {
-      request = await restoredNode(c, atMs, name);
+    const restoreCluster: Scene["restoreCluster"] = async (...how) => {
+      request = await restoredNode(c, ...how);
     };
-    const reconnectAfterRestore: Scene["restoreCluster"] = async (atMs, name) => {
+    const reconnectAfterRestore: Scene["restoreCluster"] = async (...how) => {
       phone.disconnect();
       await c.until(() => phone.copy.status === "offline", 10_000, "the phone is offline");
-      await restoreCluster(atMs, name);
+      await restoreCluster(...how);
       phone.connect();
       await c.until(() => phone.copy.status === "live", 60_000, "the snapshot of the restored cluster");
     };
@@ -392,3 +394,78 @@ it("work on a record that has expired by another's ttl is offered if the backup 
     await reconnectAfterRestore();
     expect(copy.refused.map(({ key, ops }) => [key, ops])).toEqual([["dev-title", [{ op: "increment", by: 5 }]]]);
   }));
+
+it("lost work that would undo what the device has done since is repeated only after a second decision", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    const told = (): Promise<void> => c.kernel.sleep(3_000);
+    const pages = [1, 2, 3, 4, 5].map((n) => copy.at(`dev-page-${n}`));
+    for (const page of pages) await page.edit((it) => it.note.set("first"));
+    await told();
+    await backUpNow(c, "eu1");
+    await pages[0]?.edit((it) => it.note.set("lost"));
+    await pages[1]?.delete();
+    await pages[2]?.edit((it) => it.tags.add("dan"));
+    await pages[3]?.edit((it) => it.e1?.increment());
+    await pages[4]?.edit((it) => it.tags.add("lost"));
+    await told();
+    await reconnectAfterRestore();
+
+    for (const page of pages.slice(0, 2)) await page.edit((it) => it.note.set("since"));
+    await pages[2]?.edit((it) => it.tags.add("dan"));
+    await pages[2]?.edit((it) => it.tags.remove("dan"));
+    await pages[3]?.delete();
+    await pages[4]?.edit((it) => [it.tags.add("since", "gone"), it.tags.remove("gone")]);
+    await told();
+    const repeatAll = async (): Promise<unknown[]> => {
+      for (const edit of copy.refused) await edit.again();
+      await told();
+      return pages.map(({ now }) => now);
+    };
+    const last = { note: "first", tags: ["lost", "since"] };
+    expect(await repeatAll()).toEqual([{ note: "since" }, { note: "since" }, { note: "first" }, undefined, last]);
+    expect(copy.refused.map(({ slug }) => slug)).toEqual(Array(4).fill("seen-lost"));
+    expect(await repeatAll()).toEqual([{ note: "lost" }, undefined, { note: "first", tags: ["dan"] }, { e1: 1 }, last]);
+    expect(copy.refused).toEqual([]);
+  }));
+
+it.each([
+  { shard: "home.0", is: "older" },
+  { shard: "home.1", is: "older" },
+  { shard: "home.0", is: "left out" },
+  { shard: "home.1", is: "left out" },
+])("the marks of other shards don't vouch for $shard, which is $is", ({ shard, is }) =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    await setHome(c, "home", { regions: { eu: 1 }, shards: 2 });
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    const pages = Array.from({ length: 12 }, (_, n) => copy.at(`dev-page-${n}`));
+    const countAndBackUp = async (): Promise<void> => {
+      for (const page of pages) await page.edit((it) => it.e1?.increment());
+      await c.kernel.sleep(60_000);
+      await backUpNow(c, "eu1");
+    };
+    // The marks of this work move with the bucket, and still vouch for it.
+    await countAndBackUp();
+    await moved(c, "eu1", "home");
+    await countAndBackUp();
+    await countAndBackUp();
+    const archive = archiveIn(c, "eu");
+    for (const one of is === "older" ? (await archive.shards()).map((name) => archive.ofShard(name)) : [])
+      if (one.replica === shard)
+        for (const { name } of (await one.manifests()).slice(-1))
+          c.kernel.places.get("/eu")?.delete(one.pathOfManifest(name));
+    await reconnectAfterRestore(Infinity, "restorer", is === "left out" ? shard : undefined);
+
+    const slug = is === "older" ? "restored" : "outcome-unknown";
+    const behind = pages.flatMap(({ now }, n) => (now?.e1 === 3 ? [] : `dev-page-${n} ${slug}`));
+    expect(behind.length).toBeGreaterThan(0);
+    expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual(behind.sort());
+    for (const edit of copy.refused) await edit.again();
+    await c.kernel.sleep(60_000);
+    expect(pages.map(({ now }) => now)).toEqual(pages.map(() => ({ e1: 3 })));
+  }),
+);
