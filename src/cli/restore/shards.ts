@@ -95,7 +95,9 @@ export async function restoreShards(
       made.flatMap(({ counters }) => counters),
       options.reopen === true,
     );
-    out.note("restart the node: it then holds these shards");
+    out.note(
+      "restart the node: it then holds these shards, and the other holders copy them. Restore them at no other node: the two would be merged, and the later moment would count",
+    );
   });
 }
 
