@@ -45,10 +45,10 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   const waiting = first && first.seen !== place.token ? copy.queue : [];
   const hiding = (part: Part): Edit | undefined =>
     part.ops.some(removes)
-      ? waiting.find((edit) => !edit.refusal && part.ops.some((op) => meets(edit, part, op)))
+      ? waiting.find((edit) => !edit.refusal && edit.n > place.counted && part.ops.some((op) => meets(edit, part, op)))
       : undefined;
   const hidden = parts.map(hiding);
-  const [below] = hidden.flatMap((edit) => edit ?? []).sort((a, b) => a.n - b.n || 0);
+  const below = waiting.find((edit) => hidden.includes(edit));
   // The token covers a record that has expired by this clock, but the author didn't see it, and the clock may be wrong.
   const isBlind = parts.some(({ key, ops }) => ops.some(removes) && copy.hides(key));
   const { seen = place.token, counted } = isBlind ? { seen: "", counted: 0 } : { ...place, ...below };
@@ -69,7 +69,14 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
   });
   // No token covers such a value together with the rest of its record, so a node would confirm the edit and leave the value.
   const missing = parts.find(({ key, ops }) => undoesLacked(copy.records.get(key), ops));
-  return { ...made, seen, counted, saw, ...(missing && { refusal: { ...AWAY, key: missing.key } }) };
+  // A batch without an answer is sent again. If another node takes it, too, no token covers what it writes there.
+  return {
+    ...made,
+    seen,
+    counted: Math.min(counted, sending.answered),
+    saw,
+    ...(missing && { refusal: { ...AWAY, key: missing.key } }),
+  };
 }
 
 /** True if the part would undo what the device has done after the edit with this number: remove its values, or bring back what it has

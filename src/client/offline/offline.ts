@@ -268,6 +268,7 @@ function checkNoOptions(options: object): void {
   checkNoTerms(options, "needs the online client");
 }
 
+/** Edits that wait stay on the disk, and some may have been sent. */
 function closed(): StarlingError {
-  return refused("this copy is closed", "closed");
+  return new StarlingError("closed", "this copy is closed", 0);
 }

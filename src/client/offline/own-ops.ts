@@ -75,7 +75,7 @@ export function noteOwn(
   let room = OWN_MAX;
   const kept = [...departed.values()].reverse().filter(({ own = [] }) => {
     if (mayLackRights && !own.every(isDelete)) {
-      forgotten = Math.max(forgotten ?? 0, ...own.flatMap((one) => (isDormant(one) ? [] : one.n)));
+      forgotten = Math.max(forgotten ?? 0, ...own.filter((one) => !isDormant(one)).map(({ n }) => n));
       return false;
     }
     room -= own.length;

@@ -68,8 +68,7 @@ export async function offerLost(
       isSame || (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
     keep(key, own.filter(isThere).map(asKept));
     // The tab may have ended between an offer and its snapshot.
-    let lost = own.filter((one) => !isThere(one) && !spanned.has(`${one.n} ${key}`));
-    if (!now?.type) lost = lost.filter(({ isExpired }) => !isExpired);
+    let lost = own.filter((one) => !isThere(one) && !spanned.has(`${one.n} ${key}`) && (now?.type || !one.isExpired));
     // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
     const why =
       (now?.type && marks.length === 0) || lost.some(({ n, dot }) => lastsAt(dot).some((last) => last >= n))

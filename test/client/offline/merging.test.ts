@@ -186,3 +186,16 @@ test("an object that the application changes in place, and then sets, merges by 
   await kit.goOnline(copy);
   expect(copy.at("note/a").now).toEqual({ title: "ada", note: "bob" });
 });
+
+test("an edit that the feed has told hides nothing while its answer is missing, so a delete behind it is taken", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  kit.fate = ({ body }) => (body ? "lost" : undefined);
+  await copy.at("cart/1").edit((it) => it.note.set("of Ada"));
+  await kit.until(copy, () => copy.unsent.length === 0);
+  await kit.goOffline(copy);
+  await copy.at("cart/1").delete();
+  await kit.shop.at("cart/1").edit((it) => it.tags.add("of Bob"));
+  await kit.goOnline(copy);
+  expect([copy.refused, await kit.shop.at("cart/1").get()]).toEqual([[], { tags: ["of Bob"] }]);
+});
