@@ -11,8 +11,12 @@ export interface Served {
 }
 
 /** @param lose whether this answer gets lost, though the node wrote what was asked */
-export async function served(options: Partial<Options> = {}, lose: (n: number) => boolean = () => false) {
-  const node = await realNode();
+export async function served(
+  options: Partial<Options> = {},
+  lose: (n: number) => boolean = () => false,
+  limits: Parameters<typeof realNode>[0] = {},
+) {
+  const node = await realNode(limits);
   node.replica.owners.featureLevel = 3; // as of a cluster that begins today
   const asked: string[] = [];
   const send: NonNullable<Options["fetch"]> = async (url, init) => {

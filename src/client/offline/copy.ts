@@ -1,7 +1,7 @@
 import { plain, type Typed } from "../typed-values.ts";
 import { applied, fieldOf } from "./apply.ts";
 import { checkKey } from "./checks.ts";
-import type { Change, Device, Edit, News, Part, Place, Sending, Status, Told, ToldSibling } from "./device.ts";
+import type { Change, Device, Edit, News, Part, Place, Saw, Sending, Status, Told, ToldSibling } from "./device.ts";
 import { withLackedOps } from "./own-writes.ts";
 import type { Authorship, OfflineOptions, Shown } from "./types.ts";
 import { upgraded } from "./upgrade.ts";
@@ -10,6 +10,12 @@ import { upgraded } from "./upgrade.ts";
 const TIMER_MAX_MS = 1_000_000_000;
 // Two readings of a node's clock differ by the time of their way.
 const CLOCK_NOISE_MS = 1_000;
+
+/** A part of an edit that the feed has not told. Its edit may still lack its number. */
+export interface Pending extends Part {
+  readonly edit: Edit;
+  readonly saw: Saw | undefined;
+}
 
 function aheadMsOf({ clock }: Sending): number {
   return clock ? clock.deviceMs - clock.nodeMs : 0;
@@ -45,9 +51,7 @@ export class Copy {
   declare readonly options: OfflineOptions;
   #edits = new Map<string, Edit>();
   /** By key, the edits that show on top of the record. */
-  #pending = new Map<string, (readonly [Part, name: string])[]>();
-  /** By key, the place in the queue of the first edit that isn't refused. */
-  #firstAt = new Map<string, number>();
+  pending = new Map<string, Pending[]>();
   /** By key, the record with so many of its pending edits on top. */
   readonly #applied = new Map<string, readonly [Typed | undefined, count: number]>();
   readonly #shown = new Map<string, Shown<unknown>>();
@@ -107,10 +111,10 @@ export class Copy {
         this.#edits.clear();
       }
       this.queue = [...this.#edits.values()].sort((a, b) => a.n - b.n || 0);
-      for (const key of this.#pending.keys()) this.#shown.delete(key);
-      [this.#pending, this.#firstAt] = [new Map(), new Map()];
+      for (const key of this.pending.keys()) this.#shown.delete(key);
+      this.pending = new Map();
       this.#applied.clear();
-      for (const [at, edit] of this.queue.entries()) this.#index(edit, at);
+      for (const edit of this.queue) this.#index(edit);
     }
     this.version++;
     // An error of the application must not end the work of the copy, so each listener runs by itself.
@@ -130,31 +134,22 @@ export class Copy {
     if (edit.n <= Math.max(this.place.counted, this.sending.answered)) return false;
     queue[at] = { ...old, ...edit };
     this.#edits.set(edit.name, queue[at]);
-    if (!old) this.#index(edit, at);
+    if (!old) this.#index(edit);
     return true;
   }
 
-  #index({ n, name, parts, refusal }: Edit, at: number): void {
-    for (const part of refusal ? [] : parts) {
-      const { key } = part;
-      if (!this.#firstAt.has(key)) this.#firstAt.set(key, at);
-      if (n <= this.place.counted) continue;
-      const earlier = this.#pending.get(key) ?? [];
-      earlier.push([part, name]);
-      this.#pending.set(key, earlier);
-      this.#shown.delete(key);
+  #index(edit: Edit): void {
+    if (edit.refusal || edit.n <= this.place.counted) return;
+    for (const [at, part] of edit.parts.entries()) {
+      const earlier = this.pending.get(part.key) ?? [];
+      earlier.push({ ...part, edit, saw: edit.saw?.[at] });
+      this.pending.set(part.key, earlier);
+      this.#shown.delete(part.key);
     }
   }
 
   has(name: string): boolean {
     return this.#edits.has(name);
-  }
-
-  /** Returns the first edit in the queue that changes one of these records and isn't refused. */
-  firstOf(keys: Iterable<string>): Edit | undefined {
-    let first = this.queue.length;
-    for (const key of keys) first = Math.min(first, this.#firstAt.get(key) ?? first);
-    return this.queue[first];
   }
 
   /** Takes news of this tab, and tells the others. */
@@ -193,17 +188,13 @@ export class Copy {
     return [stored?.n === edit.n ? { ...edit, files: stored.files } : edit];
   }
 
-  keys(): string[] {
-    return [...new Set([...this.records.keys(), ...this.#pending.keys()])];
-  }
-
   /** Returns the record with this device's edits on top. */
   typed(key: string): Typed | undefined {
     const told = withLackedOps(this.#told(key));
-    const pending = this.#pending.get(key);
+    const pending = this.pending.get(key);
     if (!pending) return told;
     let [now, count] = this.#applied.get(key) ?? [told, 0];
-    for (const [{ ops, onlyIf }] of pending.slice(count))
+    for (const { ops, onlyIf } of pending.slice(count))
       try {
         if (now || !onlyIf) now = applied(now, ops);
       } catch {} // it no longer fits, and its node will say why
@@ -216,7 +207,7 @@ export class Copy {
     let shown = this.#shown.get(key);
     if (!shown) {
       const [told, now] = [this.#told(key), this.typed(key)];
-      const [, last = ""] = this.#pending.get(key)?.at(-1) ?? [];
+      const last = this.pending.get(key)?.at(-1)?.edit.name ?? "";
       const isUnsent = (this.#edits.get(last)?.n ?? 0) > this.sending.answered;
       try {
         checkKey(key, this.options.prefix);
@@ -277,12 +268,12 @@ export class Copy {
   }
 
   /** A record with an end vanishes also without a connection: by this device's clock, less its error when a node last told the time. */
-  #told(key: string): Told | undefined {
-    const told = this.records.get(key);
-    if (!told?.expires) return told;
-    const endMs = Date.parse(told.expires);
+  #told(key: string, told = this.records.get(key)): Told | undefined {
+    const end = told?.until ?? told?.expires;
+    if (!end) return told;
+    const endMs = Date.parse(end);
     const leftMs = endMs - this.device.nowMs() + aheadMsOf(this.sending);
-    if (leftMs <= 0) return undefined;
+    if (leftMs <= 0) return told?.rest && this.#told(key, told.rest);
     if (endMs < this.#nextEndMs) {
       this.#nextEndMs = endMs;
       this.#stopTimer?.();

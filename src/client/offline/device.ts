@@ -49,6 +49,9 @@ export interface Told extends Partial<Typed> {
   readonly key: string;
   readonly siblings?: readonly ToldSibling[];
   readonly expires?: string;
+  /** If some of its values expire before the others: when, and the record from then on. */
+  readonly until?: string;
+  readonly rest?: Told;
   /** Names what clients wrote in the record, also after a move or a restore. Earlier releases don't tell it. */
   readonly revision?: string;
   /** Present if the node that told the record lacked dots that this device had seen elsewhere: those after `from`, up to `to`. */

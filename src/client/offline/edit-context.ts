@@ -3,7 +3,7 @@
 import type { Op } from "../recorder.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
-import type { Copy } from "./copy.ts";
+import type { Copy, Pending } from "./copy.ts";
 import type { Edit, Part, Path, Saw } from "./device.ts";
 import { undoes, undoesLacked } from "./own-writes.ts";
 import { areAlong, isObject, memberOf, placeOf, removes } from "./places.ts";
@@ -15,9 +15,8 @@ const UNSEEN = { slug: "seen-lost", detail: "this device had not seen the record
 const AWAY = { slug: "own-edit-away", detail: "the node that has this device's earlier edit is away" };
 
 /** Returns what an edit with these parts stores beside them.
- *  @param first the first edit of these records that waits
  *  @param old the refused edit that this one repeats */
-export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: Edit): Omit<Edit, "n" | "parts"> {
+export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Edit, "n" | "parts"> {
   const { place, sending, device } = copy;
   const firstN = old?.firstN ?? old?.n;
   // A person who was told of the later work, and repeats the edit once more, has decided against it.
@@ -42,13 +41,12 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
     return { ...(isUnseen && { refusal: UNSEEN }), ...made, seen, counted, saw, atMs, clock };
   }
   // An edit that waits may hide what the feed has told since. An edit of the same place has seen no more than that one.
-  const waiting = first && first.seen !== place.token ? copy.queue : [];
-  const hiding = (part: Part): Edit | undefined =>
-    part.ops.some(removes)
-      ? waiting.find((edit) => !edit.refusal && edit.n > place.counted && part.ops.some((op) => meets(edit, part, op)))
-      : undefined;
-  const hidden = parts.map(hiding);
-  const below = waiting.find((edit) => hidden.includes(edit));
+  const hidden = parts.map(({ key, ops }) => {
+    const waiting = copy.pending.get(key);
+    const isOlder = waiting?.[0]?.edit.seen !== place.token;
+    return isOlder ? waiting?.find((earlier) => ops.some((op) => meets(earlier, op))) : undefined;
+  });
+  const [below] = hidden.flatMap((one) => one?.edit ?? []).sort((a, b) => a.n - b.n || 0);
   // The token covers a record that has expired by this clock, but the author didn't see it, and the clock may be wrong.
   const isBlind = parts.some(({ key, ops }) => ops.some(removes) && copy.hides(key));
   const { seen = place.token, counted } = isBlind ? { seen: "", counted: 0 } : { ...place, ...below };
@@ -60,12 +58,12 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
       return { revision: null, sawMore: part.ops.some(onlyRemoves), changed };
     const told = copy.records.get(part.key);
     const now = told ? (told.revision ?? "") : null;
-    const edit = hidden[at];
-    const then = edit?.saw?.[edit.parts.findIndex(({ key }) => key === part.key)];
-    const isCovered = edit && part.ops.every((op) => !removes(op) || meets(edit, part, op, true));
+    const earlier = hidden[at];
+    const then = earlier?.saw;
+    const isCovered = !earlier || part.ops.every((op) => !removes(op) || meets(earlier, op, true));
     const sawMore =
-      (edit?.seen ?? place.token) !== seen || then?.sawMore || (edit && !isCovered && then?.revision !== now);
-    return { revision: edit ? then?.revision : now, sawMore, changed };
+      (earlier?.edit.seen ?? place.token) !== seen || then?.sawMore || (!isCovered && then?.revision !== now);
+    return { revision: earlier ? then?.revision : now, sawMore, changed };
   });
   // No token covers such a value together with the rest of its record, so a node would confirm the edit and leave the value.
   const missing = parts.find(({ key, ops }) => undoesLacked(copy.records.get(key), ops));
@@ -82,24 +80,22 @@ export function sightOf(copy: Copy, parts: readonly Part[], first?: Edit, old?: 
 /** True if the part would undo what the device has done after the edit with this number: remove its values, or bring back what it has
  *  removed. Nodes take all of a device's own values for seen by its next edit. */
 function undoesLater(copy: Copy, { key, ops }: Part, number: number): boolean {
-  const waiting = copy.queue.flatMap((edit) =>
-    edit.parts.flatMap((part) => (edit.refusal || part.key !== key ? [] : part.ops.map((op) => ({ ...edit, op })))),
-  );
+  const waiting = copy.pending.get(key)?.flatMap(({ edit, ops }) => ops.map((op) => ({ ...edit, op }))) ?? [];
   const told = copy.records.get(key) ?? copy.place.departed?.find((record) => record.key === key);
   return [...(told?.own ?? []), ...waiting].some(
     ({ n, firstN = n, op: later }) => firstN > number && ops.some((op) => undoes(op, later) || undoes(later, op)),
   );
 }
 
-/** True if the edit removes values at a place where this operation does.
+/** True if the part removes values at a place where this operation does.
  *  @param isAll it has removed all that the operation would */
-function meets(edit: Edit, { key }: Part, op: Op, isAll = false): boolean {
+function meets({ ops }: Pending, op: Op, isAll = false): boolean {
   const [, path] = placeOf(op);
   const isMet = (earlier: Op): boolean => {
     const [{ op: name }, above] = placeOf(earlier);
     return removes(earlier) && areAlong(earlier, op) && !(isAll && (name === "remove" || above.length > path.length));
   };
-  return removes(op) && edit.parts.some((part) => part.key === key && part.ops.some(isMet));
+  return removes(op) && ops.some(isMet);
 }
 
 function changedBy(copy: Copy, { key }: Part, outer: Op): Path[] | undefined {

@@ -118,7 +118,11 @@ export class Leader {
     if ((!said || said.slug === "proxy") && this.#roundsAway++) this.#sender.reset();
     if (said && isForbidden) {
       await this.#sender.refuse({ slug: said.slug, detail: said.message });
-      await this.#keep(new Map(), [], true, "", true);
+      const { place, records } = this.#copy;
+      const told = new Map<string, Told>();
+      // Records without a token are of a cluster that was restored since. The backup may lack the person's invitation, and her work.
+      if (!place.token && records.size > 0) await offerLost(this.#copy, told);
+      await this.#keep(told, [], true, "", true);
     } else {
       const edits = await this.#copy.readQueue(Math.max(this.#lastRead, this.#copy.sending.answered));
       this.#lastRead = edits.at(-1)?.n ?? this.#lastRead;

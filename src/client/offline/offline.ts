@@ -154,8 +154,7 @@ class OfflineCopy {
   #keys(prefix: string): string[] {
     const copy = this.#copy;
     if (!copy.options.prefix?.startsWith(prefix)) checkKey(prefix, copy.options.prefix);
-    return copy
-      .keys()
+    return [...new Set([...copy.records.keys(), ...copy.pending.keys()])]
       .filter((key) => key.startsWith(prefix))
       .sort();
   }
@@ -251,7 +250,7 @@ class OfflineCopy {
       empties,
       ...(version && { version }),
       ...(Object.keys(files).length > 0 && { files }),
-      ...sightOf(copy, parts, copy.firstOf(after.keys()), old),
+      ...sightOf(copy, parts, old),
     };
     await copy.change(parts.length > 0 ? [edit] : [], old).catch((error: unknown) => {
       throw copy.isClosed ? closed() : error;

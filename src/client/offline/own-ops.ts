@@ -1,7 +1,7 @@
 // What a device remembers of its confirmed operations. It shows them behind a cut (own-writes.ts), and offers them after a restore
 // (restored.ts).
 
-import type { Op } from "../recorder.ts";
+import { type Op, onlyRemoves } from "../recorder.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, Edit, OwnOp, Place, Told } from "./device.ts";
 import { dotOf, withoutRepeated } from "./own-writes.ts";
@@ -49,7 +49,7 @@ export function noteOwn(
   for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted
     ? copy.queue
     : [])
-    for (const { key, ops, ttl, onlyIf: asked } of saw && !refusal && n > copy.place.counted && n <= counted
+    for (const { key, ops, ttl: given, onlyIf: asked } of saw && !refusal && n > copy.place.counted && n <= counted
       ? parts
       : []) {
       const record = told.get(key) ?? before(key);
@@ -57,9 +57,11 @@ export function noteOwn(
       // An earlier edit without the condition may have created the record, and this one may take its place.
       const onlyIf = own.every((one) => one.onlyIf) ? asked : undefined;
       const dot = dotOf(n, dots);
+      // A removal that has left no record has given none a TTL.
+      const ttl = record.type || !ops.every(onlyRemoves) ? given : undefined;
       for (const [at, op] of ops.entries())
         own = [
-          ...outlasting(own, op),
+          ...outlasting(own, op, ttl),
           { ...repeats?.[at], isExpired: undefined, n, firstN, dot, atMs, op, ttl, onlyIf, version },
         ];
       // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
@@ -89,8 +91,8 @@ export function isForgottenWork({ repeats }: Edit): boolean {
   return repeats?.length === 0;
 }
 
-/** Returns what still has an effect of these operations after a later one. */
-function outlasting(own: readonly OwnOp[], later: Op): OwnOp[] {
+/** Returns what still has an effect of these operations after a later one. A TTL lasts until the next one, or until the record's end. */
+function outlasting(own: readonly OwnOp[], later: Op, ttl?: string): OwnOp[] {
   const [{ op: name, elements }, above] = placeOf(later);
   const rest = (op: Op): Op[] => {
     if (op.op === "update") return rest((op.ops as [Op])[0]).map((inside) => ({ ...op, ops: [inside] }));
@@ -99,7 +101,7 @@ function outlasting(own: readonly OwnOp[], later: Op): OwnOp[] {
   };
   return own.flatMap((one) => {
     const [, path] = placeOf(one.op);
-    if (!above.every((field, at) => field === path[at])) return one;
+    if ((one.ttl && !ttl && name !== "delete") || !above.every((field, at) => field === path[at])) return one;
     if (elements) return rest(one.op).map((op) => ({ ...one, op }));
     return /assign|Field|clear|able|reset|delete/.test(name) ? [] : one;
   });

@@ -27,20 +27,20 @@ type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly Ow
  *  edits have the device's own operations and nobody else's, so that all devices can send theirs again.
  *  Returns the waiting edits that build on lost work. They are refused, too: otherwise they would count before it.
  *  @param told the snapshot of the restored cluster
- *  @param marks the device's last batches in the backup
+ *  @param marks the device's last batches in the backup. Absent if the person may read nothing there
  *  @param shards those of the bucket's home. Each is as of its own backup, so the marks of the others prove nothing about it */
 export async function offerLost(
   copy: Copy,
   told: Map<string, Told>,
-  marks: readonly string[],
-  dots: readonly BatchDot[],
+  marks?: readonly string[],
+  dots: readonly BatchDot[] = [],
   shards?: readonly number[],
 ): Promise<Edit[]> {
   const { counted, departed = [], forgotten: lastForgotten } = copy.place;
   const { gaps = [] } = copy.sending;
   const shardOf = (dot?: BatchDot): unknown => shards?.find((number) => dot?.writer.startsWith(`${number}/`));
   const lastsAt = (dot?: BatchDot): number[] =>
-    shardOf(dot) ? dots.filter((one) => shardOf(one) === shardOf(dot)).map(({ n }) => n) : marks.map(numberIn);
+    shardOf(dot) ? dots.filter((one) => shardOf(one) === shardOf(dot)).map(({ n }) => n) : (marks ?? []).map(numberIn);
   const skips = (last: number, n: number): boolean => gaps.some(([from, to]) => n <= from && from < last && last <= to);
   const isKept = ({ n, dot, spans = [] }: Pick<OwnOp, "n" | "dot" | "spans">): boolean =>
     lastsAt(dot).some(
@@ -58,11 +58,11 @@ export async function offerLost(
   const offers: Promise<void>[] = [];
   const behind = new Set(offered.map(({ refusal }) => refusal.key));
   const asKept = (one: OwnOp): OwnOp => (isDormant(one) ? { ...one, n: counted + 1 } : one);
-  for (const { key, type, own: all, forgotten, revision } of [...copy.records.values(), ...departed]) {
+  for (const { key, type, own: all, forgotten, revision, expires } of [...copy.records.values(), ...departed]) {
     if (!all) continue;
     const own = copy.hides(key) ? afterExpiry(all) : all;
     const now = told.get(key);
-    const isSame = revision && revision === now?.revision;
+    const isSame = revision && revision === now?.revision && expires === now.expires;
     // Work from before a move doesn't say in which shard it lies now. If its record is gone, that shard may have been left out.
     const isThere = (one: OwnOp): unknown =>
       isSame || (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
@@ -71,7 +71,7 @@ export async function offerLost(
     let lost = own.filter((one) => !isThere(one) && !spanned.has(`${one.n} ${key}`) && (now?.type || !one.isExpired));
     // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
     const why =
-      (now?.type && marks.length === 0) || lost.some(({ n, dot }) => lastsAt(dot).some((last) => last >= n))
+      !marks || (now?.type && marks.length === 0) || lost.some(({ n, dot }) => lastsAt(dot).some((last) => last >= n))
         ? MAY_LACK
         : LACKS;
     lost = lost.map((one) => ({

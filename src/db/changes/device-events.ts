@@ -1,13 +1,15 @@
 import { leafOf, partitionOf, type Row, slotOf } from "../../../crdt/index.ts";
 import { markKey } from "../../core/kernel/device-mark-keys.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
-import type { ChangedKeys } from "../../replica/api.ts";
+import type { ChangedKeys, ReadResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
 import { hashOf, type LocalShard } from "../local-shard.ts";
 import { batchesIn, namesIn } from "../records/device-marks.ts";
 import { toJson, type View } from "../values/json.ts";
+import type { Found } from "../values/record-view.ts";
 import type { Scope } from "./feed-token.ts";
+import { laterPhases } from "./record-event.ts";
 
 // What lets a device read its own writes on the other side of a cut. A batch arrives whole, so the dot of its mark stands for it. The
 // device learns that dot with the mark, and each record says which dots its node lacks. The device then shows those batches on top.
@@ -20,6 +22,23 @@ export function markEvent(local: LocalShard, { bucket, marks = "" }: Scope, key:
   // The feed tells a batch as soon as this node has it. Only its answer says that it has reached such a level.
   const level = usualLevel(local, "w", bucket);
   return toJson({ values: namesIn(row), dots, level: isCounting(level) ? level : undefined });
+}
+
+/** Each phase repeats the values that are left, so more of them would multiply the size of an event. */
+const LATER_PHASES_MAX = 8;
+
+/** The members `until` and `rest` of a record whose values expire at different times. */
+export function partialExpiry(
+  local: LocalShard,
+  key: RowKey,
+  { phases = [], ...found }: Found & Pick<ReadResult, "phases">,
+): ReturnType<typeof laterPhases> {
+  return laterPhases(
+    phases.slice(0, LATER_PHASES_MAX + 1).flatMap(({ untilMs, row }) => {
+      const facts = local.writtenFactsOf(key, { ...found, row, digest: undefined });
+      return facts ? { untilMs, facts } : [];
+    }),
+  );
 }
 
 /** Tells one device which of its batches this node lacks. */

@@ -9,9 +9,9 @@ import { HEARTBEAT_MS } from "../event-queue.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import { toJson } from "../values/json.ts";
-import type { RecordView } from "../values/record-view.ts";
+import type { Found } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
-import { LackedBatches, markEvent } from "./device-events.ts";
+import { LackedBatches, markEvent, partialExpiry } from "./device-events.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedCheckpoint, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
@@ -168,7 +168,7 @@ export class Feed {
       const { rows, next } = await scanning(this.#local.replica, ranges).scan(
         after ? { ...range, after: after.key } : range,
       );
-      const texts = rows.map((row) => this.#record(row, this.#local.recordViewOf(row, row)));
+      const texts = rows.map((row) => this.#record(row, row));
       this.#changes.wasClockSet(); // the clock may be right again by the next page
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };
       after = next;
@@ -190,10 +190,14 @@ export class Feed {
     return row.cells.size === 0 ? "" : form.event("mark", markEvent(this.#local, scope, key, row), null);
   }
 
-  #record(key: RowKey, facts: RecordView | null): string {
+  /** Returns "" if there is no record. */
+  #record(key: RowKey, read: Found & Pick<ReadResult, "phases">): string {
+    const facts = this.#local.recordViewOf(key, read);
     if (!facts) return "";
     const { scope, form } = this.#o;
-    const forDevice = scope.marks ? { revision: facts.revision, lacks: this.#lacked?.of(key) } : {};
+    const forDevice = scope.marks
+      ? { revision: facts.revision, lacks: this.#lacked?.of(key), ...partialExpiry(this.#local, key, read) }
+      : {};
     return form.event("record", recordEvent(key, facts, forDevice), null, facts.tag);
   }
 
@@ -217,9 +221,7 @@ export class Feed {
     const of = { order: "key", bucket, prefix, tags: [], ...this.#page } as const;
     for (let after: OpeningPlace | null | undefined; after !== null; ) {
       const { rows, next } = await this.#local.replica.conflicts({ ...of, ...(after && { after }) });
-      const texts = rows
-        .filter(({ key }) => covers(ranges, key))
-        .map((row) => this.#record(row, this.#local.recordViewOf(row, row)));
+      const texts = rows.filter(({ key }) => covers(ranges, key)).map((row) => this.#record(row, row));
       if (texts.some((text) => text !== "")) yield { text: texts.join("") };
       after = next;
     }
@@ -255,8 +257,7 @@ export class Feed {
         text += this.#mark(key, read);
         continue;
       }
-      const facts = this.#local.recordViewOf(key, read);
-      text += facts ? this.#record(key, facts) : await this.#gone(key, read);
+      text += this.#record(key, read) || (await this.#gone(key, read));
     }
     const isWhole = !this.#changes.wasClockSet() && !this.#changes.hasAnyChanged(keys);
     const piece = { before: before(), text, after: isWhole ? this.#place() : undefined };

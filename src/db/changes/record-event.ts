@@ -17,6 +17,14 @@ import { exactValue } from "../values/values.ts";
 export interface DeviceFacts {
   readonly revision?: string | undefined;
   readonly lacks?: View | undefined;
+  readonly until?: string;
+  readonly rest?: View;
+}
+
+/** A record as it will show until some time. */
+export interface PhaseFacts {
+  readonly untilMs: number;
+  readonly facts: RecordView;
 }
 
 /** A record as the feed tells it. It is a line of an export, except that a file is only its reference and that siblings have authors
@@ -25,12 +33,25 @@ export function recordEvent({ bucket, key }: RowKey, facts: RecordView, forDevic
   return toJson({
     bucket,
     key,
-    ...typedView(facts.shown, forReaders),
-    siblings: siblingsWithAuthors(facts),
+    ...valuesOf(facts),
     conflict: facts.conflict ?? undefined,
     expires: facts.expires,
     ...forDevice,
   });
+}
+
+/** Says when a part of a record expires, and what shows from then on. A device without a connection gets no event at that time. */
+export function laterPhases([now, ...later]: readonly PhaseFacts[]): Pick<DeviceFacts, "until" | "rest"> {
+  const [next] = later;
+  if (!now || !next) return {};
+  return {
+    until: rfc3339(now.untilMs),
+    rest: { ...valuesOf(next.facts), expires: next.facts.expires, ...laterPhases(later) },
+  };
+}
+
+function valuesOf(facts: RecordView): { readonly [name: string]: View | undefined } {
+  return { ...typedView(facts.shown, forReaders), siblings: siblingsWithAuthors(facts) };
 }
 
 /** Each sibling says who wrote it and when, and the same of the value that shows in its place. All of this

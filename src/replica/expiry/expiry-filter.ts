@@ -1,4 +1,4 @@
-import type { Dot, Life, LifeWish, Row, SureTimes } from "../../../crdt/index.ts";
+import type { Dot, Life, LifeWish, Phase, Row, SureTimes } from "../../../crdt/index.ts";
 import { compareDots, hasKind, lifeOf, onceOf, phaseAt, rowsBeforeCopies } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
@@ -13,15 +13,18 @@ export interface Shown {
   readonly row: Row;
   /** When all of it ends (wall ms). */
   readonly expiresMs?: number;
+  /** Set if some of it ends before the rest: the present phase, and the later ones that show something. */
+  readonly phases?: readonly Phase[];
   /** Set if all of it is over: since when (wall ms), and the last dot of what was there. */
   readonly ended?: { readonly atMs: number; readonly last: Dot };
 }
 
 /** Adds to an answer when its record ends. This doesn't use `{ ...shown, more }`, because V8 (11.3) makes a new hidden class for each
  *  such object. That took a tenth of a read's time, and more of the garbage collector's. */
-export function withEnd<T extends object>(answer: T, { expiresMs, ended }: Shown): T & Omit<Shown, "row"> {
-  const told: T & { expiresMs?: number; ended?: NonNullable<Shown["ended"]> } = answer;
+export function withEnd<T extends object>(answer: T, { expiresMs, phases, ended }: Shown): T & Omit<Shown, "row"> {
+  const told: T & { -readonly [Name in Exclude<keyof Shown, "row">]?: Shown[Name] } = answer;
   if (expiresMs !== undefined) told.expiresMs = expiresMs;
+  if (phases !== undefined) told.phases = phases;
   if (ended !== undefined) told.ended = ended;
   return told;
 }
@@ -59,6 +62,10 @@ export class ExpiryFilter {
     const { row: shown, untilMs } = phaseAt(life, nowMs ?? this.nowMs());
     const [last, beforeLast] = [life.phases.at(-1), life.phases.at(-2)];
     const isMortal = Number.isFinite(untilMs) && last?.row.cells.size === 0 && beforeLast !== undefined;
+    if (Number.isFinite(untilMs) && phaseAt(life, untilMs).row.cells.size > 0) {
+      const phases = life.phases.filter((phase) => phase.untilMs >= untilMs && phase.row.cells.size > 0);
+      return isMortal ? { row: shown, phases, expiresMs: beforeLast.untilMs } : { row: shown, phases };
+    }
     if (isMortal) return { row: shown, expiresMs: beforeLast.untilMs };
     if (shown.cells.size > 0 || !beforeLast) return { row: shown };
     return { row: shown, ended: { atMs: beforeLast.untilMs, last: lastDot([...stored.cells.values()]) } };

@@ -6,6 +6,7 @@ import type {
   Dot,
   Entry,
   Op,
+  Phase,
   RequestMark,
   Row,
   Stamp,
@@ -143,6 +144,8 @@ export interface ReadResult {
   readonly digest: Digest | undefined;
   /** When the record ends (wall ms). */
   readonly expiresMs?: number;
+  /** Set if some of it ends before the rest: the present phase, and the later ones that show something. */
+  readonly phases?: readonly Phase[];
   /** Set if the record's time is over: since when (wall ms), and the last dot of what was there. */
   readonly ended?: { readonly atMs: number; readonly last: Dot };
   readonly partition: number;

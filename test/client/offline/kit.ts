@@ -35,8 +35,8 @@ type Fate = "down" | "lost" | Response | undefined;
 
 export type Copy = Offline<Shop> & { readonly tab: MemoryTab };
 
-export async function deviceKit(options: Partial<Options> = {}) {
-  const { node, starling } = await served();
+export async function deviceKit(options: Partial<Options> = {}, limits: Parameters<typeof served>[2] = {}) {
+  const { node, starling } = await served({}, undefined, limits);
   const time = makeTestEnv(7);
   time.nowMs = node.around.nowMs;
   const newDevice = (): MemoryDevice =>

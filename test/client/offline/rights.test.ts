@@ -161,6 +161,28 @@ test("edits of a record whose creation rules refuse don't land on somebody else'
   ]);
 });
 
+test.each([true, false])(
+  "a copy that is forbidden lists its confirmed work only after a restore: %s",
+  async (isRestored) => {
+    const kit = await deviceKit();
+    const copy = await kit.opened();
+    await copy.at("cart/1").edit((it) => it.milk.increment());
+    await kit.settled(copy);
+    await kit.goOffline(copy);
+    const isOld = (path: string): boolean => isRestored && path.includes("since=");
+    kit.fate = ({ path }) => (isOld(path) ? problem(400, "bad-feed") : problem(403, "forbidden"));
+    const asked = kit.asked.length;
+    await kit.until(copy, () => copy.status === "forbidden" && kit.asked.length > asked + 5);
+    expect(copy.entries()).toEqual([]);
+    expect(copy.refused).toMatchObject(isRestored ? [{ key: "cart/1", slug: "outcome-unknown" }] : []);
+    if (isRestored) await expect(copy.remove()).rejects.toMatchObject({ slug: "unsent" });
+
+    // With her rights, the person learns that the backup has this work.
+    await kit.goOnline(copy);
+    expect([copy.refused, copy.entries()]).toEqual([[], [["cart/1", { milk: 1 }]]]);
+  },
+);
+
 test("whatever refuses a creation also refuses the edits that build on it, and those that build on these", async () => {
   const kit = await deviceKit();
   kit.node.replica.owners.featureLevel = 4;

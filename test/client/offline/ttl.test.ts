@@ -54,3 +54,32 @@ test.each(["none", "9h"])("a ttl of %s keeps the device's counts in a sum that i
   kit.node.advance(2 * HOUR_MS);
   expect([await cartAt(kit, "a").get(), copy.refused]).toEqual([{ milk: 6, note: "kept" }, []]);
 });
+
+test("without a connection, concurrent values expire one after the other as at a node, eight times", async () => {
+  const kit = await deviceKit({}, { siblings: 10 });
+  const writers = [];
+  for (let n = 0; n < 10; n++) writers.push(await kit.opened({}, kit.newDevice()));
+  const reader = await kit.opened();
+  for (const writer of writers) await kit.goOffline(writer);
+  for (const [n, writer] of writers.entries()) {
+    await writer.at("note/many").set(n, n > 0 ? { ttl: `${n}h` } : {});
+    if (n < 2) await writer.at("note/two").set(n, { ttl: `${n + 1}h` });
+  }
+  await writers[0]?.at("cart/1").edit((it) => it.note.set("stays"));
+  await writers[1]?.at("cart/1").edit((it) => it.tags.add("goes"), { ttl: "1h" });
+  kit.fate = () => undefined;
+  for (const writer of writers) await kit.until(writer, () => writer.unsent.length === 0);
+  await kit.until(reader, () => reader.at("note/many").siblings.length === 9 && reader.at("cart/1").now?.tags);
+  await kit.until(reader, () => reader.at("cart/1").now?.note && reader.at("note/two").siblings.length > 0);
+  await kit.goOffline(reader);
+  const valuesLeft = [];
+  for (let hour = 1; hour <= 9; hour++) {
+    kit.node.advance(HOUR_MS + 60_000);
+    kit.time.advance(HOUR_MS + 60_000);
+    valuesLeft.push(reader.at("note/many").siblings.length + 1);
+    for (const key of ["note/two", "cart/1", ...(hour < 9 ? (["note/many"] as const) : [])] as const)
+      expect([hour, key, reader.at(key).now]).toEqual([hour, key, await kit.shop.at(key).get()]);
+  }
+  expect(valuesLeft).toEqual([9, 8, 7, 6, 5, 4, 3, 2, 2]);
+  expect([reader.at("note/two").now, reader.at("cart/1").now]).toEqual([undefined, { note: "stays" }]);
+});

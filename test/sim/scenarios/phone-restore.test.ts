@@ -469,3 +469,37 @@ it.each([
     expect(pages.map(({ now }) => now)).toEqual(pages.map(() => ({ e1: 3 })));
   }),
 );
+
+it("repeated work gives each record the TTL that it had, also if the edit with that TTL has left no value", () =>
+  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    const names = ["kept", "unchanged", "passing", "absent"] as const;
+    const edit = async (name: (typeof names)[number], note: string | null, ttl?: string): Promise<void> => {
+      await copy.at(`dev-page-${name}`).edit((it) => (note ? it.note.set(note) : it.tags.clear()), ttl ? { ttl } : {});
+      await c.kernel.sleep(2_000);
+    };
+    const haveTtl = async (): Promise<unknown[]> => {
+      const answers = await Promise.all(
+        names.map((name) => request("eu1", { method: "GET", path: `/v1/kv/b/dev-page-${name}` })),
+      );
+      return answers.map(({ status, headers }) => [status, headers.has("starling-expires")]);
+    };
+    await edit("kept", "draft", "1h");
+    await edit("unchanged", "draft", "1h");
+    await backUpNow(c, "eu1");
+    await edit("kept", "final", "none");
+    await edit("unchanged", null, "none");
+    await edit("passing", "first", "1h");
+    await edit("absent", null, "1h");
+    for (const name of ["kept", "passing", "absent"] as const) await edit(name, "last");
+    const before = await haveTtl();
+    expect(before).toEqual([false, false, true, false].map((hasTtl) => [200, hasTtl]));
+
+    await reconnectAfterRestore();
+    for (const lost of copy.refused) await lost.again();
+    await c.kernel.sleep(5_000);
+    expect([await haveTtl(), copy.refused]).toEqual([before, []]);
+    expect(copy.entries().map(([, page]) => page)).toEqual(["last", "last", "last", "draft"].map((note) => ({ note })));
+  }));
