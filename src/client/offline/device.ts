@@ -112,7 +112,8 @@ export interface Place {
   readonly valueBytesMax?: number | undefined;
   /** What this device has done to the last records that have left the copy, in case that a restore loses it. */
   readonly departed?: readonly Told[];
-  /** The number of the last edit whose operations have left the disk with their record, when the rights may have changed. */
+  /** The number of the last edit whose operations have left the disk with their record: for want of room, or because the rights may
+   *  have changed. */
   readonly forgotten?: number | undefined;
 }
 

@@ -76,12 +76,12 @@ export function noteOwn(
   let forgotten = copy.queue.some(isForgottenWork) ? undefined : copy.place.forgotten;
   let room = OWN_MAX;
   const kept = [...departed.values()].reverse().filter(({ own = [] }) => {
-    if (mayLackRights && !own.every(isDelete)) {
-      forgotten = Math.max(forgotten ?? 0, ...own.filter((one) => !isDormant(one)).map(({ n }) => n));
-      return false;
+    if (!mayLackRights || own.every(isDelete)) {
+      room -= own.length;
+      if (room >= 0) return true;
     }
-    room -= own.length;
-    return room >= 0;
+    forgotten = Math.max(forgotten ?? 0, ...own.filter((one) => !isDormant(one)).map(({ n }) => n));
+    return false;
   });
   return { departed: kept.reverse(), forgotten };
 }

@@ -503,3 +503,18 @@ it("repeated work gives each record the TTL that it had, also if the edit with t
     expect([await haveTtl(), copy.refused]).toEqual([before, []]);
     expect(copy.entries().map(([, page]) => page)).toEqual(["last", "last", "last", "draft"].map((note) => ({ note })));
   }));
+
+it("a device that has deleted more records than it remembers says that a restore has lost more than it lists", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    const pages = Array.from({ length: 201 }, (_, n) => copy.at(`dev-page-${n}`));
+    for (const page of pages) await page.edit((it) => it.note.set("old"));
+    await c.kernel.sleep(10_000);
+    await backUpNow(c, "eu1");
+    for (const page of pages) await page.delete();
+    await c.kernel.sleep(10_000);
+    await reconnectAfterRestore();
+    expect(copy.refused.map(({ ops }) => ops.length)).toEqual([...Array(200).fill(1), 0]);
+  }));
