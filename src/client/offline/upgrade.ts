@@ -22,7 +22,7 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
     if (!upgrade) throw new Error("openOffline has no upgrade");
     const parts = JSON.parse(toJson(upgrade(JSON.parse(toJson(edit.parts)), from) ?? [])) as Part[];
     if (!(parts.length > 0 && parts.every(({ ops }) => ops.length > 0 && ops.every(isSound))))
-      throw new Error("upgrade must return records with operations, one in each update, and counts with `by`");
+      throw new Error("upgrade must return records with whole operations, one in each update");
     for (const part of parts) checkNames(part, "key ops ttl onlyIf");
     checkParts(parts, prefix);
     const sights = parts.map(({ key, ops }) => {
@@ -66,8 +66,13 @@ function removalsOf(parts: readonly Part[]): string[] {
   return parts.flatMap(({ key, ops }) => ops.filter(onlyRemoves).map((op) => toJson([key, op])));
 }
 
-/** An update names one place, and a count its amount: a node would count 1. */
-function isSound({ op, ops, by }: Op): boolean {
-  if (op === "update") return (ops as Op[]).length === 1 && (ops as Op[]).every(isSound);
-  return by !== undefined || !/crement|take|give/.test(op);
+/** Each operation, and the member that it needs. A count needs its amount, because a node would count 1. */
+const OPERATIONS =
+  /^(?:(?:update|removeField) field|assign value|attach upload|(?:add|remove) elements|(?:..crement|take|giveBack) by|(?:bound|enable|clear|disable|reset|delete) op)$/;
+
+/** The edit is rewritten on the disk, so what nodes would refuse as malformed must not replace it. An update names one place. */
+function isSound(one: Op): boolean {
+  const { op, ops } = one;
+  if (!Object.keys(one).some((name) => OPERATIONS.test(`${op} ${name}`))) return false;
+  return op !== "update" || ((ops as Op[]).length === 1 && (ops as Op[]).every(isSound));
 }

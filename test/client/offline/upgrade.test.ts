@@ -65,6 +65,17 @@ test.each<[string, OfflineOptions["upgrade"]]>([
   ["is async", (async (parts: unknown) => parts) as never],
   ["misspells a condition", (parts) => parts.map((part) => ({ ...part, onlyif: "present" }))],
   ["loses an amount", (parts) => parts.map((part) => ({ ...part, ops: [{ op: "increment", by: undefined }] }))],
+  ...[
+    { op: "assign", value: undefined },
+    { op: "set", value: 1 },
+    { op: "add" },
+    { op: "removeField", field: undefined },
+    { op: "update", field: undefined, ops: [{ op: "enable" }] },
+    { op: "update", field: "a", ops: [{ op: "assign" }] },
+  ].map((op): [string, OfflineOptions["upgrade"]] => [
+    `returns ${JSON.stringify(op)}`,
+    (parts) => parts.map((part) => ({ ...part, ops: [op] })),
+  ]),
   ["leaves the prefix", (parts) => parts.map((part) => ({ ...part, key: "note/a" }))],
 ])("if upgrade %s, the edit is refused and kept for a later version", async (_, upgrade) => {
   const kit = await leftBehind("count/a");
