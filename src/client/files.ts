@@ -78,6 +78,6 @@ export function downloadOf(bucket: string, key: string, file: AttachedFile, opti
   const isWhole = from === 0 && to === file.size;
   if (!isWhole && !(Number.isInteger(from) && Number.isInteger(to) && from >= 0 && from < to))
     throw refused(`a file of ${file.size} bytes has none from ${from} to ${end}`, "bad-range");
-  const path = `/v1/files${encodedPathOf(bucket, key)}file=${encodeURIComponent(file.$file)}`;
+  const path = `/v1/files${encodedPathOf(bucket, key)}${new URLSearchParams({ file: file.$file, name: file.name ?? "", contentType: file.type })}`;
   return { path, from, to, headers: isWhole ? {} : { range: `bytes=${from}-${to - 1}` } };
 }

@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { downloadOf } from "../../src/client/files.ts";
 import { content } from "../objects/client.ts";
 import { sweepAll } from "../objects/homes-kit.ts";
 import { readUntil } from "../rules/shop.ts";
@@ -170,4 +171,30 @@ it("no write puts an id into the field $file of a map, and a map that has one is
     expect([await imported(PHOTO), await imported({ $file: idOf("a") })]).toEqual([0, 1]);
     expect(await eu.ops("b/old", setId, assign("title", "t"))).toBe("200");
     expect(await eu.ops("b/old", assign("$file", idOf("b")))).toBe("400 bad-value");
+  }, ALONE));
+
+it("a download has the name and the type of the reference that the client was given", () =>
+  withFiles(async ([eu]) => {
+    expect(await eu.tries("PUT /v1/files/b/k?field=photo&name=scan.png", BYTES)).toBe("204");
+    const { photo } = (await eu.ask("GET /v1/kv/b/k")).json;
+    const [renamed, retyped] = [
+      { ...photo, name: "a b+c.png" },
+      { ...photo, type: "text/plain" },
+    ];
+    const assigned = Object.entries({ renamed, retyped }).map(([field, value]) =>
+      inField(field, { op: "assign", value }),
+    );
+    expect(await eu.ops("b/k", ...assigned)).toBe("200");
+    const served = [];
+    for (const file of [photo, renamed, retyped, { ...photo, type: "text/html" }]) {
+      const { headers } = await eu.ask(`GET ${downloadOf("b", "k", file, {}).path}`);
+      served.push(`${headers.get("content-type")} ${headers.get("content-disposition")}`);
+    }
+    expect(served).toEqual([
+      'image/png inline; filename="scan.png"',
+      'image/png inline; filename="a b+c.png"',
+      'text/plain attachment; filename="scan.png"',
+      'image/png inline; filename="scan.png"',
+    ]);
+    expect(await eu.tries("GET /v1/files/b/k?field=photo&name=other")).toBe("400 bad-parameter");
   }, ALONE));

@@ -32,8 +32,11 @@ const ID_BYTES = 16;
 const DIGEST_BYTES = 16;
 const REPEATABLE = { mayRepeat: true };
 
-/** A file of a record: the one with this id, also among concurrent values, or the one that shows at this path. */
-export type FileChoice = { readonly id: string } | { readonly path: readonly string[] };
+/** A file of a record: the one with this id, also among concurrent values, or the one that shows at this path. A record may
+ *  have one file under several names and types: `name` and `type` choose among them. */
+export type FileChoice =
+  | { readonly id: string; readonly name?: string | undefined; readonly type?: string | undefined }
+  | { readonly path: readonly string[] };
 
 /** A whole file, and where it is to stand in its record. */
 export interface FileWrite extends WriteOptions {
@@ -113,7 +116,11 @@ export class Files {
     if ("id" in choice) {
       // Both sides of a cut may have given one id to other bytes. All nodes then serve those that show.
       const files = [...filesShownIn(read.view?.shown), ...filesIn(read.found.row)];
-      return { read, file: files.find(({ $file }) => $file === choice.id) ?? null };
+      const same = files.filter(({ $file }) => $file === choice.id);
+      const named = same.find(
+        ({ name = "", type }) => name === (choice.name ?? name) && type === (choice.type ?? type),
+      );
+      return { read, file: named ?? same[0] ?? null };
     }
     const shown = choice.path.reduce<Shown | undefined>(
       (above, field) => (above?.type === "map" ? above.fields.get(field) : undefined),

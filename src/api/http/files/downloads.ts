@@ -8,7 +8,7 @@ import { sendAbsence } from "../records/kv-read.ts";
 import { contextOf } from "../request/context.ts";
 import { fileTargetOf } from "./target.ts";
 
-export const GET_PARAMETERS: readonly string[] = ["key64", "file", "field", "r", "timeoutMs"];
+export const GET_PARAMETERS: readonly string[] = ["key64", "file", "name", "contentType", "field", "r", "timeoutMs"];
 
 /** What a browser may show in place. A type with `+xml`, such as SVG, can have scripts. */
 const INLINE = /^(?:image|audio|video)\/(?!svg)[\w.-]+$/i;
@@ -22,7 +22,11 @@ export async function getFile(api: Api, call: HttpRequest): Promise<Response> {
   const id = query.get("file");
   if (id !== undefined && path.length > 0)
     throw new InputError("bad-parameter", "name a file by ?file or by ?field, not both");
-  const { read, file } = await api.db.files.find(contextOf(call, query), key, id === undefined ? { path } : { id });
+  const [name, type] = [query.get("name"), query.get("contentType")];
+  if (id === undefined && (name ?? type) !== undefined)
+    throw new InputError("bad-parameter", "?name and ?contentType choose among the references with the id in ?file");
+  const choice = id === undefined ? { path } : { id, name, type };
+  const { read, file } = await api.db.files.find(contextOf(call, query), key, choice);
   if (!read.view) return toResponse(sendAbsence(api, call, read));
   if (!file) {
     const which = id ?? (path.length > 0 ? `in the field ${path.join(".").slice(0, 200)}` : "as its value");

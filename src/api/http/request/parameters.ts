@@ -45,6 +45,9 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
   }),
   file: z.string().openapi({ description: "The id of a file, as in `$file`." }),
   name: z.string().openapi({ description: "The name of the file, which a download suggests." }),
+  contentType: z
+    .string()
+    .openapi({ description: "The `type` of the reference, if a record has one file several times." }),
   part: z.int().min(0).openapi({ description: "The number of the part, from 0." }),
   upload: z
     .string()
