@@ -1,7 +1,20 @@
 import { plain, type Typed } from "../typed-values.ts";
 import { applied, fieldOf } from "./apply.ts";
 import { checkKey } from "./checks.ts";
-import type { Change, Device, Edit, News, Part, Place, Saw, Sending, Status, Told, ToldSibling } from "./device.ts";
+import type {
+  Change,
+  Clock,
+  Device,
+  Edit,
+  News,
+  Part,
+  Place,
+  Saw,
+  Sending,
+  Status,
+  Told,
+  ToldSibling,
+} from "./device.ts";
 import { withLackedOps } from "./own-writes.ts";
 import type { Authorship, OfflineOptions, Shown } from "./types.ts";
 import { upgraded } from "./upgrade.ts";
@@ -17,7 +30,7 @@ export interface Pending extends Part {
   readonly saw: Saw | undefined;
 }
 
-function aheadMsOf({ clock }: Sending): number {
+export function aheadMsOf(clock: Clock | undefined): number {
   return clock ? clock.deviceMs - clock.nodeMs : 0;
 }
 
@@ -236,7 +249,8 @@ export class Copy {
       this.#shown.delete(record.key);
     }
     this.place = place ?? this.place;
-    if (sending && Math.abs(aheadMsOf(sending) - aheadMsOf(this.sending)) > CLOCK_NOISE_MS) this.#showAnew();
+    if (sending && Math.abs(aheadMsOf(sending.clock) - aheadMsOf(this.sending.clock)) > CLOCK_NOISE_MS)
+      this.#showAnew();
     this.sending = sending ?? this.sending;
     this.link = link ?? this.link;
     const sentTo = Math.max(this.place.counted, this.sending.answered, this.sending.sent?.to ?? 0);
@@ -272,7 +286,7 @@ export class Copy {
     const end = told?.until ?? told?.expires;
     if (!end) return told;
     const endMs = Date.parse(end);
-    const leftMs = endMs - this.device.nowMs() + aheadMsOf(this.sending);
+    const leftMs = endMs - this.device.nowMs() + aheadMsOf(this.sending.clock);
     if (leftMs <= 0) return told?.rest && this.#told(key, told.rest);
     if (endMs < this.#nextEndMs) {
       this.#nextEndMs = endMs;

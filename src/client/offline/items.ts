@@ -1,5 +1,6 @@
 // The member `offline` of a batch's items: what their author saw, and how long ago.
 
+import { aheadMsOf } from "./copy.ts";
 import type { Clock, Edit, Path, Sending } from "./device.ts";
 import { placeOf } from "./places.ts";
 
@@ -13,19 +14,19 @@ interface Ages {
 
 interface Assigned extends Ages {
   readonly path: Path;
+  /** Undefined stands for the whole value. */
   readonly changed: readonly Path[] | undefined;
 }
 
 export interface OfflineTerms {
   readonly revision: string | null | undefined;
   sawMore?: true;
-  assigned?: readonly Assigned[];
+  readonly assigned: Assigned[];
 }
 
 /** Returns the terms of each record of a batch, by key. */
 export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, nowMs: number): Map<string, OfflineTerms> {
   const terms = new Map<string, OfflineTerms>();
-  const assigned = new Map<string, Map<string, Assigned>>();
   for (const edit of edits)
     for (const [at, { key, ops }] of edit.parts.entries()) {
       const saw = edit.saw?.[at];
@@ -33,34 +34,27 @@ export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, nowMs
       // The device's last write of the record is part of what the author saw, unless the feed had told it.
       const own = last && edit.counted < last.n ? last : undefined;
       const revision = (own?.seen === edit.seen && own.revision) || (edit.seen || saw ? saw?.revision : null);
-      const item = terms.get(key) ?? { revision };
+      const item = terms.get(key) ?? { revision, assigned: [] };
       if (saw?.sawMore || own?.sawMore) item.sawMore = true;
       terms.set(key, item);
-      const byPath = assigned.get(key) ?? new Map<string, Assigned>();
-      assigned.set(key, byPath);
       for (const [i, outer] of ops.entries()) {
         const [{ op }, path] = placeOf(outer);
-        if (op !== "assign") continue;
-        const earlier = byPath.get(JSON.stringify(path));
-        const changed = together(earlier ? earlier.changed : [], saw?.changed[i]);
-        byPath.set(JSON.stringify(path), { path, ...agesOf(edit, clock, nowMs), changed });
+        const changed = saw?.changed[i];
+        if (op === "assign")
+          item.assigned.push({
+            path,
+            ...agesOf(edit, clock, nowMs),
+            changed: changed?.[CHANGED_MAX] ? undefined : changed,
+          });
       }
     }
-  for (const [key, item] of terms) item.assigned = [...(assigned.get(key)?.values() ?? [])];
   return terms;
-}
-
-/** Undefined stands for the whole value. */
-function together(earlier?: readonly Path[], later?: readonly Path[]): Path[] | undefined {
-  if (!earlier || !later) return undefined;
-  const all = new Map([...earlier, ...later].map((path) => [JSON.stringify(path), path]));
-  return all.size > CHANGED_MAX ? undefined : [...all.values()];
 }
 
 /** An age is right however wrong the clock is, unless the clock was set in between. Nodes told their time before the edit and now, so that
  *  shows. But nothing shows whether the clock was set before the edit or after it, so there are two ages. */
 function agesOf({ atMs, clock: then }: Edit, now: Clock | undefined, nowMs: number): Ages {
-  const setByMs = now && then ? now.deviceMs - now.nodeMs - (then.deviceMs - then.nodeMs) : 0;
+  const setByMs = now && then ? aheadMsOf(now) - aheadMsOf(then) : 0;
   // The edit is younger than the last word of a node before it.
   const oldestMs = then ? Math.max(0, nowMs - then.deviceMs - setByMs) : Number.MAX_SAFE_INTEGER;
   const possible = [nowMs - atMs, nowMs - atMs - setByMs].filter((ms) => ms >= 0 && ms <= oldestMs);

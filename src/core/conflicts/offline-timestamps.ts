@@ -6,6 +6,9 @@ import type { Policy } from "./policy.ts";
 // Timestamps for offline writes. A device's value arrives long after it was written. Its stamp says when it arrived, since history and
 // backups go by stamps. Its origin says when it was written, and policies go by that.
 
+/** A value in which more members differ counts as changed as a whole. */
+export const CHANGED_MAX = 256;
+
 /** What a device knows about a value that it assigns. */
 export interface Assigned {
   /** The value was written between these times (wall ms). They lie apart if the device's clock was set meanwhile. */

@@ -1,6 +1,6 @@
 import type { Cell, Dot, Op, Row } from "../../../crdt/index.ts";
 import { dotKey, samePath, startsWith } from "../../../crdt/index.ts";
-import type { OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
+import { type Assigned, CHANGED_MAX, type OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { isSettled, outlives } from "../../core/conflicts/settled.ts";
 import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
@@ -49,12 +49,7 @@ function revisionOf(facts: RecordView | null): string {
  *  @param arrivalMs when the request arrived (wall ms) */
 export function offlineRequest(item: OfflineItem, device: string, arrivalMs: number): WriteRequest {
   const { request, terms } = item;
-  const assigned: OfflineWrite["assigned"] = new Map(
-    terms.assigned?.map(({ path, ageMs, maxAgeMs = ageMs, changed }) => [
-      JSON.stringify(path),
-      { earliestMs: arrivalMs - Math.max(ageMs, maxAgeMs), latestMs: arrivalMs - ageMs, changed },
-    ]),
-  );
+  const assigned = assignedBy(terms, arrivalMs);
   const guard: WriteRequest["guard"] = (row, alike) => {
     request.guard?.(row, alike);
     const reason = whyInexact(row, item);
@@ -63,6 +58,27 @@ export function offlineRequest(item: OfflineItem, device: string, arrivalMs: num
   };
   const hasOwnCounts = (cell: Cell): boolean => beginnings(cell).some((first) => namesSince(item.seen.dots, first));
   return { ...request, guard, hasOwnCounts, offline: { device: fnv1a(utf8(device)), assigned } };
+}
+
+/** A register that the item assigns several times has the age of its last value, and the changes of all. */
+function assignedBy({ assigned = [] }: OfflineTerms, arrivalMs: number): OfflineWrite["assigned"] {
+  const byPath = new Map<string, Assigned>();
+  for (const { path, ageMs, maxAgeMs = ageMs, changed } of assigned) {
+    const earlier = byPath.get(JSON.stringify(path));
+    byPath.set(JSON.stringify(path), {
+      earliestMs: arrivalMs - Math.max(ageMs, maxAgeMs),
+      latestMs: arrivalMs - ageMs,
+      changed: earlier ? union(earlier.changed, changed) : changed,
+    });
+  }
+  return byPath;
+}
+
+/** Undefined stands for the whole value. */
+function union(earlier: Assigned["changed"], later: Assigned["changed"]): Assigned["changed"] {
+  if (!earlier || !later) return undefined;
+  const all = new Map([...earlier, ...later].map((path) => [JSON.stringify(path), path]));
+  return all.size > CHANGED_MAX ? undefined : [...all.values()];
 }
 
 const SLUGS: Readonly<Record<Reason, string>> = {
@@ -74,7 +90,7 @@ const SLUGS: Readonly<Record<Reason, string>> = {
 };
 
 const DETAILS: Readonly<Record<Reason, string>> = {
-  lost: "the record has changed, and no node can tell any more which of its values the writer saw, as after a move, a restore or a cut, or if its copy had not loaded: look at the record, and decide again",
+  lost: "the record has changed, and no node can tell any more which of its values the writer saw, as after a move, a restore, a cut or a lost answer, if its copy had not loaded, or if an edit that waited hid them: look at the record, and decide again",
   counted:
     "others have counted here since, and their counts can't be told from those that the writer saw: look at the record, and decide again",
   settled:

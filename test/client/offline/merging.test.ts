@@ -68,6 +68,19 @@ test("json-merge keeps the fields of two devices and of an online writer, who al
   expect(await kit.shop.at("note/a").get()).toEqual({ a: 2, b: 2, c: 2 });
 });
 
+test("json-merge keeps the changes of all edits that travel in one batch", async () => {
+  const kit = await withPolicy("json-merge");
+  await kit.shop.at("note/a").set({ a: 1, b: 1, c: 1 });
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("note/a").set({ a: 2, b: 1, c: 1 });
+  await copy.at("note/a").set({ a: 2, b: 1, c: 2 });
+  kit.node.advance(1_000);
+  await kit.shop.at("note/a").set({ a: 1, b: 2, c: 1 });
+  await kit.goOnline(copy);
+  expect([kit.batches().length, await kit.shop.at("note/a").get()]).toEqual([1, { a: 2, b: 2, c: 2 }]);
+});
+
 test("a tag that the feed told while another edit of its record waited can be removed", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();

@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { MAX_DEPTH } from "../../../../crdt/index.ts";
+import { CHANGED_MAX } from "../../../core/conflicts/offline-timestamps.ts";
 import {
   apiTokenSchema,
   clusterSchema,
@@ -53,7 +54,7 @@ const assignedTerms = z.strictObject({
   path: fields.openapi({ description: "The fields that lead to the register; empty for the record itself." }),
   ageMs: z.int().min(0).openapi({ description: "How long ago the value was written." }),
   maxAgeMs: z.int().min(0).optional().openapi({ description: "It may be this old, for the clock was set since." }),
-  changed: z.array(fields).max(256).optional().openapi({
+  changed: z.array(fields).max(CHANGED_MAX).optional().openapi({
     description: "The members in which this JSON object differs from the one that the writer saw, for `json-merge`.",
   }),
 });
