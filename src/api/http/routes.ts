@@ -324,7 +324,7 @@ function changeRoutes(api: Api): Route[] {
       right: "read keys",
       responseHeaders: ["Starling-Value-Bytes-Max", "Starling-Clock"],
       summary:
-        "Sends the records of a bucket as they are now, and then each record that changes (SSE or NDJSON): `snapshot`, `record`, `deleted`, `token`, and for a device `mark`. Send such a token as `since` to any node to continue, or `now`",
+        "Sends the records of a bucket as they are now, and then each record that changes (SSE or NDJSON): `snapshot`, `record`, `deleted`, `token`, and for a device `mark` and `lost`. Send such a token as `since` to any node to continue, or `now`",
       query: ["bucket", "prefix", "since", "device"],
       headers: ["Last-Event-ID", "Starling-Session", "Prefer"],
       answers: { 200: "events without an end" },

@@ -54,12 +54,19 @@ export interface Told extends Partial<Typed> {
   readonly rest?: Told;
   /** Names what clients wrote in the record, also after a move or a restore. Earlier releases don't tell it. */
   readonly revision?: string;
-  /** Present if the node that told the record lacked dots that this device had seen elsewhere: those after `from`, up to `to`. */
-  readonly lacks?: readonly { readonly writer: string; readonly from: number; readonly to: number }[];
+  /** Present if the node that told the record lacked dots that this device had seen elsewhere. */
+  readonly lacks?: readonly DotRange[];
   /** What this device has done to the record, in case that a restore loses it, or the next node lacks it. */
   readonly own?: readonly OwnOp[];
   /** The number of the last edit for which `own` had no more room. */
   readonly forgotten?: number | undefined;
+}
+
+/** The dots of a writer after `from`, up to `to`. */
+export interface DotRange {
+  readonly writer: string;
+  readonly from: number;
+  readonly to: number;
 }
 
 /** Earlier releases tell no authors. */

@@ -16,7 +16,7 @@ const LOOK_MS = 5_000;
 const PAUSE_MAX_MS = 30_000;
 
 interface Line {
-  readonly kind: "snapshot" | "record" | "deleted" | "mark" | "token";
+  readonly kind: "snapshot" | "record" | "deleted" | "mark" | "lost" | "token";
   readonly token: string;
   readonly data: Told & {
     readonly values: readonly string[];
@@ -197,6 +197,7 @@ export class Leader {
     let [records, marks, isWhole, rest] = [new Map<string, Told>(), [] as string[], false, ""];
     let dots: BatchDot[] = [];
     let shards: readonly number[] | undefined;
+    let lost: Told["lacks"];
     for (;;) {
       const { done, value } = await link.within(end, reader.read(), SILENT_MS);
       if (done) return;
@@ -205,6 +206,7 @@ export class Leader {
       for (const line of lines) {
         const { kind, token, data } = JSON.parse(line || "{}") as Line;
         if (kind === "snapshot") [records, isWhole, shards] = [new Map(), true, data.shards];
+        if (kind === "lost") lost = data.lacks;
         if (kind === "mark") {
           marks.push(...data.values);
           this.#needsAnswer = data.level !== undefined;
@@ -212,15 +214,16 @@ export class Leader {
         }
         if (kind === "record" || kind === "deleted") records.set(data.key, data);
         if (kind !== "token") continue;
-        if (isWhole && !this.#copy.place.token) {
-          const edits = await offerLost(this.#copy, records, marks, dots, shards);
-          await this.#save(() => ({ edits }));
+        if (isWhole && (lost || !this.#copy.place.token)) {
+          const edits = await offerLost(this.#copy, records, marks, dots, shards, lost);
+          // In a living cluster, a node may be taking these edits right now.
+          if (!lost) await this.#save(() => ({ edits }));
         } else await offerDormant(this.#copy, records);
         const isRolledBack = await this.#sender.noteRollback(marks);
         await this.#keep(records, marks, isWhole, token, isRolledBack, dots);
         // The stream tells the marks of the old name.
         if (isRolledBack) return;
-        [records, marks, dots, isWhole] = [new Map(), [], [], false];
+        [records, marks, dots, isWhole, lost] = [new Map(), [], [], false, undefined];
         onLive();
       }
     }

@@ -3,7 +3,7 @@
 import type { Op } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import { applied } from "./apply.ts";
-import type { BatchDot, OwnOp, Told } from "./device.ts";
+import type { BatchDot, DotRange, OwnOp, Told } from "./device.ts";
 import { areAlong, placeOf, removes } from "./places.ts";
 
 /** Returns the dot of the batch that has the edit with this number. */
@@ -21,12 +21,15 @@ function isRepeated({ n, writer }: BatchDot, dots: readonly BatchDot[]): boolean
   return dots.some((other) => other.n === n && other.writer !== writer);
 }
 
+export function isAmong(ranges: readonly DotRange[] | undefined, dot: BatchDot | undefined): unknown {
+  return ranges?.some(({ writer, from, to }) => writer === dot?.writer && from < dot.seq && dot.seq <= to);
+}
+
 /** Returns the confirmed operations of this device that the record lacks, and the later ones that these would undo. */
 function lackedOps({ lacks, own }: Partial<Told> = {}): Op[] {
   const ops: Op[] = [];
   for (const { op, dot } of (lacks && own) ?? []) {
-    const isLacked = lacks?.some(({ writer, from, to }) => writer === dot?.writer && from < dot.seq && dot.seq <= to);
-    if (isLacked || ops.some((earlier) => undoes(earlier, op))) ops.push(op);
+    if (isAmong(lacks, dot) || ops.some((earlier) => undoes(earlier, op))) ops.push(op);
   }
   return ops;
 }

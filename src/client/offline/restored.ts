@@ -1,16 +1,19 @@
-// After a restore, the device may have the only copy of work that nodes had confirmed. It offers that work among the refused edits.
+// After a restore, or the loss of a node, the device may have the only copy of work that nodes had confirmed.
+// It offers that work among the refused edits.
 
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
-import type { BatchDot, Edit, OwnOp, Refusal, Told } from "./device.ts";
+import type { BatchDot, DotRange, Edit, OwnOp, Refusal, Told } from "./device.ts";
 import { afterExpiry, isDelete, isDormant, isForgottenWork, OWN_MAX } from "./own-ops.ts";
+import { isAmong } from "./own-writes.ts";
 import { placeOf } from "./places.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
 const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster was restored from a backup that may lack this work" };
+const NODE_LOST = { slug: "outcome-unknown", detail: "the node that has taken this edit is lost" };
 const FORGOTTEN = {
   slug: "restored",
-  detail: "after a restore or a cut, nodes may lack work, and the device no longer has it",
+  detail: "nodes may lack work, and the device no longer has it",
 };
 const BUILDS_ON = {
   slug: "restored",
@@ -28,13 +31,15 @@ type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly Ow
  *  Returns the waiting edits that build on lost work. They are refused, too: otherwise they would count before it.
  *  @param told the snapshot of the restored cluster
  *  @param marks the device's last batches in the backup. Absent if the person may read nothing there
- *  @param shards those of the bucket's home. Each is as of its own backup, so the marks of the others prove nothing about it */
+ *  @param shards those of the bucket's home. Each is as of its own backup, so the marks of the others prove nothing about it
+ *  @param lostDots no backup was restored, but these batches have gone with the data of a node */
 export async function offerLost(
   copy: Copy,
   told: Map<string, Told>,
   marks?: readonly string[],
   dots: readonly BatchDot[] = [],
   shards?: readonly number[],
+  lostDots?: readonly DotRange[],
 ): Promise<Edit[]> {
   const { counted, departed = [], forgotten: lastForgotten } = copy.place;
   const { gaps = [] } = copy.sending;
@@ -58,20 +63,23 @@ export async function offerLost(
   const offers: Promise<void>[] = [];
   const behind = new Set(offered.map(({ refusal }) => refusal.key));
   const asKept = (one: OwnOp): OwnOp => (isDormant(one) ? { ...one, n: counted + 1 } : one);
-  for (const { key, type, own: all, forgotten, revision, expires } of [...copy.records.values(), ...departed]) {
+  for (const { key, type, own: all, forgotten, revision, expires, lacks } of [...copy.records.values(), ...departed]) {
     if (!all) continue;
     const own = copy.hides(key) ? afterExpiry(all) : all;
     const now = told.get(key);
-    const isSame = revision && revision === now?.revision && expires === now.expires;
+    const isSame = !lacks && revision && revision === now?.revision && expires === now.expires;
     // Work from before a move doesn't say in which shard it lies now. If its record is gone, that shard may have been left out.
     const isThere = (one: OwnOp): unknown =>
-      isSame || (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
+      lostDots
+        ? !isAmong(lostDots, one.dot)
+        : isSame || (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
     keep(key, own.filter(isThere).map(asKept));
     // The tab may have ended between an offer and its snapshot.
     let lost = own.filter((one) => !isThere(one) && !spanned.has(`${one.n} ${key}`) && (now?.type || !one.isExpired));
     // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
-    const why =
-      !marks || (now?.type && marks.length === 0) || lost.some(({ n, dot }) => lastsAt(dot).some((last) => last >= n))
+    const why = lostDots
+      ? NODE_LOST
+      : !marks || (now?.type && marks.length === 0) || lost.some(({ n, dot }) => lastsAt(dot).some((last) => last >= n))
         ? MAY_LACK
         : LACKS;
     lost = lost.map((one) => ({
@@ -93,8 +101,7 @@ export async function offerLost(
   }
   if (lastForgotten && !isKept({ n: lastForgotten }) && !copy.queue.some(isForgottenWork)) {
     const { prefix: key = "", version } = copy.options;
-    const refusal = { ...FORGOTTEN, key };
-    offers.push(queue(copy, [{ parts: [{ key, ops: [] }], atMs: copy.device.nowMs(), version, refusal, repeats: [] }]));
+    offers.push(offer(copy, key, [], FORGOTTEN, undefined, { atMs: copy.device.nowMs(), version }));
   }
   await Promise.all(offers);
   for (const old of offered) {
@@ -146,25 +153,35 @@ export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise
 }
 
 /** Adds these operations on one record to the refused edits, if there are any.
- *  @param old a refused edit that they replace */
-async function offer(copy: Copy, key: string, repeats: readonly OwnOp[], why: Refusal, old?: Edit): Promise<void> {
+ *  @param old a refused edit that they replace
+ *  @param last the operation whose time and version the edit gets */
+async function offer(
+  copy: Copy,
+  key: string,
+  repeats: readonly OwnOp[],
+  why: Refusal,
+  old?: Edit,
+  last: Pick<OwnOp, "firstN" | "atMs" | "version"> | undefined = repeats.at(-1),
+): Promise<void> {
   const ttl = repeats.findLast((one) => one.ttl)?.ttl;
   const parts = [{ key, ops: repeats.map(({ op }) => op), ttl, onlyIf: repeats[0]?.onlyIf }];
   const refusal = { ...why, key };
-  await queue(
-    copy,
-    repeats.slice(-1).map(({ firstN, atMs, version }) => ({ parts, firstN, atMs, version, refusal, repeats })),
-    old,
-  );
-}
-
-async function queue(
-  copy: Copy,
-  offered: readonly Omit<Offered, "n" | "name" | "seen" | "counted">[],
-  old?: Edit,
-): Promise<void> {
   const name = copy.device.newName();
-  const edits = offered.map((edit) => ({ ...edit, name, seen: "", counted: 0 }));
+  const edits = last
+    ? [
+        {
+          parts,
+          firstN: last.firstN,
+          atMs: last.atMs,
+          version: last.version,
+          refusal,
+          repeats,
+          name,
+          seen: "",
+          counted: 0,
+        },
+      ]
+    : [];
   // A full disk must not stop the snapshot: only edits that are sent make room.
   await copy.change(edits, old).catch(() => copy.share({ edits: edits.map((edit) => ({ ...edit, n: Infinity })) }));
 }

@@ -59,6 +59,15 @@ export class LackedBatches {
     // A copy of the rows brings one leaf after the other, so the record may have a batch whose mark is still missing.
     const behind = new Set(this.#lacking(record).map(({ actor }) => actor));
     const ranges = behind.size > 0 ? this.#lacking(this.#mark).filter(({ actor }) => behind.has(actor)) : [];
+    return this.#viewOf(ranges);
+  }
+
+  /** The dots of all marks that this node lacks. */
+  all(): View | undefined {
+    return this.#viewOf(this.#lacking(this.#mark));
+  }
+
+  #viewOf(ranges: ReturnType<ChangedKeys["lacking"]>): View | undefined {
     if (ranges.length === 0) return undefined;
     return ranges.map(({ actor, from, to }) => ({ writer: writerOf(this.#local, actor), from, to }));
   }

@@ -3,8 +3,8 @@
 /** `snapshot`: the records that follow replace all that the reader had of this bucket and prefix. `record`: a record as it is
  *  now. `deleted`: a record is gone, with what is known about that. `token`: with all that was sent before, the reader has the
  *  records as they were at one moment, and another stream can go on from there. `mark`: names of the reader's own
- *  batches that have counted. */
-type Kind = "snapshot" | "record" | "deleted" | "token" | "mark";
+ *  batches that have counted. `lost`: dots of batches that no node has any more. */
+type Kind = "snapshot" | "record" | "deleted" | "token" | "mark" | "lost";
 
 export interface Form {
   /** Writes one event.

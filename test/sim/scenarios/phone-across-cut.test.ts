@@ -146,3 +146,36 @@ it.each([false, true])(
       expect(phone.copy.version).toBe(version);
     }),
 );
+
+it.each([false, true])("a phone lists exactly the edits that were lost with a disk (in a home: %s)", (isInHome) =>
+  story(isInHome, async ({ c, phone, cross, writeAtUs }) => {
+    const { copy } = phone;
+    await copy.at("dev-status").set("old");
+    await c.kernel.sleep(2_000);
+    await cross(async () => {
+      await copy.at(KEY).edit((it) => it.e1?.increment(10));
+      await copy.at("dev-page-2").edit((it) => it.note.set("new"));
+      await copy.at("dev-status").delete();
+    });
+    await writeAtUs(count("e2"));
+    await copy.at(KEY).edit((it) => it.e1?.increment(100));
+    await c.kernel.sleep(40_000);
+    c.crash("eu1");
+    c.wipe("eu1");
+    c.heal();
+    c.start("eu1");
+    await c.kernel.sleep(120_000);
+    expect(copy.refused.map(({ key, slug, ops }) => `${key} ${slug} ${ops.length}`).sort()).toEqual(
+      [KEY, "dev-page-2", "dev-status"].map((key) => `${key} outcome-unknown 1`),
+    );
+    for (const edit of copy.refused) await edit.again();
+    await c.kernel.sleep(60_000);
+    expect([copy.refused, copy.entries()]).toEqual([
+      [],
+      [
+        [KEY, { e1: 111, e2: 1, tags: ["ada", "bob"] }],
+        ["dev-page-2", { note: "new" }],
+      ],
+    ]);
+  }),
+);
