@@ -35,8 +35,8 @@ export const ofTheDevices: readonly Mutant[] = [
   ),
   sender("drop-on-401", drawn(39), ["[401, 408,", "[408,"]),
   inFile("src/client/offline/edit-context.ts")("hidden-value-counts-as-seen", QUEUE, [
-    "first && first.seen !== place.token",
-    "first && first.seen === place.token",
+    "edit.seen !== place.token",
+    "edit.seen === place.token",
   ]),
   inFile("src/db/records/offline-items.ts")("removal-misses-in-silence", TWINS, [
     "if (removals.length === 0) return null;",

@@ -43,8 +43,8 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
   // An edit that waits may hide what the feed has told since. An edit of the same place has seen no more than that one.
   const hidden = parts.map(({ key, ops }) => {
     const waiting = copy.pending.get(key);
-    const isOlder = waiting?.[0]?.edit.seen !== place.token;
-    return isOlder ? waiting?.find((earlier) => ops.some((op) => meets(earlier, op))) : undefined;
+    const mayHide = ops.some(removes) && waiting?.[0]?.edit.seen !== place.token;
+    return mayHide ? waiting?.find((earlier) => ops.some((op) => meets(earlier, op))) : undefined;
   });
   const [below] = hidden.flatMap((one) => one?.edit ?? []).sort((a, b) => a.n - b.n || 0);
   // The token covers a record that has expired by this clock, but the author didn't see it, and the clock may be wrong.
