@@ -3,9 +3,9 @@ import { numberIn } from "./batch.ts";
 import { type Ask, type Link, OTHER_RIGHTS } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, News, Status, Told } from "./device.ts";
+import { offerDormant, offerLost } from "./lost-work.ts";
 import { noteOwn } from "./own-ops.ts";
 import { makeSave, type Save } from "./persistence.ts";
-import { offerDormant, offerLost } from "./restored.ts";
 import { Sender } from "./sender.ts";
 
 // Nodes send a sign of life every 15 s.

@@ -1,5 +1,5 @@
 // What a device remembers of its confirmed operations. It shows them behind a cut (own-writes.ts), and offers them after a restore
-// (restored.ts).
+// (lost-work.ts).
 
 import { type Op, onlyRemoves } from "../recorder.ts";
 import type { Copy } from "./copy.ts";
