@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { alike, inCluster, startOne } from "../control-plane/clusters.ts";
 import type { Json } from "../http/harness.ts";
-import type { SimCluster } from "../sim/cluster.ts";
+import { CLIENT_PORT, DISK_TOKEN, type SimCluster } from "../sim/cluster.ts";
 import { founded, nodesIn, runningAt, setHome } from "../sim/homes.ts";
 import { bearer, simulatedIssuer, trustIn } from "../users/persons.ts";
 import { adding, removing } from "../users/teams.ts";
@@ -37,6 +37,21 @@ async function teamOfAdaAndBob(c: SimCluster) {
   return { eu, us, outside, reads, check };
 }
 
+/** A body that is still on its way reaches the API as a stream, as do all bodies on a connection that has carried other calls. */
+function removeByStream(c: SimCluster, member: string) {
+  const body = new ReadableStream({
+    async pull(stream) {
+      await c.kernel.sleep(100);
+      stream.enqueue(Buffer.from(JSON.stringify(removing(member))));
+      stream.close();
+    },
+  });
+  const headers = { "content-type": "application/json", ...bearer(DISK_TOKEN) };
+  const init = { method: "POST", headers, body, duplex: "half" } as const;
+  const to = { host: c.member("eu1").host, port: CLIENT_PORT };
+  return c.kernel.httpFetch(to, new Request("http://localhost/v1/ops/b/members/red?w=all", init));
+}
+
 it("a node outside the home reads a set in which a removal hides the copy of a repeated request", () => {
   const run = async (c: SimCluster): Promise<void> => {
     const { eu, us, reads } = await teamOfAdaAndBob(c);
@@ -65,6 +80,7 @@ it("a removal with w=all succeeds only when the node outside the home decides by
     const unmet = { type: "level-not-met", written: true, have: ["eu1", "us1"], missing: ["ap1"] };
     expect(await remove()).toMatchObject({ status: 504, json: unmet });
     expect(await removeInBatch()).toMatchObject({ status: 504, json: { ...unmet, results: [expect.anything()] } });
+    expect((await removeByStream(c, "eve")).status).toBe(504);
     expect((await eu("PUT /v1/kv/b/team/red/plan?w=all", 2)).status).toBe(204);
     expect((await eu("POST /v1/ops/b/members/red", adding("cy"))).status).toBe(200);
     c.heal();

@@ -52,11 +52,11 @@ export const bearer = (token: string): Record<string, string> => ({ authorizatio
 
 export const THREE_REGIONS: readonly NodeSpec[] = ["eu", "us", "ap"].map((name) => ({ name, region: name }));
 
-const CLIENT_PORT = 7001;
+export const CLIENT_PORT = 7001;
 const POLL_MS = 100;
 
 /** What stands on a secured node's disk, so that who reads it may do everything. */
-const DISK_TOKEN = "disk.for-whoever-runs-the-simulation";
+export const DISK_TOKEN = "disk.for-whoever-runs-the-simulation";
 const GOSSIP_KEYS = [utf8("known to all nodes, 32 bytes now")];
 
 /** All nodes have the same file of keys, and nobody takes a key out of it. */

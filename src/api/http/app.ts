@@ -117,7 +117,8 @@ export function makeApp(deps: HttpDeps): App {
   async function fetch(request: Request, body?: Uint8Array, by?: Connection, caller?: Principal): Promise<Response> {
     const call = openCall(request, nextId(), body, wayOf(client.proxies, request.headers, by));
     if (caller) call.caller = caller;
-    const response = isUnder(KV, call.path) ? toResponse(await onKeys(call)) : await onOthers(call, request);
+    const isDirect = isUnder(KV, call.path) || isOnKeys(call.method, call.path);
+    const response = isDirect ? toResponse(await onKeys(call)) : await onOthers(call, request);
     return call.method === "HEAD" ? new Response(null, response) : response;
   }
 
@@ -138,13 +139,16 @@ export function makeApp(deps: HttpDeps): App {
       return { status: response.status, headers: Object.fromEntries(response.headers), body };
     },
     answer(request, by) {
-      const { method, target } = request;
-      const isOnKeys = method === "POST" ? target.startsWith(`${OPS}/`) : target.startsWith(`${KV}/`);
-      return isOnKeys && method !== "HEAD"
+      return isOnKeys(request.method, request.target) && request.method !== "HEAD"
         ? onKeys(openWhole(request, nextId(), wayOf(client.proxies, request.headers, by)))
         : null;
     },
   };
+}
+
+/** Such calls take one way, whether their connection passes their bodies whole or as streams. */
+function isOnKeys(method: string, path: string): boolean {
+  return path.startsWith(method === "POST" ? `${OPS}/` : `${KV}/`);
 }
 
 function handlersOf(api: Api): Handlers {
