@@ -116,7 +116,7 @@ export class Leader {
   async #failed(said: StarlingError | undefined): Promise<void> {
     const isForbidden = said?.slug === "forbidden";
     if ((!said || said.slug === "proxy") && this.#roundsAway++) this.#sender.reset();
-    if (said && isForbidden) {
+    if (isForbidden) {
       await this.#sender.refuse({ slug: said.slug, detail: said.message });
       const { place, records } = this.#copy;
       const told = new Map<string, Told>();

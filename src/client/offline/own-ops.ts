@@ -46,9 +46,7 @@ export function noteOwn(
         forgotten,
       });
   }
-  for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version } of counted > copy.place.counted
-    ? copy.queue
-    : [])
+  for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version } of copy.queue)
     for (const { key, ops, ttl: given, onlyIf: asked } of saw && !refusal && n > copy.place.counted && n <= counted
       ? parts
       : []) {

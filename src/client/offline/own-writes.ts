@@ -9,16 +9,16 @@ import { areAlong, placeOf, removes } from "./places.ts";
 /** Returns the dot of the batch that has the edit with this number. */
 export function dotOf(n: number, dots: readonly BatchDot[]): BatchDot | undefined {
   const [dot] = dots.filter((one) => one.n >= n).sort((a, b) => a.n - b.n);
-  return dot && !isRepeated(dot, dots) ? dot : undefined;
+  return unlessRepeated(dot, dots);
 }
 
 /** A batch whose answer was lost is sent again. If another node has taken it, too, a record may have its effect without its first dot. */
 export function withoutRepeated(own: readonly OwnOp[], dots: readonly BatchDot[]): OwnOp[] {
-  return own.map((one) => (one.dot && isRepeated(one.dot, dots) ? { ...one, dot: undefined } : one));
+  return own.map((one) => ({ ...one, dot: unlessRepeated(one.dot, dots) }));
 }
 
-function isRepeated({ n, writer }: BatchDot, dots: readonly BatchDot[]): boolean {
-  return dots.some((other) => other.n === n && other.writer !== writer);
+function unlessRepeated(dot: BatchDot | undefined, dots: readonly BatchDot[]): BatchDot | undefined {
+  return dots.some(({ n, writer }) => n === dot?.n && writer !== dot.writer) ? undefined : dot;
 }
 
 export function isAmong(ranges: readonly DotRange[] | undefined, dot: BatchDot | undefined): unknown {

@@ -234,11 +234,16 @@ export class Sender {
     return this.#note({ sent: undefined });
   }
 
-  /** True if the edit removes values that its author saw. */
-  #removes({ parts, saw, seen }: Edit): boolean {
-    const sawSome = (key: string, at: number): unknown =>
-      this.#copy.sending.wrote?.has(key) || (saw ? saw[at]?.revision !== null : seen);
-    return parts.some(({ key, ops }, at) => sawSome(key, at) && ops.some(removes));
+  /** Returns the edits that remove values which their author saw, if the node is of an earlier release. */
+  #mayMiss(edits: readonly Edit[]): Edit[] {
+    const { wrote } = this.#copy.sending;
+    return edits.filter(
+      ({ parts, saw, seen }) =>
+        this.#isPlain &&
+        parts.some(
+          ({ key, ops }, at) => (wrote?.has(key) || (saw ? saw[at]?.revision !== null : seen)) && ops.some(removes),
+        ),
+    );
   }
 
   /** Throws a refusal that a node of an earlier release would owe: it takes a removal that can have no effect. */
@@ -247,8 +252,7 @@ export class Sender {
     const { device, own, after } = sending;
     const { seen } = edits[0] as Edit;
     const refusal = seen && seen === this.#unknownToken ? LOST : this.#isOver("lack") && NOT_HERE;
-    if (this.#isPlain && refusal && edits.some((edit) => this.#removes(edit)))
-      throw new StarlingError(refusal.slug, refusal.detail, 409);
+    if (refusal && this.#mayMiss(edits).length > 0) throw new StarlingError(refusal.slug, refusal.detail, 409);
     const terms = this.#isPlain ? undefined : termsOf(edits, sending, this.#copy.device.nowMs());
     const items = joined(edits).map(({ key, ops, ttl, onlyIf }) => ({
       ...(ops[0]?.op === "delete" ? { action: "delete" } : { action: "ops", ops, ttl }),
@@ -283,7 +287,7 @@ export class Sender {
       gaps: isGap ? [...gaps, [takenTo, Infinity] as const].slice(-GAPS_MAX) : gaps,
     };
     // A node of an earlier release says only afterwards that removals may have missed. The other operations have counted.
-    const missed = late && this.#isPlain ? edits.filter((edit) => this.#removes(edit)).map(asMissed) : [];
+    const missed = late ? this.#mayMiss(edits).map(asMissed) : [];
     // The other node has added the counts to its own sum. A delete that misses this sum would bring all of it back.
     const counting = joined(wasElsewhere ? edits : []).filter(({ ops }) => ops.some(isNamed(/crement/)));
     const doomed = this.#laterOn(counting, last, isNamed(/delete|Field/));

@@ -72,7 +72,7 @@ const OPERATIONS =
 
 /** The edit is rewritten on the disk, so what nodes would refuse as malformed must not replace it. An update names one place. */
 function isSound(one: Op): boolean {
-  const { op, ops } = one;
-  if (!Object.keys(one).some((name) => OPERATIONS.test(`${op} ${name}`))) return false;
+  const { op, ops, by } = one;
+  if ((by as number) % 1 || !Object.keys(one).some((name) => OPERATIONS.test(`${op} ${name}`))) return false;
   return op !== "update" || ((ops as Op[]).length === 1 && (ops as Op[]).every(isSound));
 }

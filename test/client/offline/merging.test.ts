@@ -212,3 +212,27 @@ test("an edit that the feed has told hides nothing while its answer is missing, 
   await kit.goOnline(copy);
   expect([copy.refused, await kit.shop.at("cart/1").get()]).toEqual([[], { tags: ["of Bob"] }]);
 });
+
+test("again() asks for a second decision also if the device has forgotten its later work", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  const cart = copy.at("cart/1");
+  kit.fate = ({ body }) => (body ? problem(422, "invalid-record") : undefined);
+  await cart.edit((it) => it.note.set("old"));
+  await kit.until(copy, () => copy.refused.length > 0);
+  kit.fate = () => undefined;
+  await cart.edit((it) => it.note.set("corrected"));
+  await kit.settled(copy);
+  for (let n = 0; n < 250; n++) await cart.edit((it) => it.milk.increment());
+  const notes = [];
+  for (const _ of [1, 2]) {
+    await kit.settled(copy);
+    await copy.refused[0]?.again();
+    await kit.settled(copy);
+    notes.push([cart.now?.note, copy.refused.length]);
+  }
+  expect(notes).toEqual([
+    ["corrected", 1],
+    ["old", 0],
+  ]);
+});

@@ -69,6 +69,7 @@ test.each<[string, OfflineOptions["upgrade"]]>([
     { op: "assign", value: undefined },
     { op: "set", value: 1 },
     { op: "add" },
+    { op: "increment", by: 0.5 },
     { op: "removeField", field: undefined },
     { op: "update", field: undefined, ops: [{ op: "enable" }] },
     { op: "update", field: "a", ops: [{ op: "assign" }] },
