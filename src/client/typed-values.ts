@@ -24,9 +24,14 @@ export function plain({ type, value, contentType }: Typed, key: string): unknown
   return Object.fromEntries(fields);
 }
 
-function registerValue(value: unknown, contentType = ""): unknown {
+function registerValue(value: unknown, told = ""): unknown {
   if (typeof value !== "object" || value === null || !("$b64" in value)) return value;
-  const { $b64, text } = value as { readonly $b64: unknown; readonly text?: string };
+  // Bytes that wait on a device still have their type inside.
+  const {
+    $b64,
+    text,
+    contentType = told,
+  } = value as { readonly $b64: unknown; readonly text?: string; readonly contentType?: string };
   if (text === undefined) return { $b64, contentType };
   try {
     if (/json/i.test(contentType)) return JSON.parse(text);

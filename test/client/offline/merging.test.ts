@@ -236,3 +236,14 @@ test("again() asks for a second decision also if the device has forgotten its la
     ["old", 0],
   ]);
 });
+
+test("bytes show their type while they wait, as they do afterwards", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  const bytes = { $b64: "iVBORw0KGgo=", contentType: "image/png" };
+  await copy.at("note/a").set(bytes);
+  expect(copy.at("note/a").now).toEqual(bytes);
+  await kit.goOnline(copy);
+  expect(copy.at("note/a").now).toEqual(bytes);
+});
