@@ -22,7 +22,6 @@ export const OTHER_RIGHTS: symbol = Symbol();
 export class Link {
   declare readonly nodes: readonly string[];
   declare readonly bucket: string;
-  declare readonly prefix: string;
   readonly #device: Device;
   readonly #options: Source["options"];
   readonly #whose: OfflineOptions;
@@ -33,7 +32,6 @@ export class Link {
   constructor(device: Device, { bucket, options }: Source, whose: OfflineOptions) {
     this.nodes = options.nodes;
     this.bucket = bucket;
-    this.prefix = whose.prefix ?? "";
     this.#device = device;
     this.#options = options;
     this.#whose = whose;

@@ -182,8 +182,8 @@ export interface Saw {
   readonly revision?: string | null | undefined;
   /** More than the edit's token covers. */
   readonly sawMore?: boolean | undefined;
-  /** For each operation that replaces a JSON value, the members that it changes. */
-  readonly changed: readonly (readonly Path[] | undefined)[];
+  /** For each operation that replaces a JSON value, the members that it changes. Null if an upgrade has moved the operation. */
+  readonly changed: readonly (readonly Path[] | null | undefined)[];
 }
 
 /** The operations of an edit on one record. */

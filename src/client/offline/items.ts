@@ -14,8 +14,8 @@ interface Ages {
 
 interface Assigned extends Ages {
   readonly path: Path;
-  /** Undefined stands for the whole value. */
-  readonly changed: readonly Path[] | undefined;
+  /** Undefined stands for the whole value, and null for a value that was written for another place. */
+  readonly changed: readonly Path[] | null | undefined;
 }
 
 export interface OfflineTerms {

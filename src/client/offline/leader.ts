@@ -135,7 +135,6 @@ export class Leader {
   async #connect(node: string, wasRefused: boolean): Promise<unknown> {
     const end = new AbortController();
     this.#end = end;
-    const stop = (error: unknown): void => end.abort(error);
     let sending: Promise<void> | undefined;
     try {
       await this.#follow(await this.#link.to(node, end, wasRefused), end, () => {
@@ -147,11 +146,11 @@ export class Leader {
           // Without an error, the time for an answer is over.
           if (!error || (!end.signal.aborted && error.message))
             this.#whyStuck = `edits can't be sent: ${error?.message ?? "no answer"}`;
-          stop(error);
+          end.abort(error);
         });
       });
     } catch (error) {
-      stop(error);
+      end.abort(error);
     }
     end.abort();
     this.#wake?.();
@@ -180,7 +179,12 @@ export class Leader {
     const link = this.#link;
     const { place, sending } = this.#copy;
     const since = place.token && { since: place.token };
-    const query = new URLSearchParams({ bucket: link.bucket, prefix: link.prefix, device: sending.device, ...since });
+    const query = new URLSearchParams({
+      bucket: link.bucket,
+      prefix: this.#copy.options.prefix ?? "",
+      device: sending.device,
+      ...since,
+    });
     const { body, headers } = await link
       .within(end, ask(`/v1/changes?${query}`))
       .catch(async (error: StarlingError) => {

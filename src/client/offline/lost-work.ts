@@ -96,7 +96,7 @@ export async function offerLost(
     const isCut = forgotten && !isKept({ n: forgotten });
     // A delete can't share an edit with other operations of its record.
     offers.push(offer(copy, key, lost.filter(isDelete), why));
-    const detail = why.detail + (isCut ? `, of which only the last ${OWN_MAX} operations are here` : "");
+    const detail = why.detail + (isCut ? `, and the device has only the last ${OWN_MAX} operations` : "");
     for (const run of runsOf(rest)) offers.push(offer(copy, key, run, { ...why, detail }));
   }
   if (lastForgotten && !isKept({ n: lastForgotten }) && !copy.queue.some(isForgottenWork)) {

@@ -22,7 +22,7 @@ const CHARS_MIN = 50_000;
 // After this time, a request that broke off is no longer under way at its node.
 const UNDER_WAY_MS = 10_000;
 const GAPS_MAX = 8;
-const LOST = { slug: "seen-lost", detail: "this node can't tell which values the author saw, so they may have stayed" };
+const LOST = { slug: "seen-lost", detail: "this node can't tell what the author saw, so it may have stayed" };
 const NOT_HERE = { slug: "seen-not-here", detail: "the node that has what the author saw is away" };
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
 const ROLLED_BACK = {

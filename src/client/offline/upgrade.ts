@@ -6,6 +6,7 @@ import type { Op } from "../recorder.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { checkParts } from "./checks.ts";
 import type { Edit, Part, Refusal } from "./device.ts";
+import { areAlong } from "./places.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** A removal takes only what its author saw, so at another place it would succeed and do nothing. */
@@ -27,9 +28,13 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
     checkParts(parts, prefix);
     const sights = parts.map(({ key, ops }) => {
       const at = edit.parts.findIndex((part) => part.key === key);
-      const old = edit.parts[at]?.ops.map(toJson) ?? [];
-      // The members that a value changes are known only for the operations that have stayed as they were.
-      const changed = ops.map((op) => saw?.[at]?.changed[old.indexOf(toJson(op))]);
+      const old = edit.parts[at]?.ops ?? [];
+      const texts = old.map(toJson);
+      // The members that a value changes are known only for the operations that have stayed as they were. Null keeps a node from
+      // replacing what the author saw at a place that she didn't mean.
+      const changed = ops.map((op) =>
+        old.some((one) => areAlong(one, op)) ? saw?.[at]?.changed[texts.indexOf(toJson(op))] : null,
+      );
       return { ...saw?.[at], changed };
     });
     const before = removalsOf(edit.parts);

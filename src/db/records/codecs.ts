@@ -210,7 +210,7 @@ const opJson: z.ZodType<OpJson> = z.lazy(() =>
     z.object({ op: z.literal("update"), field: text, ops: z.array(opJson) }),
   ]),
 );
-const assigned = z.object({ path, ageMs: z.int(), maxAgeMs: z.int().optional(), changed: z.array(path).optional() });
+const assigned = z.object({ path, ageMs: z.int(), maxAgeMs: z.int().optional(), changed: z.array(path).nullish() });
 const offline = z
   .object({ revision: text.nullish(), sawMore: z.boolean().optional(), assigned: z.array(assigned).optional() })
   .optional();

@@ -15,8 +15,9 @@ import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
- *  `settled`: a policy has written anew a value that the writer saw. `restored`: a restore of the bucket has written a value anew. */
-type Reason = Doubt | "counted" | "settled" | "restored";
+ *  `settled`: a policy has written anew a value that the writer saw. `restored`: a restore of the bucket has written a value anew.
+ *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean. */
+type Reason = Doubt | "counted" | "settled" | "restored" | "misplaced";
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -52,7 +53,7 @@ export function offlineRequest(item: OfflineItem, device: string, arrivalMs: num
   const assigned = assignedBy(terms, arrivalMs);
   const guard: WriteRequest["guard"] = (row, alike) => {
     request.guard?.(row, alike);
-    const reason = whyInexact(row, item);
+    const reason = whyInexact(row, item) ?? (replacesUnmeant(row, item) ? "misplaced" : null);
     if (reason === "not-here" && !item.isLate) throw notHere();
     if (reason) throw new ProblemError(SLUGS[reason], DETAILS[reason], { status: 409 });
   };
@@ -63,7 +64,8 @@ export function offlineRequest(item: OfflineItem, device: string, arrivalMs: num
 /** A register that the item assigns several times has the age of its last value, and the changes of all. */
 function assignedBy({ assigned = [] }: OfflineTerms, arrivalMs: number): OfflineWrite["assigned"] {
   const byPath = new Map<string, Assigned>();
-  for (const { path, ageMs, maxAgeMs = ageMs, changed } of assigned) {
+  for (const { path, ageMs, maxAgeMs = ageMs, changed: members } of assigned) {
+    const changed = members ?? undefined;
     const earlier = byPath.get(JSON.stringify(path));
     byPath.set(JSON.stringify(path), {
       earliestMs: arrivalMs - Math.max(ageMs, maxAgeMs),
@@ -86,6 +88,7 @@ const SLUGS: Readonly<Record<Reason, string>> = {
   counted: "seen-lost",
   settled: "seen-lost",
   restored: "seen-lost",
+  misplaced: "seen-lost",
   "not-here": "seen-not-here",
 };
 
@@ -97,6 +100,8 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "a policy has settled a conflict with a value that this edit replaces or removes, and that value would still show: look at the record, and decide again",
   restored:
     "a restore has brought back a value here, which this edit would leave: look at the record, and decide again",
+  misplaced:
+    "an upgrade has moved a value of this edit to a place that has another one, which its writer didn't mean to replace: look at the record, and decide again",
   "not-here":
     "this edit removes or replaces values, and the node that has what the writer saw is away: send the edit again when that node is back",
 };
@@ -124,6 +129,19 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
       return "counted";
   }
   return null;
+}
+
+/** The writer's earlier values that its token doesn't cover were moved there, too. */
+function replacesUnmeant(row: Row, { request, terms, seen }: OfflineItem): boolean {
+  const moved = new Set(terms.assigned?.flatMap(({ path, changed }) => (changed === null ? JSON.stringify(path) : [])));
+  if (moved.size === 0) return false;
+  const isSeen = hasSeen(seen);
+  return [...row.cells.values()].some(
+    ({ dot, path, content, stamp }) =>
+      content.kind === "register" &&
+      moved.has(JSON.stringify(path)) &&
+      (seen.vector.covers(dot) || (isSeen(dot) && stamp.author !== request.author)),
+  );
 }
 
 const REMOVES: ReadonlySet<string> = new Set(["assign", "remove", "clear", "disable", "reset"]);

@@ -50,8 +50,8 @@ interface AssignedTerms {
   readonly ageMs: number;
   /** It may be this old, because the device's clock was set since. */
   readonly maxAgeMs?: number | undefined;
-  /** The members in which a JSON object differs from the one that the writer saw. */
-  readonly changed?: readonly (readonly string[])[] | undefined;
+  /** The members in which a JSON object differs from the one that the writer saw. Null if it was written for another place. */
+  readonly changed?: readonly (readonly string[])[] | null | undefined;
 }
 
 export interface Target extends RowKey {

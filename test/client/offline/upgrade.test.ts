@@ -192,3 +192,26 @@ test("work that a restore has lost is offered by its versions, and a file apart 
   ]);
   await expect(after.arrived()).rejects.toMatchObject({ slug: "restored" });
 });
+
+test("a value that upgrade moves replaces none that its new place had, and the device's own follow each other", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("note/new/taken").set("of Bob");
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  for (const key of ["note/taken", "note/free", "note/raced"] as const) await old.at(key).set("of Ada");
+  // Its TTL puts this edit into a batch of its own.
+  await old.at("note/free").set("her last", { ttl: "1h" });
+  old.tab.kill();
+  await kit.shop.at("note/new/raced").set("of Bob");
+  const copy = await kit.open({
+    version: 2,
+    upgrade: (parts) => parts.map((part) => ({ ...part, key: part.key.replace("/", "/new/") })),
+  });
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ key: "note/new/taken", slug: "seen-lost" }]);
+  const [taken, free, raced] = ["taken", "free", "raced"].map((name) => copy.at(`note/new/${name}`));
+  expect([taken?.now, free?.now, free?.siblings, raced?.siblings.length]).toEqual(["of Bob", "her last", [], 1]);
+  await copy.refused[0]?.again();
+  await kit.settled(copy);
+  expect([taken?.now, taken?.siblings]).toEqual(["of Ada", []]);
+});

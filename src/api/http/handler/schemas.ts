@@ -54,8 +54,9 @@ const assignedTerms = z.strictObject({
   path: fields.openapi({ description: "The fields that lead to the register; empty for the record itself." }),
   ageMs: z.int().min(0).openapi({ description: "How long ago the value was written." }),
   maxAgeMs: z.int().min(0).optional().openapi({ description: "It may be this old, for the clock was set since." }),
-  changed: z.array(fields).max(CHANGED_MAX).optional().openapi({
-    description: "The members in which this JSON object differs from the one that the writer saw, for `json-merge`.",
+  changed: z.array(fields).max(CHANGED_MAX).nullable().optional().openapi({
+    description:
+      "The members in which this JSON object differs from the one that the writer saw, for `json-merge`. Null: it was written for another place, and replaces nothing that the writer saw here.",
   }),
 });
 const offline = z
