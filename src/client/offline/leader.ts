@@ -210,7 +210,7 @@ export class Leader {
       for (const line of lines) {
         const { kind, token, data } = JSON.parse(line || "{}") as Line;
         if (kind === "snapshot") [records, isWhole, shards] = [new Map(), true, data.shards];
-        if (kind === "lost") lost = data.lacks;
+        if (kind === "lost") lost = [...(lost ?? []), ...(data.lacks ?? [])];
         if (kind === "mark") {
           marks.push(...data.values);
           this.#needsAnswer = data.level !== undefined;
@@ -224,7 +224,7 @@ export class Leader {
           if (!lost) await this.#save(() => ({ edits }));
         } else await offerDormant(this.#copy, records);
         const isRolledBack = await this.#sender.noteRollback(marks);
-        await this.#keep(records, marks, isWhole, token, isRolledBack, dots);
+        await this.#keep(records, marks, isWhole, token, isRolledBack, dots, lost);
         // The stream tells the marks of the old name.
         if (isRolledBack) return;
         [records, marks, dots, isWhole, lost] = [new Map(), [], [], false, undefined];
@@ -242,14 +242,16 @@ export class Leader {
     token: string,
     hasAll = false,
     dots: readonly BatchDot[] = [],
+    lost?: Told["lacks"],
   ): Promise<boolean> {
     const copy = this.#copy;
     return this.#save(() => {
       if (isWhole) for (const key of copy.records.keys()) if (!told.has(key)) told.set(key, { key });
       const last = copy.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)));
       const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : (last?.n ?? 0));
-      // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token.
-      const notes = noteOwn(copy, told, counted, dots, isWhole && copy.place.token !== "");
+      // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token. After the loss of a node, other
+      // shards may still report theirs.
+      const notes = noteOwn(copy, told, counted, dots, isWhole && !lost && copy.place.token !== "");
       const records = [...told.values()].filter((record) => {
         const old = copy.records.get(record.key);
         return old ? JSON.stringify(record) !== JSON.stringify(old) : record.type;

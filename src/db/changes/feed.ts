@@ -159,8 +159,7 @@ export class Feed {
   async *#snapshot(before: FeedPosition | undefined): AsyncGenerator<FeedChunk, void> {
     const { isLost } = this.#changes;
     // The device may have the only copy of these batches. It hears of them first, because a home's stream begins anew with the snapshot.
-    const lacks = isLost ? this.#lacked?.all() : undefined;
-    if (lacks) yield { text: this.#o.form.event("lost", toJson({ lacks }), null) };
+    if (isLost && this.#lacked) yield { text: this.#o.form.event("lost", toJson({ lacks: this.#lacked.all() }), null) };
     this.#changes.startAnew(before && this.#o.scope.marks && !isLost ? [...before.seen, ...before.ahead] : []);
     this.#hasPlace = false;
     this.#policies = this.#policiesNow;

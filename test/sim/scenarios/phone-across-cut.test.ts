@@ -179,3 +179,17 @@ it.each([false, true])("a phone lists exactly the edits that were lost with a di
     ]);
   }),
 );
+
+it("a phone lists the lost edits of all shards", () =>
+  story(true, async ({ c, phone, cross }) => {
+    const keys = Array.from({ length: 12 }, (_, n) => `dev-page-new${n}` as const);
+    await cross(async () => {
+      for (const key of keys) await phone.copy.at(key).edit((it) => it.note.set("new"));
+    });
+    c.crash("eu1");
+    c.wipe("eu1");
+    c.heal();
+    c.start("eu1");
+    await c.kernel.sleep(120_000);
+    expect(phone.copy.refused.map(({ key }) => key).sort()).toEqual(keys.toSorted());
+  }));
