@@ -1,5 +1,6 @@
 // `starlingdb/client/query`: SQL over a cluster's tables. It is a separate entry point, because most applications don't need it.
 
+import { toJson } from "./json.ts";
 import { checkReadOptions } from "./options.ts";
 import { lastingLines, type Sender } from "./reconnect.ts";
 import type { Ask, ReadOptions } from "./transport.ts";
@@ -99,7 +100,7 @@ interface Told<R> {
 
 function askFor(path: string, sql: string, params: readonly Param[]): Ask {
   const headers = { "content-type": "application/json" };
-  return { method: "POST", path, headers, body: JSON.stringify({ sql, params }), isQuery: true };
+  return { method: "POST", path, headers, body: toJson({ sql, params }), isQuery: true };
 }
 
 function rowOf<R>(columns: Columns, values: Values): R {

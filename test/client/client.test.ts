@@ -204,6 +204,8 @@ describe("a query", () => {
       { key: "cup", stock: 3 },
     ]);
     expect(asked.map(({ node, path }) => node + path)).toEqual(["eu/v1/query", "us/v1/query"]);
+    for (const lost of [Infinity, Number.NaN, undefined as never])
+      await expect(query(starling, "SELECT ?", [lost])).rejects.toMatchObject({ slug: "bad-value" });
     await expect(query(starling, "SELECT")).rejects.toMatchObject({ slug: "bad-sql", status: 400 });
   });
 
