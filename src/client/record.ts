@@ -12,6 +12,22 @@ import { WITHOUT_VALUE, type Write, write } from "./write.ts";
 
 const SIBLINGS_TYPE = "application/vnd.starling.siblings+json";
 
+/** `{ $b64, contentType }` stands for bytes, as it does in an edit. */
+function bodyOf(value: unknown): { readonly body: string | ArrayBuffer; readonly type: string } {
+  const {
+    $b64,
+    contentType = "application/octet-stream",
+    ...more
+  } = (typeof value === "object" ? (value ?? {}) : {}) as { $b64?: unknown; contentType?: string };
+  if (typeof $b64 !== "string" || Object.keys(more).length > 0)
+    return { body: toJson(value), type: "application/json" };
+  try {
+    return { body: Uint8Array.from(atob($b64), (char) => char.charCodeAt(0)).buffer, type: contentType };
+  } catch {
+    throw refused("$b64 is no base64", "bad-base64");
+  }
+}
+
 // A record's view, as nodes answer it.
 interface Seen {
   readonly shown: unknown;
@@ -69,7 +85,8 @@ export class Record {
 
   async set(value: unknown, options?: WriteOptions, context?: string): Promise<void> {
     checkValue(value);
-    await this.#write({ method: "PUT", body: toJson(value), headers: { "starling-context": context } }, options);
+    const { body, type } = bodyOf(value);
+    await this.#write({ method: "PUT", body, headers: { "content-type": type, "starling-context": context } }, options);
   }
 
   async update(merge: (values: readonly unknown[]) => unknown, options?: WriteOptions): Promise<unknown> {
@@ -92,7 +109,9 @@ export class Record {
     const response = await withUploads(this.#transport, [{ ...this.#place, ops }], files, place, () =>
       this.#write(ask, options, "ops"),
     );
-    return returnsValue && response.status !== 204 ? response.json() : undefined;
+    if (!returnsValue || response.status === 204) return undefined;
+    // The answer to an edit that has set bytes is these bytes.
+    return response.headers.get("content-type")?.includes("json") ? response.json() : ops.at(-1)?.value;
   }
 
   download(file: AttachedFile, options: DownloadOptions = {}): Promise<Response> {

@@ -270,3 +270,22 @@ test("the changes of one record in an edit travel in one item, so that a schema 
     { key: "sold" },
   ]);
 });
+
+test("bytes stay bytes, whichever call sets them as a whole record", async () => {
+  const { node, starling } = await served();
+  const logo = starling.bucket("shop").at("logo");
+  const bytes = { $b64: "iVBORw0KGgo=", contentType: "image/png" };
+  const stored = async () => {
+    const answer = await node.call("GET", "/v1/kv/shop/logo");
+    return {
+      $b64: Buffer.from(await answer.arrayBuffer()).toString("base64"),
+      contentType: answer.headers.get("content-type"),
+    };
+  };
+  expect(await logo.edit((it) => it.set(bytes))).toEqual(bytes);
+  await logo.set(await logo.get());
+  expect(await stored()).toEqual(bytes);
+  await logo.update(([value]) => value);
+  expect(await stored()).toEqual(bytes);
+  await expect(logo.set({ $b64: "?" })).rejects.toMatchObject({ slug: "bad-base64" });
+});
