@@ -124,15 +124,16 @@ export class Sender {
   /** Sends the next batch. Returns false if there is none. Throws if it should go to another node, or later. */
   async step(node: string, end: AbortController): Promise<boolean> {
     const copy = this.#copy;
-    const waiting = await this.#upgraded(await this.waiting());
-    const { sent: before, answered, taken } = copy.sending;
-    const { counted } = copy.place;
+    const { taken } = copy.sending;
     const nowMs = copy.device.nowMs();
     // The next batch waits: its mark would end the edits of this one, which a disk may have lost.
-    if (taken && (taken.sent?.to ?? 0) > counted) {
+    if (taken && (taken.sent?.to ?? 0) > copy.place.counted) {
       this.#sinceMs.taken ??= nowMs;
       return this.#isOver("taken") && this.#save(() => ({ sending: { ...taken, clock: copy.sending.clock } }));
     }
+    const waiting = await this.#upgraded(await this.waiting());
+    const { sent: before, answered } = copy.sending;
+    const { counted } = copy.place;
     let edits = before
       ? waiting.filter(({ n }) => n <= before.to)
       : firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax, copy.lastInherited);
@@ -189,7 +190,7 @@ export class Sender {
     const { sent } = copy.sending;
     // A batch that another version may have sent stays as it is. One of this version is still old on a disk that was full.
     if (sent && sent.version !== copy.options.version) return stored;
-    const all = upgradedQueue(stored, copy.options);
+    const all = upgradedQueue(stored, copy.options, copy.records);
     const changed = all.filter((edit, at) => edit !== stored[at]);
     // An edit that was dismissed meanwhile must not come back. With `sending`, the news doesn't wake the sender again.
     if (changed.length > 0)

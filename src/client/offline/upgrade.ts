@@ -5,14 +5,14 @@ import { checkNames } from "../options.ts";
 import type { Op } from "../recorder.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { checkParts } from "./checks.ts";
-import type { Edit, Part, Refusal } from "./device.ts";
-import { areAlong } from "./places.ts";
+import type { Edit, Part, Refusal, Told } from "./device.ts";
+import { areAlong, placeOf, removes } from "./places.ts";
 import type { OfflineOptions } from "./types.ts";
 
-/** A removal takes only what its author saw, so at another place it would succeed and do nothing. */
+/** At another place, a removal would succeed and do nothing, and a value could replace one that its author meant to keep. */
 const MOVED = {
   slug: "seen-lost",
-  detail: "upgrade has moved a removal to values that its author had not seen",
+  detail: "upgrade has moved this edit, or an earlier one, to values that it was not meant for",
 };
 
 /** Returns the edit as this version would have made it, or else with a refusal. Its name stays, so that a mark still finds it. */
@@ -50,15 +50,52 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
 }
 
 /** The same for a queue. An old edit that builds on a refused one is refused, too: it would land on a record that it was not meant for. */
-export function upgradedQueue(queue: readonly Edit[], options: OfflineOptions): Edit[] {
+export function upgradedQueue(queue: readonly Edit[], options: OfflineOptions, records: Records): Edit[] {
   const failed = new Map<string, Refusal>();
+  const origins: Origins = new Map();
   return queue.map((old) => {
     const edit = upgraded(old, options);
-    const refusal = edit.refusal ?? old.parts.map(({ key }) => failed.get(key)).find(Boolean);
-    if (edit === old || !refusal) return edit;
+    if (edit === old) return edit;
+    const refusal =
+      edit.refusal ??
+      old.parts.map(({ key }) => failed.get(key)).find(Boolean) ??
+      (collides(old, edit, origins, records) && MOVED);
+    if (!refusal) return edit;
     for (const { key } of old.parts) failed.set(key, refusal);
     return { ...edit, refusal };
   });
+}
+
+type Records = ReadonlyMap<string, Told>;
+
+/** By key, the places that the device has written, each with the place for which its edit was made. */
+type Origins = Map<string, Map<string, string>>;
+
+/** Notes the places of an upgraded edit. True if it would replace an earlier value of the device that was written for another place.
+ *  A node can't see this, since it takes all of a device's own values for seen. */
+function collides(old: Edit, edit: Edit, origins: Origins, records: Records): boolean {
+  const [before, after] = [placesOf(old.parts), placesOf(edit.parts)];
+  return after.some(([place, key, op], at) => {
+    // If `upgrade` adds or leaves out operations, nothing tells where a new place comes from.
+    const [origin = ""] = (before.length === after.length ? before[at] : before.find(([one]) => one === place)) ?? [];
+    const written = origins.get(key) ?? sentUnchanged(old, key, records);
+    const isMet = [...written].some(([one, from]) => one.startsWith(place) && !from.startsWith(origin));
+    origins.set(key, written.set(place, origin));
+    return isMet && removes(op);
+  });
+}
+
+/** The places of the edits that still waited when this one was made, and have arrived without an upgrade. */
+function sentUnchanged({ counted, version }: Edit, key: string, records: Records): Map<string, string> {
+  const ops = records.get(key)?.own?.flatMap((one) => (one.n > counted && one.version === version ? one.op : [])) ?? [];
+  return new Map(placesOf([{ key, ops }]).map(([place]) => [place, place]));
+}
+
+/** Names the place of each operation, so that the name of a place begins with those of the places above it. */
+function placesOf(parts: readonly Part[]): (readonly [place: string, key: string, op: Op])[] {
+  return parts.flatMap(({ key, ops }) =>
+    ops.map((op) => [toJson([key, ...placeOf(op)[1]]).slice(0, -1), key, op] as const),
+  );
 }
 
 /** Such a refusal may have come about when the copy was opened, before the application could hear of it. */

@@ -215,3 +215,58 @@ test("a value that upgrade moves replaces none that its new place had, and the d
   await kit.settled(copy);
   expect([taken?.now, taken?.siblings]).toEqual(["of Ada", []]);
 });
+
+const inLowerCase: OfflineOptions["upgrade"] = (parts) =>
+  parts.map((part) => ({ ...part, key: part.key.toLowerCase() }));
+
+test.each([
+  ["sets the moved value's place", "cart/A", "cart/a", "set"],
+  ["is moved onto a value", "cart/a", "cart/A", "set"],
+  ["is moved, as that value was", "cart/Ab", "cart/aB", "set"],
+  ["deletes the moved value's record", "cart/A", "cart/a", "delete"],
+] as const)("a waiting edit that %s is refused, and the earlier value stays", async (_, first, second, verb) => {
+  const kit = await deviceKit();
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  await old.at(first).edit((it) => it.note.set("first"));
+  await old.at(second).edit((it) => it.milk.increment());
+  await (verb === "set" ? old.at(second).edit((it) => it.note.set("second")) : old.at(second).delete());
+  old.tab.kill();
+  const copy = await kit.open({ version: 2, upgrade: inLowerCase });
+  await kit.goOnline(copy);
+  expect([copy.entries(), slugsOf(copy)]).toEqual([[[first.toLowerCase(), { note: "first", milk: 1 }]], ["seen-lost"]]);
+  await expect(copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
+});
+
+test("two values of one edit that upgrade brings to one field are refused, but not a field that it adds to each edit", async () => {
+  const kit = await deviceKit();
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  await old.edit((at) => [at("cart/a").note.set("first"), at("cart/A").note.set("second")]);
+  await old.at("cart/b").edit((it) => it.milk.increment());
+  await old.at("cart/b").edit((it) => it.tags.add("red"));
+  old.tab.kill();
+  const stamp = { op: "update", field: "note", ops: [{ op: "assign", value: "version 2" }] };
+  const copy = await kit.open({
+    version: 2,
+    upgrade: (parts) =>
+      parts.map(({ key, ops }) => ({ key: key.toLowerCase(), ops: key === "cart/b" ? [...ops, stamp] : ops })),
+  });
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ key: "cart/a", slug: "seen-lost" }]);
+  expect(copy.entries()).toEqual([["cart/b", { milk: 1, tags: ["red"], note: "version 2" }]]);
+});
+
+test("a value is not moved over one that was under way when the version changed", async () => {
+  const kit = await deviceKit();
+  const old = await kit.opened({ version: 1 });
+  kit.fate = ({ body }) => (body || kit.batches().length > 0 ? "down" : undefined);
+  await old.at("note/a").set("first");
+  await kit.until(old, () => old.status === "offline");
+  await old.at("note/A").set("second");
+  old.tab.kill();
+  kit.fate = () => undefined;
+  const copy = await kit.open({ version: 2, upgrade: inLowerCase });
+  await kit.settled(copy);
+  expect([copy.entries(), slugsOf(copy)]).toEqual([[["note/a", "first"]], ["seen-lost"]]);
+});
