@@ -120,8 +120,10 @@ export function useQuery<R = Row>(
   { initial }: { readonly initial?: readonly R[] | undefined } = {},
 ): QueriedRows<R> {
   const shown = useRef<{ readonly now: QueriedRows<R>; readonly by?: unknown }>({ now: NO_ROWS });
-  // Each render makes the array anew.
-  const asked = JSON.stringify(params);
+  // Each render makes the array anew. As JSON alone, NaN would pass for null.
+  const asked = JSON.stringify([params, String(params)]);
+  // biome-ignore lint/correctness/useExhaustiveDependencies: `asked` stands for the parameters
+  const kept = useMemo(() => params, [asked]);
   const [start] = useState({ sql, asked, now: initial ? { rows: initial, isLive: false } : NO_ROWS });
   const first: QueriedRows<R> = start.sql === sql && start.asked === asked ? start.now : NO_ROWS;
   const subscribe = useCallback(
@@ -135,12 +137,12 @@ export function useQuery<R = Row>(
       show(first);
       const onError = (error: Error): void => show({ ...shown.current.now, isLive: false, error });
       void (async () => {
-        for await (const { rows } of live<R>(starling, sql, JSON.parse(asked), { signal: end.signal, onError }))
+        for await (const { rows } of live<R>(starling, sql, kept, { signal: end.signal, onError }))
           show({ rows, isLive: true });
       })().catch(onError);
       return () => end.abort();
     },
-    [starling, sql, asked, first],
+    [starling, sql, kept, first],
   );
   return useSyncExternalStore(
     subscribe,

@@ -44,6 +44,13 @@ test("a query shows nothing, then its rows as they are; or why there are none", 
   await expect.poll(() => seen.at(-1)).toMatchObject({ rows: [], isLive: false, error: { slug: "bad-sql" } });
 });
 
+test("a parameter that JSON would turn into null is refused, and nothing is asked", async () => {
+  const { starling } = recording(() => lasting(snapshot(row("cup", 3))));
+  const seen: QueriedRows<unknown>[] = [];
+  root.render(createElement(Shelf, { starling, least: Number.POSITIVE_INFINITY, seen }));
+  await expect.poll(() => seen.at(-1)).toMatchObject({ rows: [], error: { slug: "bad-value" } });
+});
+
 interface StockProps {
   readonly starling: Starling;
   readonly sql: string;
