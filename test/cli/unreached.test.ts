@@ -1,22 +1,16 @@
-import { createServer } from "node:http";
+import { createServer, type RequestListener } from "node:http";
 import type { AddressInfo } from "node:net";
 import { expect, onTestFinished, test, vi } from "vitest";
+import { EXIT } from "../../src/cli/framework/exit.ts";
 import { runProgram } from "../../src/cli/run.ts";
 
 const notHere = (): never => {
   throw new Error("this needs a process of its own");
 };
 
-test.each([
-  ["token revoke abcd", "DELETE /v1/tokens/abcd"],
-  ["bucket drop old --confirm old", "POST /v1/buckets/old/drop"],
-])("`%s` does its job although the cluster's status is not to be had", async (line, change) => {
-  const calls: string[] = [];
-  const server = createServer(({ method, url }, response) => {
-    calls.push(`${method} ${url}`);
-    response.statusCode = calls.at(-1) === change ? 200 : url === "/cluster/status" ? 500 : 404;
-    response.end(JSON.stringify({ state: "done", kept: [] }));
-  });
+/** Runs a command against a server that answers like this. */
+async function runAgainst(answer: RequestListener, line: string): Promise<{ code: number; notes: string }> {
+  const server = createServer(answer);
   await new Promise<void>((listening) => server.listen(0, "127.0.0.1", listening));
   const notes = vi.spyOn(process.stderr, "write").mockReturnValue(true);
   vi.spyOn(process.stdout, "write").mockReturnValue(true);
@@ -26,7 +20,27 @@ test.each([
   });
   const node = ["--node", `http://127.0.0.1:${(server.address() as AddressInfo).port}`];
   const parts = { version: "", main: "", runNode: notHere, waitFor: notHere, recover: notHere, openRestoring: notHere };
-  expect(await runProgram([process.execPath, "starling", ...line.split(" "), ...node], parts)).toBe(0);
+  const code = await runProgram([process.execPath, "starling", ...line.split(" "), ...node], parts);
+  return { code, notes: notes.mock.calls.join() };
+}
+
+test.each([
+  ["token revoke abcd", "DELETE /v1/tokens/abcd"],
+  ["bucket drop old --confirm old", "POST /v1/buckets/old/drop"],
+])("`%s` does its job although the cluster's status is not to be had", async (line, change) => {
+  const calls: string[] = [];
+  const { code, notes } = await runAgainst(({ method, url }, response) => {
+    calls.push(`${method} ${url}`);
+    response.statusCode = calls.at(-1) === change ? 200 : url === "/cluster/status" ? 500 : 404;
+    response.end(JSON.stringify({ state: "done", kept: [] }));
+  }, line);
+  expect(code).toBe(0);
   expect(calls).toContain(change);
-  expect(notes.mock.calls.join()).toContain("it is not known whether a node is cut off");
+  expect(notes).toContain("it is not known whether a node is cut off");
+});
+
+test("`health` tells why a node gives no report", async () => {
+  const problem = { type: "not-serving", title: "Unavailable", detail: "this node has not heard of any token" };
+  const ran = await runAgainst((_, response) => void response.writeHead(503).end(JSON.stringify(problem)), "health");
+  expect(ran).toEqual({ code: EXIT.unavailable, notes: expect.stringContaining(problem.detail) });
 });

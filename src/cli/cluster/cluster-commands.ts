@@ -130,6 +130,8 @@ export function healthCommand(line: string): Command {
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
       const health: HealthAnswer = await client.json("GET", "/cluster/health", undefined, { allow: [503] });
+      // A node that refuses the request itself answers 503, too, but with a problem.
+      if (!health.checks) throw new CliError(EXIT.unavailable, (health as { detail?: string }).detail ?? "no report");
       out.result(health, () => {
         out.table(
           ["check", "ok", "detail"],
