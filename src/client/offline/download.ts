@@ -16,7 +16,7 @@ export async function download(
 ): Promise<Response> {
   const { path, from, to, headers } = downloadOf(link.bucket, key, file, options);
   const { signal } = options;
-  const bytes = copy.queue.find(({ files }) => files?.[file.$file])?.files?.[file.$file];
+  const bytes = [...copy.unsent, ...copy.refused].find(({ files }) => files?.[file.$file])?.files?.[file.$file];
   signal?.throwIfAborted();
   if (bytes) {
     let at = from;

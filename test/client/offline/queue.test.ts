@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import type { AttachmentEdit } from "../../../src/client/types.ts";
 import { type Copy, deviceKit, problem, type Request } from "./kit.ts";
 
 // How edits get from the queue to a node: once, in order, and never dropped.
@@ -380,4 +381,23 @@ test("an edit keeps each value as it was when it was set", async () => {
     for (row.kg of [10, 20]) at(`note/${row.kg}`).set(row);
   });
   expect(copy.entries("note/").map(([, value]) => value)).toEqual([{ kg: 10 }, { kg: 20 }]);
+});
+
+test("a file comes from the device while its edit waits, and from a node as soon as that has answered", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  const record = copy.at("note/a");
+  await record.edit((it) => (it as unknown as AttachmentEdit).attach(new Blob(["score"])));
+  const text = async (): Promise<string> => (await record.download(record.now as never)).text();
+  expect(await text()).toBe("score");
+  // The feed never tells the edit, so it stays in the queue, from which its bytes may go at any moment.
+  const ofNode = (body: string): Response => new Response(body, { headers: { "starling-node": "eu" } });
+  kit.fate = ({ path }) => {
+    if (path.startsWith("/v1/uploads")) return ofNode('{"parts":[0]}');
+    if (path.startsWith("/v1/batch")) return ofNode('{"results":[{}]}');
+    return path.startsWith("/v1/files") ? ofNode("the node's") : undefined;
+  };
+  await kit.until(copy, () => copy.unsent.length === 0);
+  expect(await text()).toBe("the node's");
 });
