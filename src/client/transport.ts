@@ -364,10 +364,11 @@ function isRead({ method, path, isQuery }: Placed): boolean {
 }
 
 // A node that took a request before says so. Another one may refuse what the first has written: the last box was sold by this very
-// request, say. And a node checks the caller's token, rights and rate before it looks whether it has taken the request.
+// request, say. And a node checks the caller's token, rights and rate before it looks whether it has taken the request. So it does with
+// limits, shards, sessions and contexts, which a move or a restore may have changed since.
 function refusedBy(node: string, error: StarlingError, maybeAt: Set<string>): StarlingError {
   if ([409, 412, 422, 507].includes(error.status)) maybeAt.delete(node);
-  else if (![401, 403, 429].includes(error.status)) return error;
+  else if (error.status < 400 || error.status >= 500) return error;
   return maybeAt.size > 0 ? new OutcomeUnknownError(error) : error;
 }
 

@@ -83,7 +83,15 @@ test("an import whose answer was lost isn't called refused when its repetitions 
   expect((await ended).slug).toBe("outcome-unknown");
 });
 
-test.each([401, 403, 422])("a %i for the repetition of a write that may have arrived is no refusal", async (status) => {
-  const { shop } = recording((_, n) => (n === 1 ? lost() : Response.json({ type: "refused" }, { status })));
+test.each([
+  [400, "apart"],
+  [400, "bad-context"],
+  [400, "bad-session"],
+  [401, "refused"],
+  [403, "refused"],
+  [413, "value-too-large"],
+  [422, "refused"],
+])("a %i %s for the repetition of a write that may have arrived is no refusal", async (status, type) => {
+  const { shop } = recording((_, n) => (n === 1 ? lost() : Response.json({ type }, { status })));
   expect((await errorOf(shop.at("notice").set("a"))).cause).toMatchObject({ status });
 });

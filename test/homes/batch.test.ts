@@ -92,6 +92,12 @@ describe("what needs one transaction", () => {
       expect(atomic).toMatchObject({ status: 400, json: { type: "apart", together: "/", keys } });
       expect(atomic.json.detail).toContain(`homed/${far} is in ${shardOf(c, far).name}`);
       expect((await ask("GET /v1/kv/homed")).json.items).toEqual([]);
+      const named = await ask(
+        "POST /v1/batch?atomic",
+        { items: puts("homed", ["show/1", far]) },
+        { "idempotency-key": "a" },
+      );
+      expect(named.json.detail).toContain("an earlier request with this Idempotency-Key may have counted");
 
       const seats = { ops: [{ op: "bound", value: 5, min: 0 }] };
       for (const bucket of ["homed", "loose"]) await ask(`POST /v1/ops/${bucket}/show/seats`, seats);
