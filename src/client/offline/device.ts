@@ -147,6 +147,8 @@ export interface Sending {
   readonly wrote?: ReadonlyMap<string, Wrote>;
   /** From the last node whose feed began. */
   readonly clock?: Clock | undefined;
+  /** The name under which nodes know the person. Marks and the names of batches count only under it. */
+  readonly caller?: string | undefined;
   /** Names the last batch that was taken. A node takes the next one only after it. */
   readonly after?: string | undefined;
   /** The number of the last edit that was taken. */

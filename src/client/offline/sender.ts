@@ -29,6 +29,7 @@ const ROLLED_BACK = {
   ...UNKNOWN,
   detail: "this device was restored from a backup, and may have sent this edit",
 };
+const RENAMED = { ...UNKNOWN, detail: "a node may have taken this edit under another name of the person" };
 
 interface Answer {
   readonly results: readonly (Pick<Wrote, "revision" | "sawMore"> & { readonly context?: string })[];
@@ -54,6 +55,8 @@ export class Sender {
   /** Since when nodes lack what the device saw, since when only a node that is away knows what became of a batch, and since when the
    *  feed has not told a batch that was taken. */
   #sinceMs: { lack?: number | undefined; doubt?: number; taken?: number } = {};
+  /** The person's name at the node whose feed has begun last. */
+  #caller?: string | undefined;
   /** A token that the cluster doesn't know, because it was restored from a backup. */
   #unknownToken?: string;
   /** The node and the edit of the last upload that is complete. */
@@ -76,7 +79,9 @@ export class Sender {
   async begin(headers: Headers): Promise<void> {
     const nodeMs = Number(headers.get("starling-clock"));
     this.#isPlain = this.#isOld = !nodeMs;
-    if (nodeMs) await this.#note({ clock: { nodeMs, deviceMs: this.#copy.device.nowMs() } });
+    this.#caller = headers.get("starling-caller") ?? undefined;
+    const { caller = this.#caller } = this.#copy.sending;
+    if (nodeMs) await this.#note({ caller, clock: { nodeMs, deviceMs: this.#copy.device.nowMs() } });
   }
 
   /** The cluster was restored. A batch that the feed has told is offered among the refused edits, so it must not be repeated. One that
@@ -110,15 +115,18 @@ export class Sender {
   }
 
   /** Finds out whether a mark names edits that this disk has never sent. Then the disk was restored from a backup, or copied, and the
-   *  waiting edits up to that number may have been sent from the other one. The copy goes on under a new name. Returns true if so. */
+   *  waiting edits up to that number may have been sent from the other one. The copy goes on under a new name. Returns true if so.
+   *  It does the same if nodes have another name for the person, since they would count a batch anew that they have taken. */
   async noteRollback(marks: readonly string[]): Promise<boolean> {
     const { queue, sending, place, device } = this.#copy;
     const isForeign = (mark: string): boolean =>
       numberIn(mark) > Math.max(sending.answered, place.counted) && !queue.some(({ name }) => mark.endsWith(name));
     const numbers = marks.filter(isForeign).map(numberIn);
-    if (numbers.length === 0) return false;
+    const caller = this.#caller ?? sending.caller;
+    if (numbers.length === 0 && caller === sending.caller) return false;
     const edits = (await this.waiting()).filter(({ n }) => n <= Math.max(...numbers, sending.sent?.to ?? 0));
-    return this.#end(edits, ROLLED_BACK, { device: device.newName(), after: undefined, taken: undefined });
+    const more = { ...this.#wrote(edits), caller, device: device.newName(), after: undefined, taken: undefined };
+    return this.#end(edits, numbers.length > 0 ? ROLLED_BACK : RENAMED, more);
   }
 
   /** Sends the next batch. Returns false if there is none. Throws if it should go to another node, or later. */

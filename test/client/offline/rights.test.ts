@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { connect, type Options } from "../../../src/client/index.ts";
 import { grantOf } from "../../../src/security/auth/grant-text.ts";
 import type { Grant } from "../../../src/security/auth/principal.ts";
-import { CUSTOMER, withPersons } from "../../users/persons.ts";
+import { CUSTOMER, trustIn, withPersons } from "../../users/persons.ts";
 import { deviceKit, problem } from "./kit.ts";
 
 // Rights and a copy on the device together.
@@ -300,4 +300,24 @@ test("after a restore, a device names the work that it forgot with a right, and 
   await expect(conditional?.again()).rejects.toMatchObject({ slug: "precondition-failed" });
   await forgotten?.dismiss();
   expect(after.refused).toHaveLength(1);
+});
+
+test("a batch without an answer is not repeated under another name of the person, where it would count again", async () => {
+  const { kit, issuer } = await customers();
+  const copy = await kit.opened();
+  kit.fate = ({ body }) => {
+    if (!body) return kit.batches().length > 0 ? "down" : undefined;
+    kit.cutStreams();
+    return "lost";
+  };
+  await copy.at("cart/ada/1").edit((it) => it.milk.increment(10));
+  await kit.until(copy, () => copy.status === "offline");
+  await copy.at("cart/ada/1").edit((it) => it.milk.increment(1));
+  const [{ issuer: name }] = (await kit.node.json("GET", "/v1/issuers")).issuers;
+  await kit.node.call("DELETE", `/v1/issuers/${name}`);
+  await kit.node.json("PUT", "/v1/issuers/renamed", trustIn(issuer, "customer"));
+  kit.node.advance(5_000);
+  await kit.goOnline(copy);
+  expect([await kit.shop.at("cart/ada/1").get(), copy.at("cart/ada/1").now]).toEqual([{ milk: 11 }, { milk: 11 }]);
+  expect(copy.refused).toMatchObject([{ slug: "outcome-unknown", ops: [{ ops: [{ by: 10 }] }] }]);
 });

@@ -57,7 +57,16 @@ function changesAnswer(api: Api, call: HttpRequest, { form, device }: WatchReque
   const limit = isDevice && { "starling-value-bytes-max": String(api.config.limits.valueBytes) };
   // By this a device finds out later whether its own clock was set.
   const clock = isDevice && { "starling-clock": String(Math.floor(api.env.clock.wallMs())) };
+  // Under another name, a device has no marks, and must not repeat a batch.
+  const caller = isDevice && { "starling-caller": encodeURIComponent(call.caller.name) };
   return new Response(body, {
-    headers: { ...headers, ...limit, ...clock, "x-accel-buffering": "no", ...(gzip && { "content-encoding": "gzip" }) },
+    headers: {
+      ...headers,
+      ...limit,
+      ...clock,
+      ...caller,
+      "x-accel-buffering": "no",
+      ...(gzip && { "content-encoding": "gzip" }),
+    },
   });
 }

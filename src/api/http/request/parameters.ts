@@ -205,6 +205,8 @@ export const ANSWER_HEADERS = {
   "Starling-Node": "The node that answered. While the node that you asked is still catching up, this is another node.",
   "Starling-Region": "The region of that node.",
   "Starling-Clock": "For a `device`: the time of this node, in milliseconds since 1970.",
+  "Starling-Caller":
+    "For a `device`: the caller's name, percent-encoded. Marks and idempotency keys count only under this name.",
   "Starling-Value-Bytes-Max": "For a `device`: the size of the largest value that this node takes.",
   "Starling-Request-Id": "The id of the request. The log of the node has it, too.",
   "Starling-Session":
