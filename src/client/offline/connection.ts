@@ -15,8 +15,8 @@ export type Ask = (
 // An application may have to ask its issuer for a token.
 const TOKEN_MS = 60_000;
 
-/** Ends a connection whose stream has other rights than the newest token. */
-export const OTHER_RIGHTS: symbol = Symbol();
+/** Ends a connection that is to begin anew at once, as when its stream has other rights than the newest token. */
+export const RECONNECT: symbol = Symbol();
 
 /** The requests of one copy. Each one carries a token of the copy's person, or isn't sent. */
 export class Link {
@@ -44,7 +44,7 @@ export class Link {
     });
   }
 
-  /** Asks the application for a token, and checks whose it is. Throws OTHER_RIGHTS if the connection's stream has other rights: it
+  /** Asks the application for a token, and checks whose it is. Throws RECONNECT if the connection's stream has other rights: it
    *  might tell the mark of a batch without its records. */
   async to(node: string, end: AbortController, wasRefused = false): Promise<Ask> {
     const token = await this.#token(node, end, wasRefused);
@@ -54,7 +54,7 @@ export class Link {
       const isSame = haveSameRights(token, ofStream);
       // Never twice in a row: a function whose tokens all differ would keep the queue from ever being sent.
       this.#wasRenewed = !isSame && !this.#wasRenewed;
-      if (this.#wasRenewed) throw OTHER_RIGHTS;
+      if (this.#wasRenewed) throw RECONNECT;
       return isSame ? ask : this.#asking(node, end, ofStream);
     }
     if (this.#options.token) {

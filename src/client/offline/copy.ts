@@ -57,6 +57,8 @@ export class Copy {
   isFull = false;
   /** The number of the last edit that the disk had when this tab opened it. */
   lastInherited: number | undefined;
+  /** When this tab has last got a token of the feed. */
+  toldMs = 0;
   /** Counts the changes. */
   version = 0;
   readonly listeners = new Set<(news: News) => void>();
@@ -248,6 +250,7 @@ export class Copy {
       else this.records.delete(record.key);
       this.#shown.delete(record.key);
     }
+    if (place) this.toldMs = this.device.nowMs();
     this.place = place ?? this.place;
     if (sending && Math.abs(aheadMsOf(sending.clock) - aheadMsOf(this.sending.clock)) > CLOCK_NOISE_MS)
       this.#showAnew();

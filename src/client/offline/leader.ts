@@ -1,6 +1,6 @@
 import { StarlingError } from "../errors.ts";
 import { numberIn } from "./batch.ts";
-import { type Ask, type Link, OTHER_RIGHTS } from "./connection.ts";
+import { type Ask, type Link, RECONNECT } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, News, Status, Told } from "./device.ts";
 import { offerDormant, offerLost } from "./lost-work.ts";
@@ -68,7 +68,7 @@ export class Leader {
       const { token } = copy.place;
       const error = await this.#connect(nodes[this.#failures % nodes.length] as string, wasRefused);
       if (
-        error === OTHER_RIGHTS ||
+        error === RECONNECT ||
         (token && (error as StarlingError | undefined)?.slug === "bad-feed" && !copy.place.token)
       )
         continue;
@@ -89,7 +89,7 @@ export class Leader {
 
   #hear({ wake, edits, gone, isClosed, sending }: News): void {
     if (wake) this.#copy.device.tell({ link: this.#copy.link });
-    if (wake === "anew" || isClosed) this.#end.abort();
+    if (wake === "anew" || isClosed) this.#end.abort(RECONNECT);
     if (!(wake || isClosed || gone?.length || (edits?.length && !sending))) return;
     this.#isWoken = true;
     this.#wake?.();

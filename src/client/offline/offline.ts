@@ -18,6 +18,9 @@ import { isForgottenWork } from "./own-ops.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 import { isOfUpgrade, upgraded } from "./upgrade.ts";
 
+// For this time, what a node has told counts as news.
+const FRESH_MS = 1_000;
+
 type Change = (at: (key: string, options?: OfflineEditOptions) => never) => unknown;
 
 /** Opens a copy on any device. Resolves when the disk is read; it waits for no node. */
@@ -184,8 +187,13 @@ class OfflineCopy {
     const copy = this.#copy;
     // A refusal may come before the call, and must not pass for an arrival.
     const names = new Set([...copy.unsent, ...copy.refused].map(({ name }) => name));
-    for (const { name } of this.#reported) names.delete(name);
-    const isMine = ({ name }: Edit): boolean => names.has(name);
+    const reported = new Set(this.#reported.map(({ name }) => name));
+    const isMine = ({ name, repeats }: Edit): unknown => (names.has(name) || repeats) && !reported.has(name);
+    const { serial } = copy.place;
+    // A connection may have died unnoticed, as when the device slept, and the cluster may have been restored since.
+    const isAsking =
+      copy.link[0] === "live" && copy.unsent.length === 0 && copy.device.nowMs() - copy.toldMs > FRESH_MS;
+    if (isAsking) copy.share({ wake: "anew" });
     return new Promise((resolve, reject) => {
       const look = (): void => {
         const refusal = copy.refused.find(isMine)?.refusal;
@@ -193,6 +201,7 @@ class OfflineCopy {
           this.#reported = copy.refused;
           reject(new StarlingError(refusal.slug, refusal.detail, 0));
         } else if (copy.isClosed) reject(closed());
+        else if (isAsking && copy.link[0] === "live" && (copy.place.serial === serial || !copy.place.token)) return;
         // A node of an earlier release tells no clock. Only its answer, and not its feed, says that removals have missed.
         else if ((copy.sending.sent && !copy.sending.clock ? copy.queue : copy.unsent).some(isMine)) return;
         resolve();

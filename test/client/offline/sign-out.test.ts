@@ -4,7 +4,7 @@ import { connect, type OpenOptions, openOffline } from "../../../src/client/offl
 import { removeCopies } from "../../../src/client/offline/sign-out.ts";
 import { openSqlite } from "../../../src/client/offline/sqlite/index.ts";
 import { served } from "../served.ts";
-import type { Shop } from "./kit.ts";
+import { deviceKit, problem, type Shop } from "./kit.ts";
 import { connectionTo, newFile } from "./sqlite-files.ts";
 
 async function device() {
@@ -81,4 +81,26 @@ test("a sign-out with a name that is almost hers is refused, since it would leav
   expect(await removeCopies({ person: "ada", issuer: "https://other.example", storage })).toEqual([]);
   expect(await removeCopies({ person: "ada", issuer, storage })).toEqual([{ bucket: "shop", prefix: "" }]);
   expect(await removeCopies({ person: "ada", issuer: "work", storage })).toEqual([]);
+});
+
+test("arrived() asks a node if the connection has been silent, and so learns of a restore", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await copy.at("note/a").set("after the backup");
+  await kit.settled(copy);
+  kit.time.nowMs += 2_000;
+  await copy.arrived();
+  // The stream of the old cluster stays open, as a connection does that has died in the device's sleep.
+  const { node } = await deviceKit();
+  Object.assign(kit.node, { call: node.call });
+  kit.fate = ({ path }) => (path.includes("since=") ? problem(400, "bad-feed") : undefined);
+  kit.time.nowMs += 2_000;
+  expect(copy.status).toBe("live");
+  await expect(copy.arrived()).rejects.toMatchObject({ slug: "restored" });
+  await kit.settled(copy);
+  kit.fate = () => "down";
+  kit.time.nowMs += 2_000;
+  const arrival = copy.arrived();
+  await kit.until(copy, () => copy.status === "offline");
+  await arrival;
 });
