@@ -64,6 +64,8 @@ class OfflineCopy {
   readonly #newLink: () => Link;
   /** The refused edits that `arrived` has reported, or that an earlier run of the application has left. */
   #reported: readonly Edit[];
+  /** The serial number of the feed's token at which `arrived` has asked for a new connection. Further calls must not end that one. */
+  #askedAt?: number;
   readonly #dismissed = new Set<string>();
 
   constructor(copy: Copy, newLink: () => Link) {
@@ -193,7 +195,10 @@ class OfflineCopy {
     // A connection may have died unnoticed, as when the device slept, and the cluster may have been restored since.
     const isAsking =
       copy.link[0] === "live" && copy.unsent.length === 0 && copy.device.nowMs() - copy.toldMs > FRESH_MS;
-    if (isAsking) copy.share({ wake: "anew" });
+    if (isAsking && this.#askedAt !== serial) {
+      this.#askedAt = serial;
+      copy.share({ wake: "anew" });
+    }
     return new Promise((resolve, reject) => {
       const look = (): void => {
         const refusal = copy.refused.find(isMine)?.refusal;

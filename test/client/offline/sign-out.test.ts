@@ -89,7 +89,11 @@ test("arrived() asks a node if the connection has been silent, and so learns of 
   await copy.at("note/a").set("after the backup");
   await kit.settled(copy);
   kit.time.nowMs += 2_000;
-  await copy.arrived();
+  const asked = kit.asked.length;
+  const stop = copy.onChange(() => void copy.arrived());
+  await Promise.all([copy.arrived(), copy.arrived()]);
+  stop();
+  expect(kit.asked).toHaveLength(asked + 1);
   // The stream of the old cluster stays open, as a connection does that has died in the device's sleep.
   const { node } = await deviceKit();
   Object.assign(kit.node, { call: node.call });
