@@ -6,6 +6,7 @@ import type { Part } from "./device.ts";
 
 /** Throws if the key is outside the copy, which knows nothing of its record. */
 export function checkKey(key: string, prefix = ""): void {
+  if (typeof key !== "string") throw refused("a key must be a string", "bad-key");
   if (!key.startsWith(prefix)) throw refused(`${key} has another prefix`, "not-seen");
 }
 

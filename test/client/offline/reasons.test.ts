@@ -184,3 +184,9 @@ test("a value that looks like exact text and names no content type is refused", 
   const kit = await deviceKit();
   await expect(kit.shop.at("note/a").edit((it) => it.set({ $b64: false, text: "hi" }))).rejects.toThrow(/contentType/);
 });
+
+test("a key that is no text is refused by name", async () => {
+  const record = (await (await deviceKit()).opened()).at(undefined as unknown as "note/a");
+  expect(record.shown.error).toMatchObject({ slug: "bad-key" });
+  await expect(record.set("text")).rejects.toMatchObject({ slug: "bad-key" });
+});
