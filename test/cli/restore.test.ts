@@ -85,6 +85,18 @@ async function compared(was: Record<string, unknown>, now: Record<string, unknow
 }
 
 describe("two exports of a bucket", () => {
+  test("lack the values that have expired since, and keep the end of the others", async () => {
+    const later = {
+      ...register("late"),
+      siblings: [{ value: "stays" }],
+      until: "2999-01-01T00:00:00.000Z",
+      rest: register("stays"),
+    };
+    const was = { ...register("early"), until: "2020-01-01T00:00:00.000Z", rest: later };
+    const found = await compared({ a: was, b: was }, { a: later });
+    expect(found.map(({ key, was }) => [key, JSON.parse(was?.text ?? "")])).toMatchObject([["b", later]]);
+  });
+
   test("differ in records that are gone, changed or new, in the order of the keys' bytes", async () => {
     const was = { a: register(1), b: register(2), "\uffee": register(3), "\u{1f426}": register(4) };
     const now = { b: register(20), c: register(5), "\uffee": { ...register(3), conflict: "AAAA" } };

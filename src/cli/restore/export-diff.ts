@@ -40,11 +40,21 @@ export async function* differences(
 }
 
 async function next(lines: AsyncIterator<string>): Promise<ExportLine | null> {
-  const { done, value: text } = await lines.next();
+  const { done, value: line } = await lines.next();
   if (done) return null;
+  const text = withoutExpired(line);
   const { key, type, value, contentType, ...more } = JSON.parse(text) as ExportLine;
   const mayClash = "conflict" in more && (type === "map" || !("siblings" in more));
   return { text, key, type, value, contentType, namesExpiry: "expires" in more || "ttl" in more, mayClash };
+}
+
+/** The line from now on, if some of its values have expired. */
+function withoutExpired(text: string): string {
+  if (!text.includes('"until"')) return text;
+  const { bucket, key, expires, ttl, until, rest } = parseExact(text) as Members;
+  if (typeof until !== "string" || Date.parse(until) > Date.now()) return text;
+  const { until: next, rest: last, ...values } = rest as Members;
+  return withoutExpired(exactText({ bucket, key, ...values, expires, ttl, until: next, rest: last }));
 }
 
 export function hasExpired({ text }: ExportLine): boolean {
@@ -65,7 +75,7 @@ export function comparable({ text, type }: ExportLine): string {
 }
 
 /** The members of a line that a person can't see in its value. */
-const BESIDE_VALUE = ["type", "contentType", "min", "max", "expires", "siblings"] as const;
+const BESIDE_VALUE = ["type", "contentType", "min", "max", "expires", "until", "siblings"] as const;
 
 /** The record now and then, for people: its value, and what else differs. */
 export function columnsOf({ now, was }: Difference): [now: string, was: string] {

@@ -7,9 +7,10 @@ import { isCounting, usualLevel } from "../consistency/levels.ts";
 import { hashOf, type LocalShard } from "../local-shard.ts";
 import { batchesIn, namesIn } from "../records/device-marks.ts";
 import { toJson, type View } from "../values/json.ts";
+import { factsOfPhases } from "../values/record-line.ts";
 import type { Found } from "../values/record-view.ts";
 import type { Scope } from "./feed-token.ts";
-import { laterPhases } from "./record-event.ts";
+import { laterEvents } from "./record-event.ts";
 
 // What lets a device read its own writes on the other side of a cut. A batch arrives whole, so the dot of its mark stands for it. The
 // device learns that dot with the mark, and each record says which dots its node lacks. The device then shows those batches on top.
@@ -32,13 +33,8 @@ export function partialExpiry(
   local: LocalShard,
   key: RowKey,
   { phases = [], ...found }: Found & Pick<ReadResult, "phases">,
-): ReturnType<typeof laterPhases> {
-  return laterPhases(
-    phases.slice(0, LATER_PHASES_MAX + 1).flatMap(({ untilMs, row }) => {
-      const facts = local.writtenFactsOf(key, { ...found, row, digest: undefined });
-      return facts ? { untilMs, facts } : [];
-    }),
-  );
+): ReturnType<typeof laterEvents> {
+  return laterEvents(factsOfPhases(local.writtenFactsOf, key, found, phases.slice(0, LATER_PHASES_MAX + 1)));
 }
 
 /** Tells one device which of its batches this node lacks. */

@@ -7,7 +7,7 @@ import { UNDOES } from "../../core/conflicts/undo.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { forReaders } from "../values/file-values.ts";
 import { toJson, type View } from "../values/json.ts";
-import { isHidden } from "../values/record-line.ts";
+import { isHidden, laterPhases, type Members, type PhaseFacts } from "../values/record-line.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { typedView } from "../values/typed-values.ts";
@@ -19,12 +19,6 @@ export interface DeviceFacts {
   readonly lacks?: View | undefined;
   readonly until?: string;
   readonly rest?: View;
-}
-
-/** A record as it will show until some time. */
-export interface PhaseFacts {
-  readonly untilMs: number;
-  readonly facts: RecordView;
 }
 
 /** A record as the feed tells it. It is a line of an export, except that a file is only its reference and that siblings have authors
@@ -41,16 +35,11 @@ export function recordEvent({ bucket, key }: RowKey, facts: RecordView, forDevic
 }
 
 /** Says when a part of a record expires, and what shows from then on. A device without a connection gets no event at that time. */
-export function laterPhases([now, ...later]: readonly PhaseFacts[]): Pick<DeviceFacts, "until" | "rest"> {
-  const [next] = later;
-  if (!now || !next) return {};
-  return {
-    until: rfc3339(now.untilMs),
-    rest: { ...valuesOf(next.facts), expires: next.facts.expires, ...laterPhases(later) },
-  };
+export function laterEvents(phases: readonly PhaseFacts[]): Pick<DeviceFacts, "until" | "rest"> {
+  return laterPhases(phases, (facts) => ({ ...valuesOf(facts), expires: facts.expires }));
 }
 
-function valuesOf(facts: RecordView): { readonly [name: string]: View | undefined } {
+function valuesOf(facts: RecordView): Members {
   return { ...typedView(facts.shown, forReaders), siblings: siblingsWithAuthors(facts) };
 }
 

@@ -65,7 +65,7 @@ export function writesOf(
   { author, reason }: Pick<WriteRequest, "author" | "reason">,
   judge?: Judge,
 ): WriteRequest[] {
-  const { bucket, key, siblings, guard, life } = record;
+  const { bucket, key, siblings, guard, life, lives } = record;
   const said = { ...(reason !== undefined && { reason }), ...(life !== undefined && { life }) };
   const common = { bucket, key, author, ...said, ...(judge && { judge }) };
   const parts = partsOf(record.ops, limits.opsPerRequest);
@@ -73,9 +73,13 @@ export function writesOf(
   if (only && parts.length === 1 && siblings.length === 0) return [{ ...common, ops: only, seen: "blind", guard }];
   const writes = [
     ...parts.map((ops): WriteRequest => ({ ...common, ops, seen: "blind" })),
-    ...roundsOf(siblings)
-      .flatMap((round) => partsOf(round, limits.opsPerRequest))
-      .map((ops): WriteRequest => ({ ...common, ops, seen: { dots: [] } })),
+    ...roundsOf(siblings).flatMap((round) =>
+      byLife(round, lives).flatMap(([own, some]) =>
+        partsOf(some, limits.opsPerRequest).map(
+          (ops): WriteRequest => ({ ...common, ...own, ops, seen: { dots: [] } }),
+        ),
+      ),
+    ),
   ];
   const [first, ...others] = writes;
   if (!first) return [];
@@ -98,7 +102,9 @@ export function writesOf(
   if (!judge) return [{ ...first, guard: tryAll }, ...others.map((write) => ({ ...write, guard: withFirst }))];
   // The record is judged as a whole: its first part may lack a field that a schema requires, and its second part is no update.
   const judgeAll: Judge["check"] = ({ bucket }, effect) => {
-    judge.check({ bucket, ops: writes.flatMap(({ ops }) => ops) }, { ...effect, after: whole ?? effect.after });
+    const ops = writes.flatMap((write) => write.ops);
+    const endsSooner = effect.endsSooner || lives !== undefined;
+    judge.check({ bucket, ops }, { ...effect, after: whole ?? effect.after, endsSooner });
     fits = true;
   };
   // If the first write had counted before, nobody has judged the others.
@@ -183,13 +189,22 @@ function elementsOf(op: Op): number {
   return "slot" in op && op.slot.op === "add" ? op.slot.elements.length : 1;
 }
 
-/** Groups concurrent values: those of one place are written one after another, those of different places together. */
+/** Groups operations by the end of their values, since a write has one. */
+function byLife(ops: readonly Op[], lives: ImportedRecord["lives"]): [Pick<WriteRequest, "life">, readonly Op[]][] {
+  if (!lives) return [[{}, ops]];
+  return [...new Set(ops.map((op) => lives.get(op)))].map((life) => [
+    { life: life ?? null },
+    ops.filter((op) => lives.get(op) === life),
+  ]);
+}
+
+/** Groups concurrent values: those of one register are written one after another, all others together. */
 function roundsOf(siblings: readonly Op[]): Op[][] {
   const rounds: Op[][] = [];
   const next = new Map<string, number>();
   for (const op of siblings) {
     const place = JSON.stringify(op.path);
-    const at = next.get(place) ?? 0;
+    const at = "slot" in op && op.slot.op === "assign" ? (next.get(place) ?? 0) : 0;
     next.set(place, at + 1);
     const round = rounds[at];
     if (round) round.push(op);

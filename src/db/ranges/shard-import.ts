@@ -14,9 +14,10 @@ import { mustEditDocument } from "../rules/documents.ts";
 import { judgeOf } from "../rules/judge.ts";
 import { validatorOf } from "../schemas/validator.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../values/json.ts";
-import { type ImportedRecord, lifeIn, recordFrom } from "../values/record-line.ts";
+import { type ImportedRecord, lifeIn } from "../values/record-line.ts";
 import { documentFrom, importDocument, isDocumentLine } from "./document-lines.ts";
-import { withValuesMarked, writeRecords, writesOf } from "./import-record.ts";
+import { recordAt } from "./import-phases.ts";
+import { writeRecords, writesOf } from "./import-record.ts";
 import { Tally } from "./import-tally.ts";
 
 // Pipelined batches: writes the lines of an import to one shard, so that many share a commit and memory stays bounded.
@@ -122,7 +123,8 @@ export class ShardImport implements Importer {
     try {
       const line = parseLine(this.#local, this.#caller, bytes);
       if (isDocumentLine(line)) return await this.#takeDocument(number, line);
-      const record = recordFrom(withValuesMarked(line), this.#local.policies);
+      const record = recordAt(line, this.#local.policies, this.#local.replica.ends.nowMs());
+      if (record.lives) mayEnd(this.#local);
       if (this.#skipsExpired(record)) return;
       this.#batch.push({ line: number, record });
       this.#batchBytes += bytes?.length ?? 0;

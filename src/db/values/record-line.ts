@@ -1,4 +1,4 @@
-import type { Op, Row } from "../../../crdt/index.ts";
+import type { Op, Phase, Row } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
 import { InputError } from "../../core/kernel/assert.ts";
@@ -9,18 +9,20 @@ import { parseExpiresMs, parseTtlMs } from "../records/ttl.ts";
 import { forReaders, type ValueForm } from "./file-values.ts";
 import { isObject, type JsonObject, member, toJson, type View } from "./json.ts";
 import { deeper } from "./ops.ts";
-import type { RecordView } from "./record-view.ts";
+import type { Found, RecordView, ViewOf } from "./record-view.ts";
+import { rfc3339 } from "./rfc3339.ts";
 import { assignFrom, typedView, typeOf, writeTyped } from "./typed-values.ts";
 import { exactValue } from "./values.ts";
 
 // The lines of import and export (docs/reference/import-format.md, Import and export format):
-//   {"bucket","key","type"?,"value","contentType"?,"siblings"?,"conflict"?,"ttl"?,"expires"?}
+//   {"bucket","key","type"?,"value","contentType"?,"siblings"?,"conflict"?,"ttl"?,"expires"?,"until"?,"rest"?}
 // `type` is register by default. A counter's value is a number (beyond 2^53 as text), a flag's true or false, a set's an array. A
 // map's value is an object of fields: each is a register, unless it is {"type","value","contentType"?}. Concurrent values of
 // registers stand in `siblings` as {"path"?,"value","contentType"?}; an import writes them as concurrent values again. `conflict`
 // marks a record for readers; an import ignores it. `expires` is the time when the record expires: if it has passed, the line
 // writes nothing. `ttl` gives that time as a duration from the import on, and `"ttl":"none"` says that the record never
-// expires, whatever its bucket's default is. After an import the record reads as its line says.
+// expires, whatever its bucket's default is. If some values expire before the others, `until` says when, and `rest` has the values from
+// then on, perhaps with an `until` of its own. After an import the record reads as its line says.
 
 const LINE_MEMBERS = new Set([
   "bucket",
@@ -36,12 +38,16 @@ const LINE_MEMBERS = new Set([
   "expires",
 ]);
 
+export type ImportedLife = Exclude<WriteRequest["life"], "kept" | undefined>;
+
 export interface ImportedRecord extends RowKey {
   readonly ops: readonly Op[];
   /** More values for the same places, concurrent with those in `ops`. They are written after `ops` was accepted, each as if its
    *  writer had seen nothing. */
   readonly siblings: readonly Op[];
-  readonly life?: Exclude<WriteRequest["life"], "kept" | undefined>;
+  readonly life?: ImportedLife;
+  /** For those of `siblings` that end at another time. */
+  readonly lives?: ReadonlyMap<Op, ImportedLife>;
   /** Throws if `ops` must not replace the existing record. */
   readonly guard: (row: Row) => void;
 }
@@ -149,21 +155,47 @@ export function expiryOf({ expires }: Pick<RecordView, "expires">, hasDefaultTtl
   return expires === undefined && hasDefaultTtl ? { ttl: "none" } : { expires };
 }
 
-/** One line, without the line break. */
+/** A record as it will show until some time. */
+export interface PhaseFacts {
+  readonly untilMs: number;
+  readonly facts: RecordView;
+}
+
+/** Empty unless the record's values expire at different times. */
+export function factsOfPhases(viewOf: ViewOf, key: RowKey, found: Found, phases: readonly Phase[] = []): PhaseFacts[] {
+  return phases.flatMap(({ untilMs, row }) => {
+    const facts = viewOf(key, { ...found, row, digest: undefined });
+    return facts ? { untilMs, facts } : [];
+  });
+}
+
+/** One line, without the line break.
+ *  @param phases of a record whose values expire at different times */
 export function recordLine(
   { bucket, key }: RowKey,
   facts: RecordView,
   expiry: Expiry = { expires: facts.expires },
   form: ValueForm = forReaders,
+  phases: readonly PhaseFacts[] = [],
 ): string {
-  return toJson({
-    bucket,
-    key,
-    ...typedView(facts.shown, form),
-    siblings: besideShown(facts, form),
-    conflict: facts.conflict ?? undefined,
-    ...expiry,
+  const valuesOf = (one: RecordView): Members => ({
+    ...typedView(one.shown, form),
+    siblings: besideShown(one, form),
+    conflict: one.conflict ?? undefined,
   });
+  return toJson({ bucket, key, ...valuesOf(facts), ...expiry, ...laterPhases(phases, valuesOf) });
+}
+
+export type Members = { readonly [name: string]: View | undefined };
+
+/** Says when a part of a record expires, and what shows from then on. */
+export function laterPhases(
+  [now, ...later]: readonly PhaseFacts[],
+  valuesOf: (facts: RecordView) => Members,
+): { readonly until?: string; readonly rest?: Members } {
+  const [next] = later;
+  if (!now || !next) return {};
+  return { until: rfc3339(now.untilMs), rest: { ...valuesOf(next.facts), ...laterPhases(later, valuesOf) } };
 }
 
 /** The concurrent register values that don't show. */

@@ -1,0 +1,93 @@
+import type { Op } from "../../../crdt/index.ts";
+import { BRINGS_VALUES } from "../../../crdt/index.ts";
+import type { Policies } from "../../core/conflicts/policy.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
+import { toBase64 } from "../../core/kernel/bytes.ts";
+import { parseExpiresMs } from "../records/ttl.ts";
+import { isObject, type JsonObject, member } from "../values/json.ts";
+import { type ImportedLife, type ImportedRecord, recordFrom } from "../values/record-line.ts";
+import { withValuesMarked } from "./import-record.ts";
+
+// Pure: reads a line whose values expire at different times (`until` and `rest`), and gives each value its own end.
+
+interface Phase {
+  readonly record: ImportedRecord;
+  readonly life: ImportedLife;
+}
+
+/** Reads a line of an import, without the values that have expired. Throws InputError. */
+export function recordAt(line: unknown, policies: Pick<Policies, "of">, nowMs: number): ImportedRecord {
+  if (!isObject(line) || !hasPhases(line)) return recordFrom(withValuesMarked(line), policies);
+  const { bucket, key, ttl, expires } = line;
+  const common = Object.fromEntries(
+    Object.entries({ bucket, key, ttl, expires }).filter(([, one]) => one !== undefined),
+  );
+  const phases: Phase[] = [];
+  for (let part: JsonObject | null = line; part; ) {
+    const { until, rest, ...values }: JsonObject = part;
+    if (hasPhases(part) && (until === undefined || !isObject(rest)))
+      throw new InputError("bad-record", "until needs a rest, and rest an until: the values from that time on");
+    const record = recordFrom(withValuesMarked({ ...values, ...common }), policies);
+    const untilMs = until === undefined ? null : parseExpiresMs(until);
+    if (untilMs === null || untilMs > nowMs)
+      phases.push({ record, life: untilMs === null ? (record.life ?? null) : { untilMs } });
+    part = isObject(rest) ? rest : null;
+  }
+  const first = present(phases[0], "the last phase has no until");
+  return phases.length === 1 ? { ...first.record, life: first.life } : withLives(first, phases);
+}
+
+function hasPhases(line: JsonObject): boolean {
+  return member(line, "until") !== undefined || member(line, "rest") !== undefined;
+}
+
+/** The values that end with the first one replace the stored record. The others are written beside them. */
+function withLives({ record, life: firstLife }: Phase, phases: readonly Phase[]): ImportedRecord {
+  const lifeByName = new Map<string, ImportedLife>();
+  const countedAt = new Map<string, string>();
+  for (const phase of phases)
+    for (const op of [...phase.record.ops, ...phase.record.siblings].filter(bringsValues).flatMap(byElements)) {
+      lifeByName.set(nameOf(op), phase.life);
+      if (!isCount(op)) continue;
+      const place = JSON.stringify(op.path);
+      if ((countedAt.get(place) ?? nameOf(op)) !== nameOf(op)) throw inseparable("a part of a counter expires");
+      countedAt.set(place, nameOf(op));
+    }
+  const lifeOf = (op: Op): ImportedLife =>
+    lifeByName.has(nameOf(op)) ? (lifeByName.get(nameOf(op)) ?? null) : firstLife;
+  const values = record.ops.filter(bringsValues).flatMap(byElements);
+  const isRegister = values.every((op) => "slot" in op && op.slot.op === "assign" && op.path.length === 0);
+  // Of the ends of one map or set, the latest counts for all.
+  if (!isRegister && phases.filter(({ life }) => life !== null).length > 1)
+    throw inseparable("its parts expire at several times");
+  const life = values[0] ? lifeOf(values[0]) : firstLife;
+  const siblings = [...values.filter((op) => lifeOf(op) !== life), ...record.siblings];
+  const ops = [...record.ops.filter((op) => !bringsValues(op)), ...values.filter((op) => lifeOf(op) === life)];
+  return { ...record, ops, life, siblings, lives: new Map(siblings.map((op) => [op, lifeOf(op)])) };
+}
+
+function inseparable(why: string): InputError {
+  return new InputError(
+    "bad-ttl",
+    `no write can make this record again, because ${why}. Write it after its until, or take until and rest out of its line to keep all values`,
+  );
+}
+
+function bringsValues(op: Op): boolean {
+  return "slot" in op && BRINGS_VALUES[op.slot.op];
+}
+
+function isCount(op: Op): boolean {
+  return "slot" in op && (op.slot.op === "increment" || op.slot.op === "bound");
+}
+
+function byElements(op: Op): Op[] {
+  if (!("slot" in op) || op.slot.op !== "add") return [op];
+  return op.slot.elements.map((element) => ({ path: op.path, slot: { op: "add", elements: [element] } }));
+}
+
+function nameOf(op: Op): string {
+  return JSON.stringify(op, (_, value: unknown) =>
+    typeof value === "bigint" ? `${value}` : value instanceof Uint8Array ? toBase64(value) : value,
+  );
+}
