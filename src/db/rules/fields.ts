@@ -85,7 +85,7 @@ export function whyNotLeft(
 export function partialDelete(why: string): ProblemError {
   return new ProblemError(
     "partial-delete",
-    `the record has values that the writer of this delete has not seen. These would stay, and ${why}: look at the record, and make a new delete if it should still go`,
+    `the record has values that the writer of this delete or TTL has not seen. These would stay, and ${why}: look at the record, and write anew if it should still go`,
     { status: 409 },
   );
 }

@@ -70,6 +70,7 @@ class RecordJudge implements Judge {
       if (effect.endsSooner) this.#mustDelete(bucket, verb === "create" ? after : before, ENDS);
     }
     if (this.#validate && after !== before) this.#mustBeValid(this.#validate, effect, outcomes());
+    if (effect.lasting) this.#mustLeaveWhole(bucket, { before, after: effect.lasting });
   }
 
   #mustDelete(bucket: string, row: Row, why?: string): void {
@@ -78,8 +79,8 @@ class RecordJudge implements Judge {
     this.#must("delete", bucket, ({ fields }) => whyNotDeleted(fields, row, read), why);
   }
 
-  /** What a delete leaves is a record like any other. Its writer can still look again, while a merge could not refuse it. */
-  #mustLeaveWhole(bucket: string, { before, after }: WriteEffect): void {
+  /** What a delete or a TTL leaves is a record like any other. Its writer can still look again, while a merge could not refuse it. */
+  #mustLeaveWhole(bucket: string, { before, after }: Pick<WriteEffect, "before" | "after">): void {
     if ([...before.cells.keys()].every((dot) => after.cells.has(dot))) return;
     const read: ReadMembers = new Map();
     // A rule that doesn't allow the delete must neither excuse it nor give the reason.

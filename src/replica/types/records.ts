@@ -38,8 +38,8 @@ export interface WriteRequest extends RowKey {
   /** The write settles a conflict, so it is accepted even if the disk has little room left. */
   readonly settles?: boolean;
   /** Checks the row inside the transaction, before anything is planned. It throws InputError to refuse the write (If-Match).
-   *  `alike` has other rows in which clients had written the same. */
-  readonly guard?: (row: Row, alike?: Iterable<Row>) => void;
+   *  `alike` has other rows in which clients had written the same, and `ends` says when the values expire. */
+  readonly guard?: (row: Row, alike?: Iterable<Row>, ends?: Pick<ReadResult, "expiresMs" | "phases">) => void;
   /** Checks what the write would do, inside the transaction. A request that has counted is not judged again. */
   readonly judge?: Judge;
   /** Names the request, so that it counts once even if it is repeated, here or at another node. */
@@ -79,6 +79,8 @@ export interface WriteEffect {
   readonly after: Row;
   /** The write gives the record an end, or an earlier one. The default TTL of a bucket doesn't count. */
   readonly endsSooner: boolean;
+  /** Then, the values that outlast that end, because the writer has not seen them. */
+  readonly lasting?: Row | undefined;
 }
 
 export interface CarriedWrite {

@@ -39,15 +39,16 @@ function show(
   entry: Entry,
 ): void {
   const { expiryFilter } = batch.context;
-  const { row: before, expiresMs } = expiryFilter.show(row, wish.nowMs);
+  const before = expiryFilter.show(row, wish.nowMs);
   let after = before;
   if (entry.adds.length + entry.removes.length > 0) {
     const open = openRow(row, entry.removes);
     applyEntry(copyPartition(batch.stateNow(place.partition)), open, entry, place.leaf);
-    after = expiryFilter.show(closeRow(open), wish.nowMs).row;
+    after = expiryFilter.show(closeRow(open), wish.nowMs);
   }
-  const endMs = expiresMs ?? Number.POSITIVE_INFINITY;
+  const endMs = before.expiresMs ?? Number.POSITIVE_INFINITY;
   // An undo gives values the ends that they had.
   const endsSooner = !request.settles && typeof wish.endMs === "number" && wish.endMs < endMs;
-  judge.check(request, { before, after, endsSooner });
+  const lasting = endsSooner && after.expiresMs === undefined ? after.phases?.at(-1)?.row : undefined;
+  judge.check(request, { before: before.row, after: after.row, endsSooner, lasting });
 }
