@@ -184,6 +184,8 @@ export interface Saw {
   readonly revision?: string | null | undefined;
   /** More than the edit's token covers. */
   readonly sawMore?: boolean | undefined;
+  /** When the record expires. Null if it doesn't, and undefined if the device's own edits may change that, or if it doesn't matter. */
+  readonly expires?: string | null | undefined;
   /** For each operation that replaces a JSON value, the members that it changes. Null if an upgrade has moved the operation. */
   readonly changed: readonly (readonly Path[] | null | undefined)[];
 }

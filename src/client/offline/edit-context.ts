@@ -63,7 +63,10 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     const isCovered = !earlier || part.ops.every((op) => !removes(op) || meets(earlier, op, true));
     const sawMore =
       (earlier?.edit.seen ?? place.token) !== seen || then?.sawMore || (!isCovered && then?.revision !== now);
-    return { revision: earlier ? then?.revision : now, sawMore, changed };
+    // An edit that needs its record is meant to end with it.
+    const mayEnd = part.onlyIf || copy.pending.get(part.key)?.some(({ ttl }) => ttl);
+    const expires = mayEnd ? undefined : (told?.expires ?? null);
+    return { revision: earlier ? then?.revision : now, sawMore, expires, changed };
   });
   // No token covers such a value together with the rest of its record, so a node would confirm the edit and leave the value.
   const missing = parts.find(({ key, ops }) => undoesLacked(copy.records.get(key), ops));

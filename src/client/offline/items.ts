@@ -21,6 +21,7 @@ interface Assigned extends Ages {
 export interface OfflineTerms {
   readonly revision: string | null | undefined;
   sawMore?: true;
+  readonly expires: string | null | undefined;
   readonly assigned: Assigned[];
 }
 
@@ -34,7 +35,7 @@ export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, nowMs
       // The device's last write of the record is part of what the author saw, unless the feed had told it.
       const own = last && edit.counted < last.n ? last : undefined;
       const revision = (own?.seen === edit.seen && own.revision) || (edit.seen || saw ? saw?.revision : null);
-      const item = terms.get(key) ?? { revision, assigned: [] };
+      const item = terms.get(key) ?? { revision, expires: saw?.expires, assigned: [] };
       if (saw?.sawMore || own?.sawMore) item.sawMore = true;
       terms.set(key, item);
       for (const [i, outer] of ops.entries()) {

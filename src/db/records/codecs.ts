@@ -212,7 +212,12 @@ const opJson: z.ZodType<OpJson> = z.lazy(() =>
 );
 const assigned = z.object({ path, ageMs: z.int(), maxAgeMs: z.int().optional(), changed: z.array(path).nullish() });
 const offline = z
-  .object({ revision: text.nullish(), sawMore: z.boolean().optional(), assigned: z.array(assigned).optional() })
+  .object({
+    revision: text.nullish(),
+    sawMore: z.boolean().optional(),
+    expires: text.nullish(),
+    assigned: z.array(assigned).optional(),
+  })
   .optional();
 const itemTerms = {
   ...rowKey,

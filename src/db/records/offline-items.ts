@@ -10,14 +10,16 @@ import { RESTORED } from "../../core/kernel/restore-reason.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
+import { endsUnseenCounts, meetsUnseenEnd } from "./offline-expiry.ts";
 import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
  *  `settled`: a policy has written anew a value that the writer saw. `restored`: a restore of the bucket has written a value anew.
- *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean. */
-type Reason = Doubt | "counted" | "settled" | "restored" | "misplaced";
+ *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
+ *  `expiring`: the record has got an earlier end. `shared`: the edit's TTL would end a sum with others' counts. */
+type Reason = Doubt | "counted" | "settled" | "restored" | "misplaced" | "expiring" | "shared";
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -48,12 +50,22 @@ function revisionOf(facts: RecordView | null): string {
 
 /** The item's write. Its guard runs after the node has looked for the request's name, so a batch that has counted is never refused.
  *  @param arrivalMs when the request arrived (wall ms) */
-export function offlineRequest(item: OfflineItem, device: string, arrivalMs: number): WriteRequest {
+export function offlineRequest(
+  { replica }: LocalShard,
+  item: OfflineItem,
+  device: string,
+  arrivalMs: number,
+): WriteRequest {
   const { request, terms } = item;
   const assigned = assignedBy(terms, arrivalMs);
-  const guard: WriteRequest["guard"] = (row, alike) => {
+  const guard: WriteRequest["guard"] = (row, alike, ends = {}) => {
     request.guard?.(row, alike);
-    const reason = whyInexact(row, item) ?? (replacesUnmeant(row, item) ? "misplaced" : null);
+    const whyElse = (): Reason | null => {
+      if (replacesUnmeant(row, item)) return "misplaced";
+      if (meetsUnseenEnd(item, ends, replica.owners.ttls.has(request.bucket))) return "expiring";
+      return endsUnseenCounts(item, row, ends, replica.actor(), replica.ends.nowMs()) ? "shared" : null;
+    };
+    const reason = whyInexact(row, item) ?? whyElse();
     if (reason === "not-here" && !item.isLate) throw notHere();
     if (reason) throw new ProblemError(SLUGS[reason], DETAILS[reason], { status: 409 });
   };
@@ -89,6 +101,8 @@ const SLUGS: Readonly<Record<Reason, string>> = {
   settled: "seen-lost",
   restored: "seen-lost",
   misplaced: "seen-lost",
+  expiring: "seen-lost",
+  shared: "seen-lost",
   "not-here": "seen-not-here",
 };
 
@@ -102,6 +116,10 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "a restore has brought back a value here, which this edit would leave: look at the record, and decide again",
   misplaced:
     "an upgrade has moved a value of this edit to a place that has another one, which its writer didn't mean to replace: look at the record, and decide again",
+  expiring:
+    "the record has got an expiry time, or an earlier one, that the writer has not seen, and this edit would expire with it: look at the record, and decide again",
+  shared:
+    "others have counted here since, and the TTL of this edit would end their counts, too: look at the record, and decide again",
   "not-here":
     "this edit removes or replaces values, and the node that has what the writer saw is away: send the edit again when that node is back",
 };

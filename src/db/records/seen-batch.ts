@@ -68,7 +68,7 @@ export async function runSeenBatch(
   const offline = await offlineItems(local, asked, blind, met);
   const seenAt = (at: number): Seen => offline[at]?.seen ?? present(met.seen[at], "each item has one");
   const requests = blind.map((request, at) => ({
-    ...(offline[at] ? offlineRequest(offline[at], marks ?? context.caller.name, arrivalMs) : request),
+    ...(offline[at] ? offlineRequest(local, offline[at], marks ?? context.caller.name, arrivalMs) : request),
     ops: withoutUndone(request.ops, seenAt(at)),
     seen: seenAt(at),
   }));

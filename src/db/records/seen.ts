@@ -40,6 +40,8 @@ export interface OfflineTerms {
   readonly revision?: string | null | undefined;
   /** The writer saw more than its token and its context name. */
   readonly sawMore?: boolean | undefined;
+  /** When the record that the writer was told expires. Null if it doesn't, or if there was none. */
+  readonly expires?: string | null | undefined;
   readonly assigned?: readonly AssignedTerms[] | undefined;
 }
 

@@ -91,10 +91,10 @@ export function write(
     return known;
   }
   const wish = expiryFilter.wishOf(request, nowMs);
-  request.guard?.(
-    expiryFilter.show(working.row, wish.nowMs).row,
-    expiryFilter.showBeforeCopies(working.row, wish.nowMs),
-  );
+  if (request.guard) {
+    const shown = expiryFilter.show(working.row, wish.nowMs);
+    request.guard(shown.row, expiryFilter.showBeforeCopies(working.row, wish.nowMs), shown);
+  }
   // After the receipt: a request that counts already must not be told that it was refused.
   const { rules } = batch.context.owners;
   const rule = rules.byBucket?.get(bucket);

@@ -115,7 +115,7 @@ test("a count beside unseen ones leaves later edits of other fields exact, and n
   await kit.goOffline(copy);
   await kit.shop.at("cart/1").edit((it) => [it.milk.increment(5), it.note.set("bob")]);
   // Edits with different TTLs travel in different batches.
-  await copy.at("cart/1").edit((it) => it.milk.increment(), { ttl: "1h" });
+  await copy.at("cart/1").edit((it) => it.milk.increment(), { ttl: "none" });
   await copy.at("cart/1").edit((it) => it.note.set("ada"), { ttl: "2h" });
   await copy.at("cart/1").edit((it) => it.milk.reset(), { ttl: "3h" });
   await kit.goOnline(copy);
@@ -131,7 +131,7 @@ test("after a delete that is refused with seen-lost, the edits of the new record
   await copy.at("cart/1").edit((it) => it.milk.increment(3));
   await kit.settled(copy);
   await kit.goOffline(copy);
-  await copy.at("cart/1").edit((it) => it.milk.increment(), { ttl: "1h" });
+  await copy.at("cart/1").edit((it) => it.milk.increment(), { ttl: "none" });
   await copy.at("cart/1").delete();
   await copy.at("cart/1").edit((it) => it.milk.increment(50));
   await count();

@@ -47,7 +47,7 @@ test.each(["none", "9h"])("a ttl of %s keeps the device's counts in a sum that i
   const kit = await deviceKit();
   const copy = await kit.opened();
   await kit.goOffline(copy);
-  await cartAt(kit, "a").edit((it) => it.milk.increment(5));
+  await cartAt(kit, "a").edit((it) => it.milk.increment(5), { ttl: "30m" });
   await copy.at("cart/a").edit((it) => it.milk.increment(), { ttl: "1h" });
   await copy.at("cart/a").edit((it) => it.note.set("kept"), { ttl });
   await kit.goOnline(copy);
@@ -82,4 +82,57 @@ test("without a connection, concurrent values expire one after the other as at a
   }
   expect(valuesLeft).toEqual([9, 8, 7, 6, 5, 4, 3, 2, 2]);
   expect([reader.at("note/two").now, reader.at("cart/1").now]).toEqual([undefined, { note: "stays" }]);
+});
+
+test.each([
+  [undefined, "1h", undefined, ["seen-lost", "seen-lost"]],
+  ["9h", "1h", undefined, ["seen-lost", "seen-lost"]],
+  [undefined, "1h", "present", []],
+  ["1h", undefined, undefined, []],
+  ["1h", "9h", undefined, []],
+  ["1h", "none", undefined, []],
+] as const)(
+  "edits that saw the ttl %s, and meet %s (onlyIf %s), are refused with %j",
+  async (seen, set, onlyIf, slugs) => {
+    const kit = await deviceKit();
+    await cartAt(kit, "a").edit((it) => it.tags.add("first"), seen ? { ttl: seen } : {});
+    const copy = await kit.opened();
+    await kit.goOffline(copy);
+    await copy.at("cart/a").edit((it) => it.note.set("mine"), onlyIf ? { onlyIf } : {});
+    await copy.at("cart/a").edit((it) => it.milk.increment(), onlyIf ? { onlyIf } : {});
+    await cartAt(kit, "a").edit((it) => it.tags.add("second"), set ? { ttl: set } : {});
+    await kit.goOnline(copy);
+    expect(copy.refused.map(({ slug }) => slug)).toEqual(slugs);
+    for (const edit of copy.refused) await edit.again();
+    await kit.settled(copy);
+    expect([copy.refused, await cartAt(kit, "a").get()]).toMatchObject([[], { note: "mine", milk: 1 }]);
+  },
+);
+
+test("the default ttl of a record that somebody else has created first refuses no edit", async () => {
+  const kit = await deviceKit();
+  kit.node.replica.owners.ttls = new Map([["shop", HOUR_MS]]);
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("count/a").edit((it) => it.increment());
+  await kit.shop.at("count/a").edit((it) => it.increment());
+  await kit.goOnline(copy);
+  expect([copy.refused, copy.at("count/a").now]).toEqual([[], 2]);
+  kit.node.advance(2 * HOUR_MS);
+  expect(await kit.shop.at("count/a").get()).toBeUndefined();
+});
+
+test.each([
+  [undefined, ["seen-lost"], 100],
+  ["9h", ["seen-lost"], 100],
+  ["30m", [], undefined],
+] as const)("a ttl of 1h ends no unseen counts with the ttl %s before their time", async (ttl, slugs, later) => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("count/a").edit((it) => it.increment(10), { ttl: "1h" });
+  await kit.shop.at("count/a").edit((it) => it.increment(100), ttl ? { ttl } : {});
+  await kit.goOnline(copy);
+  kit.node.advance(2 * HOUR_MS);
+  expect([copy.refused.map(({ slug }) => slug), await kit.shop.at("count/a").get()]).toEqual([slugs, later]);
 });

@@ -65,6 +65,10 @@ const offline = z
       description: "Of the record that the writer was told: empty if it came without one, null if there was no record.",
     }),
     sawMore: z.boolean().optional().openapi({ description: "The writer saw more than `seen` and `context` name." }),
+    expires: z.iso.datetime().nullable().optional().openapi({
+      description:
+        "Of the record that the writer was told; null if it had none. The item is refused if it would expire earlier.",
+    }),
     assigned: z.array(assignedTerms).max(OPS_MAX).optional(),
   })
   .openapi("OfflineEdit", {
