@@ -1,31 +1,147 @@
-import type { Dot, DotKey, Row } from "../../../crdt/index.ts";
-import { dotKey, isDeletedDuplicate, onceOf } from "../../../crdt/index.ts";
+import type { Add, Cell, Dot, DotKey, Row } from "../../../crdt/index.ts";
+import {
+  dotKey,
+  endCell,
+  isDeletedDuplicate,
+  lifeOf,
+  onceOf,
+  samePath,
+  slotTypeOf,
+  startsWith,
+} from "../../../crdt/index.ts";
+import { nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Receipt, TakenCopy } from "./receipts.ts";
 
-// Completes the delete of a counter that a duplicate increment has outlived (I14). A run's dot holds all its sums, so an increment that a
-// delete had not seen brings them all back. But a delete that removed one copy of a request has seen the request. If it also removed the
-// dot before the other copy, nothing in that copy's dot is news, and the node that finds this out removes it, too.
+// Completes the delete or the expiry of a counter that a duplicate request has outlived (I14). A run's dot holds all its sums, and a share's
+// dot all its stock, so a count that a delete had not seen brings them all back. But a delete that removed one copy of a request has seen the
+// request. If it also removed the dot before the other copy, nothing in that copy's dot is news, and the node that finds this out removes
+// it, too.
 
-/** Returns the dots of counters of which deletes have seen every increment.
+type Path = readonly string[];
+
+/** A write that this node has just made. It removes at these paths what its writer had seen. */
+export interface Removal {
+  readonly paths: readonly Path[];
+  readonly hasSeen: (dot: Dot) => boolean;
+}
+
+/** True if a removal with a context has left a counter, which may be one of a duplicate. */
+export function leavesCounters(row: Row, paths: readonly Path[]): boolean {
+  return [...row.cells.values()].some((cell) => isCounter(cell) && paths.some((path) => startsWith(cell.path, path)));
+}
+
+function isCounter({ content }: Cell): boolean {
+  return content.kind !== "expiry" && ["counter", "bounded"].includes(slotTypeOf(content));
+}
+
+/** Returns the dots of counters of which deletes have seen every count.
  *  @param receipts those of the record
  *  @param deleted the dots that the record's last delete removed, since only named requests have receipts */
-export function outlivedDeletes(row: Row, receipts: readonly Receipt[], deleted: readonly Dot[]): Dot[] {
-  const copies = receipts.flatMap((receipt) => receipt.copies);
+export function outlivedDeletes(
+  row: Row,
+  receipts: readonly Receipt[],
+  deleted: readonly Dot[],
+  removals: readonly Removal[] = [],
+): Dot[] {
   // That the row lacks a dot proves nothing (I5): some entry must have named it.
   const removed = new Set<DotKey>(deleted.map(dotKey));
-  for (const copy of copies)
-    for (const dot of copy.removed) if (dot.actor !== copy.actor || copy.counted.length === 0) removed.add(dotKey(dot));
-  const wasSeen = (dot: Dot, path: readonly string[]): boolean => {
-    const copy = copies.find((one) => wrote(one, dot));
-    const count = copy?.counted.find((one) => JSON.stringify(one.path) === JSON.stringify(path));
-    if (!copy || !count || !isDeletedDuplicate(row, path, { ...count, actor: copy.actor })) return false;
-    const before = copy.removed.filter(({ actor }) => actor === copy.actor);
-    // A receipt names no dots if its request removed many.
-    if (before.length === 0) return count.base >= copy.first;
-    return before.every((one) => removed.has(dotKey(one)) || wasSeen(one, path));
+  for (const copy of receipts.flatMap(({ copies }) => copies))
+    for (const dot of copy.removed) if (!goesOnFrom(copy, dot)) removed.add(dotKey(dot));
+  const wasSeen = (dot: Dot, path: Path): boolean =>
+    removed.has(dotKey(dot)) ||
+    removals.some(({ paths, hasSeen }) => paths.some((above) => startsWith(path, above)) && hasSeen(dot));
+  const cells = [...onceOf(row).cells.values()];
+  const wasRemoved = (copy: TakenCopy, others: readonly TakenCopy[], { path, content }: Cell): boolean => {
+    if (content.kind === "counter") {
+      const count = copy.counted.find((one) => samePath(one.path, path));
+      return count !== undefined && isDeletedDuplicate(row, path, { ...count, actor: copy.actor });
+    }
+    const isGone = ({ actor }: TakenCopy): boolean =>
+      ![...row.cells.values()].some((cell) => samePath(cell.path, path) && isOfNode(cell.dot, actor));
+    return others.some((other) => isGone(other) && dotsOf(other).some((dot) => wasSeen(dot, path)));
   };
-  const counters = [...onceOf(row).cells.values()].filter(({ content }) => content.kind === "counter");
-  return counters.filter(({ dot, path }) => wasSeen(dot, path)).map(({ dot }) => dot);
+  const found = cells.filter((cell) => bringsNoNews(cell, receipts, { wasSeen, wasRemoved }));
+  const gone = new Set(found.map(({ dot }) => dotKey(dot)));
+  const left = [...onceOf({ ...row, cells: new Map([...row.cells].filter(([key]) => !gone.has(key))) }).cells.values()];
+  // A reset stays beside other counts, which it may cancel.
+  const isNeeded = ({ path, content }: Cell): boolean =>
+    content.kind === "reset" && left.some((cell) => samePath(cell.path, path) && isCounter(cell));
+  return found.filter((cell) => !isNeeded(cell)).map(({ dot }) => dot);
+}
+
+/** Returns ends for the counters of which the writer of an end has seen every count. */
+export function outlivedEnds(row: Row, receipts: readonly Receipt[]): Add[] {
+  const life = lifeOf(row);
+  if (!life) return [];
+  const values = [...life.values.cells.values()];
+  const lasting = [...life.lasting.cells.values()];
+  return life.ends.flatMap(({ atMs, covers }) => {
+    if (!Number.isFinite(atMs)) return [];
+    const wasRemoved = (_: TakenCopy, others: readonly TakenCopy[], { path }: Cell): boolean =>
+      values.some(
+        ({ dot, path: at }) =>
+          samePath(at, path) &&
+          covers(dot) &&
+          others.some(({ actor, first }) => dot.actor === actor && dot.seq >= first),
+      );
+    const found = lasting.filter((cell) => bringsNoNews(cell, receipts, { wasSeen: covers, wasRemoved }));
+    // An end covers all earlier dots of an actor, too.
+    const isRepeated = (dot: Dot): boolean => (copiesOf(dot, receipts)?.others.length ?? 0) > 0;
+    const takesNews = ({ dot }: Cell): boolean =>
+      lasting.some(
+        (cell) =>
+          cell.dot.actor === dot.actor &&
+          cell.dot.seq < dot.seq &&
+          !found.includes(cell) &&
+          (isCounter(cell) || !isRepeated(cell.dot)),
+      );
+    const dots = found.filter((cell) => !takesNews(cell)).map(({ dot }) => dot);
+    return dots.length > 0 ? endCell(atMs, dots, 0) : [];
+  });
+}
+
+/** What a delete or an end knew. */
+interface Knowledge {
+  readonly wasSeen: (dot: Dot, path: Path) => boolean;
+  /** True if it has taken what another copy of this request wrote in the place of this cell. */
+  readonly wasRemoved: (copy: TakenCopy, others: readonly TakenCopy[], cell: Cell) => boolean;
+}
+
+function bringsNoNews(cell: Cell, receipts: readonly Receipt[], known: Knowledge, dot = cell.dot): boolean {
+  const { path, content } = cell;
+  const { copy, others = [] } = copiesOf(dot, receipts) ?? {};
+  if (!copy || !isCounter(cell) || content.kind === "past" || !known.wasRemoved(copy, others, cell)) return false;
+  if (content.kind === "reset") return true;
+  const isShare = content.kind === "share";
+  const before = copy.removed.filter((one) => (isShare ? isOfNode(one, copy.actor) : one.actor === copy.actor));
+  // A receipt names no dots if its request removed many.
+  if (before.length === 0)
+    return isShare
+      ? copy.changed.some((one) => samePath(one.path, path) && wrote(copy, one.share))
+      : copy.counted.some((one) => samePath(one.path, path) && one.base >= copy.first);
+  return before.every((one) => known.wasSeen(one, path) || bringsNoNews(cell, receipts, known, one));
+}
+
+/** The entry of a named request that wrote this dot, and the entries in which other nodes wrote the same. */
+function copiesOf(dot: Dot, receipts: readonly Receipt[]): { copy: TakenCopy; others: TakenCopy[] } | null {
+  for (const { copies } of receipts) {
+    const copy = copies.find((one) => wrote(one, dot));
+    if (copy) return { copy, others: copies.filter((one) => one !== copy && one.values === "alike") };
+  }
+  return null;
+}
+
+/** True if the entry may have removed this dot only to carry on what it held. */
+function goesOnFrom({ actor, counted, changed }: TakenCopy, dot: Dot): boolean {
+  return (counted.length > 0 && dot.actor === actor) || (changed.length > 0 && isOfNode(dot, actor));
+}
+
+function isOfNode(dot: Dot, actor: Dot["actor"]): boolean {
+  return nodeOfActor(dot.actor) === nodeOfActor(actor);
+}
+
+function dotsOf({ actor, first, last }: TakenCopy): Dot[] {
+  return Array.from({ length: last - first + 1 }, (_, at) => ({ actor, seq: first + at }));
 }
 
 function wrote({ actor, first, last }: TakenCopy, dot: Dot): boolean {

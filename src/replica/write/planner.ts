@@ -21,14 +21,14 @@ import type { RowKey, Store } from "../../storage/store.ts";
 import { expiryDotsOf } from "../expiry/expiry-filter.ts";
 import { joinReceipts } from "../idempotency/deduplication.ts";
 import { RECEIPTS_MAX, resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
-import { outlivedDeletes } from "../idempotency/duplicate-deletes.ts";
+import { leavesCounters, outlivedDeletes, outlivedEnds } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { keysOfCopies, keysOfRequest, oldBuckets, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
-import { RefusedItem } from "../types/records.ts";
+import { hasSeen, RefusedItem } from "../types/records.ts";
 import type { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Accepted, BatchJob, Job, Received } from "./jobs.ts";
@@ -40,7 +40,7 @@ import type { Transaction, WorkingRow } from "./transaction.ts";
 // The planning stage of the write pipeline: it prefetches rows, and applies jobs to them in memory.
 
 const TAKEN_BACK = { author: "starling", reason: "a repeated request counts once" };
-const DELETED = { author: "starling", reason: "a delete had seen this repeated increment" };
+const DELETED = { author: "starling", reason: "a delete or a TTL had seen this repeated request" };
 
 /** For how many records the planner remembers the last request that another node took. More: an entry that comes long after such a
  *  request still waits for it elsewhere; each record takes some 200 bytes. */
@@ -119,14 +119,15 @@ export class Planner {
 
   /** Finds out what shows if requests that several nodes took have replaced each other. Few rows ever need this. */
   async resolveDuplicateCycles(batch: Transaction): Promise<void> {
-    for (const id of batch.returned) {
+    for (const id of new Set([...batch.returned, ...batch.outlived.keys()])) {
       const working = batch.rowOf(id);
       const receipts = (await this.#receiptsOf(batch, working)) ?? [];
-      batch.noteAgain(working, receipts);
+      if (batch.returned.has(id)) batch.noteAgain(working, receipts);
       if (!this.#options.isReplaying && !batch.context.owners.isFollower)
         await this.#completeDeletes(batch, working, receipts);
     }
     batch.returned.clear();
+    batch.outlived.clear();
     for (const working of batch.rows.values()) {
       if (!working.row.copies || working.row === working.before || tanglesIn(working.row).length === 0) continue;
       const row = openRow(working.row);
@@ -136,11 +137,14 @@ export class Planner {
   }
 
   async #completeDeletes(batch: Transaction, working: WorkingRow, receipts: readonly Receipt[]): Promise<void> {
-    if (!working.row.copies?.counts.length) return;
+    if (receipts.every(({ copies }) => copies.length < 2)) return;
     const deletion = await this.#options.store.readDeletion(working.place);
-    const dots = outlivedDeletes(working.row, receipts, deletion?.length ? decodeEntry(deletion).removes : []);
+    const deleted = deletion?.length ? decodeEntry(deletion).removes : [];
+    const dots = outlivedDeletes(working.row, receipts, deleted, batch.outlived.get(working.id));
     const author = this.#author(DELETED, batch.context.expiryFilter.nowMs());
     writeOwn(batch, working, { adds: [], removes: dots.sort(compareDots) }, author);
+    for (const end of outlivedEnds(working.row, receipts))
+      writeOwn(batch, working, { adds: [end], removes: [] }, author);
   }
 
   async #receiptsOf(batch: Transaction, { id, place }: WorkingRow): Promise<Receipt[] | null> {
@@ -285,6 +289,7 @@ export class Planner {
     const hiddenDots = request.seen === "blind" ? undefined : expiryDotsOf(working.row);
     const entry = write(batch, working, request, this.#author(request, nowMs));
     const { place, row, digests } = working;
+    if (request.seen !== "blind" && entry && "adds" in entry) noteRemoval(batch, working, request.ops, request.seen);
     if (request.span && entry && "adds" in entry) this.#rows.traces?.wrote(place.partition, entry, request.span);
     const { vector } = stateOfLeaf(batch.stateNow(place.partition), place.leaf);
     return { place, entry, row, digest: digests.digest, vector, hiddenDots };
@@ -339,6 +344,18 @@ export class Planner {
     this.#options.env.log.error("entry.quarantined", { partition, actor, seq, bucket, failure });
     return new EntryFailed(reason);
   }
+}
+
+/** A writer that saw one copy of a request doesn't name the other one, which may be here by now. */
+function noteRemoval(
+  { outlived }: Transaction,
+  { id, row }: WorkingRow,
+  ops: WriteRequest["ops"],
+  seen: Exclude<WriteRequest["seen"], "blind">,
+): void {
+  const paths = ops.flatMap((op) => ("removeAll" in op ? [op.path] : []));
+  if (paths.length > 0 && leavesCounters(row, paths))
+    outlived.set(id, [...(outlived.get(id) ?? []), { paths, hasSeen: hasSeen(seen) }]);
 }
 
 function orRefusal<T>(write: () => T): T | Error {

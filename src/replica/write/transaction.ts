@@ -9,6 +9,7 @@ import {
   editsDocument,
   encodeEntry,
   encodeRow,
+  hasKind,
   isEmptyRow,
   lastSeq,
   openRow,
@@ -26,6 +27,7 @@ import type { Limits } from "../../runtime/config/types.ts";
 import type { Commit, LogRecord, RowKey } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import { noteTaken, Receipts, receiptOf } from "../idempotency/deduplication.ts";
+import type { Removal } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { partRow } from "../rows/document-parts.ts";
 import { LargeRow } from "../rows/large-row.ts";
@@ -97,6 +99,8 @@ export class Transaction {
   readonly receipts: Receipts;
   /** Rows that have a counter again after a delete had removed it. What is known about its requests lies in receipts alone. */
   readonly returned = new Set<string>();
+  /** Rows in which a duplicate request may have outlived a delete or an end, with this node's removals of them. */
+  readonly outlived = new Map<string, Removal[]>();
   readonly conflicts: ConflictTracker;
   readonly context: TransactionContext;
   readonly wallMs: number;
@@ -205,7 +209,9 @@ export class Transaction {
     const row = openRow(working.row, entry.removes);
     applyEntry(state, row, entry, working.place.leaf);
     const receipt = receiptOf(entry, working.row, ops);
-    if (receipt) this.noteReceipt(working.place, row, receipt);
+    const isCopy = receipt !== null && this.noteReceipt(working.place, row, receipt);
+    if (isCopy && (hasKind(row, "reset") || hasKind(row, "expiry")) && !this.outlived.has(working.id))
+      this.outlived.set(working.id, []);
     // Also of an edit that was removed before it came: a later one may extend it.
     if (editsDocument(entry)) for (const part of partsOf(entry)) this.edits.push({ place: working.place, part });
     const records = Number(row.cells.size > 0) - Number(working.row.cells.size > 0);
