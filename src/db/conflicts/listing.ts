@@ -141,7 +141,7 @@ export function filterOf(
   const { bucket, prefix, type, olderThanMs = 0 } = query;
   if (bucket !== undefined) checkBucket(bucket);
   else if (prefix !== undefined)
-    throw new InputError("bad-parameter", "a prefix is one of a bucket's keys: name it too");
+    throw new InputError("bad-parameter", "a prefix is one of a bucket's keys: name the bucket, too");
   if (type !== undefined && !TYPE_NAMES.some((name) => name === type))
     throw new InputError("bad-parameter", `type is one of ${TYPE_NAMES.join(", ")}`);
   mustBeWithin("olderThanMs", olderThanMs, 0, AGE_MS_MAX);
