@@ -4,7 +4,7 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import { hasSeen, type ReadResult, type WriteRequest } from "../../replica/api.ts";
 import type { OfflineTerms, Seen } from "./seen.ts";
 
-// Pure: finds the offline edits by which values would expire that a region behind a cut would have kept.
+// Pure: finds the offline edits after which values would expire at another time than if a region behind a cut had made them.
 
 export type Ends = Pick<ReadResult, "expiresMs" | "phases">;
 
@@ -50,6 +50,13 @@ export function endsUnseenCounts(
       isCountedIn(cell) &&
       endOf(cell, ends) > nowMs + life.ttlMs,
   );
+}
+
+/** A TTL holds only for what its writer saw. True if this value would miss the edit's TTL, should it count as unseen. A later end holds
+ *  for it all the same, since the latest of concurrent ends counts. */
+export function wouldMissTtl({ life }: WriteRequest, cell: Cell, ends: Ends, nowMs: number): boolean {
+  if (life === null) return endOf(cell, ends) !== NEVER;
+  return typeof life === "object" && "ttlMs" in life && endOf(cell, ends) > nowMs + life.ttlMs;
 }
 
 function endOf({ dot }: Cell, { expiresMs = NEVER, phases }: Ends): number {

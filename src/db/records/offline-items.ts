@@ -10,7 +10,7 @@ import { RESTORED } from "../../core/kernel/restore-reason.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { endsUnseenCounts, meetsUnseenEnd } from "./offline-expiry.ts";
+import { endsUnseenCounts, meetsUnseenEnd, wouldMissTtl } from "./offline-expiry.ts";
 import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
@@ -60,10 +60,13 @@ export function offlineRequest(
   const assigned = assignedBy(terms, arrivalMs);
   const guard: WriteRequest["guard"] = (row, alike, ends = {}) => {
     request.guard?.(row, alike);
+    const nowMs = replica.ends.nowMs();
     const whyElse = (): Reason | null => {
+      const missed = whyTtlMisses(row, item, (cell) => wouldMissTtl(request, cell, ends, nowMs));
+      if (missed) return missed;
       if (replacesUnmeant(row, item)) return "misplaced";
       if (meetsUnseenEnd(item, ends, replica.owners.ttls.has(request.bucket))) return "expiring";
-      return endsUnseenCounts(item, row, ends, replica.actor(), replica.ends.nowMs()) ? "shared" : null;
+      return endsUnseenCounts(item, row, ends, replica.actor(), nowMs) ? "shared" : null;
     };
     const reason = whyInexact(row, item) ?? whyElse();
     if (reason === "not-here" && !item.isLate) throw notHere();
@@ -145,6 +148,23 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
     const isReset = met.some((op) => ("slot" in op ? op.slot.op === "reset" : op.path.length > 0));
     if (beginnings(cell).some((first) => (isReset && seen.vector.covers(first)) || namesSince(seen.dots, first)))
       return "counted";
+  }
+  return null;
+}
+
+/** Why values that the writer may have seen would keep their end. */
+function whyTtlMisses(
+  row: Row,
+  { request, policy, seen, doubt }: OfflineItem,
+  misses: (cell: Cell) => boolean,
+): Reason | null {
+  if (request.life === undefined) return null;
+  const isSeen = hasSeen(seen);
+  for (const cell of row.cells.values()) {
+    if (isSeen(cell.dot) || !misses(cell)) continue;
+    if (doubt) return doubt;
+    if (cell.stamp.reason?.startsWith(RESTORED)) return "restored";
+    if (outlives(cell, { path: [], removeAll: true }, { isSeen, hasLostOwn: false }, policy)) return "settled";
   }
   return null;
 }

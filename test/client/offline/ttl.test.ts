@@ -1,6 +1,7 @@
 import { expect, test } from "vitest";
+import { RESTORED } from "../../../src/core/kernel/restore-reason.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { deviceKit } from "./kit.ts";
+import { deviceKit, problem } from "./kit.ts";
 
 // Edits with different TTLs travel in different batches, and each must know what the earlier ones wrote.
 
@@ -136,3 +137,38 @@ test.each([
   kit.node.advance(2 * HOUR_MS);
   expect([copy.refused.map(({ slug }) => slug), await kit.shop.at("count/a").get()]).toEqual([slugs, later]);
 });
+
+test.each([
+  ["a restore", undefined, "1h", ["seen-lost"], undefined],
+  ["a restore", "1h", "none", ["seen-lost"], { note: "old" }],
+  ["a restore", "1h", "9h", [], { note: "old" }],
+  ["a token that is worth nothing", undefined, "1h", ["seen-lost"], undefined],
+  ["a token that is worth nothing", "1h", "none", ["seen-lost"], { note: "old" }],
+] as const)(
+  "after %s, a record with the ttl %s gets the ttl %s of an edit, or that is refused",
+  async (event, before, ttl, slugs, later) => {
+    const kit = await deviceKit();
+    const options = before ? { ttl: before } : {};
+    await cartAt(kit, "a").edit((it) => it.note.set("old"), options);
+    const copy = await kit.opened();
+    await kit.goOffline(copy);
+    await copy.at("cart/a").edit((it) => it.tags.add("mine"), { ttl });
+    const isRestore = event === "a restore";
+    if (isRestore) await cartAt(kit, "a").edit((it) => it.note.set("old"), { ...options, reason: `${RESTORED} today` });
+    await cartAt(kit, "a").edit((it) => it.milk.increment());
+    let isForeign = !isRestore;
+    kit.fate = ({ body }) => {
+      if (!body || !isForeign) return undefined;
+      isForeign = false;
+      return problem(400, "bad-feed");
+    };
+    await kit.settled(copy);
+    expect(copy.refused.map(({ slug }) => slug)).toEqual(slugs);
+    copy.tab.kill();
+    const next = await kit.opened();
+    await next.refused[0]?.again();
+    await kit.settled(next);
+    kit.node.advance(2 * HOUR_MS);
+    expect(await cartAt(kit, "a").get()).toEqual(later && { ...later, tags: ["mine"], milk: 1 });
+  },
+);
