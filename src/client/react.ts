@@ -123,7 +123,7 @@ export function useQuery<R = Row>(
   // Each render makes the array anew. As JSON alone, NaN would pass for null.
   const asked = JSON.stringify([params, String(params)]);
   // biome-ignore lint/correctness/useExhaustiveDependencies: `asked` stands for the parameters
-  const kept = useMemo(() => params, [asked]);
+  const kept = useMemo(() => [...params], [asked]);
   const [start] = useState({ sql, asked, now: initial ? { rows: initial, isLive: false } : NO_ROWS });
   const first: QueriedRows<R> = start.sql === sql && start.asked === asked ? start.now : NO_ROWS;
   const subscribe = useCallback(
