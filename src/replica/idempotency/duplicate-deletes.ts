@@ -109,8 +109,9 @@ interface Knowledge {
 
 function bringsNoNews(cell: Cell, receipts: readonly Receipt[], known: Knowledge, dot = cell.dot): boolean {
   const { path, content } = cell;
+  if (!isCounter(cell) || content.kind === "past") return false;
   const { copy, others = [] } = copiesOf(dot, receipts) ?? {};
-  if (!copy || !isCounter(cell) || content.kind === "past" || !known.wasRemoved(copy, others, cell)) return false;
+  if (!copy || !known.wasRemoved(copy, others, cell)) return false;
   if (content.kind === "reset") return true;
   const isShare = content.kind === "share";
   const before = copy.removed.filter((one) => (isShare ? isOfNode(one, copy.actor) : one.actor === copy.actor));
