@@ -161,6 +161,13 @@ describe("what a restore does with records that aren't as they were", () => {
     expect((await plan.counterWrites.lines.lines().next()).value).toContain('"min":0');
   });
 
+  test("a register in conflict is named, because its values get another author", async () => {
+    const plan = new RestorePlan({}, join(folder, "lines"));
+    const meter = { ...register(900), siblings: [{ value: 500 }], conflict: "AAAA" };
+    for (const one of await compared({ meter, plain: register(1) }, {})) plan.add(one);
+    expect(`${plan.clashes}`).toBe("meter");
+  });
+
   test("a hold that is live stays, because the node would refuse to delete it", async () => {
     const plan = new RestorePlan({ exact: true }, join(folder, "lines"));
     const ann = { ...register({}), contentType: "application/vnd.starling.hold+json" };

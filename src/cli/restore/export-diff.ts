@@ -21,6 +21,7 @@ export interface ExportLine {
   readonly namesExpiry?: boolean;
   /** True if the record may have values of a second type, which its line lacks. */
   readonly mayClash?: boolean;
+  readonly hasConflict?: boolean;
 }
 
 /** Compares two exports of one bucket, whose lines are in the order of their keys. */
@@ -44,8 +45,18 @@ async function next(lines: AsyncIterator<string>): Promise<ExportLine | null> {
   if (done) return null;
   const text = withoutExpired(line);
   const { key, type, value, contentType, ...more } = JSON.parse(text) as ExportLine;
-  const mayClash = "conflict" in more && (type === "map" || !("siblings" in more));
-  return { text, key, type, value, contentType, namesExpiry: "expires" in more || "ttl" in more, mayClash };
+  const hasConflict = "conflict" in more;
+  const mayClash = hasConflict && (type === "map" || !("siblings" in more));
+  return {
+    text,
+    key,
+    type,
+    value,
+    contentType,
+    namesExpiry: "expires" in more || "ttl" in more,
+    mayClash,
+    hasConflict,
+  };
 }
 
 /** The line from now on, if some of its values have expired. */

@@ -39,7 +39,7 @@ export interface Changes {
   readonly counters: Named;
   /** Holds that are written. They become plain values. */
   readonly holds: Named;
-  /** Records that are written without the hidden one of two types. */
+  /** Records in conflict. They are written with another author, and without the hidden one of two types. */
   readonly clashes: Named;
   /** Records whose expiry time of that moment has passed. They stay away, or stay as they are if they were renewed. */
   readonly expired: Named;
@@ -154,7 +154,7 @@ export class RestorePlan implements Changes {
     if (hasBounds(was)) this.counters.add(key);
     if (isHold(was)) this.holds.add(key);
     if (reopens(was, now)) this.madePublic.add(key);
-    if (was.mayClash) this.clashes.add(key);
+    if (was.hasConflict) this.clashes.add(key);
     const text = lineWith(was.text, (body) => this.#bodyFor(key, body));
     // Otherwise the record would get the bucket's present default, or keep an expiry time that it got later.
     const line = was.namesExpiry ? text : `${text.slice(0, -1)},"ttl":"none"}`;
