@@ -91,6 +91,7 @@ describe("what needs one transaction", () => {
       const keys = [{ key: "show/1" }, { key: far }];
       expect(atomic).toMatchObject({ status: 400, json: { type: "apart", together: "/", keys } });
       expect(atomic.json.detail).toContain(`homed/${far} is in ${shardOf(c, far).name}`);
+      expect(atomic.json.detail).toContain("Nothing was written. ");
       expect((await ask("GET /v1/kv/homed")).json.items).toEqual([]);
       const named = await ask(
         "POST /v1/batch?atomic",

@@ -148,7 +148,7 @@ function plan(router: Router, context: Context, batch: Batch): Part[] {
 export function shardOfAtomic(router: Router, context: Context, batch: Batch): Shard {
   const shard = plan(router, context, batch).find((part) => part.shard !== EVERYWHERE)?.shard ?? EVERYWHERE;
   const keys = batch.items.filter((item) => isSound(router.everywhere, context, item));
-  mustBeTogether(router.everywhere, "the keys of an atomic batch", keys, context.requestId);
+  mustBeTogether(router.everywhere, "the keys of an atomic batch", keys, context.idempotencyKey);
   return shard;
 }
 

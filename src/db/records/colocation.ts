@@ -11,12 +11,12 @@ const NAMED_MAX = 8;
 
 /** Throws 400 `apart` unless all keys are in one replica: no transaction spans two.
  *  @param what the things that need one transaction
- *  @param requestId the request's name, if it has one. No shard is asked whether it knows that name */
+ *  @param idempotencyKey the request's name, if it has one. No shard is asked whether it knows that name */
 export function mustBeTogether(
   { placement, plane, env, config }: LocalShard,
   what: string,
   keys: readonly RowKey[],
-  requestId?: unknown,
+  idempotencyKey?: unknown,
 ): void {
   if (!placement || !plane.state || plane.state.homes.size === 0) return;
   const firsts = new Map<string, RowKey & { readonly shard: string }>();
@@ -42,7 +42,7 @@ export function mustBeTogether(
     together === null
       ? 'Keep their buckets in one home that has one shard, or that has the setting `together`: with "together": "/", keys that are equal up to the first / share a shard'
       : `Home ${home} has "together": ${JSON.stringify(together)}, so give these keys the same beginning, up to the first ${together}`;
-  const outcome = requestId
+  const outcome = idempotencyKey
     ? "Nothing was written now, but an earlier request with this Idempotency-Key may have counted before the keys were moved apart"
     : "Nothing was written";
   throw new ProblemError("apart", `${what} must be in one shard, but ${places.join(", and ")}. ${outcome}. ${advice}`, {

@@ -71,7 +71,7 @@ async function take(local: LocalShard, context: Context, place: RowKey, { asked,
   const { bucket, key, path = [] } = asked.counter;
   const counter = { bucket: checkBucket(bucket), key: checkKey(key, local.config.limits.keyBytes), path };
   context.caller.mustRecord("write", bucket, key);
-  mustBeTogether(local, "a hold and its counter", [place, counter], context.requestId);
+  mustBeTogether(local, "a hold and its counter", [place, counter], context.idempotencyKey);
   const by = integerFrom(asked.by ?? 1, "by");
   const { life } = terms;
   if (!life || life === "kept" || !("ttlMs" in life))
