@@ -141,15 +141,33 @@ test("what has expired since the moment is named, and a record that was renewed 
   const take = { op: "take", counter: { bucket: "brief", key: "seats" }, by: 3 };
   await textAt(`${url}/v1/holds/brief/ann?ttl=5s`, json("POST", take));
   for (const key of ["renewed", "gone"]) await textAt(`${url}/v1/kv/brief/${key}?ttl=5s`, json("PUT", 1));
+  const [soon, rest] = [new Date(Date.parse(await moment()) + 4_000), { value: 1 }];
+  const part = { bucket: "brief", key: "part", value: 2, siblings: [rest], until: soon, rest };
+  await textAt(`${url}/v1/import`, { ...json("POST", part), headers: { "content-type": "application/x-ndjson" } });
   const at = await moment();
   await textAt(`${url}/v1/kv/brief/renewed?ttl=none`, json("PUT", 2));
-  await textAt(`${url}/v1/kv/brief/plain`, { method: "DELETE" });
+  for (const key of ["plain", "part"]) await textAt(`${url}/v1/kv/brief/${key}`, { method: "DELETE" });
   await textAt(`${url}/v1/ops/brief/plain`, bound);
   await until("they have expired", async () => (await countOf("brief")) === 3, 60_000);
   const said = await restore("brief", "--at", at, "--exact");
   expect(said).toMatch(/^0 .*2 records of that time have expired since.*: gone, renewed\n/s);
+  expect(said).toContain("some values of these records have expired since, and stay away: part\n");
   expect(said).toContain("these holds of that time have expired since: ann");
   expect([await textAt(`${url}/v1/kv/brief/renewed`), await textAt(`${url}/v1/kv/brief/plain`)]).toEqual(["2", "4"]);
+});
+
+test("conflicts are read under the present policy, also if no backup before the moment has it", async () => {
+  const read = async (key: string): Promise<unknown> => JSON.parse(await textAt(`${url}/v1/kv/voted/${key}`));
+  const lines = ["deleted", "untouched"].map((key) => ({ bucket: "voted", key, value: 2, siblings: [{ value: 1 }] }));
+  const body = lines.map((line) => JSON.stringify(line)).join("\n");
+  await textAt(`${url}/v1/import`, { method: "POST", headers: { "content-type": "application/x-ndjson" }, body });
+  await printed("backup", "now");
+  expect(await printed("policy", "set", "voted", "fww", "--reason", "test")).toMatch(/^0 /);
+  expect([await read("deleted"), await read("untouched")]).toEqual([1, 1]);
+  const at = await moment();
+  await textAt(`${url}/v1/kv/voted/deleted`, { method: "DELETE" });
+  expect(await restore("voted", "--at", at, "--changed")).toMatch(/^0 .*1 records are brought back, 0 are set back/s);
+  expect([await read("deleted"), await read("untouched")]).toEqual([1, 1]);
 });
 
 test("an option that is repeated, or that another one would override, is refused", async () => {

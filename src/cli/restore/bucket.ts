@@ -35,6 +35,7 @@ import {
 } from "./options.ts";
 import { type Changes, isReplacing, Named, RestorePlan } from "./plan.ts";
 import { pastOf } from "./point-in-time.ts";
+import { underLivingPolicies } from "./policies.ts";
 import { confirmExposure, confirmMemberships, isEncryptedNow, livingSets } from "./protection.ts";
 import { noteSideEffects, printResult } from "./report.ts";
 import { bucketRecordOf, changedSettings, changedVersioning, type Versioning } from "./s3-settings.ts";
@@ -77,7 +78,11 @@ export async function restoreBucket(open: OpenRestoring, options: Job["options"]
   const restoring = await open(effectiveSettings(self, true).values);
   const job = { ...contextOf(self), options, restoring, archive, places, cluster };
   await freshen(job, atMs);
-  const plans = await restoring.planBucket(archive, atMs, options.bucket);
+  const plans = await underLivingPolicies(
+    job.client,
+    options.bucket,
+    await restoring.planBucket(archive, atMs, options.bucket),
+  );
   const newestMs = Math.min(...plans.map((plan) => plan.newestMs));
   noteMoment(job.out, atMs, newestMs);
   const unsure = plans[0]?.unsureSettings ?? null;

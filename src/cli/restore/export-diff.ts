@@ -22,6 +22,8 @@ export interface ExportLine {
   /** True if the record may have values of a second type, which its line lacks. */
   readonly mayClash?: boolean;
   readonly hasConflict?: boolean;
+  /** True if `text` lacks values that have expired since the export's moment. */
+  readonly isPartlyExpired?: boolean;
 }
 
 /** Compares two exports of one bucket, whose lines are in the order of their keys. */
@@ -56,6 +58,7 @@ async function next(lines: AsyncIterator<string>): Promise<ExportLine | null> {
     namesExpiry: "expires" in more || "ttl" in more,
     mayClash,
     hasConflict,
+    isPartlyExpired: text !== line,
   };
 }
 

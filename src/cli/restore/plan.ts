@@ -43,7 +43,9 @@ export interface Changes {
   readonly clashes: Named;
   /** Records whose expiry time of that moment has passed. They stay away, or stay as they are if they were renewed. */
   readonly expired: Named;
-  /** The holds among these. What they had taken stays taken in a counter that is written. */
+  /** Records that are written without some values, whose expiry time has passed. */
+  readonly partlyExpired: Named;
+  /** The holds among the expired records. What they had taken stays taken in a counter that is written. */
   readonly expiredHolds: Named;
   /** Holds that would be replaced or deleted, which no write may do. */
   readonly liveHolds: Named;
@@ -79,6 +81,7 @@ export class RestorePlan implements Changes {
   readonly counters: Named = new Named();
   readonly holds: Named = new Named();
   readonly expired: Named = new Named();
+  readonly partlyExpired: Named = new Named();
   readonly expiredHolds: Named = new Named();
   readonly clashes: Named = new Named();
   readonly liveHolds: Named = new Named();
@@ -154,6 +157,7 @@ export class RestorePlan implements Changes {
     if (hasBounds(was)) this.counters.add(key);
     if (isHold(was)) this.holds.add(key);
     if (reopens(was, now)) this.madePublic.add(key);
+    if (was.isPartlyExpired) this.partlyExpired.add(key);
     if (was.hasConflict) this.clashes.add(key);
     const text = lineWith(was.text, (body) => this.#bodyFor(key, body));
     // Otherwise the record would get the bucket's present default, or keep an expiry time that it got later.

@@ -55,6 +55,8 @@ export function noteSideEffects(out: Output, changes: Changes, report: Report): 
     out.note(
       `${formatCount(expired.count)} records of that time have expired since. They stay away, or stay as they are if they were renewed: ${expired}`,
     );
+  if (changes.partlyExpired.count > 0)
+    out.note(`some values of these records have expired since, and stay away: ${changes.partlyExpired}`);
   if (expiredHolds.count > 0)
     out.note(
       `these holds of that time have expired since: ${expiredHolds}. A counter that is restored still lacks what they had taken: give it back with \`starling kv give-back\``,
@@ -86,7 +88,7 @@ export function noteSideEffects(out: Output, changes: Changes, report: Report): 
   if (holds.count > 0) out.note(`these holds come back as plain values, which give nothing back: ${holds}`);
   if (clashes.count > 0)
     out.note(
-      `these records had a conflict, whose values come back with you as their author. If it was between two types, only the type that showed comes back: ${clashes}`,
+      `these records had a conflict, whose values come back with you as their author, and show as the present policy chooses. A value that the policy merges from them comes back as one more sibling. If a conflict was between two types, only the type that showed comes back: ${clashes}`,
     );
   if (liveHolds.count > 0)
     out.note(`these holds stay until they end, because they have taken from counters: ${liveHolds}`);
