@@ -2,6 +2,8 @@ import { spawn } from "node:child_process";
 import { hash, randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { BUCKET_KEY } from "../../src/storage/blobs/manifest.ts";
@@ -287,9 +289,13 @@ test("temporary files have no plain value, and a signal removes them", async () 
   const temporary = join(cluster.dir, "tmp");
   mkdirSync(temporary);
   const args = [MAIN, "restore", "--from", backups, "--bucket", "vault", "--security.key_file", keyFile, "--dry-run"];
-  const env = { ...process.env, TMPDIR: temporary, STARLING_NODE: url };
-  // The command can't end while the node doesn't answer.
-  cluster.signal("eu", "SIGSTOP");
+  // The command can't end, because this node answers only what it is asked before the private node starts.
+  const silent = createServer(({ url: path }, response) => {
+    if (path?.startsWith("/v1/policies")) response.end('{"policies":[]}');
+  });
+  await once(silent.listen(0, "127.0.0.1"), "listening");
+  const { port } = silent.address() as AddressInfo;
+  const env = { ...process.env, TMPDIR: temporary, STARLING_NODE: `http://127.0.0.1:${port}` };
   const child = spawn(process.execPath, args, { env, stdio: "ignore" });
   const files = (): string[] =>
     readdirSync(temporary, { recursive: true, withFileTypes: true }).flatMap((entry) =>
@@ -305,7 +311,7 @@ test("temporary files have no plain value, and a signal removes them", async () 
     expect(readdirSync(temporary)).toEqual([]);
   } finally {
     child.kill("SIGKILL");
-    cluster.signal("eu", "SIGCONT");
+    silent.close();
   }
 });
 
