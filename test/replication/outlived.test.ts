@@ -13,6 +13,7 @@ const MARK = { id: new Uint8Array(16), body: new Uint8Array(8) };
 const count = (by: number, field = "n"): Op => ({ path: [field], slot: { op: "increment", by: BigInt(by) } });
 const RESET: Op = { path: ["n"], slot: { op: "reset" } };
 const STOCK: Op = { path: ["n"], slot: { op: "bound", value: 30n, min: 0n, max: null } };
+const WITH_TTL = write("k", [count(1, "other")], { life: { ttlMs: 60_000 } });
 
 const REQUESTS: Readonly<Record<string, readonly [first: Op, ...repeated: Op[]]>> = {
   increment: [count(10), count(3)],
@@ -24,11 +25,14 @@ const REQUESTS: Readonly<Record<string, readonly [first: Op, ...repeated: Op[]]>
 
 type Removal = (cluster: ReplicaCluster, heal: () => Promise<void>) => Promise<unknown>;
 
-function afterHeal(seenOf: (read: Awaited<ReturnType<typeof readAt>>) => WriteRequest["seen"]): Removal {
+function afterHeal(
+  seenOf: (read: Awaited<ReturnType<typeof readAt>>) => WriteRequest["seen"],
+  request: WriteRequest = del("k"),
+): Removal {
   return async (cluster, heal) => {
     const seen = seenOf(await readAt(cluster, "us"));
     await heal();
-    await cluster.at("us").write({ ...del("k"), seen });
+    await cluster.at("us").write({ ...request, seen });
   };
 }
 
@@ -36,7 +40,12 @@ const REMOVALS: Readonly<Record<string, Removal>> = {
   "a delete in the cut": (cluster) => cluster.at("us").write(del("k")),
   "a later delete with a context": afterHeal(({ row }) => ({ dots: [...row.cells.values()].map(({ dot }) => dot) })),
   "a later delete with a vector": afterHeal(({ contextVector }) => ({ vector: contextVector.copy() })),
-  "a TTL": (cluster) => cluster.at("us").write(write("k", [count(1, "other")], { life: { ttlMs: 60_000 } })),
+  "a TTL": (cluster) => cluster.at("us").write(WITH_TTL),
+  "a later TTL with a context": afterHeal(
+    ({ row }) => ({ dots: [...row.cells.values()].map(({ dot }) => dot) }),
+    WITH_TTL,
+  ),
+  "a later TTL with a vector": afterHeal(({ contextVector }) => ({ vector: contextVector.copy() }), WITH_TTL),
 };
 
 const readAt = (cluster: ReplicaCluster, name: string) => cluster.at(name).read(KEY);

@@ -22,12 +22,21 @@ type Path = readonly string[];
 /** A write that this node has just made. It removes at these paths what its writer had seen. */
 export interface Removal {
   readonly paths: readonly Path[];
+  /** The end that it sets, which covers only the live ones among the dots that its writer had seen. */
+  readonly end: Dot | null;
   readonly hasSeen: (dot: Dot) => boolean;
 }
 
 /** True if a removal with a context has left a counter, which may be one of a duplicate. */
 export function leavesCounters(row: Row, paths: readonly Path[]): boolean {
   return [...row.cells.values()].some((cell) => isCounter(cell) && paths.some((path) => startsWith(cell.path, path)));
+}
+
+/** True if a record has an end that leaves a counter, which may be one of a duplicate. */
+export function outlivesEnds(row: Row): boolean {
+  const life = lifeOf(row);
+  if (!life?.ends.some(({ atMs }) => Number.isFinite(atMs))) return false;
+  return [...life.lasting.cells.values()].some(isCounter);
 }
 
 function isCounter({ content }: Cell): boolean {
@@ -70,13 +79,15 @@ export function outlivedDeletes(
 }
 
 /** Returns ends for the counters of which the writer of an end has seen every count. */
-export function outlivedEnds(row: Row, receipts: readonly Receipt[]): Add[] {
+export function outlivedEnds(row: Row, receipts: readonly Receipt[], removals: readonly Removal[] = []): Add[] {
   const life = lifeOf(row);
   if (!life) return [];
   const values = [...life.values.cells.values()];
   const lasting = [...life.lasting.cells.values()];
-  return life.ends.flatMap(({ atMs, covers }) => {
+  return life.ends.flatMap(({ dot: own, atMs, covers }) => {
     if (!Number.isFinite(atMs)) return [];
+    const writer = removals.find(({ end }) => end !== null && dotKey(end) === dotKey(own));
+    const wasSeen = (dot: Dot): boolean => covers(dot) || writer?.hasSeen(dot) === true;
     const wasRemoved = (_: TakenCopy, others: readonly TakenCopy[], { path }: Cell): boolean =>
       values.some(
         ({ dot, path: at }) =>
@@ -84,7 +95,7 @@ export function outlivedEnds(row: Row, receipts: readonly Receipt[]): Add[] {
           covers(dot) &&
           others.some(({ actor, first }) => dot.actor === actor && dot.seq >= first),
       );
-    const found = lasting.filter((cell) => bringsNoNews(cell, receipts, { wasSeen: covers, wasRemoved }));
+    const found = lasting.filter((cell) => bringsNoNews(cell, receipts, { wasSeen, wasRemoved }));
     // An end covers all earlier dots of an actor, too.
     const isRepeated = (dot: Dot): boolean => (copiesOf(dot, receipts)?.others.length ?? 0) > 0;
     const takesNews = ({ dot }: Cell): boolean =>

@@ -43,7 +43,7 @@ export async function syncAuxRows(
     if (!mine || part.edits > decodePart(dot, mine).edits) batch.edits.push({ place, part });
   }
   pipeline.planner.takeBackDoubled(batch);
-  await pipeline.planner.resolveDuplicateCycles(batch);
+  await pipeline.planner.resolveDuplicates(batch);
 }
 
 /** Receipts of the same requests may lie under another day here: a clock was wrong, or it was midnight. */

@@ -21,7 +21,7 @@ import type { RowKey, Store } from "../../storage/store.ts";
 import { expiryDotsOf } from "../expiry/expiry-filter.ts";
 import { joinReceipts } from "../idempotency/deduplication.ts";
 import { RECEIPTS_MAX, resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
-import { leavesCounters, outlivedDeletes, outlivedEnds } from "../idempotency/duplicate-deletes.ts";
+import { leavesCounters, outlivedDeletes, outlivedEnds, outlivesEnds } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { keysOfCopies, keysOfRequest, oldBuckets, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";
@@ -113,12 +113,18 @@ export class Planner {
     await this.#rows.readInto(batch, [...requests, ...entries]);
     await this.#readReceipts(batch, requests, entries);
     const answers = steps.map((job) => (job.kind === "write" ? this.#write(batch, job) : this.#receive(batch, job)));
-    await this.resolveDuplicateCycles(batch);
+    await this.resolveDuplicates(batch);
     return answers;
   }
 
-  /** Finds out what shows if requests that several nodes took have replaced each other. Few rows ever need this. */
-  async resolveDuplicateCycles(batch: Transaction): Promise<void> {
+  /** Settles what follows from requests that several nodes took. Few rows ever need this. */
+  async resolveDuplicates(batch: Transaction): Promise<void> {
+    await this.#completeRemovals(batch);
+    await this.#resolveCycles(batch);
+  }
+
+  /** Applies deletes and TTLs to the copies of a request that their writers had not seen. */
+  async #completeRemovals(batch: Transaction): Promise<void> {
     for (const id of new Set([...batch.returned, ...batch.outlived.keys()])) {
       const working = batch.rowOf(id);
       const receipts = (await this.#receiptsOf(batch, working)) ?? [];
@@ -128,6 +134,10 @@ export class Planner {
     }
     batch.returned.clear();
     batch.outlived.clear();
+  }
+
+  /** Finds out what shows if the copies of requests have replaced each other. */
+  async #resolveCycles(batch: Transaction): Promise<void> {
     for (const working of batch.rows.values()) {
       if (!working.row.copies || working.row === working.before || tanglesIn(working.row).length === 0) continue;
       const row = openRow(working.row);
@@ -140,10 +150,11 @@ export class Planner {
     if (receipts.every(({ copies }) => copies.length < 2)) return;
     const deletion = await this.#options.store.readDeletion(working.place);
     const deleted = deletion?.length ? decodeEntry(deletion).removes : [];
-    const dots = outlivedDeletes(working.row, receipts, deleted, batch.outlived.get(working.id));
+    const removals = batch.outlived.get(working.id);
+    const dots = outlivedDeletes(working.row, receipts, deleted, removals);
     const author = this.#author(DELETED, batch.context.expiryFilter.nowMs());
     writeOwn(batch, working, { adds: [], removes: dots.sort(compareDots) }, author);
-    for (const end of outlivedEnds(working.row, receipts))
+    for (const end of outlivedEnds(working.row, receipts, removals))
       writeOwn(batch, working, { adds: [end], removes: [] }, author);
   }
 
@@ -289,7 +300,8 @@ export class Planner {
     const hiddenDots = request.seen === "blind" ? undefined : expiryDotsOf(working.row);
     const entry = write(batch, working, request, this.#author(request, nowMs));
     const { place, row, digests } = working;
-    if (request.seen !== "blind" && entry && "adds" in entry) noteRemoval(batch, working, request.ops, request.seen);
+    if (request.seen !== "blind" && entry && "adds" in entry)
+      noteRemoval(batch, working, entry, request.ops, request.seen);
     if (request.span && entry && "adds" in entry) this.#rows.traces?.wrote(place.partition, entry, request.span);
     const { vector } = stateOfLeaf(batch.stateNow(place.partition), place.leaf);
     return { place, entry, row, digest: digests.digest, vector, hiddenDots };
@@ -350,12 +362,15 @@ export class Planner {
 function noteRemoval(
   { outlived }: Transaction,
   { id, row }: WorkingRow,
+  { actor, first, adds }: Entry,
   ops: WriteRequest["ops"],
   seen: Exclude<WriteRequest["seen"], "blind">,
 ): void {
   const paths = ops.flatMap((op) => ("removeAll" in op ? [op.path] : []));
-  if (paths.length > 0 && leavesCounters(row, paths))
-    outlived.set(id, [...(outlived.get(id) ?? []), { paths, hasSeen: hasSeen(seen) }]);
+  const at = adds.findIndex(({ path, content }) => content.kind === "expiry" && path.length === 0);
+  const end = at >= 0 && outlivesEnds(row) ? { actor, seq: first + at } : null;
+  if (end || (paths.length > 0 && leavesCounters(row, paths)))
+    outlived.set(id, [...(outlived.get(id) ?? []), { paths, end, hasSeen: hasSeen(seen) }]);
 }
 
 function orRefusal<T>(write: () => T): T | Error {
