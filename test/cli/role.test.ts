@@ -3,9 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { NodeClient } from "../../src/cli/framework/http-client.ts";
+import { rightWarnings } from "../../src/cli/framework/wildcards.ts";
 import { runProgram } from "../../src/cli/run.ts";
 import { levelNeeded } from "../../src/core/metadata/commands.ts";
 import { MAX } from "../../src/core/metadata/schemas.ts";
+import { grantOf } from "../../src/security/auth/grant-text.ts";
 import type { Json } from "../http/harness.ts";
 import { DISK, grantsOf, Shop } from "../rules/shop.ts";
 
@@ -202,3 +204,14 @@ test.each(["team/*", "team/{sub}/", "team/{sub in members/}/", "team/:id/"])(
     await expect(new Shop(0).admin("PUT", path, { type: "object" })).rejects.toThrow("would match only itself");
   },
 );
+
+test.each([
+  ["write:app/cart/$uid/", ["$uid is plain text"]],
+  ["write:app/{sub in members/}/", ["the members of the set members/members get this right on all sets in members/"]],
+  ["write:app/a/{sub in a/sets/}/", ["the members of the set a/sets/sets get"]],
+  ["write:app/team/{sub in members/}/", []],
+  ["write:app/members/{sub in members/}/", []],
+  ["write:app/price/in$/", []],
+])("%s gets its warnings", (right, warnings) => {
+  expect(rightWarnings(grantOf(right))).toEqual(warnings.map((text) => expect.stringContaining(text)));
+});

@@ -1,6 +1,8 @@
+import { partsOfPattern, setSegmentOf } from "../../core/metadata/key-patterns.ts";
 import { grantText, type WrittenGrant } from "../../security/auth/grant-text.ts";
 
-// People write `claim/*` for the keys that begin with `claim/`. A key may really contain a star, so this gets a warning and no refusal.
+// Warnings about prefixes and key patterns. People write `claim/*` for the keys that begin with `claim/`. A key may really contain a star,
+// so this gets a warning and no refusal.
 
 const NO_WILDCARD = "* is no wildcard, and matches only a * in a key";
 
@@ -17,10 +19,26 @@ export function prefixWarnings(prefix = ""): string[] {
   return [`in --prefix '${prefix}', ${what}. ${advice}`];
 }
 
-/** Returns a warning if the keys of a right have a star. */
+/** Returns warnings for a right whose pattern most likely covers other keys than were meant. */
 export function rightWarnings(grant: WrittenGrant): string[] {
-  if (!grant.keyPattern?.includes("*")) return [];
-  return [`in '${grantText(grant)}', ${NO_WILDCARD}. ${adviceFor(grant, grant.keyPattern)}`];
+  const { keyPattern = "" } = grant;
+  const star = keyPattern.includes("*") ? `${NO_WILDCARD}. ${adviceFor(grant, keyPattern)}` : null;
+  const warnings = [star, variableWarning(keyPattern), setsWarning(keyPattern)];
+  return warnings.flatMap((warning) => (warning === null ? [] : `in '${grantText(grant)}', ${warning}`));
+}
+
+/** The rules of other databases write `$uid` or `:uid`. */
+function variableWarning(pattern: string): string | null {
+  const [segment] = /(?<=^|\/)[$:]\w+(?=\/|$)/.exec(pattern) ?? [];
+  return segment ? `${segment} is plain text, and matches only itself. For a claim, write braces, as in {sub}` : null;
+}
+
+function setsWarning(pattern: string): string | null {
+  const [before = "", name = "", after, ...more] = partsOfPattern(pattern);
+  const prefix = setSegmentOf(name)?.prefix;
+  if (!prefix?.startsWith(before) || prefix === before || after !== "/" || more.length > 0) return null;
+  const [team] = prefix.slice(before.length).split("/");
+  return `the members of the set ${prefix}${team} get this right on all sets in ${prefix}. If persons choose the names of sets, put text before the segment, as in team/{${name}}/`;
 }
 
 function adviceFor(grant: WrittenGrant, pattern: string): string {
