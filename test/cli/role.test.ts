@@ -212,6 +212,10 @@ test.each([
   ["write:app/team/{sub in members/}/", []],
   ["write:app/members/{sub in members/}/", []],
   ["write:app/price/in$/", []],
+  ["read:app/a/,write:app/b/", ["is one pattern of keys"]],
+  ["read:app/a/,", ["is one pattern of keys"]],
+  ["read:app/a,b/", []],
+  ["write:app/team/{sub in app/members/}/", ["Leave the bucket out of the braces"]],
 ])("%s gets its warnings", (right, warnings) => {
   expect(rightWarnings(grantOf(right))).toEqual(warnings.map((text) => expect.stringContaining(text)));
 });

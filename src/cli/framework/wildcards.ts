@@ -1,4 +1,4 @@
-import { partsOfPattern, setSegmentOf } from "../../core/metadata/key-patterns.ts";
+import { partsOfPattern, setSegmentOf, setSegmentsOf } from "../../core/metadata/key-patterns.ts";
 import { grantText, type WrittenGrant } from "../../security/auth/grant-text.ts";
 
 // Warnings about prefixes and key patterns. People write `claim/*` for the keys that begin with `claim/`. A key may really contain a star,
@@ -23,8 +23,26 @@ export function prefixWarnings(prefix = ""): string[] {
 export function rightWarnings(grant: WrittenGrant): string[] {
   const { keyPattern = "" } = grant;
   const star = keyPattern.includes("*") ? `${NO_WILDCARD}. ${adviceFor(grant, keyPattern)}` : null;
-  const warnings = [star, variableWarning(keyPattern), setsWarning(keyPattern)];
+  const warnings = [
+    star,
+    listWarning(keyPattern),
+    variableWarning(keyPattern),
+    bucketWarning(grant),
+    setsWarning(keyPattern),
+  ];
   return warnings.flatMap((warning) => (warning === null ? [] : `in '${grantText(grant)}', ${warning}`));
+}
+
+function listWarning(pattern: string): string | null {
+  if (!/[,;\s](?:read|write|resolve|create|update|delete)[:(]|[,;]\s*$/.test(pattern)) return null;
+  return `all of '${pattern}' is one pattern of keys. Give each right as an argument of its own, without commas`;
+}
+
+function bucketWarning({ bucketPrefix: bucket, keyPattern = "" }: WrittenGrant): string | null {
+  const set = setSegmentsOf(keyPattern).find(({ prefix }) => prefix.startsWith(`${bucket}/`));
+  return set
+    ? `the sets are those of bucket ${bucket} whose keys begin with ${set.prefix}. Leave the bucket out of the braces if it is no part of these keys`
+    : null;
 }
 
 /** The rules of other databases write `$uid` or `:uid`. */
