@@ -23,6 +23,15 @@ export function applied(before: Typed | undefined, ops: readonly Op[], begun = n
   return ops.reduce((now, op) => applyOne(now, op, begun), before);
 }
 
+/** Leaves a value of another type as it is. */
+export function appliedIfFits(before: Typed | undefined, op: Op): Typed | undefined {
+  try {
+    return applied(before, [op]);
+  } catch {
+    return before;
+  }
+}
+
 function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknown>): Typed | undefined {
   if (op === "delete") return undefined;
   const type = Object.entries(TYPES).find(([, names]) => names.test(op))?.[0] ?? "counter";

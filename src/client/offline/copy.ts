@@ -284,6 +284,11 @@ export class Copy {
     return this.records.has(key) && !this.#told(key);
   }
 
+  /** Also of a record that has left the copy, if the device remembers its own work on it. */
+  lastTold(key: string): Told | undefined {
+    return this.records.get(key) ?? this.place.departed?.find((record) => record.key === key);
+  }
+
   /** A record with an end vanishes also without a connection: by this device's clock, less its error when a node last told the time. */
   #told(key: string, told = this.records.get(key)): Told | undefined {
     const end = told?.until ?? told?.expires;

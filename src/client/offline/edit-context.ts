@@ -84,7 +84,7 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
  *  removed. Nodes take all of a device's own values for seen by its next edit. */
 function undoesLater(copy: Copy, { key, ops }: Part, number: number): boolean {
   const waiting = copy.pending.get(key)?.flatMap(({ edit, ops }) => ops.map((op) => ({ ...edit, op }))) ?? [];
-  const told = copy.records.get(key) ?? copy.place.departed?.find((record) => record.key === key);
+  const told = copy.lastTold(key);
   // What the device has forgotten may have been anywhere.
   if (Math.max(told?.forgotten ?? 0, copy.place.forgotten ?? 0) > number) return true;
   return [...(told?.own ?? []), ...waiting].some(

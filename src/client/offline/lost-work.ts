@@ -1,11 +1,14 @@
 // After a restore, or the loss of a node, the device may have the only copy of work that nodes had confirmed.
 // It offers that work among the refused edits.
 
+import { onlyRemoves } from "../recorder.ts";
+import type { Typed } from "../typed-values.ts";
+import { appliedIfFits } from "./apply.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, DotRange, Edit, OwnOp, Refusal, Told } from "./device.ts";
 import { afterExpiry, isDelete, isDormant, isForgottenWork, OWN_MAX } from "./own-ops.ts";
-import { isAmong } from "./own-writes.ts";
+import { isAmong, undoes } from "./own-writes.ts";
 import { placeOf } from "./places.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
@@ -21,7 +24,7 @@ const BUILDS_ON = {
 };
 const IS_BACK = {
   slug: "outcome-unknown",
-  detail: "the cluster was restored from a backup that lacks this delete, and its key has a new record",
+  detail: "the cluster was restored from a backup that lacks this removal, and another device has written there",
 };
 
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
@@ -67,12 +70,12 @@ export async function offerLost(
     if (!all) continue;
     const own = copy.hides(key) ? afterExpiry(all) : all;
     const now = told.get(key);
-    const isSame = !lacks && revision && revision === now?.revision && expires === now.expires;
+    const isSame = !lostDots && !lacks && revision && revision === now?.revision && expires === now.expires;
     // Work from before a move doesn't say in which shard it lies now. If its record is gone, that shard may have been left out.
     const isThere = (one: OwnOp): unknown =>
       lostDots
         ? !isAmong(lostDots, one.dot)
-        : isSame || (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
+        : (isSame && !isIdleRemoval(now, one)) || (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
     keep(key, own.filter(isThere).map(asKept));
     // The tab may have ended between an offer and its snapshot.
     let lost = own.filter((one) => !isThere(one) && !spanned.has(`${one.n} ${key}`) && (now?.type || !one.isExpired));
@@ -88,7 +91,7 @@ export async function offerLost(
       spans: [...(one.spans ?? []), [one.n, counted]],
     }));
     const rest = lost.filter((one) => !isDelete(one));
-    if (!now?.type && rest.length === 0) {
+    if (isSame || (!now?.type && rest.length === 0)) {
       keep(key, lost);
       continue;
     }
@@ -141,15 +144,24 @@ function runsOf(own: readonly OwnOp[]): OwnOp[][] {
   return runs;
 }
 
-/** Offers the dormant deletes of records that the feed tells again, unless this device has written them itself. */
+/** Offers the dormant removals for which the feed tells something to remove, unless this device has written that itself. */
 export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise<void> {
-  for (const { key, own = [] } of copy.place.departed ?? []) {
-    const record = told.get(key);
-    if (!record?.type || !own.some(isDormant)) continue;
-    told.set(key, { ...record, own: [] });
-    // The tab may have ended between an offer and its record.
-    if (!copy.queue.some(({ parts }) => parts.some((part) => part.key === key))) await offer(copy, key, own, IS_BACK);
+  for (const [key, record] of told) {
+    const own = copy.lastTold(key)?.own ?? [];
+    const due = own.filter((one) => record.type && isDormant(one) && !isIdleRemoval(record, one));
+    if (due.length === 0) continue;
+    told.set(key, { ...record, own: own.filter((one) => !due.includes(one)) });
+    // The queue has the removal itself if the tab has ended between an offer and its record.
+    const queued = copy.queue.flatMap(({ parts }) => parts.flatMap((part) => (part.key === key ? part.ops : [])));
+    const open = due.filter(({ op }) => !queued.some((other) => undoes(op, other)));
+    for (const run of runsOf(open)) await offer(copy, key, run, IS_BACK);
   }
+}
+
+/** True for a removal that finds nothing to remove in this record. */
+function isIdleRemoval(record: Told | undefined, { op }: OwnOp): boolean {
+  const after = appliedIfFits(record as Typed, op);
+  return onlyRemoves(op) && !!after && JSON.stringify(after.value) === JSON.stringify(record?.value);
 }
 
 /** Adds these operations on one record to the refused edits, if there are any.

@@ -13,7 +13,7 @@ export const OWN_MAX = 200;
 
 export const isDelete = ({ op }: OwnOp): boolean => op.op === "delete";
 
-/** A lost delete of a record that the backup lacks, too. It is offered only if another device brings the record back. */
+/** A lost removal of something that the backup lacks, too. It is offered only if another device brings that back. */
 export const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
 
 /** What is left of a device's work on a record that has expired. The work must not bring the record back, nor end a new one at its key. But if the

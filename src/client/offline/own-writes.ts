@@ -2,7 +2,7 @@
 
 import type { Op } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
-import { applied } from "./apply.ts";
+import { appliedIfFits } from "./apply.ts";
 import type { BatchDot, DotRange, OwnOp, Told } from "./device.ts";
 import { areAlong, placeOf, removes } from "./places.ts";
 
@@ -35,12 +35,8 @@ function lackedOps({ lacks, own }: Partial<Told> = {}): Op[] {
 }
 
 export function withLackedOps(told: Told | undefined): Typed | undefined {
-  let now = told as Typed | undefined;
-  for (const op of lackedOps(told))
-    try {
-      now = applied(now, [op]);
-    } catch {} // the other side has written another type there, which will be a conflict
-  return now;
+  // The other side may have written another type there, which will be a conflict.
+  return lackedOps(told).reduce(appliedIfFits, told as Typed | undefined);
 }
 
 /** True if these operations would remove or replace what the record lacks. */

@@ -362,6 +362,42 @@ it("a lost delete of a record that the backup lacks is offered when somebody els
     expect([copy.entries().map(([key]) => key), copy.refused]).toEqual([["dev-page-1", "dev-title"], []]);
   }));
 
+it("a lost removal of a part that the backup lacks is offered when somebody else brings that part back", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore, request }) => {
+    const inField = (field: string, op: object): object => ({ op: "update", field, ops: [op] });
+    const add = (element: string): object => inField("tags", { op: "add", elements: [element] });
+    const assign = (field: string): object => inField(field, { op: "assign", value: "other" });
+    const write = async (...all: object[]): Promise<void> => {
+      const [headers, body] = [{ "content-type": "application/json" }, JSON.stringify({ ops: all })];
+      await request("eu1", { method: "POST", path: "/v1/ops/b/dev-page-1", headers, body });
+      await c.kernel.sleep(3_000);
+    };
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    const page = copy.at("dev-page-1");
+    await page.edit((it) => it.tags.add("ada"));
+    await c.kernel.sleep(3_000);
+    await backUpNow(c, "eu1");
+    await write(add("eve"), add("cy"), assign("note"));
+    await page.edit((it) => [it.tags.remove("eve"), it.tags.remove("cy"), it.note.drop()]);
+    await c.kernel.sleep(3_000);
+    await reconnectAfterRestore();
+    await page.edit((it) => it.tags.add("cy"));
+    await write(add("bob"));
+    expect(copy.refused).toEqual([]);
+
+    await write(add("eve"));
+    await write(assign("note"));
+    expect(copy.refused.map(({ slug, ops }) => [slug, ops])).toEqual([
+      ["outcome-unknown", [inField("tags", { op: "remove", elements: ["eve"] })]],
+      ["outcome-unknown", [{ op: "removeField", field: "note" }]],
+    ]);
+    for (const edit of copy.refused) await edit.again();
+    await c.kernel.sleep(3_000);
+    expect([page.now, copy.refused]).toEqual([{ tags: ["ada", "bob", "cy"] }, []]);
+  }));
+
 it("a record that a lost ttl had ended is offered as a delete", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
