@@ -389,7 +389,13 @@ export class Sender {
         ops[0]?.op === "delete" ||
         (!/bounds|precondition/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key)),
     );
-    const later = this.#laterOn(unmade, n, () => true, { slug, detail: `its record was refused: ${detail}` });
+    const inherited = { slug, detail: `an earlier edit was refused: ${detail}` };
+    // To give back what was never taken would raise the stock.
+    const taking = parts.filter((part) => !unmade.includes(part) && part.ops.some(isNamed(/take/)));
+    const later = [
+      ...this.#laterOn(taking, n, isNamed(/give/), inherited),
+      ...this.#laterOn(unmade, n, () => true, inherited),
+    ];
     return this.#end(edits, refusal, {}, later);
   }
 

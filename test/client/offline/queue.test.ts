@@ -60,6 +60,21 @@ test("a refused edit keeps its content and reason, and holds up no other; it can
   expect([copy.refused, await kit.shop.at("cart/a").get()]).toEqual([[], { milk: 1 }]);
 });
 
+test("an edit that gives back what a refused edit took is refused with it", async () => {
+  const kit = await deviceKit();
+  const stock = (op: object) => kit.node.json("POST", "/v1/ops/shop/count/box", { ops: [op] });
+  await stock({ op: "bound", value: 1, min: 0 });
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.edit((at) => [at("note/booking").set("mine"), at("count/box").take()]);
+  await copy.edit((at) => [at("note/booking").delete(), at("count/box").giveBack()]);
+  await count(copy);
+  await stock({ op: "take" });
+  await kit.goOnline(copy);
+  expect(copy.refused.map(({ slug }) => slug)).toEqual(["out-of-bounds", "out-of-bounds"]);
+  expect([await kit.shop.at("count/box").get(), await kit.shop.at("count/a").get()]).toEqual([0, 1]);
+});
+
 test("more records than a node takes in a batch arrive in several", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();

@@ -156,7 +156,11 @@ test("edits of a record whose creation rules refuse don't land on somebody else'
   expect(await kit.shop.at("cart/free").get()).toEqual({ note: "of Ada", milk: 1 });
   expect(copy.refused).toMatchObject([
     { key: "cart/taken", slug: "forbidden-field", field: "note" },
-    { key: "cart/taken", slug: "forbidden-field", detail: expect.stringMatching(/^its record was refused: .*note/) },
+    {
+      key: "cart/taken",
+      slug: "forbidden-field",
+      detail: expect.stringMatching(/^an earlier edit was refused: .*note/),
+    },
     { key: "cart/free", slug: "forbidden-field", field: "note" },
   ]);
 });
