@@ -88,7 +88,7 @@ class OfflineCopy {
   }
 
   get isLoaded(): boolean {
-    return this.#copy.place.token !== "";
+    return !this.#copy.isClosed && this.#copy.place.token !== "";
   }
 
   get unsent(): UnsentEdit[] {

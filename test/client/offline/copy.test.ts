@@ -168,6 +168,7 @@ test("a copy is removed only when nothing waits, unless told; then it is gone in
   await copy.remove({ evenIfUnsent: true });
   const slug = await arrived;
   expect([slug, other.status, other.entries(), kit.device.queue.size]).toEqual(["closed", "closed", [], 0]);
+  expect(other.isLoaded).toBe(false);
   await expect(other.at("note/a").set(2)).rejects.toMatchObject({ slug: "closed" });
 });
 
