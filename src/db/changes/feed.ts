@@ -129,7 +129,7 @@ export class Feed {
 
   async *#tell(): AsyncGenerator<FeedChunk, void> {
     const { from, beforeSnapshot } = this.#o;
-    if (from === "snapshot") yield* this.#snapshot(beforeSnapshot);
+    if (from === "snapshot") yield* this.#firstSnapshot(beforeSnapshot);
     else {
       yield from === "now" ? { text: "", after: this.#place() } : { before: this.#place(), text: "" };
       await this.#arrival();
@@ -137,7 +137,7 @@ export class Feed {
     while (!this.#ended) {
       // A copy tells only of the rows that it changes. The device must also hear of those that it takes for lacking a batch.
       if (this.#lacked?.haveSomeArrived()) this.#changes.catchUpFromLog();
-      if (!this.#changes.reachesBack()) yield* this.#snapshot(this.#changes.reached);
+      if (!this.#changes.reachesBack()) yield* this.#laterSnapshot();
       else if (this.#isOutdated) yield* this.#shownAnew();
       else if (this.#hasNews) yield* this.#news();
       else yield* this.#quiet();
@@ -154,16 +154,43 @@ export class Feed {
     if (ahead.length > 0 && !this.#changes.isLost) await this.#local.replica.waitFor(ahead, ARRIVAL_MS);
   }
 
-  /** Changes are recorded from the moment before the first page on, and sent after the pages. So the reader ends with the present
-   *  state. */
-  async *#snapshot(before: FeedPosition | undefined): AsyncGenerator<FeedChunk, void> {
-    const { isLost } = this.#changes;
-    // The device may have the only copy of these batches. It hears of them first, because a home's stream begins anew with the snapshot.
-    if (isLost && this.#lacked) yield { text: this.#o.form.event("lost", toJson({ lacks: this.#lacked.all() }), null) };
+  /** A device hears of its lost batches before the first token: with that token, its person may sign out. */
+  async *#firstSnapshot(before: FeedPosition | undefined): AsyncGenerator<FeedChunk, void> {
+    if (before && this.#lacked) this.#changes.recall(before);
+    // The loss of others' writes needs no word: the snapshot comes anyway.
+    const lost = this.#lacked?.all() && this.#lostEvent();
+    this.#startAnew(before);
+    // A home's stream takes the first piece of each shard for the beginning of its snapshot.
+    yield { isSnapshot: true, text: "" };
+    if (lost) yield { text: lost };
+    yield* this.#pages();
+  }
+
+  async *#laterSnapshot(): AsyncGenerator<FeedChunk, void> {
+    const { isLost, reached } = this.#changes;
+    const lost = this.#lostEvent();
+    // A device hears of its lost batches first, because a home's stream begins anew with the snapshot.
+    if (lost) yield { text: lost };
+    this.#startAnew(reached, isLost);
+    yield { isSnapshot: true, ...(isLost && { isLost }), text: "" };
+    yield* this.#pages();
+  }
+
+  /** Names the batches of which the device may have the only copy. Null if nothing is lost, or if the reader is no device. */
+  #lostEvent(): string | null {
+    if (!this.#lacked || !this.#changes.isLost) return null;
+    return this.#o.form.event("lost", toJson({ lacks: this.#lacked.all() }), null);
+  }
+
+  #startAnew(before: FeedPosition | undefined, isLost: boolean = this.#changes.isLost): void {
     this.#changes.startAnew(before && this.#o.scope.marks && !isLost ? [...before.seen, ...before.ahead] : []);
     this.#hasPlace = false;
     this.#policies = this.#policiesNow;
-    yield { isSnapshot: true, ...(isLost && { isLost }), text: "" };
+  }
+
+  /** Changes are recorded from the moment before the first page on, and sent after the pages. So the reader ends with the present
+   *  state. */
+  async *#pages(): AsyncGenerator<FeedChunk, void> {
     for (let after: RowKey | null | undefined; after !== null; ) {
       const { bucket, prefix, ranges } = this.#o.scope;
       const range = { bucket, prefix, ...this.#page };

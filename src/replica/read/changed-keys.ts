@@ -62,12 +62,14 @@ export class ChangedKeys {
     const told = options.partitions.map(({ state }) => (seen === null ? state.vector.copy() : new VersionVector()));
     for (const { partition, vector } of seen ?? []) if (told[partition]) told[partition] = vector.copy();
     this.#told = told;
-    const nowMs = options.ends.nowMs();
     this.#ends = new ReaderWatermarks(options, more);
-    // A token of an earlier version doesn't say when that was.
-    const agoMs = Math.max(0, nowMs - (more?.endsMs || nowMs));
-    this.#ahead = new UnreplicatedReads(options, [...(seen ?? []), ...(more?.ahead ?? [])], agoMs);
+    this.#ahead = unreplicatedOf(options, { ...more, seen: seen ?? [] });
     this.#waiting = seen === null ? new Map() : null;
+  }
+
+  /** To be called for a reader who begins with a snapshot, and remembers writes from an earlier position: `isLost` then tells of these. */
+  recall(before: FeedPosition): void {
+    this.#ahead = unreplicatedOf(this.#o, before);
   }
 
   /** To be called after each commit, for each of its records. */
@@ -197,6 +199,15 @@ export class ChangedKeys {
         }
     return changed;
   }
+}
+
+function unreplicatedOf(
+  options: ChangesOptions,
+  { seen = [], ahead = [], endsMs }: Partial<FeedPosition>,
+): UnreplicatedReads {
+  const nowMs = options.ends.nowMs();
+  // A token of an earlier version doesn't say when the reader was told.
+  return new UnreplicatedReads(options, [...seen, ...ahead], Math.max(0, nowMs - (endsMs || nowMs)));
 }
 
 interface UnreplicatedReadsOptions {

@@ -250,3 +250,43 @@ it("rights follow the sets at a follower, through a restart with old data, and t
     await c.kernel.sleep(1_000);
     expect([await write(ada, "red"), await write(bob, "red")]).toEqual([204, 403]);
   }));
+
+it.each([false, true])(
+  "a phone that comes back with other rights knows of its lost edits when it is live (in a home: %s)",
+  (isInHome) =>
+    inCluster(
+      1,
+      async (c) => {
+        await founded(c);
+        if (isInHome) await setHome(c, "home", { buckets: ["app"], regions: { eu: "all", us: "all" }, shards: 2 });
+        const { admin, issuer, change } = await withTeams(c, "app");
+        await change(admin, "red", adding("ada"), "?w=all");
+        const [token, keys] = [issuer.token("ada"), [..."abcdef"].map((name) => `${TEAMS}red/${name}` as const)];
+        const options = { bucket: "app", nodes: ["eu1"], rng: seededRng(1), person: "ada", token: () => token };
+        const phone = new Phone({ cluster: c, ...options });
+        phone.connect();
+        await phone.load();
+        const { copy } = phone;
+        await c.until(() => copy.isLoaded, 10_000, "the copy has loaded");
+        c.cutRegion("eu");
+        for (const key of keys) await copy.at(key).edit((it) => it.note.set("new"));
+        await c.kernel.sleep(CUT_MS);
+        expect(copy.unsent).toEqual([]);
+        phone.disconnect();
+        c.crash("eu1");
+        c.wipe("eu1");
+        c.heal();
+        c.start("eu1");
+        await c.kernel.sleep(120_000);
+        await change(admin, "blue", adding("ada"), "?w=all");
+
+        phone.connect();
+        await c.until(() => copy.status === "live", 10_000, "the snapshot with the new rights");
+        expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`)).toEqual(
+          keys.map((key) => `${key} outcome-unknown`),
+        );
+        phone.kill();
+      },
+      { nodes: nodesIn({ eu: 1, us: 2 }) },
+    ),
+);
