@@ -36,6 +36,14 @@ async function withTeams(c: SimCluster, bucket: string) {
   return { admin, issuer, as, change, write };
 }
 
+async function withAdaInRed(c: SimCluster, isInHome: boolean): ReturnType<typeof withTeams> {
+  await founded(c);
+  if (isInHome) await setHome(c, "home", { buckets: ["app"], regions: { eu: "all", us: "all" }, shards: 2 });
+  const teams = await withTeams(c, "app");
+  await teams.change(teams.admin, "red", adding("ada"), "?w=all");
+  return teams;
+}
+
 it.each([
   ["without a home", null],
   ["in a home on both sides", { eu: "all", us: "all" }],
@@ -109,10 +117,7 @@ it.each([false, true])(
     inCluster(
       1,
       async (c) => {
-        await founded(c);
-        if (isInHome) await setHome(c, "home", { buckets: ["app"], regions: { eu: "all", us: "all" }, shards: 2 });
-        const { admin, issuer, change } = await withTeams(c, "app");
-        await change(admin, "red", adding("ada"), "?w=all");
+        const { admin, issuer, change } = await withAdaInRed(c, isInHome);
         const plan = `${TEAMS}red/plan` as const;
         await admin(`POST /v1/ops/app/${plan}?w=all`, { ops: [{ op: "update", field: "tags", ...adding("old") }] });
         let reachesEu = true;
@@ -257,10 +262,7 @@ it.each([false, true])(
     inCluster(
       1,
       async (c) => {
-        await founded(c);
-        if (isInHome) await setHome(c, "home", { buckets: ["app"], regions: { eu: "all", us: "all" }, shards: 2 });
-        const { admin, issuer, change } = await withTeams(c, "app");
-        await change(admin, "red", adding("ada"), "?w=all");
+        const { admin, issuer, change } = await withAdaInRed(c, isInHome);
         const [token, keys] = [issuer.token("ada"), [..."abcdef"].map((name) => `${TEAMS}red/${name}` as const)];
         const options = { bucket: "app", nodes: ["eu1"], rng: seededRng(1), person: "ada", token: () => token };
         const phone = new Phone({ cluster: c, ...options });
