@@ -64,8 +64,9 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     const sawMore =
       (earlier?.edit.seen ?? place.token) !== seen || then?.sawMore || (!isCovered && then?.revision !== now);
     // An edit that needs its record is meant to end with it.
-    const mayEnd = part.onlyIf || copy.pending.get(part.key)?.some(({ ttl }) => ttl);
-    const expires = mayEnd ? undefined : (told?.expires ?? null);
+    const mayEnd = (part.onlyIf && !part.ttl) || copy.pending.get(part.key)?.some(({ ttl }) => ttl);
+    // But one that extends it must not begin it anew.
+    const expires = mayEnd ? part.ttl && told?.expires : (told?.expires ?? null);
     return { revision: earlier ? then?.revision : now, sawMore, expires, changed };
   });
   // No token covers such a value together with the rest of its record, so a node would confirm the edit and leave the value.

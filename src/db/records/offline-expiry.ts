@@ -1,8 +1,8 @@
-import type { Cell, Row } from "../../../crdt/index.ts";
+import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { BRINGS_VALUES, dotKey, samePath } from "../../../crdt/index.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import { hasSeen, type ReadResult, type WriteRequest } from "../../replica/api.ts";
-import type { OfflineTerms, Seen } from "./seen.ts";
+import type { Doubt, OfflineTerms, Seen } from "./seen.ts";
 
 // Pure: finds the offline edits after which values would expire at another time than if a region behind a cut had made them.
 
@@ -12,6 +12,7 @@ interface Edit {
   readonly request: WriteRequest;
   readonly terms: OfflineTerms;
   readonly seen: Seen;
+  readonly doubt: Doubt | null;
 }
 
 const NEVER = Number.POSITIVE_INFINITY;
@@ -21,11 +22,38 @@ const NEVER = Number.POSITIVE_INFINITY;
 export function meetsUnseenEnd({ request, terms }: Edit, { expiresMs = NEVER }: Ends, hasDefaultTtl: boolean): boolean {
   const { expires } = terms;
   if (expires === undefined || request.life !== undefined || (expires === null && hasDefaultTtl)) return false;
-  const ops = request.ops.filter((op) => "slot" in op);
-  // The value of a whole record doesn't inherit the end.
-  if (ops.some(({ path, slot }) => slot.op === "assign" && path.length === 0)) return false;
-  const addsValues = ops.some(({ slot }) => BRINGS_VALUES[slot.op]);
+  if (replacesRecord(request)) return false;
+  const addsValues = request.ops.some((op) => "slot" in op && BRINGS_VALUES[op.slot.op]);
   return addsValues && expiresMs < (expires === null ? NEVER : Date.parse(expires));
+}
+
+/** `ttl=none` changes nothing in a record without an end. True if its writer saw such a record, and it has got an end since.
+ *  @param hasDefaultTtl the end of values that the writer wasn't told may be the default of its own record */
+export function removesUnseenEnd(edit: Edit, { cells }: Row, { expiresMs }: Ends, hasDefaultTtl: boolean): boolean {
+  const { request, terms, seen } = edit;
+  if (request.life !== null || terms.expires !== null || expiresMs === undefined || replacesRecord(request))
+    return false;
+  const isKnown = hasDefaultTtl ? (dot: Dot): boolean => seen.vector.covers(dot) : mayHaveSeen(edit);
+  return [...cells.values()].some(({ dot }) => isKnown(dot));
+}
+
+/** A region's later end brings back a record that has expired elsewhere, but a device has no values to bring. True if the edit was meant
+ *  to extend a record of which nothing is left that its writer saw. */
+export function extendsExpired(edit: Edit, { cells }: Row, nowMs: number): boolean {
+  const { request, terms } = edit;
+  if (request.life === undefined || !terms.expires || replacesRecord(request)) return false;
+  const [endMs, isKnown] = [Date.parse(terms.expires), mayHaveSeen(edit)];
+  // The writer's earlier edits may have begun a new record after that time.
+  return endMs <= nowMs && ![...cells.values()].some(({ dot, stamp }) => stamp.hlc.ms < endMs && isKnown(dot));
+}
+
+function mayHaveSeen({ seen, doubt }: Edit): (dot: Dot) => boolean {
+  return doubt ? () => true : hasSeen(seen);
+}
+
+/** The value of a whole record neither inherits an end, nor changes that of other values. */
+function replacesRecord({ ops }: WriteRequest): boolean {
+  return ops.some((op) => "slot" in op && op.slot.op === "assign" && op.path.length === 0);
 }
 
 /** A node keeps one sum for all its clients, and a TTL ends that sum as a whole. True if the edit counts in a sum that its writer has not

@@ -10,7 +10,7 @@ import { RESTORED } from "../../core/kernel/restore-reason.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { endsUnseenCounts, meetsUnseenEnd, wouldMissTtl } from "./offline-expiry.ts";
+import { endsUnseenCounts, extendsExpired, meetsUnseenEnd, removesUnseenEnd, wouldMissTtl } from "./offline-expiry.ts";
 import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
@@ -18,8 +18,10 @@ import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
  *  `settled`: a policy has written anew a value that the writer saw. `restored`: a restore of the bucket has written a value anew.
  *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
- *  `expiring`: the record has got an earlier end. `shared`: the edit's TTL would end a sum with others' counts. */
-type Reason = Doubt | "counted" | "settled" | "restored" | "misplaced" | "expiring" | "shared";
+ *  `expiring`: the record has got an earlier end. `shared`: the edit's TTL would end a sum with others' counts.
+ *  `unseen-ttl`: the edit would remove an end that its writer has not seen. `expired`: the edit has come too late to extend its record. */
+type Reason =
+  Doubt | "counted" | "settled" | "restored" | "misplaced" | "expiring" | "shared" | "unseen-ttl" | "expired";
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -65,7 +67,10 @@ export function offlineRequest(
       const missed = whyTtlMisses(row, item, (cell) => wouldMissTtl(request, cell, ends, nowMs));
       if (missed) return missed;
       if (replacesUnmeant(row, item)) return "misplaced";
-      if (meetsUnseenEnd(item, ends, replica.owners.ttls.has(request.bucket))) return "expiring";
+      const hasDefaultTtl = replica.owners.ttls.has(request.bucket);
+      if (meetsUnseenEnd(item, ends, hasDefaultTtl)) return "expiring";
+      if (removesUnseenEnd(item, row, ends, hasDefaultTtl)) return "unseen-ttl";
+      if (extendsExpired(item, row, nowMs)) return "expired";
       return endsUnseenCounts(item, row, ends, replica.actor(), nowMs) ? "shared" : null;
     };
     const reason = whyInexact(row, item) ?? whyElse();
@@ -106,6 +111,8 @@ const SLUGS: Readonly<Record<Reason, string>> = {
   misplaced: "seen-lost",
   expiring: "seen-lost",
   shared: "seen-lost",
+  "unseen-ttl": "seen-lost",
+  expired: "seen-lost",
   "not-here": "seen-not-here",
 };
 
@@ -123,6 +130,10 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "the record has got an expiry time, or an earlier one, that the writer has not seen, and this edit would expire with it: look at the record, and decide again",
   shared:
     "others have counted here since, and the TTL of this edit would end their counts, too: look at the record, and decide again",
+  "unseen-ttl":
+    "the record has got an expiry time that the writer has not seen, and this edit would remove it: look at the record, and decide again",
+  expired:
+    "the record has expired before this edit arrived, so its TTL can't keep the record's other values: look at the record, and decide again",
   "not-here":
     "this edit removes or replaces values, and the node that has what the writer saw is away: send the edit again when that node is back",
 };

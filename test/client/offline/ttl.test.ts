@@ -172,3 +172,52 @@ test.each([
     expect(await cartAt(kit, "a").get()).toEqual(later && { ...later, tags: ["mine"], milk: 1 });
   },
 );
+
+test.each([
+  ["none", 2, undefined, ["seen-lost", "seen-lost"], undefined],
+  ["9h", 2, undefined, ["seen-lost", "seen-lost"], undefined],
+  ["9h", 0, undefined, [], { tags: ["first"], note: "mine", milk: 1 }],
+  ["9h", 2, "5h", [], { tags: ["first", "second"], note: "mine", milk: 1 }],
+] as const)(
+  "edits that extend a ttl of 1h to %s arrive after %i h, and others have extended it to %s",
+  async (ttl, hours, other, slugs, record) => {
+    const kit = await deviceKit();
+    await cartAt(kit, "a").edit((it) => it.tags.add("first"), { ttl: "1h" });
+    const copy = await kit.opened();
+    await kit.goOffline(copy);
+    await copy.at("cart/a").edit((it) => it.note.set("mine"), { ttl });
+    await copy.at("cart/a").edit((it) => it.milk.increment(), { ttl });
+    if (other) await cartAt(kit, "a").edit((it) => it.tags.add("second"), { ttl: other });
+    kit.node.advance(hours * HOUR_MS);
+    await kit.goOnline(copy);
+    expect([copy.refused.map(({ slug }) => slug), await cartAt(kit, "a").get()]).toEqual([slugs, record]);
+  },
+);
+
+test.each([false, true])("a ttl of none removes no ttl that its writer has not seen (onlyIf: %s)", async (isIf) => {
+  const kit = await deviceKit();
+  await cartAt(kit, "a").edit((it) => it.tags.add("first"));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/a").edit((it) => it.note.set("mine"), { ttl: "none", ...(isIf && { onlyIf: "present" }) });
+  await cartAt(kit, "a").edit((it) => it.tags.add("second"), { ttl: "1h" });
+  await kit.goOnline(copy);
+  kit.node.advance(2 * HOUR_MS);
+  expect([copy.refused.map(({ slug }) => slug), await cartAt(kit, "a").get()]).toEqual([["seen-lost"], undefined]);
+});
+
+test("a ttl of none removes the default ttl of the device's own new record, and no other", async () => {
+  const kit = await deviceKit();
+  kit.node.replica.owners.ttls = new Map([["shop", HOUR_MS]]);
+  await cartAt(kit, "old").edit((it) => it.tags.add("first"), { ttl: "none" });
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/new").edit((it) => it.tags.add("first"));
+  for (const key of ["cart/new", "cart/old"] as const)
+    await copy.at(key).edit((it) => it.note.set("mine"), { ttl: "none" });
+  await cartAt(kit, "old").edit((it) => it.tags.add("second"), { ttl: "1h" });
+  await kit.goOnline(copy);
+  kit.node.advance(2 * HOUR_MS);
+  expect(copy.refused.map(({ key }) => key)).toEqual(["cart/old"]);
+  expect(await cartAt(kit, "new").get()).toEqual({ tags: ["first"], note: "mine" });
+});
