@@ -98,7 +98,8 @@ beforeAll(async () => {
 afterAll(() => Promise.all([birds.stopAll(), fish.stopAll()]));
 
 const UNKNOWN = "this token is unknown here, expired or revoked: ask an administrator for another";
-const NO_TOKEN = "this node asks who you are: send a token as `Authorization: Bearer …`";
+const NO_TOKEN =
+  "this node asks who you are: send a token as `Authorization: Bearer …`. A token is one text without spaces";
 const unauthorized = (detail: string): Problem => ({ status: 401, type: "unauthorized", detail });
 const EVIL = "https://evil.example";
 const FOREIGN: Problem = {

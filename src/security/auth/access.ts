@@ -199,7 +199,10 @@ export class Access {
   login(call: Caller, shown: Credential | null): Principal {
     const { from, id } = call;
     if (shown === null)
-      throw this.#refusal(call, "this node asks who you are: send a token as `Authorization: Bearer …`");
+      throw this.#refusal(
+        call,
+        "this node asks who you are: send a token as `Authorization: Bearer …`. A token is one text without spaces",
+      );
     if (this.#isOfPerson(shown))
       return this.#withAllRules(this.#persons.holderOf(shown) ?? this.#refuseJwt(call, shown));
     const isToken = typeof shown === "string";
