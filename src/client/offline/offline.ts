@@ -64,6 +64,9 @@ class OfflineCopy {
   readonly #newLink: () => Link;
   /** The refused edits that `arrived` has reported, or that an earlier run of the application has left. */
   #reported: readonly Edit[];
+  /** These too, with those for which a waiting call has rejected. That call may have lost a race against a timeout, so the next one rejects
+   *  again. But not after a new edit, whose author would take the rejection for that of her edit, and repeat it. */
+  #rejected: readonly Edit[];
   /** The serial number of the feed's token at which `arrived` has asked for a new connection. Further calls must not end that one. */
   #askedAt?: number;
   readonly #dismissed = new Set<string>();
@@ -71,7 +74,7 @@ class OfflineCopy {
   constructor(copy: Copy, newLink: () => Link) {
     this.#copy = copy;
     this.#newLink = newLink;
-    this.#reported = copy.refused.filter(({ refusal }) => !isOfUpgrade(refusal as Refusal));
+    this.#reported = this.#rejected = copy.refused.filter(({ refusal }) => !isOfUpgrade(refusal as Refusal));
   }
 
   get version(): number {
@@ -191,6 +194,7 @@ class OfflineCopy {
     const names = new Set([...copy.unsent, ...copy.refused].map(({ name }) => name));
     const reported = new Set(this.#reported.map(({ name }) => name));
     const isMine = ({ name, repeats }: Edit): unknown => (names.has(name) || repeats) && !reported.has(name);
+    this.#reported = this.#rejected = copy.refused;
     const { serial } = copy.place;
     // A connection may have died unnoticed, as when the device slept, and the cluster may have been restored since.
     const isAsking =
@@ -203,7 +207,7 @@ class OfflineCopy {
       const look = (): void => {
         const refusal = copy.refused.find(isMine)?.refusal;
         if (refusal) {
-          this.#reported = copy.refused;
+          this.#rejected = copy.refused;
           reject(new StarlingError(refusal.slug, refusal.detail, 0));
         } else if (copy.isClosed) reject(closed());
         else if (isAsking && copy.link[0] === "live" && (copy.place.serial === serial || !copy.place.token)) return;
@@ -246,6 +250,7 @@ class OfflineCopy {
   async #write(parts: readonly Part[], files: Files = {}, old?: Edit): Promise<void> {
     const copy = this.#copy;
     if (copy.isClosed) throw closed();
+    this.#reported = this.#rejected;
     const after = new Map<string, Typed | undefined>();
     checkParts(parts, copy.options.prefix);
     for (const { key, ops, onlyIf } of parts) {

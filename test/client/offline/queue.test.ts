@@ -60,6 +60,23 @@ test("a refused edit keeps its content and reason, and holds up no other; it can
   expect([copy.refused, await kit.shop.at("cart/a").get()]).toEqual([[], { milk: 1 }]);
 });
 
+test.each([
+  [false, "wrong-type"],
+  [true, undefined],
+])("after a waiting call of arrived has rejected, and a new edit (%s), the next one says %s", async (edits, said) => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await count(copy);
+  const abandoned = copy.arrived().catch(({ slug }) => slug);
+  await kit.shop.at("count/a" as "note/").set("of another type");
+  await kit.goOnline(copy);
+  expect(await abandoned).toBe("wrong-type");
+  if (edits) await copy.at("note/new").set(1);
+  await kit.settled(copy);
+  expect(await copy.arrived().catch(({ slug }) => slug)).toBe(said);
+});
+
 test("an edit that gives back what a refused edit took is refused with it", async () => {
   const kit = await deviceKit();
   const stock = (op: object) => kit.node.json("POST", "/v1/ops/shop/count/box", { ops: [op] });

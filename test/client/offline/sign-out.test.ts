@@ -102,6 +102,7 @@ test("arrived() asks a node if the connection has been silent, and so learns of 
   expect(copy.status).toBe("live");
   await expect(copy.arrived()).rejects.toMatchObject({ slug: "restored" });
   await kit.settled(copy);
+  for (const edit of copy.refused) await edit.dismiss();
   kit.fate = () => "down";
   kit.time.nowMs += 2_000;
   const arrival = copy.arrived();
