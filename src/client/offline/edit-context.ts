@@ -70,7 +70,10 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     return { revision: earlier ? then?.revision : now, sawMore, expires, changed };
   });
   // No token covers such a value together with the rest of its record, so a node would confirm the edit and leave the value.
-  const missing = parts.find(({ key, ops }) => undoesLacked(copy.records.get(key), ops));
+  // A TTL is a delete that takes effect later.
+  const missing = parts.find(({ key, ops, ttl }) =>
+    undoesLacked(copy.records.get(key), ttl ? [{ op: "delete" }] : ops),
+  );
   // A batch without an answer is sent again. If another node takes it, too, no token covers what it writes there.
   return {
     ...made,

@@ -135,7 +135,7 @@ const DETAILS: Readonly<Record<Reason, string>> = {
   expired:
     "the record has expired before this edit arrived, so its TTL can't keep the record's other values: look at the record, and decide again",
   "not-here":
-    "this edit removes or replaces values, and the node that has what the writer saw is away: send the edit again when that node is back",
+    "this edit removes or replaces values, or has a TTL, and the node that has what the writer saw is away: send the edit again when that node is back",
 };
 
 function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Reason | null {
@@ -170,6 +170,7 @@ function whyTtlMisses(
   misses: (cell: Cell) => boolean,
 ): Reason | null {
   if (request.life === undefined) return null;
+  if (doubt === "not-here") return doubt;
   const isSeen = hasSeen(seen);
   for (const cell of row.cells.values()) {
     if (isSeen(cell.dot) || !misses(cell)) continue;

@@ -193,3 +193,17 @@ it("a phone lists the lost edits of all shards", () =>
     await c.kernel.sleep(120_000);
     expect(phone.copy.refused.map(({ key }) => key).sort()).toEqual(keys.toSorted());
   }));
+
+it.each([
+  ["dev-page-2", false, "seen-not-here"],
+  [KEY, true, "own-edit-away"],
+] as const)("a ttl that would miss the phone's own values behind a cut is refused: %s", (key, isToldAgain, slug) =>
+  story(false, async ({ c, phone, cross, writeAtUs }) => {
+    const page = phone.copy.at(key);
+    await cross(() => page.edit((it) => it.note.set("behind the cut")));
+    if (isToldAgain) await writeAtUs(count("e2"));
+    await page.edit((it) => it.tags.add("zed"), { ttl: "1h" });
+    await c.kernel.sleep(90_000);
+    expect(phone.copy.refused.map((edit) => edit.slug)).toEqual([slug]);
+  }),
+);
