@@ -1,4 +1,5 @@
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import WebSocket from "ws";
@@ -40,6 +41,10 @@ async function replaceAuthority(): Promise<void> {
     async () => (await fetch(`${eu.url}/cluster/security/finalize`, { method: "POST" })).ok,
     ANSWER_MS,
   );
+  // A node applies what was agreed within a second, and takes the old certificates until then.
+  const trusted = () =>
+    readFileSync(join(eu.dataDir, "security", "authority.crt"), "utf8").match(/BEGIN CERTIFICATE/g)?.length;
+  await until("the member trusts the new authority only", async () => trusted() === 1, ANSWER_MS);
 }
 
 test("it forwards a streamed import and an editor's changes", async () => {
@@ -87,7 +92,7 @@ test("the authority changes without it, it gets a new certificate, and it stops 
   await replaceAuthority();
   await cluster.start("edge");
   await until("it writes again", async () => (await put(edge, "renewed", 1)) === 204, 2 * ANSWER_MS);
-  expect(edge.said).toContain("security.certified");
+  await until("it has a new certificate", async () => edge.said.includes("security.certified"), ANSWER_MS);
 
   await cluster.printed(edge, "cluster", "remove", "edge", "--cluster", "birds");
   await until("it has stopped", async () => edge.process === null, ANSWER_MS);
