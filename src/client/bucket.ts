@@ -4,11 +4,11 @@ import { refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
 import { checkListOptions, checkNoMore, checkNoTerms, checkPrefix } from "./options.ts";
 import { Record } from "./record.ts";
-import { checkFunction, type Op, onlyRemoves, record } from "./recorder.ts";
+import { checkFunction, type Op, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import { newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
-import { checkTtl, conditionOf, WITHOUT_VALUE, write } from "./write.ts";
+import { checkTtl, conditionOf, removesAny, WITHOUT_VALUE, write } from "./write.ts";
 
 // A handle for one bucket: atomic batches, reads of many keys, and scans that follow cursors. It is untyped here; types.ts has what callers
 // see.
@@ -74,7 +74,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
         newName,
       );
       const items = drafts.map((draft) => itemOf(draft, ttl));
-      const removes = drafts.some(({ ops }) => ops?.some(onlyRemoves));
+      const removes = items.some(removesAny);
       const ask = {
         method: "POST",
         path: "/v1/batch?atomic&",

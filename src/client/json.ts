@@ -24,8 +24,7 @@ function isJson(value: unknown): boolean {
 export function checkValue(value: unknown): void {
   if (value === undefined || typeof value === "function")
     throw refused(`a register can't hold ${typeof value}: set a value, or null, or delete the record`);
-  if (value instanceof Date)
-    throw refused("a register can't hold a Date, which would come back as text: set date.toISOString()");
+  if (value instanceof Date) throw refused("a register can't hold a Date: set date.toISOString()");
 }
 
 /** Checks that a text is one line. Streams of files return pieces of text, which can end anywhere. */

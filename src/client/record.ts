@@ -2,11 +2,11 @@ import { checkValue, refused, toJson } from "./json.ts";
 import { merged } from "./merge.ts";
 import { download, withUploads } from "./online-files.ts";
 import { pathOf } from "./record-path.ts";
-import { onlyRemoves, recorded, takenBy } from "./recorder.ts";
+import { recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import { newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { AttachedFile, DownloadOptions, EditOptions, Snapshot, WriteOptions } from "./types.ts";
-import { WITHOUT_VALUE, type Write, write } from "./write.ts";
+import { removesAny, WITHOUT_VALUE, type Write, write } from "./write.ts";
 
 // A handle for one record. A read keeps its causal context, so that a write based on it replaces only the siblings that it saw.
 
@@ -104,7 +104,7 @@ export class Record {
   async edit(change: Change, { returnsValue = true, ...options }: EditOptions = {}): Promise<unknown> {
     const [ops, files] = recorded(change, newName);
     const headers = returnsValue ? {} : WITHOUT_VALUE;
-    const ask = { method: "POST", body: toJson({ ops }), headers, removes: ops.some(onlyRemoves) };
+    const ask = { method: "POST", body: toJson({ ops }), headers, removes: removesAny({ ...options, ops }) };
     const place = options.onlyIf === undefined ? this.#place : undefined;
     const response = await withUploads(this.#transport, [{ ...this.#place, ops }], files, place, () =>
       this.#write(ask, options, "ops"),

@@ -1,6 +1,7 @@
 import { utf8Header } from "./headers.ts";
 import { refused } from "./json.ts";
 import { checkWriteOptions } from "./options.ts";
+import { type Op, onlyRemoves } from "./recorder.ts";
 import type { Placed, Transport } from "./transport.ts";
 import type { Condition, WriteOptions } from "./types.ts";
 
@@ -11,6 +12,11 @@ export const WITHOUT_VALUE = { prefer: "return=minimal" };
 export interface Write extends Placed {
   /** A node that lacks what the session has seen would confirm such a write, and leave the values. */
   readonly removes?: boolean;
+}
+
+/** True for a delete, and for an edit that removes values or their TTL. */
+export function removesAny({ ops, ttl }: { readonly ops?: readonly Op[]; readonly ttl?: string | undefined }): boolean {
+  return !ops || ttl === "none" || ops.some(onlyRemoves);
 }
 
 /** Sends a write with its options. */

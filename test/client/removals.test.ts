@@ -32,6 +32,8 @@ test("removals need their session, and other writes don't", async () => {
     () => team.edit((it) => it.name.drop()),
     () => teams.edit((at) => at("team").members.clear()),
     () => teams.edit((at) => at("team").delete()),
+    () => team.edit((it) => it.members.add("eve"), { ttl: "none" }),
+    () => teams.edit((at) => at("team", { ttl: "none" }).members.add("eve")),
   ])
     await expect(removal()).rejects.toMatchObject({ name: "StarlingError", slug: "session-not-met" });
 });
