@@ -74,7 +74,12 @@ export class Phone {
         isDue = false;
       };
     };
-    this.#disk = new MemoryDevice({ nowMs: () => kernel.nowMs + this.aheadMs, after, random: () => rng.unit() });
+    this.#disk = new MemoryDevice({
+      nowMs: () => kernel.nowMs + this.aheadMs,
+      monotonicMs: () => kernel.nowMs,
+      after,
+      random: () => rng.unit(),
+    });
   }
 
   get copy(): Offline<Records> {

@@ -94,6 +94,7 @@ export async function openBrowser(name: string): Promise<Device> {
       }
     },
     nowMs: Date.now,
+    monotonicMs: () => performance.now(),
     after(ms, call) {
       const timer = setTimeout(call, ms);
       return () => clearTimeout(timer);

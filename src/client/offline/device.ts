@@ -27,6 +27,8 @@ export interface Device {
   /** Passes on the news of other tabs, and the device's own. */
   listen(hear: (news: News) => void): void;
   nowMs(): number;
+  /** Reads a clock that nobody can set. Without one, edits are dated too late by the time that their request is under way. */
+  monotonicMs?(): number;
   /** Starts a timer. Returns a function that cancels it. */
   after(ms: number, call: () => void): () => void;
   /** Returns a number from 0 to 1. */
@@ -173,6 +175,8 @@ export interface Wrote {
 export interface Clock {
   readonly nodeMs: number;
   readonly deviceMs: number;
+  /** It means something only to the tab that has read it. */
+  readonly monotonicMs?: number | undefined;
 }
 
 /** The fields or members that lead to a value. */

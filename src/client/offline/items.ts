@@ -1,7 +1,7 @@
 // The member `offline` of a batch's items: what their author saw, and how long ago.
 
 import { aheadMsOf } from "./copy.ts";
-import type { Clock, Edit, Path, Sending } from "./device.ts";
+import type { Clock, Device, Edit, Path, Sending } from "./device.ts";
 import { placeOf } from "./places.ts";
 
 // Nodes compare no more members.
@@ -22,11 +22,18 @@ export interface OfflineTerms {
   readonly revision: string | null | undefined;
   sawMore?: true;
   readonly expires: string | null | undefined;
+  /** NaN, which travels as null, if the device can't tell. */
+  readonly sentMs: number | undefined;
   readonly assigned: Assigned[];
 }
 
-/** Returns the terms of each record of a batch, by key. */
-export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, nowMs: number): Map<string, OfflineTerms> {
+/** Returns the terms of each record of a batch, by key. The clock is that of this tab's feed. */
+export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, device: Device): Map<string, OfflineTerms> {
+  const nowMs = device.nowMs();
+  // The wall clock may have been set back, and the monotonic one may stand still while the device sleeps.
+  const sentMs =
+    clock &&
+    clock.nodeMs + Math.max(nowMs - clock.deviceMs, (device.monotonicMs?.() as number) - (clock.monotonicMs as number));
   const terms = new Map<string, OfflineTerms>();
   for (const edit of edits)
     for (const [at, { key, ops }] of edit.parts.entries()) {
@@ -35,7 +42,7 @@ export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, nowMs
       // The device's last write of the record is part of what the author saw, unless the feed had told it.
       const own = last && edit.counted < last.n ? last : undefined;
       const revision = (own?.seen === edit.seen && own.revision) || (edit.seen || saw ? saw?.revision : null);
-      const item = terms.get(key) ?? { revision, expires: saw?.expires, assigned: [] };
+      const item = terms.get(key) ?? { revision, expires: saw?.expires, sentMs, assigned: [] };
       if (saw?.sawMore || own?.sawMore) item.sawMore = true;
       terms.set(key, item);
       for (const [i, outer] of ops.entries()) {

@@ -80,8 +80,10 @@ export class Sender {
     const nodeMs = Number(headers.get("starling-clock"));
     this.#isPlain = this.#isOld = !nodeMs;
     this.#caller = headers.get("starling-caller") ?? undefined;
-    const { caller = this.#caller } = this.#copy.sending;
-    if (nodeMs) await this.#note({ caller, clock: { nodeMs, deviceMs: this.#copy.device.nowMs() } });
+    const { sending, device } = this.#copy;
+    const { caller = this.#caller } = sending;
+    if (nodeMs)
+      await this.#note({ caller, clock: { nodeMs, deviceMs: device.nowMs(), monotonicMs: device.monotonicMs?.() } });
   }
 
   /** The cluster was restored. A batch that the feed has told is offered among the refused edits, so it must not be repeated. One that
@@ -262,7 +264,7 @@ export class Sender {
     const { seen } = edits[0] as Edit;
     const refusal = seen && seen === this.#unknownToken ? LOST : this.#isOver("lack") && NOT_HERE;
     if (refusal && this.#mayMiss(edits).length > 0) throw new StarlingError(refusal.slug, refusal.detail, 409);
-    const terms = this.#isPlain ? undefined : termsOf(edits, sending, this.#copy.device.nowMs());
+    const terms = this.#isPlain ? undefined : termsOf(edits, sending, this.#copy.device);
     const items = joined(edits).map(({ key, ops, ttl, onlyIf }) => ({
       ...(ops[0]?.op === "delete" ? { action: "delete" } : { action: "ops", ops, ttl }),
       bucket: this.#link.bucket,

@@ -216,6 +216,7 @@ const offline = z
     revision: text.nullish(),
     sawMore: z.boolean().optional(),
     expires: text.nullish(),
+    sentMs: z.number().nullish(),
     assigned: z.array(assigned).optional(),
   })
   .optional();

@@ -15,6 +15,9 @@ import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
 
+/** A device gives up on a request after a minute, and buffers may deliver it later. Beyond this, a clock is the likelier cause. */
+const TRANSIT_MAX_MS = 120_000;
+
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
  *  `settled`: a policy has written anew a value that the writer saw. `restored`: a restore of the bucket has written a value anew.
  *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
@@ -82,14 +85,16 @@ export function offlineRequest(
 }
 
 /** A register that the item assigns several times has the age of its last value, and the changes of all. */
-function assignedBy({ assigned = [] }: OfflineTerms, arrivalMs: number): OfflineWrite["assigned"] {
+function assignedBy({ assigned = [], sentMs }: OfflineTerms, arrivalMs: number): OfflineWrite["assigned"] {
+  const transitMs = arrivalMs - (sentMs ?? arrivalMs);
+  const fromMs = transitMs > 0 && transitMs <= TRANSIT_MAX_MS ? arrivalMs - transitMs : arrivalMs;
   const byPath = new Map<string, Assigned>();
   for (const { path, ageMs, maxAgeMs = ageMs, changed: members } of assigned) {
     const changed = members ?? undefined;
     const earlier = byPath.get(JSON.stringify(path));
     byPath.set(JSON.stringify(path), {
-      earliestMs: arrivalMs - Math.max(ageMs, maxAgeMs),
-      latestMs: arrivalMs - ageMs,
+      earliestMs: fromMs - Math.max(ageMs, maxAgeMs),
+      latestMs: fromMs - ageMs,
       changed: earlier ? union(earlier.changed, changed) : changed,
     });
   }

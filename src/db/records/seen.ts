@@ -42,6 +42,8 @@ export interface OfflineTerms {
   readonly sawMore?: boolean | undefined;
   /** When the record that the writer was told expires. Null if it doesn't, or if there was none. */
   readonly expires?: string | null | undefined;
+  /** When the request was sent, by the clock of the node that it went to (wall ms). */
+  readonly sentMs?: number | null | undefined;
   readonly assigned?: readonly AssignedTerms[] | undefined;
 }
 

@@ -42,6 +42,7 @@ export async function deviceKit(options: Partial<Options> = {}, limits: Paramete
   const newDevice = (): MemoryDevice =>
     new MemoryDevice({
       nowMs: () => time.nowMs,
+      monotonicMs: () => node.around.nowMs - kit.sleptMs,
       after: (ms, call) => time.env.timers.after(ms, call).cancel,
       random: () => time.env.rng.unit(),
     });
@@ -68,6 +69,8 @@ export async function deviceKit(options: Partial<Options> = {}, limits: Paramete
     time,
     device: newDevice(),
     newDevice,
+    /** How long the devices' monotonic clocks have stood still. */
+    sleptMs: 0,
     /** The bucket as a client that is online has it. */
     shop: starling.bucket<Shop>("shop"),
     /** Stands in for the client of today. */

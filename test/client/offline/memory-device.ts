@@ -1,7 +1,7 @@
 import type { Change, Device, Edit, News, Stored } from "../../../src/client/offline/device.ts";
 
 /** What a device takes from its test. */
-export type Surroundings = Pick<Device, "nowMs" | "after" | "random">;
+export type Surroundings = Pick<Device, "nowMs" | "monotonicMs" | "after" | "random">;
 
 export interface MemoryTab extends Device {
   /** Ends the tab without a word, as a crash does. */
@@ -36,7 +36,7 @@ export class MemoryDevice {
   }
 
   tab(): MemoryTab {
-    const { nowMs, after, random } = this.#around;
+    const { random } = this.#around;
     const own: Open = {};
     this.#tabs.add(own);
     const close = (): void => {
@@ -77,9 +77,7 @@ export class MemoryDevice {
       listen: (hear) => {
         own.hear = hear;
       },
-      nowMs,
-      after,
-      random,
+      ...this.#around,
       newName: () => [random(), random()].map((part) => part.toString(36).slice(2)).join("-"),
     };
   }

@@ -54,6 +54,27 @@ test.each([
   expect([copy.at("note/a").now, copy.at("note/a").siblings.length]).toEqual([shown, 1]);
 });
 
+test.each([
+  ["nothing else happens", 0, 0],
+  ["the clock was set back", -20_000, 0],
+  ["the device has slept", 0, 20_000],
+])("an edit whose request takes 15 s keeps its time, if %s since the feed began", async (_, setByMs, sleptMs) => {
+  const kit = await withPolicy("lww");
+  await kit.shop.at("note/a").set("first");
+  const copy = await kit.opened();
+  pass(kit, 30_000);
+  kit.time.nowMs += setByMs;
+  kit.sleptMs = sleptMs;
+  const editedMs = kit.node.around.nowMs;
+  const before = await kit.shop.at("note/a").read();
+  kit.fate = ({ body }) => void (body && pass(kit, 15_000));
+  await copy.at("note/a").set("ada");
+  await copy.arrived();
+  await before.set("bob");
+  await kit.until(copy, () => copy.at("note/a").siblings.length > 0);
+  expect(copy.at("note/a").siblings).toMatchObject([{ value: "ada", at: new Date(editedMs) }]);
+});
+
 test("json-merge keeps the fields of two devices and of an online writer, who all came through one node", async () => {
   const kit = await withPolicy("json-merge");
   await kit.shop.at("note/a").set({ a: 1, b: 1, c: 1 });

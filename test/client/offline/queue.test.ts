@@ -170,7 +170,7 @@ test("a confirmed edit that a disk has lost is sent again as it was, before the 
     return kit.device.queue.size === 0;
   });
   const [lost, again, next] = kit.batches().map(({ body }) => body);
-  const ageless = (body: unknown): string => JSON.stringify(body).replaceAll(/geMs":\d+/g, "");
+  const ageless = (body: unknown): string => JSON.stringify(body).replaceAll(/(?:ge|sent)Ms":\d+/g, "");
   expect([ageless(again), next?.items[0]?.key]).toEqual([ageless(lost), "count/a"]);
   expect([copy.at("note/lost").now, await kit.shop.at("note/lost").get()]).toEqual([1, 1]);
 });

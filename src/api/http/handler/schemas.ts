@@ -69,6 +69,9 @@ const offline = z
       description:
         "Of the record that the writer was told; null if it had none. The item is refused if it would expire earlier.",
     }),
+    sentMs: z.number().nullable().optional().openapi({
+      description: "When the request was sent, by the node's clock, in ms since 1970. Ages count back from this time.",
+    }),
     assigned: z.array(assignedTerms).max(OPS_MAX).optional(),
   })
   .openapi("OfflineEdit", {

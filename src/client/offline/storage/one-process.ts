@@ -108,6 +108,7 @@ function deviceOf(shared: Shared, disk: Disk): Device {
       tab.hear = hear;
     },
     nowMs: Date.now,
+    monotonicMs: () => performance.now(),
     after(ms, call) {
       if (!tabs.has(tab)) return () => {};
       const timer = setTimeout(() => tab.timers.delete(timer) && call(), ms);
