@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { NodeClient } from "../../src/cli/framework/http-client.ts";
-import { rightWarnings } from "../../src/cli/framework/wildcards.ts";
+import { rightWarnings } from "../../src/cli/framework/pattern-warnings.ts";
 import { runProgram } from "../../src/cli/run.ts";
 import { levelNeeded } from "../../src/core/metadata/commands.ts";
 import { MAX } from "../../src/core/metadata/schemas.ts";

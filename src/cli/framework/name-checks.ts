@@ -3,8 +3,8 @@ import type { ResponseAt } from "../../api/http/response-types.ts";
 import { contextOf, outputOf } from "./context.ts";
 import { CliError, EXIT, type ExitCode } from "./exit.ts";
 import type { NodeClient } from "./http-client.ts";
+import { prefixWarnings } from "./pattern-warnings.ts";
 import { splitPlace } from "./place.ts";
-import { prefixWarnings } from "./wildcards.ts";
 
 // Many commands may name a bucket that has no record yet, or a region that has no node yet. A mistyped name looks the same, so these
 // commands note on standard error that there is none. Their result and their exit code stay as they are.
