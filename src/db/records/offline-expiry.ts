@@ -1,6 +1,9 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { BRINGS_VALUES, dotKey, samePath } from "../../../crdt/index.ts";
+import type { Policy } from "../../core/conflicts/policy.ts";
+import { outlives } from "../../core/conflicts/settled.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
+import { RESTORED } from "../../core/kernel/restore-reason.ts";
 import { hasSeen, type ReadResult, type WriteRequest } from "../../replica/api.ts";
 import type { Doubt, OfflineTerms, Seen } from "./seen.ts";
 
@@ -11,15 +14,57 @@ export type Ends = Pick<ReadResult, "expiresMs" | "phases">;
 interface Edit {
   readonly request: WriteRequest;
   readonly terms: OfflineTerms;
+  readonly policy: Policy;
   readonly seen: Seen;
   readonly doubt: Doubt | null;
 }
 
+/** The node that takes the edit. */
+interface Taker {
+  readonly nowMs: number;
+  readonly actor: ActorId;
+  readonly hasDefaultTtl: boolean;
+}
+
+/** `restored`, `settled`: a value that the writer saw was written anew, and would miss the edit's TTL. `expiring`: the record has got an
+ *  earlier end. `shared`: the edit's TTL would end a sum with others' counts. `unseen-ttl`: the edit would remove an end that its writer
+ *  has not seen. `expired`: the edit has come too late to extend its record. */
+export type ExpiryReason = Doubt | "restored" | "settled" | "expiring" | "shared" | "unseen-ttl" | "expired";
+
 const NEVER = Number.POSITIVE_INFINITY;
+
+export function whyExpiryDiffers(edit: Edit, row: Row, ends: Ends, taker: Taker): ExpiryReason | null {
+  const { nowMs, actor, hasDefaultTtl } = taker;
+  const missed = whyTtlMisses(edit, row, ends, nowMs);
+  if (missed) return missed;
+  if (meetsUnseenEnd(edit, ends, hasDefaultTtl)) return "expiring";
+  if (removesUnseenEnd(edit, row, ends, hasDefaultTtl)) return "unseen-ttl";
+  if (extendsExpired(edit, row, nowMs)) return "expired";
+  return endsUnseenCounts(edit, row, ends, actor, nowMs) ? "shared" : null;
+}
+
+/** Why values that the writer may have seen would keep their end. */
+function whyTtlMisses(
+  { request, policy, seen, doubt }: Edit,
+  row: Row,
+  ends: Ends,
+  nowMs: number,
+): ExpiryReason | null {
+  if (request.life === undefined) return null;
+  if (doubt === "not-here") return doubt;
+  const isSeen = hasSeen(seen);
+  for (const cell of row.cells.values()) {
+    if (isSeen(cell.dot) || !wouldMissTtl(request, cell, ends, nowMs)) continue;
+    if (doubt) return doubt;
+    if (cell.stamp.reason?.startsWith(RESTORED)) return "restored";
+    if (outlives(cell, { path: [], removeAll: true }, { isSeen, hasLostOwn: false }, policy)) return "settled";
+  }
+  return null;
+}
 
 /** An operation keeps the end of its record. True if that would take the edit's values, and is earlier than the one that its writer saw.
  *  @param hasDefaultTtl the writer's own record would have got an end, too */
-export function meetsUnseenEnd({ request, terms }: Edit, { expiresMs = NEVER }: Ends, hasDefaultTtl: boolean): boolean {
+function meetsUnseenEnd({ request, terms }: Edit, { expiresMs = NEVER }: Ends, hasDefaultTtl: boolean): boolean {
   const { expires } = terms;
   if (expires === undefined || request.life !== undefined || (expires === null && hasDefaultTtl)) return false;
   if (replacesRecord(request)) return false;
@@ -29,7 +74,7 @@ export function meetsUnseenEnd({ request, terms }: Edit, { expiresMs = NEVER }: 
 
 /** `ttl=none` changes nothing in a record without an end. True if its writer saw such a record, and it has got an end since.
  *  @param hasDefaultTtl the end of values that the writer wasn't told may be the default of its own record */
-export function removesUnseenEnd(edit: Edit, { cells }: Row, { expiresMs }: Ends, hasDefaultTtl: boolean): boolean {
+function removesUnseenEnd(edit: Edit, { cells }: Row, { expiresMs }: Ends, hasDefaultTtl: boolean): boolean {
   const { request, terms, seen } = edit;
   if (request.life !== null || terms.expires !== null || expiresMs === undefined || replacesRecord(request))
     return false;
@@ -39,7 +84,7 @@ export function removesUnseenEnd(edit: Edit, { cells }: Row, { expiresMs }: Ends
 
 /** A region's later end brings back a record that has expired elsewhere, but a device has no values to bring. True if the edit was meant
  *  to extend a record of which nothing is left that its writer saw. */
-export function extendsExpired(edit: Edit, { cells }: Row, nowMs: number): boolean {
+function extendsExpired(edit: Edit, { cells }: Row, nowMs: number): boolean {
   const { request, terms } = edit;
   if (request.life === undefined || !terms.expires || replacesRecord(request)) return false;
   const [endMs, isKnown] = [Date.parse(terms.expires), mayHaveSeen(edit)];
@@ -58,13 +103,7 @@ function replacesRecord({ ops }: WriteRequest): boolean {
 
 /** A node keeps one sum for all its clients, and a TTL ends that sum as a whole. True if the edit counts in a sum that its writer has not
  *  seen, and would end it earlier than it ends now. */
-export function endsUnseenCounts(
-  { request, seen }: Edit,
-  row: Row,
-  ends: Ends,
-  actor: ActorId,
-  nowMs: number,
-): boolean {
+function endsUnseenCounts({ request, seen }: Edit, row: Row, ends: Ends, actor: ActorId, nowMs: number): boolean {
   const { life, ops } = request;
   if (!life || life === "kept" || !("ttlMs" in life)) return false;
   const isSeen = hasSeen(seen);
@@ -82,7 +121,7 @@ export function endsUnseenCounts(
 
 /** A TTL holds only for what its writer saw. True if this value would miss the edit's TTL, should it count as unseen. A later end holds
  *  for it all the same, since the latest of concurrent ends counts. */
-export function wouldMissTtl({ life }: WriteRequest, cell: Cell, ends: Ends, nowMs: number): boolean {
+function wouldMissTtl({ life }: WriteRequest, cell: Cell, ends: Ends, nowMs: number): boolean {
   if (life === null) return endOf(cell, ends) !== NEVER;
   return typeof life === "object" && "ttlMs" in life && endOf(cell, ends) > nowMs + life.ttlMs;
 }

@@ -10,7 +10,7 @@ import { RESTORED } from "../../core/kernel/restore-reason.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { endsUnseenCounts, extendsExpired, meetsUnseenEnd, removesUnseenEnd, wouldMissTtl } from "./offline-expiry.ts";
+import { type ExpiryReason, whyExpiryDiffers } from "./offline-expiry.ts";
 import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
@@ -20,11 +20,8 @@ const TRANSIT_MAX_MS = 120_000;
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
  *  `settled`: a policy has written anew a value that the writer saw. `restored`: a restore of the bucket has written a value anew.
- *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
- *  `expiring`: the record has got an earlier end. `shared`: the edit's TTL would end a sum with others' counts.
- *  `unseen-ttl`: the edit would remove an end that its writer has not seen. `expired`: the edit has come too late to extend its record. */
-type Reason =
-  Doubt | "counted" | "settled" | "restored" | "misplaced" | "expiring" | "shared" | "unseen-ttl" | "expired";
+ *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean. */
+type Reason = Doubt | "counted" | "settled" | "restored" | "misplaced" | ExpiryReason;
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -65,18 +62,13 @@ export function offlineRequest(
   const assigned = assignedBy(terms, arrivalMs);
   const guard: WriteRequest["guard"] = (row, alike, ends = {}) => {
     request.guard?.(row, alike);
-    const nowMs = replica.ends.nowMs();
-    const whyElse = (): Reason | null => {
-      const missed = whyTtlMisses(row, item, (cell) => wouldMissTtl(request, cell, ends, nowMs));
-      if (missed) return missed;
-      if (replacesUnmeant(row, item)) return "misplaced";
-      const hasDefaultTtl = replica.owners.ttls.has(request.bucket);
-      if (meetsUnseenEnd(item, ends, hasDefaultTtl)) return "expiring";
-      if (removesUnseenEnd(item, row, ends, hasDefaultTtl)) return "unseen-ttl";
-      if (extendsExpired(item, row, nowMs)) return "expired";
-      return endsUnseenCounts(item, row, ends, replica.actor(), nowMs) ? "shared" : null;
+    const node = {
+      nowMs: replica.ends.nowMs(),
+      actor: replica.actor(),
+      hasDefaultTtl: replica.owners.ttls.has(request.bucket),
     };
-    const reason = whyInexact(row, item) ?? whyElse();
+    const reason =
+      whyInexact(row, item) ?? (replacesUnmeant(row, item) ? "misplaced" : whyExpiryDiffers(item, row, ends, node));
     if (reason === "not-here" && !item.isLate) throw notHere();
     if (reason) throw new ProblemError(SLUGS[reason], DETAILS[reason], { status: 409 });
   };
@@ -164,24 +156,6 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
     const isReset = met.some((op) => ("slot" in op ? op.slot.op === "reset" : op.path.length > 0));
     if (beginnings(cell).some((first) => (isReset && seen.vector.covers(first)) || namesSince(seen.dots, first)))
       return "counted";
-  }
-  return null;
-}
-
-/** Why values that the writer may have seen would keep their end. */
-function whyTtlMisses(
-  row: Row,
-  { request, policy, seen, doubt }: OfflineItem,
-  misses: (cell: Cell) => boolean,
-): Reason | null {
-  if (request.life === undefined) return null;
-  if (doubt === "not-here") return doubt;
-  const isSeen = hasSeen(seen);
-  for (const cell of row.cells.values()) {
-    if (isSeen(cell.dot) || !misses(cell)) continue;
-    if (doubt) return doubt;
-    if (cell.stamp.reason?.startsWith(RESTORED)) return "restored";
-    if (outlives(cell, { path: [], removeAll: true }, { isSeen, hasLostOwn: false }, policy)) return "settled";
   }
   return null;
 }
