@@ -63,8 +63,8 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     const isCovered = !earlier || part.ops.every((op) => !removes(op) || meets(earlier, op, true));
     const sawMore =
       (earlier?.edit.seen ?? place.token) !== seen || then?.sawMore || (!isCovered && then?.revision !== now);
-    // An edit that needs its record is meant to end with it.
-    const mayEnd = (part.onlyIf && !part.ttl) || copy.pending.get(part.key)?.some(({ ttl }) => ttl);
+    // An edit that needs its record is meant to end with it. And a TTL is meant for values whose earlier end the author saw.
+    const mayEnd = (part.ttl ? told?.until : part.onlyIf) || copy.pending.get(part.key)?.some(({ ttl }) => ttl);
     // But one that extends it must not begin it anew.
     const expires = mayEnd ? part.ttl && told?.expires : (told?.expires ?? null);
     return { revision: earlier ? then?.revision : now, sawMore, expires, changed };

@@ -74,12 +74,11 @@ function meetsUnseenEnd({ request, terms }: Edit, { expiresMs = NEVER }: Ends, h
 
 /** `ttl=none` changes nothing in a record without an end. True if its writer saw such a record, and it has got an end since.
  *  @param hasDefaultTtl the end of values that the writer wasn't told may be the default of its own record */
-function removesUnseenEnd(edit: Edit, { cells }: Row, { expiresMs }: Ends, hasDefaultTtl: boolean): boolean {
+function removesUnseenEnd(edit: Edit, { cells }: Row, ends: Ends, hasDefaultTtl: boolean): boolean {
   const { request, terms, seen } = edit;
-  if (request.life !== null || terms.expires !== null || expiresMs === undefined || replacesRecord(request))
-    return false;
+  if (request.life !== null || terms.expires !== null || replacesRecord(request)) return false;
   const isKnown = hasDefaultTtl ? (dot: Dot): boolean => seen.vector.covers(dot) : mayHaveSeen(edit);
-  return [...cells.values()].some(({ dot }) => isKnown(dot));
+  return [...cells.values()].some((cell) => isKnown(cell.dot) && endOf(cell, ends) !== NEVER);
 }
 
 /** A region's later end brings back a record that has expired elsewhere, but a device has no values to bring. True if the edit was meant

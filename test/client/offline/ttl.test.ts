@@ -206,6 +206,26 @@ test.each([false, true])("a ttl of none removes no ttl that its writer has not s
   expect([copy.refused.map(({ slug }) => slug), await cartAt(kit, "a").get()]).toEqual([["seen-lost"], undefined]);
 });
 
+test("a ttl of none removes one that only some values have, but only if its writer has seen it", async () => {
+  const kit = await deviceKit();
+  await cartAt(kit, "a").edit((it) => it.tags.add("first"));
+  const [copy, other] = [await kit.opened(), await kit.opened({}, kit.newDevice())];
+  await kit.goOffline(copy);
+  await other.at("cart/a").edit((it) => it.tags.add("second"), { ttl: "1h" });
+  await copy.at("cart/a").edit((it) => it.note.set("mine"), { ttl: "none" });
+  await cartAt(kit, "a").edit((it) => it.milk.increment());
+  copy.close();
+  kit.fate = () => undefined;
+  await kit.until(other, () => other.unsent.length === 0);
+  const next = await kit.opened();
+  await kit.settled(next);
+  expect(next.refused.map(({ slug }) => slug)).toEqual(["seen-lost"]);
+  await next.refused[0]?.again();
+  await kit.settled(next);
+  kit.node.advance(2 * HOUR_MS);
+  expect(await cartAt(kit, "a").get()).toEqual({ tags: ["first", "second"], milk: 1, note: "mine" });
+});
+
 test("a ttl of none removes the default ttl of the device's own new record, and no other", async () => {
   const kit = await deviceKit();
   kit.node.replica.owners.ttls = new Map([["shop", HOUR_MS]]);
