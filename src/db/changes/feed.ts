@@ -227,7 +227,7 @@ export class Feed {
     const forDevice = scope.marks
       ? { revision: facts.revision, lacks: this.#lacked?.of(key), ...partialExpiry(this.#local, key, read) }
       : {};
-    return form.event("record", recordEvent(key, facts, forDevice), null, facts.tag);
+    return form.event("record", recordEvent(key, facts, forDevice), null, facts.changeId);
   }
 
   async #gone({ bucket, key }: RowKey, read: ReadResult): Promise<string> {

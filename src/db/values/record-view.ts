@@ -113,7 +113,16 @@ export class RecordView {
 
   /** Names what clients wrote in the record. It stays the same under another policy, after a move and after a restore. */
   get revision(): string {
-    return (/-([0-9a-f]{32})$/.exec(this.revisedTag)?.[1] ?? this.#rowMark).slice(0, REVISION_CHARS);
+    return this.#revisionMark.slice(0, REVISION_CHARS);
+  }
+
+  /** Names this state of the record in the change feed. Unlike the tag, it stays the same after a move. */
+  get changeId(): string {
+    return recordTag(this.#revisionMark, this.policy);
+  }
+
+  get #revisionMark(): string {
+    return /-([0-9a-f]{32})$/.exec(this.revisedTag)?.[1] ?? this.#rowMark;
   }
 
   /** The `ETag` header of the shown value. */
