@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { recording, refused } from "./recording.ts";
+import { served } from "./served.ts";
 
 const answer = (...lines: object[]): Response =>
   new Response(lines.map((line) => `${JSON.stringify(line)}\n`).join(""));
@@ -43,4 +44,31 @@ test("changes begin anew with a snapshot if the cluster was restored, and so doe
   await expect(follow()).rejects.toMatchObject({ status: 400 });
   expect(told).toEqual(["snapshot", "record"]);
   expect(asked[1]?.path).not.toContain("since");
+});
+
+/** What a job is told that ends at the first `live`. */
+async function untilLive({ starling }: Awaited<ReturnType<typeof served>>, since: unknown) {
+  const keys: string[] = [];
+  for await (const change of starling.bucket("shop").changes({ since: since as string })) {
+    if (change.kind === "live") return { keys, token: change.token };
+    if (change.kind === "record") keys.push(change.key);
+  }
+  throw new Error("the stream has ended");
+}
+
+test("a stream that goes on from a token is live after the changes that its reader has missed", async () => {
+  const kit = await served();
+  let { token: since } = await untilLive(kit, undefined);
+  for (const keys of [["a"], [], ["b", "c"]]) {
+    for (const key of keys) await kit.starling.bucket("shop").at(key).set(1);
+    const told = await untilLive(kit, since);
+    expect(told.keys.sort()).toEqual(keys);
+    since = told.token;
+  }
+});
+
+test("null, which a store gives for a token that it lacks, asks for all records", async () => {
+  const kit = await served();
+  await kit.starling.bucket("shop").at("a").set(1);
+  expect((await untilLive(kit, null)).keys).toEqual(["a"]);
 });

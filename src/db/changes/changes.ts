@@ -10,7 +10,7 @@ import { marksOf } from "../records/device-marks.ts";
 import type { Router } from "../router/router.ts";
 import { toJson } from "../values/json.ts";
 import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
-import { ANEW, type Form, type Texts } from "./feed-forms.ts";
+import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
 import {
   type FeedCheckpoint,
   feedToken,
@@ -133,18 +133,19 @@ function makeTexts({ tokens, plane }: LocalShard, { scope, form, since }: Subscr
   let isFirst = since === null;
   // Vectors seldom shrink, and to find out that they don't fit costs as much as a token.
   let isShort = false;
-  const tokenOf = (place: FeedCheckpoint | undefined): string => {
+  const tokenOf = (place: FeedCheckpoint | undefined, json = "{}"): string => {
     if (!place) return "";
     const whole = isShort ? null : feedToken(tokens, scope, place);
     isShort = whole === null && (plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL;
     const token = isShort ? shortFeedToken(tokens, scope, place) : whole;
     // A reader without a new token goes on from its last one.
-    return token === null ? "" : form.event("token", "{}", token);
+    return token === null ? "" : form.event("token", json, token);
   };
   return (piece) => {
     if (isEmpty(piece)) return form.heartbeat;
     // A device keeps nothing before its token, so it needs no place in between. Each token that it gets says that it is up to date.
-    if (!piece.isSnapshot) return tokenOf(scope.marks ? undefined : piece.before) + piece.text + tokenOf(piece.after);
+    if (!piece.isSnapshot)
+      return tokenOf(scope.marks ? undefined : piece.before, EARLY) + piece.text + tokenOf(piece.after);
     const id = isFirst ? null : ANEW;
     isFirst = false;
     return form.event("snapshot", toJson({ bucket: scope.bucket, prefix: scope.prefix }), id);

@@ -20,6 +20,9 @@ export interface Form {
  *  stream must begin anew. */
 export const ANEW = "anew";
 
+/** The data of a token that comes before the changes which its reader has missed. */
+export const EARLY = '{"early":true}';
+
 export const EVENTS: Form = {
   event: (kind, json, token) => `${token === null ? "" : `id: ${token}\n`}event: ${kind}\ndata: ${json}\n\n`,
   heartbeat: ": still here\n\n",
@@ -28,7 +31,8 @@ export const EVENTS: Form = {
 export const LINES: Form = {
   event: (kind, json, token, id) => {
     const named = id === undefined ? "" : `,"id":${JSON.stringify(id)}`;
-    return `{"kind":"${kind}"${named}${kind === "token" ? `,"token":${JSON.stringify(token)}` : `,"data":${json}`}}\n`;
+    if (kind !== "token") return `{"kind":"${kind}"${named},"data":${json}}\n`;
+    return `{"kind":"token","token":${JSON.stringify(token)}${json === EARLY ? `,"data":${json}` : ""}}\n`;
   },
   heartbeat: "\n",
 };

@@ -3,7 +3,7 @@ import type { Env, Timer } from "../../runtime/env/env.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import { problemOf } from "../problems.ts";
 import { toJson } from "../values/json.ts";
-import { ANEW, type Form, type Texts } from "./feed-forms.ts";
+import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
 import type { Scope } from "./feed-token.ts";
 import type { ShardChunk, ShardFeed } from "./shard-feeds.ts";
 import { type FullPlace, type ReportedPosition, type ResumePoint, tellerMark } from "./shard-positions.ts";
@@ -145,7 +145,7 @@ export class MergedFeed implements Texts {
     // Without a text, a holder only says where it has begun: the stream may know that already.
     if (before && (text !== "" || !part.told)) part.told = { place: before, teller: part.told?.teller ?? teller };
     // Records that were read by a clock that was set must not come before a token that says so.
-    if (before && text !== "" && !this.#o.scope.marks) this.#text += this.#token();
+    if (before && text !== "" && !this.#o.scope.marks) this.#text += this.#token(EARLY);
     this.#text += text;
     part.hasSent ||= text !== "";
     if (after) {
@@ -162,9 +162,9 @@ export class MergedFeed implements Texts {
     this.#text += this.#token();
   }
 
-  #token(): string {
+  #token(json = "{}"): string {
     const places = this.#parts.flatMap(({ told }) => told ?? []);
-    return places.length < this.#parts.length ? "" : this.#o.form.event("token", "{}", this.#o.tokenOf(places));
+    return places.length < this.#parts.length ? "" : this.#o.form.event("token", json, this.#o.tokenOf(places));
   }
 
   #snapshot(id: typeof ANEW | null): string {
