@@ -4,6 +4,7 @@ import { checkLine, toJson } from "./json.ts";
 import { checkImportOptions } from "./options.ts";
 import { type Ask, newName, type Transport } from "./transport.ts";
 import type { TypeName } from "./types.ts";
+import { headerOfKey } from "./write.ts";
 
 // Bulk import in batches, with exponential backoff. They carry an idempotency key, so that a batch that is sent again counts once.
 
@@ -50,10 +51,10 @@ export async function importRows(
   options: ImportOptions = {},
 ): Promise<Imported> {
   checkImportOptions(options);
-  const { name = newName(), reason } = options;
+  const { name, reason } = options;
   const headers = {
     "content-type": "application/x-ndjson",
-    "idempotency-key": utf8Header(name),
+    "idempotency-key": headerOfKey(name ?? newName()),
     "starling-reason": reason && utf8Header(reason),
   };
   const total = { written: 0, empty: 0, refused: 0, errors: [] as Imported["errors"][number][] };

@@ -18,7 +18,7 @@ export function checkSpelling(options: object | undefined, names: string): void 
 
 /** The same for `connect`, which also refuses the promises that only a single call can ask for. */
 export function checkConnectOptions(options: object): void {
-  checkEach(options, (name) => /^(?:durable|maxStaleness)$/.test(name));
+  checkEach(options, (name) => /^(?:r|w|durable|maxStaleness)$/.test(name));
   checkSpelling(options, "nodes timeoutMs evenIfOlder session token headers fetch");
 }
 

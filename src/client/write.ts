@@ -47,12 +47,12 @@ export function checkTtl(ttl: unknown): void {
 
 /** Programs without types pass the number of an order, which may be 0, or an id that knows its text. Other values may have the same text
  *  though they differ, and a node would take their writes for one. */
-function headerOfKey(key: unknown): string | undefined {
+export function headerOfKey(key: unknown): string | undefined {
   if (key === undefined || key === null) return undefined;
   if (key === "") throw refused("an empty idempotencyKey names no write", "bad-option");
-  const isLossy = key instanceof Date || key instanceof Function || ArrayBuffer.isView(key) || Number.isNaN(key);
-  if (isLossy || String(key).includes("[object "))
-    throw refused("an idempotencyKey must be a text, and not an object, a promise or a function", "bad-option");
+  const isLossy =
+    key instanceof Date || /function|boolean/.test(typeof key) || ArrayBuffer.isView(key) || Number.isNaN(key);
+  if (isLossy || String(key).includes("[object ")) throw refused("an idempotencyKey must be a text", "bad-option");
   return utf8Header(String(key));
 }
 

@@ -289,3 +289,18 @@ test("bytes stay bytes, whichever call sets them as a whole record", async () =>
   expect(await stored()).toEqual(bytes);
   await expect(logo.set({ $b64: "?" })).rejects.toMatchObject({ slug: "bad-base64" });
 });
+
+test("null and false name no write and no import", async () => {
+  const { starling } = await served();
+  const note = starling.bucket("shop").at("note");
+  await expect(note.set(1, { idempotencyKey: false as never })).rejects.toMatchObject({ slug: "bad-option" });
+  for (let round = 0; round < 2; round++) {
+    await note.delete();
+    await starling.import([{ bucket: "shop", key: "note", value: 1 }], { name: null as never });
+    expect(await note.get()).toBe(1);
+  }
+});
+
+test("a client refuses a level that only a call or a bucket can have", async () => {
+  await expect(served({ w: "all" } as never)).rejects.toMatchObject({ slug: "bad-option" });
+});
