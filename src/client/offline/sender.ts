@@ -22,7 +22,7 @@ const CHARS_MIN = 50_000;
 // After this time, a request that broke off is no longer under way at its node.
 const UNDER_WAY_MS = 10_000;
 const GAPS_MAX = 8;
-const LOST = { slug: "seen-lost", detail: "this node can't tell what the author saw, so it may have stayed" };
+const LOST = { slug: "seen-lost", detail: "this node can't tell what the author saw" };
 const NOT_HERE = { slug: "seen-not-here", detail: "the node that has what the author saw is away" };
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
 const ROLLED_BACK = {
@@ -188,7 +188,9 @@ export class Sender {
         others.length > 0 && (before?.to ?? 0) > counted,
       );
     } catch (error) {
-      if (error instanceof StarlingError) return this.#notTaken(edits, others, error);
+      // In a home, this node may have passed an earlier attempt to a holder that is away now.
+      if (error instanceof StarlingError)
+        return this.#notTaken(edits, before && error.problem.holdersAway ? [...others, node] : others, error);
       if (edits.length > 1 && charsOf(edits) > CHARS_MIN) this.#broken.set(node, [times + 1, copy.device.nowMs()]);
       throw error;
     }

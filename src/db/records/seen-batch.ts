@@ -3,7 +3,7 @@ import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api
 import { RefusedItem } from "../../replica/api.ts";
 import { durableText } from "../consistency/durability.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { sessionOf } from "../consistency/session.ts";
+import { meetSession, sessionOf } from "../consistency/session.ts";
 import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { writeAllWithFiles } from "../files/file-writes.ts";
@@ -63,6 +63,7 @@ export async function runSeenBatch(
   const after = terms.mark?.after === undefined ? [] : local.tokens.openReceipt(terms.mark.after).wrote;
   // A node with old data would not find the mark of a batch that has counted.
   await mustBeReadable(local);
+  if (context.readLevel === "all") await meetSession(local, context, { bucket });
   const claim = { token: terms.seen ?? "", isLate: terms.late ?? false, after };
   const met = await meetClaim(local, context.caller, claim, items, (at, error) => refusedWhole(items, at, error));
   const offline = await offlineItems(local, asked, blind, met);

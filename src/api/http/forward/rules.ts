@@ -6,7 +6,7 @@ import { homeOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { shardOfConflict } from "../../../db/conflicts/scope.ts";
 import { onLeaving } from "../../../db/router/bucket-home.ts";
-import { retryIfMoved } from "../../../db/router/router.ts";
+import { type RouteOptions, retryIfMoved } from "../../../db/router/router.ts";
 import { LivesElsewhere } from "../../../db/sql/api.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { flagOf, parseQuery, percentDecode } from "../../listener/request.ts";
@@ -17,6 +17,7 @@ import { admitBatch, answerBatch } from "../records/batch.ts";
 import { contextOf } from "../request/context.ts";
 import { keyOf } from "../request/target.ts";
 import { postQuery } from "../sql/query.ts";
+import { forwardDeviceBatch } from "./device-batch.ts";
 import type { ShardProxy } from "./shard-proxy.ts";
 import {
   type AnyResponse,
@@ -41,13 +42,18 @@ export type Rules = Readonly<Record<string, Rule>>;
 // Forwarding by key: a request about one key goes to that key's shard as it is.
 
 /** Lets the shard that `find` returns answer. If the bucket has just moved, the call goes to its new shard. */
-export async function sendWhole(proxy: ShardProxy, asked: RoutedRequest, find: () => Shard): Promise<AnyResponse> {
+export async function sendWhole(
+  proxy: ShardProxy,
+  asked: RoutedRequest,
+  find: () => Shard,
+  options?: RouteOptions,
+): Promise<AnyResponse> {
   const shard = find();
   const isHere = proxy.router.readyHere(shard) !== undefined;
   // A body that was read can't be read again from its request.
   if (!isHere) proxy.router.mustBeAllowed(shard, asked.call);
   const kept = isHere || asked.call.body ? asked : { ...asked, call: await withBody(asked.call) };
-  const answer = await retryIfMoved(() => proxy.ask(find(), kept));
+  const answer = await retryIfMoved(() => proxy.ask(find(), kept, options));
   const { state } = proxy.api.plane;
   if (!state?.homes.get(shard.home)?.publicHash) return answer;
   return withHeader(answer, "starling-shard-map", String(shardMapVersion(state)));
@@ -85,7 +91,9 @@ async function sendAtomic(proxy: ShardProxy, asked: RoutedRequest): Promise<AnyR
   const find = (): Shard => api.db.records.shardOfAtomic(contextOf(asked.call), batch);
   if (find() === EVERYWHERE) return answerBatch(api, asked.call, batch);
   const body = JSON.stringify({ ...batch.terms, items: batch.items });
-  return sendWhole(proxy, { ...asked, call: callWith(asked.call, { body }) }, find);
+  const whole = { ...asked, call: callWith(asked.call, { body }) };
+  if (!batch.terms?.mark || proxy.router.readyHere(find())) return sendWhole(proxy, whole, find);
+  return forwardDeviceBatch(whole, (one) => sendWhole(proxy, one, find, { mayRepeat: false }));
 }
 
 const DOCUMENT = "/v1/documents/{bucket}/{key}";

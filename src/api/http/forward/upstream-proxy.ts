@@ -14,6 +14,7 @@ import { admitBatch, answerBatch } from "../records/batch.ts";
 import { KV, OPS } from "../records/kv.ts";
 import { contextOf } from "../request/context.ts";
 import { targetOf } from "../request/target.ts";
+import { forwardDeviceBatch } from "./device-batch.ts";
 import { answerAt, type Handler } from "./shard-proxy.ts";
 import {
   type AnyResponse,
@@ -138,7 +139,8 @@ class UpstreamProxy implements Handlers {
       batch.isAtomic === true && api.db.records.shardOfAtomic(contextOf(call), batch) !== EVERYWHERE;
     if (batch.items.every(({ action }) => action === "get") && !isInHome()) return answerBatch(api, call, batch);
     const body = JSON.stringify({ ...batch.terms, items: batch.items });
-    return this.#forward({ ...asked, call: callWith(call, { body }) });
+    const whole = { ...asked, call: callWith(call, { body }) };
+    return batch.terms?.mark ? forwardDeviceBatch(whole, (one) => this.#forward(one)) : this.#forward(whole);
   }
 
   /** Rejects with 503 `no-upstream` if nothing has happened, and with 504 `outcome-unknown`. */

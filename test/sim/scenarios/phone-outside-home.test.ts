@@ -1,0 +1,59 @@
+import { expect, it } from "vitest";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { inCluster } from "../../control-plane/clusters.ts";
+import type { SimCluster } from "../cluster.ts";
+import { founded, nodesIn, setHome } from "../homes.ts";
+import { Phone } from "../phone.ts";
+import { del, get, ops } from "./kit.ts";
+
+// A phone asks only ap1, which passes its batches to the holders in eu and us.
+
+const KEY = "dev-page-1";
+
+/** One holder takes an edit behind a cut, and its answer is lost. The other one has deleted the record, and so refuses the edit. */
+async function story(body: (c: SimCluster, phone: Phone) => Promise<void>): Promise<void> {
+  const run = async (c: SimCluster): Promise<void> => {
+    await founded(c);
+    await setHome(c, "home", { buckets: ["b"], regions: { eu: "all", us: "all" }, shards: 1 });
+    await ops(c, "us1", KEY, [{ op: "update", field: "e1", ops: [{ op: "increment" }] }], "?w=all");
+    let isAnswered = false;
+    const onBatch = (_: string, answer: string | null): void => {
+      if (answer === null || isAnswered) return;
+      isAnswered = true;
+      phone.disconnect();
+    };
+    const phone = new Phone({ cluster: c, bucket: "b", nodes: ["ap1"], rng: seededRng(1), onBatch });
+    phone.connect();
+    await phone.load();
+    await c.until(() => phone.copy.isLoaded, 10_000, "the copy has loaded");
+    c.cutRegion("us");
+    await c.kernel.sleep(30_000);
+    await del(c, "us1", KEY);
+    [phone.isDeaf, phone.lostPercent] = [true, 100];
+    await phone.copy.at(KEY).edit((it) => it.e2?.increment(), { onlyIf: "present" });
+    await c.until(() => isAnswered, 10_000, "eu has taken the edit");
+    c.heal();
+    c.cutRegion("eu");
+    await c.kernel.sleep(30_000);
+    [phone.isDeaf, phone.lostPercent] = [false, 0];
+    phone.connect();
+    await body(c, phone);
+    c.heal();
+    await c.kernel.sleep(60_000);
+    expect([phone.copy.unsent, phone.copy.refused, await get(c, "us1", KEY)]).toEqual([[], [], { e2: 1 }]);
+    phone.kill();
+  };
+  await inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });
+}
+
+it("a holder's refusal doesn't count while the one that may have taken the batch is away", () =>
+  story(async (c, { copy }) => {
+    await c.kernel.sleep(15_000);
+    expect([copy.unsent.length, copy.refused]).toEqual([1, []]);
+  }));
+
+it("if that holder stays away, the edit's outcome is unknown", () =>
+  story(async (c, { copy }) => {
+    await c.kernel.sleep(120_000);
+    expect(copy.refused.map(({ slug }) => slug)).toEqual(["outcome-unknown"]);
+  }));
