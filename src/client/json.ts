@@ -43,7 +43,7 @@ export function checkReturned(returned: unknown): void {
   if (typeof (returned as { then?: unknown } | undefined)?.then !== "function") return;
   // Nobody else looks at what becomes of it.
   (returned as Promise<unknown>).then(undefined, () => {});
-  throw refused("an edit can't be an async function: await what it needs first", "async-edit");
+  throw refused("an edit can't be an async function: await before the edit", "async-edit");
 }
 
 export function refused(message: string, slug = "bad-value"): StarlingError {

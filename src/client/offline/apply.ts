@@ -62,7 +62,7 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
   const by = (args.by as number) * (/take|dec/.test(op) ? -1 : 1);
   const value = Number(now?.value ?? 0) + by;
   if (by < 0 ? value < (now?.min ?? value) : value > (now?.max ?? value))
-    throw refused(`this counter would be ${value}, which is out of bounds`, "out-of-bounds");
+    throw refused(`this counter would be ${value}: out of bounds`, "out-of-bounds");
   const after = { ...now, type, value };
   if (!now || begun.has(now)) begun.add(after);
   return after;

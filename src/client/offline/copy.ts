@@ -174,8 +174,9 @@ export class Copy {
   }
 
   /** Adds an edit to the queue, or none. It shows before it is on the disk, and goes again if the disk refuses it.
-   *  @param old a refused edit, which leaves the queue in the same step. If another tab has ended it already, nothing happens. */
-  async change(added: readonly Omit<Edit, "n">[], old?: Edit): Promise<void> {
+   *  @param old a refused edit, which leaves the queue in the same step. If another tab has ended it already, nothing happens.
+   *  @param isQuiet it shows only once it is on the disk. A refused edit that was ended before would come back from there */
+  async change(added: readonly Omit<Edit, "n">[], old?: Edit, isQuiet?: boolean): Promise<void> {
     const numbered = (n: unknown): Edit[] => added.map((edit) => ({ ...edit, n: n as number }));
     const [early, gone] = [numbered(Infinity), old ? [old] : []];
     const changes: Change[] = added.map((edit) => ["queue", undefined, edit]);
@@ -183,7 +184,7 @@ export class Copy {
     if (changes.length === 0) return;
     // A full disk may have left the old edit in memory only.
     const written = this.device.write(changes, old && old.n < Infinity ? old.n : undefined);
-    this.take({ edits: early, gone });
+    if (!isQuiet) this.take({ edits: early, gone });
     try {
       const n = await written;
       this.isFull = false;

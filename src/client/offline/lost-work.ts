@@ -66,7 +66,10 @@ export async function offerLost(
   const offers: Promise<void>[] = [];
   const behind = new Set(offered.map(({ refusal }) => refusal.key));
   const asKept = (one: OwnOp): OwnOp => (isDormant(one) ? { ...one, n: counted + 1 } : one);
-  for (const { key, type, own: all, forgotten, revision, expires, lacks } of [...copy.records.values(), ...departed]) {
+  for (const { key, type, own: all, forgotten, revision, expires, until, lacks } of [
+    ...copy.records.values(),
+    ...departed,
+  ]) {
     if (!all) continue;
     const own = copy.hides(key) ? afterExpiry(all) : all;
     const now = told.get(key);
@@ -88,6 +91,8 @@ export async function offerLost(
     lost = lost.map((one) => ({
       ...one,
       n: Infinity,
+      // Others may have removed the TTL since.
+      ttl: one.ttl && type && !expires && !until ? "none" : one.ttl,
       spans: [...(one.spans ?? []), [one.n, counted]],
     }));
     const rest = lost.filter((one) => !isDelete(one));
@@ -119,6 +124,12 @@ export async function offerLost(
       old,
     );
   }
+  return buildingOn(copy, behind, isKept);
+}
+
+/** Returns the waiting edits that must be refused together with lost work.
+ *  @param behind the keys of that work */
+function buildingOn(copy: Copy, behind: Set<string | undefined>, isKept: (one: OwnOp) => boolean): Edit[] {
   return copy.unsent.flatMap((edit) => {
     // It repeats work that an earlier restore had lost, and that this backup has.
     const isBack = edit.repeats?.some(isKept);
@@ -195,5 +206,7 @@ async function offer(
       ]
     : [];
   // A full disk must not stop the snapshot: only edits that are sent make room.
-  await copy.change(edits, old).catch(() => copy.share({ edits: edits.map((edit) => ({ ...edit, n: Infinity })) }));
+  await copy
+    .change(edits, old, true)
+    .catch(() => copy.share({ edits: edits.map((edit) => ({ ...edit, n: Infinity })) }));
 }

@@ -256,8 +256,9 @@ class OfflineCopy {
     for (const { key, ops, onlyIf } of parts) {
       if (onlyIf && !copy.typed(key)) throw refused(`there is no record ${key}`, "precondition-failed");
       // A removal takes only what the device shows, and this one has seen nothing of a record that may well exist.
-      if (!copy.place.token && !copy.typed(key) && ops.every(onlyRemoves) && !after.get(key))
-        throw refused(`this copy has not loaded, so it can't remove from ${key}`, "not-loaded");
+      // Lost work is offered before its snapshot is stored, and would be offered again.
+      if (!copy.place.token && (old?.repeats || (!copy.typed(key) && ops.every(onlyRemoves) && !after.get(key))))
+        throw refused(`this copy has not loaded ${key}`, "not-loaded");
       // The limit may have been raised since: `again` lets the node judge.
       if (!old) checkSizes(ops, copy.place.valueBytesMax);
       after.set(key, applied(after.has(key) ? after.get(key) : copy.typed(key), ops));

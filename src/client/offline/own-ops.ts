@@ -89,7 +89,8 @@ export function isForgottenWork({ repeats }: Edit): boolean {
   return repeats?.length === 0;
 }
 
-/** Returns what still has an effect of these operations after a later one. A TTL lasts until the next one, or until the record's end. */
+/** Returns what still has an effect of these operations after a later one. A TTL lasts until the next one, or until the whole record is
+ *  replaced or deleted. */
 function outlasting(own: readonly OwnOp[], later: Op, ttl?: string): OwnOp[] {
   const [{ op: name, elements }, above] = placeOf(later);
   const rest = (op: Op): Op[] => {
@@ -99,7 +100,8 @@ function outlasting(own: readonly OwnOp[], later: Op, ttl?: string): OwnOp[] {
   };
   return own.flatMap((one) => {
     const [, path] = placeOf(one.op);
-    if ((one.ttl && !ttl && name !== "delete") || !above.every((field, at) => field === path[at])) return one;
+    if ((one.ttl && !ttl && !/assign|delete/.test(later.op)) || !above.every((field, at) => field === path[at]))
+      return one;
     if (elements) return rest(one.op).map((op) => ({ ...one, op }));
     return /assign|Field|clear|able|reset|delete/.test(name) ? [] : one;
   });

@@ -237,7 +237,7 @@ export class Sender {
       if (nodes.length === 0) return this.#halve(edits, true);
       await this.#note({ sent: { ...sent, nodes } });
     }
-    throw new Error("a large batch broke off, and is sent in parts");
+    throw new Error("a large batch broke off");
   }
 
   #halve(edits: readonly Edit[], isTooLarge: boolean): Promise<boolean> {

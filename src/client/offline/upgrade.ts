@@ -12,7 +12,7 @@ import type { OfflineOptions } from "./types.ts";
 /** At another place, a removal would succeed and do nothing, and a value could replace one that its author meant to keep. */
 const MOVED = {
   slug: "seen-lost",
-  detail: "upgrade has moved this edit, or an earlier one, to values that it was not meant for",
+  detail: "upgrade has moved this edit, or an earlier one, to other values",
 };
 
 /** Returns the edit as this version would have made it, or else with a refusal. Its name stays, so that a mark still finds it. */

@@ -540,6 +540,50 @@ it("repeated work gives each record the TTL that it had, also if the edit with t
     expect(copy.entries().map(([, page]) => page)).toEqual(["last", "last", "last", "draft"].map((note) => ({ note })));
   }));
 
+it("lost work that a listener repeats as soon as it is listed counts once", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    await copy.edit((at) => [at("dev-title").increment(10), at("dev-status").set("old")]);
+    await c.kernel.sleep(2_000);
+    await backUpNow(c, "eu1");
+    await copy.edit((at) => [at("dev-title").increment(5), at("dev-status").set("new")]);
+    await c.kernel.sleep(2_000);
+    const slugs = new Set<string>();
+    copy.onChange(() => {
+      for (const lost of copy.refused) lost.again().catch(({ slug }) => slugs.add(slug));
+    });
+    await reconnectAfterRestore();
+    await c.kernel.sleep(5_000);
+    expect([Object.fromEntries(copy.entries()), copy.refused, [...slugs]]).toEqual([
+      { "dev-status": "new", "dev-title": 15 },
+      [],
+      ["not-loaded"],
+    ]);
+  }));
+
+it("repeated work doesn't bring back a TTL that the device or another writer has removed", () =>
+  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const { copy } = phone;
+    await backUpNow(c, "eu1");
+    await copy.at("dev-status").set("draft", { ttl: "1h" });
+    await copy.at("dev-status").set("final");
+    await copy.at("dev-title").edit((it) => it.increment(), { ttl: "1h" });
+    await c.kernel.sleep(5_000);
+    await ops(c, "eu1", "dev-title", [{ op: "increment" }], "?ttl=none");
+    await c.kernel.sleep(5_000);
+    await reconnectAfterRestore();
+    for (const lost of copy.refused) await lost.again();
+    await c.kernel.sleep(5_000);
+    for (const [key, text] of Object.entries({ "dev-status": '"final"', "dev-title": "1" })) {
+      const answer = await request("eu1", { method: "GET", path: `/v1/kv/b/${key}` });
+      expect([await answer.text(), answer.headers.get("starling-expires")]).toEqual([text, null]);
+    }
+  }));
+
 it("a device that has deleted more records than it remembers says that a restore has lost more than it lists", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
