@@ -2,6 +2,7 @@ import { Command } from "commander";
 import type { ResponseOf, TrialOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { writeHeaders } from "../records/write-options.ts";
 
@@ -33,6 +34,7 @@ export function drainCommand(line: string): Command {
       if (options.cancel) await cancel(context, node, options);
       else await go(context, node, "drain", options);
     });
+  refuseTogether(command, ["dryRun"], ["cancel"]);
   return withExamples(
     command,
     ["what speaks against it", `${line} us-1 --dry-run`],

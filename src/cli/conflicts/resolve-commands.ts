@@ -3,6 +3,7 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { parseExact, sendable } from "../framework/exact-json.ts";
+import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { formatCount } from "../output/format.ts";
@@ -53,6 +54,7 @@ export function resolveCommand(): Command {
       if (id === undefined) await resolveAll(out, client, options);
       else await resolveOne(out, client, id, options);
     });
+  refuseTogether(command, ["choose", "value", "set"], ["all"]);
   return withExamples(
     command,
     ["keep one side", "conflicts resolve ID --choose us@lx2k3f9a.01c0ffee:7 --reason 'the later order'"],

@@ -48,6 +48,8 @@ function blocksOfJson(source: Source, options: FileOptions, findings: Findings):
   const { encoding = null, records } = options;
   const text = utf8Of(source.whole, encoding);
   if (records !== undefined) return blocksOfRecords(nestedRecords(text, records, options, findings));
+  if (options.keyColumn === undefined)
+    refuseOptions(options, ["type"], "JSON without --key-column, whose records name their own types");
   if (formOf(source) !== "lines") return blocksOfRecords(recordsFrom(valuesIn(text, EACH_OBJECT), options, findings));
   const lines = lineBlocks(encoding === null ? source.whole : text);
   const isPlain = options.bucket === undefined && options.keyColumn === undefined;

@@ -4,6 +4,7 @@ import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
 import { positive } from "../framework/arguments.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
 import { exactText } from "../framework/exact-json.ts";
+import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { keyPath } from "../framework/http-client.ts";
 import { bytesIfThere, fileValue, TEXT_TYPE } from "../framework/text-file.ts";
@@ -192,6 +193,7 @@ function deleteCommand(): Command {
         await context.client.request("DELETE", keyPath("/v1/kv", bucket, key, writeQuery(options)), { headers }),
       );
     });
+  refuseTogether(command, ["w", "context"], ["prefix", "all"]);
   return withExamples(
     command,
     ["with a reason, which is stored", "kv del demo greeting --reason 'no longer needed'"],

@@ -2,6 +2,7 @@ import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type WrittenGrant as Grant, grantOf, grantText } from "../../security/auth/grant-text.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { rightWarnings } from "../framework/pattern-warnings.ts";
 import { textIfThere } from "../framework/text-file.ts";
@@ -172,6 +173,7 @@ function tryCommand(): Command {
         }
       },
     );
+  refuseTogether(command, ["as", "claim"], ["expect"]);
   return withExamples(
     command,
     ["another person's cart", "role try customer --as ada write shop/cart/bob/x"],

@@ -3,6 +3,7 @@ import type { ResponseOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { positive } from "../framework/arguments.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
+import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
 import { unreachedNodes } from "../framework/node-discovery.ts";
@@ -73,6 +74,9 @@ function createCommand(): Command {
         );
       });
     });
+  refuseTogether(command, ["region", "uses"], ["role"]);
+  refuseTogether(command, ["label", "certificate", "s3"], ["join"]);
+  refuseTogether(command, ["s3"], ["certificate"]);
   return withExamples(
     command,
     ["for a program that writes", "token create --role writer --label ci --ttl 90d"],
