@@ -106,7 +106,11 @@ test("both sides of a cut write to one home, and all siblings are there after it
   await cluster.network({ cut: [["eu", "us"]] });
   let keys = 0;
   for (const untilMs = performance.now() + CUT_MS; keys < 20 || performance.now() < untilMs; keys++) {
-    for (const name of ["eu1", "us1"]) await must(fetch(`${urlOf(name)}/v1/kv/both-b/k${keys}`, json("PUT", name)));
+    // With a name, a write that was passed to a holder behind the cut goes on to the next one.
+    for (const name of ["eu1", "us1"])
+      await must(
+        fetch(`${urlOf(name)}/v1/kv/both-b/k${keys}`, json("PUT", name, { "idempotency-key": `${name}-${keys}` })),
+      );
     await new Promise((resolve) => setTimeout(resolve, 20));
   }
   await cluster.network({});
