@@ -1,3 +1,4 @@
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ConflictChange } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
@@ -9,7 +10,7 @@ import { type EventFilter, eventsOf, type Listener, MergedEvents, StreamCount } 
 import { type ConflictQuery, conflictsPage, filterOf, joinCounts, summaryOf, summaryView } from "./listing.ts";
 import { type MergedPage, mergedPage } from "./merged-pages.ts";
 import type { Outcome } from "./open-conflict.ts";
-import { type ResolveRequest, type Rule, settleByRule } from "./resolve.ts";
+import { type BulkResolution, type ResolveRequest, type Rule, settleByRule } from "./resolve.ts";
 import { askAll, isLocal, lackingView, type Scope, scopeOf, shardOfConflict } from "./scope.ts";
 import { COUNTS, EVENTS, EXPLAIN, GET, PAGE, RESOLVE, SETTLE, SETTLED, SIMULATE, UNDO } from "./shard-ops.ts";
 import { addTallies, type Differences, NO_TALLIES, type SimulationRequest, totalsOf } from "./simulation.ts";
@@ -101,10 +102,18 @@ export class Conflicts {
     const { items, cursor, missing } = await this.#mergedPage(context, query, scope);
     // Other shards may have written already, so one that is away now doesn't fail the call.
     const listed = { shards: [...new Set(items.map(({ shard }) => shard))], isWhole: false };
+    // A shard that has settled its conflicts, and has missed their level, is not away.
+    const unmet: ProblemError[] = [];
+    const noteUnmet = (error: unknown): BulkResolution => {
+      if (!(error instanceof ProblemError && error.slug === "level-not-met")) throw error;
+      unmet.push(error);
+      return { settled: [], left: [] };
+    };
     const all = await askAll(listed, missing, (shard) => {
       const ids = items.flatMap((item) => (item.shard === shard ? [item.id] : []));
-      return this.#router.one(shard, SETTLE, context, { query, rule, ids }, NO_REPEAT);
+      return this.#router.one(shard, SETTLE, context, { query, rule, ids }, NO_REPEAT).catch(noteUnmet);
     });
+    if (unmet[0]) throw unmet[0];
     const [settled, left] = [all.flatMap(({ said }) => said.settled), all.flatMap(({ said }) => said.left)];
     return { dryRun, settled, left, cursor, ...lackingView(scope, missing) };
   }

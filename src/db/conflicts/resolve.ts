@@ -1,6 +1,9 @@
 import { type Choice, conflictsOf, type Settling, settle } from "../../core/conflicts/conflict.ts";
 import { InputError } from "../../core/kernel/assert.ts";
+import type { PartitionSeen } from "../../replica/api.ts";
+import { defaultLevelOf } from "../consistency/default-level.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
+import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { writeWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -43,8 +46,10 @@ export async function resolveConflict(
   const settling = settle(found.facts.conflicts, await choiceOf(local, found, resolution));
   const { bucket, key } = found.row;
   if (isDryRun) return { view: { bucket, key, dryRun: true, ...trialView(local, context, found, settling) } };
+  const confirm = defaultLevelOf(local, bucket);
   const result = await writeWithFiles(local, context, settlingRequest(local, context, found, settling, context.reason));
   noteAct(local, context, "conflict.settled", { conflicts: [{ id, bucket, key }] });
+  await confirm([wroteOf(result)]);
   let facts = local.writtenFactsOf(found.row, result);
   if (facts?.lacksDocument) ({ facts } = await local.loadDocuments(found.row, { read: found.row, facts }));
   const view: View = {
@@ -154,6 +159,9 @@ export async function settleByRule(
       }
   }
   const requests = planned.map(({ found, settling }) => settlingRequest(local, context, found, settling, reason));
+  const levels = [...new Set(requests.map(({ bucket }) => bucket))].map(
+    (bucket) => [bucket, defaultLevelOf(local, bucket)] as const,
+  );
   const results = requests.length === 0 ? [] : await local.replica.writeAll(requests);
   for (const [i, { found }] of planned.entries()) {
     const result = results[i];
@@ -164,6 +172,9 @@ export async function settleByRule(
   const done = planned.filter((_, i) => !(results[i] instanceof Error)).map(({ found }) => nameView(found));
   if (done.length > 0)
     noteAct(local, context, "conflict.settled", { conflicts: done.slice(0, NOTED_MAX), settled: done.length });
+  const wroteIn = (bucket: string): PartitionSeen[] =>
+    results.flatMap((result, i) => (result instanceof Error || requests[i]?.bucket !== bucket ? [] : wroteOf(result)));
+  await Promise.all(levels.map(([bucket, confirm]) => confirm(wroteIn(bucket))));
   return { settled, left };
 }
 

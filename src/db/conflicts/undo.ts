@@ -9,7 +9,9 @@ import type { JournalEntry, ReadResult, WriteRequest } from "../../replica/api.t
 import { RefusedItem, readJournalRecord } from "../../replica/api.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
+import { defaultLevelOf } from "../consistency/default-level.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
+import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkReason } from "../keys.ts";
@@ -142,6 +144,7 @@ export async function undoSettling(
     const after = tryJudged(local, read, writes, judge);
     return { view: { ...view, dryRun: true, shown: shownIn(local, key, after) } };
   }
+  const confirm = defaultLevelOf(local, key.bucket);
   const results = await writeAllWithFiles(
     local,
     context,
@@ -169,6 +172,7 @@ export async function undoSettling(
   noteAct(local, context, "conflict.undone", { conflicts: [{ id, ...key }] });
   const result = results.at(-1);
   if (!result || result instanceof Error) throw nothingKnown();
+  await confirm([wroteOf(result)]);
   const facts = local.writtenFactsOf(key, result);
   const shown = shownIn(local, key, result.row);
   return { view: { ...view, shown, conflict: facts?.conflict ?? null }, written: { key, result, facts } };

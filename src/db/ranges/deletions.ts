@@ -1,10 +1,13 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { ReplicaApi, WriteRequest } from "../../replica/api.ts";
+import type { PartitionSeen, ReplicaApi, WriteRequest, WriteResult } from "../../replica/api.ts";
 import { StoreFailedError, Unavailable } from "../../replica/api.ts";
 import { HoldsPlaces } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
+import type { Confirm } from "../consistency/default-level.ts";
+import { joinSeen } from "../consistency/tokens.ts";
+import { wroteOf } from "../consistency/write-position.ts";
 import type { DatabaseDeps } from "../deps.ts";
 
 /** The records to delete: all keys of a bucket that begin with the prefix. */
@@ -62,22 +65,26 @@ export class Deletions {
       throw new ProblemError("too-many-operations", `${RUNNING_MAX} deletions run at this node: wait for one to end`);
   }
 
-  /** Throws ProblemError `too-many-operations`. */
-  start(scope: DeletionScope, by: Pick<WriteRequest, "author" | "reason" | "requestId">): Deletion {
+  /** Throws ProblemError `too-many-operations`.
+   *  @param confirm is asked once, after the last page, so that a cut doesn't slow down each page */
+  start(scope: DeletionScope, by: Pick<WriteRequest, "author" | "reason" | "requestId">, confirm: Confirm): Deletion {
     this.mustHaveRoom();
     const id = `delete-${toHex(this.#env.secretBytes(8))}`;
     const { bucket, prefix } = scope;
     const startedMs = this.#env.clock.wallMs();
     this.#note({ id, bucket, prefix, state: "running", startedMs, finishedMs: null, deleted: 0, problems: [] });
-    void this.#run(id, scope, by).then(
-      () => this.#end(id, "done"),
-      (error: unknown) => {
-        this.#end(id, "failed", error instanceof Error ? error.message : String(error));
-        // After these errors the node stops by itself. Any other error is unexpected: the log gets the details.
-        const isKnown = error instanceof Unavailable || error instanceof StoreFailedError;
-        if (!isKnown) this.#env.log.error("http.deletion-failed", { id, failure: String(error) });
-      },
-    );
+    void this.#run(id, scope, by)
+      .then(confirm)
+      .then(
+        () => this.#end(id, "done"),
+        (error: unknown) => {
+          this.#end(id, "failed", error instanceof Error ? error.message : String(error));
+          // These errors say all that is known. Any other error is unexpected: the log gets the details.
+          const isKnown =
+            error instanceof Unavailable || error instanceof StoreFailedError || error instanceof ProblemError;
+          if (!isKnown) this.#env.log.error("http.deletion-failed", { id, failure: String(error) });
+        },
+      );
     return this.#known.get(id) as Deletion;
   }
 
@@ -103,22 +110,25 @@ export class Deletions {
     id: string,
     scope: DeletionScope,
     by: Pick<WriteRequest, "author" | "reason" | "requestId">,
-  ): Promise<void> {
+  ): Promise<readonly PartitionSeen[]> {
+    let wrote: readonly PartitionSeen[] = [];
     const began = new Map(this.#replica.status().partitions.map((one) => [one.partition, one.vector.copy()]));
     const { clock } = this.#env;
     for await (const rows of this.#pages(scope)) {
-      if (this.find(id)?.state !== "running") return;
+      if (this.find(id)?.state !== "running") return [];
       const startedMs = clock.monotonicMs();
       const requests = rows.flatMap(({ bucket, key, partition }): WriteRequest[] => {
         const vector = began.get(partition);
         return vector ? [deleting({ bucket, key }, vector, by)] : [];
       });
       const deleted = await this.#write(requests);
+      wrote = joinSeen([...wrote, ...deleted.map(wroteOf)]);
       const now = this.find(id);
-      if (now) this.#note({ ...now, deleted: now.deleted + deleted });
+      if (now) this.#note({ ...now, deleted: now.deleted + deleted.length });
       // A pause as long as the work leaves half of the time to other requests.
       await this.#pause(clock.monotonicMs() - startedMs);
     }
+    return wrote;
   }
 
   async *#pages({ bucket, prefix }: DeletionScope): AsyncGenerator<Awaited<ReturnType<ReplicaApi["scan"]>>["rows"]> {
@@ -133,9 +143,9 @@ export class Deletions {
     }
   }
 
-  /** Returns how many were deleted. */
-  async #write(requests: readonly WriteRequest[]): Promise<number> {
-    let deleted = 0;
+  /** Returns the writes that have deleted a record. */
+  async #write(requests: readonly WriteRequest[]): Promise<WriteResult[]> {
+    const deleted: WriteResult[] = [];
     let left = requests;
     for (let attempt = 0; left.length > 0; attempt++) {
       if (attempt > 0) await this.#pause(RETRY_MS * 2 ** (attempt - 1));
@@ -146,7 +156,7 @@ export class Deletions {
       // Holds disappear by themselves once what they took is given back.
       const refused = results.filter((result) => result instanceof Error && !(result instanceof HoldsPlaces));
       const [fatal] = refused.filter((error) => !(error instanceof Unavailable) || attempt === RETRIES);
-      deleted += results.filter((result) => !(result instanceof Error) && result.dots.length > 0).length;
+      for (const result of results) if (!(result instanceof Error) && result.dots.length > 0) deleted.push(result);
       if (fatal) throw fatal;
       left = left.filter((_, i) => results[i] instanceof Error && !(results[i] instanceof HoldsPlaces));
     }

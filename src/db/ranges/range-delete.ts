@@ -4,6 +4,7 @@ import { present } from "../../core/kernel/assert.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { noteAct } from "../audit.ts";
+import { defaultLevelOf } from "../consistency/default-level.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { followSessionInShard } from "../consistency/write-order.ts";
 import type { Context } from "../context.ts";
@@ -54,11 +55,8 @@ export const DELETION_START: ShardOp<DeletionScope, Progress> = {
     const following = followSessionInShard(local, context);
     if (following) await following;
     const { caller, requestId, reason } = context;
-    const deletion = local.deletions.start(asked, {
-      author: caller.name,
-      requestId,
-      ...(reason !== undefined && { reason }),
-    });
+    const by = { author: caller.name, requestId, ...(reason !== undefined && { reason }) };
+    const deletion = local.deletions.start(asked, by, defaultLevelOf(local, asked.bucket));
     const where = isEverywhere([local.shard]) ? {} : { shard: local.shard.name };
     noteAct(local, context, "deletion", { ...asked, ...where, operation: deletion.id });
     return progressOf(deletion, local.replica.node);

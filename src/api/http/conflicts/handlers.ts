@@ -21,7 +21,7 @@ import { readSmallJson } from "../handler/control.ts";
 import { readOr } from "../handler/read-forwarding.ts";
 import { bringBackSchema, resolveAllSchema, resolveSchema } from "../handler/schemas.ts";
 import { eventStream } from "../handler/sse.ts";
-import { refuseIdempotencyKey, writeHeaders } from "../records/writes.ts";
+import { refuseConditions, refuseIdempotencyKey, writeHeaders } from "../records/writes.ts";
 import { contextOf, lastingContextOf, writeContextOf } from "../request/context.ts";
 import { keyOf } from "../request/target.ts";
 import { placeOf } from "./policies.ts";
@@ -137,6 +137,7 @@ export async function simulatePolicy(api: Api, call: HttpRequest, name: string):
 
 async function jsonBody(api: Api, call: HttpRequest): Promise<unknown> {
   refuseIdempotencyKey(call);
+  refuseConditions(call, "the id of a conflict names the values that it replaces");
   checkType(call, ["application/json"]);
   return readJson(call, api.config.limits.bodyBytes);
 }

@@ -10,7 +10,7 @@ import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../lis
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";
 import { batchSchema } from "../handler/schemas.ts";
 import { contextOf, MINIMAL, prefers, writeContextOf } from "../request/context.ts";
-import { refuseClaim } from "./writes.ts";
+import { refuseClaim, refuseConditions } from "./writes.ts";
 
 /** Reads a client's batch, and counts its items against the caller's rate limit. */
 export async function admitBatch(api: Api, call: HttpRequest): Promise<Batch> {
@@ -27,6 +27,7 @@ async function readBatch(api: Api, call: HttpRequest): Promise<Batch> {
   checkParameters(query, ["atomic", "w", "r", "timeoutMs", "maxStaleness"]);
   checkType(call, ["application/json"]);
   refuseClaim(call);
+  refuseConditions(call, "give an item ifMatch, ifNoneMatch or context");
   const { bodyBytes, batchItems } = api.config.limits;
   const body = await readList(call, bodyBytes, batchItems, () => tooManyItems(batchItems));
   const { items, ...terms } = check(batchSchema, body, "bad-item");

@@ -7,7 +7,7 @@ import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { checkParameters, flagOf, type HttpRequest, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { writeContextOf } from "../request/context.ts";
-import { refuseClaim, refuseIdempotencyKey } from "./writes.ts";
+import { refuseClaim, refuseConditions, refuseIdempotencyKey } from "./writes.ts";
 
 /** `DELETE /v1/kv/{bucket}?prefix=` or `?all`: answers 202 with the place where progress is shown. With `?dryRun` it only counts
  *  the records. */
@@ -25,6 +25,7 @@ function scopeOf(call: HttpRequest, bucket: string, query: Query): DeletionScope
   checkParameters(query, ["prefix", "all", "dryRun"]);
   refuseIdempotencyKey(call);
   refuseClaim(call);
+  refuseConditions(call, "delete single keys, or send a batch");
   const prefix = query.get("prefix") ?? "";
   const isAll = flagOf(query, "all");
   if (isAll === (prefix !== ""))

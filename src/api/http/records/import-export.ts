@@ -5,6 +5,7 @@ import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from
 import { type Api, baseHeaders, type HeaderMap, jsonResponse } from "../handler/api.ts";
 import { contextOf, writeContextOf } from "../request/context.ts";
 import { linesOf } from "../request/lines.ts";
+import { refuseClaim, refuseConditions } from "./writes.ts";
 
 export const NDJSON_TYPES = ["application/x-ndjson", "application/ndjson", "application/jsonl"];
 
@@ -16,6 +17,8 @@ export async function importRecords(api: Api, call: HttpRequest): Promise<Respon
   const isDryRun = flagOf(query, "dryRun");
   checkType(call, NDJSON_TYPES);
   checkEncoding(call);
+  refuseClaim(call);
+  refuseConditions(call, "the items of a batch can have conditions");
   const context = writeContextOf(call);
   // A follower forwards a short body whole.
   const body = call.source ? call.source.body : call.body && ReadableStream.from([call.body]);

@@ -36,6 +36,14 @@ export function refuseClaim({ headers }: HttpRequest): void {
     );
 }
 
+/** Refuses the headers that are about one record, in a call that has no use for them. If they were ignored, the call would replace what
+ *  its sender meant to keep.
+ *  @param instead what this call offers */
+export function refuseConditions({ headers }: HttpRequest, instead: string): void {
+  const name = ["If-Match", "If-None-Match", "Starling-Context"].find((one) => headers.has(one.toLowerCase()));
+  if (name) throw new InputError("precondition-not-offered", `this call takes no ${name}: ${instead}`);
+}
+
 /** Refuses a request with an Idempotency-Key. Its sender relies on the key: if the key were ignored, an increment might count
  *  twice. */
 export function refuseIdempotencyKey({ headers }: HttpRequest): void {
