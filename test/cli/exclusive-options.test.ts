@@ -36,8 +36,12 @@ test.each([
   "role try a --expect cases.txt --claim groups=red",
   "role try a --expect cases.txt --as ada",
   "drain eu --cancel --dry-run",
+  "import --cities --dry-run",
+  "import --cities --bucket b",
+  "import --cities records.ndjson",
+  "import records.ndjson --limit 1",
 ])("`%s` is refused, since one of its options would have no effect", async (line) => {
-  expect(await run(...line.split(" "))).toEqual([2, expect.stringContaining("cannot be used with")]);
+  expect(await run(...line.split(" "))).toEqual([2, expect.stringMatching(/be used with|not both/)]);
 });
 
 test("an import refuses --type for lines that name their own types", async () => {

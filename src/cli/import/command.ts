@@ -3,6 +3,7 @@ import type { City } from "../demo/cities.ts";
 import { cityLine, loadCities, nearestRegion, REGION_SITES, sampleCities } from "../demo/cities.ts";
 import { positive } from "../framework/arguments.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
+import { refuseTogether } from "../framework/exclusive-options.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { NodeClient } from "../framework/http-client.ts";
 import { listOwners } from "../framework/node-discovery.ts";
@@ -28,6 +29,7 @@ interface ImportOptions extends FileOptions {
 }
 
 const STREAMS = 2;
+const OF_CITIES = ["cities", "nodes", "limit", "streams"];
 
 const DESCRIPTION = `import records from NDJSON (one {"bucket","key","type","value"} per line), other JSON, CSV,
 or an export of CouchDB, MongoDB, DynamoDB, Consul, Firebase or Redis; each may be gzipped.
@@ -52,10 +54,17 @@ export function importCommand(): Command {
       "with --cities: the URL of one node per region, separated by commas (default: the nodes that the cluster lists)",
     )
     .option("--limit <n>", "with --cities: import this number of places, from all parts of the world");
+  const names = withFileOptions(command).options.map((option) => option.attributeName());
+  refuseTogether(
+    command,
+    ["cities"],
+    names.filter((name) => !OF_CITIES.includes(name)),
+  );
   return withExamples(
-    withFileOptions(command).action(async (file: string | undefined, options: ImportOptions, self: Command) => {
+    command.action(async (file: string | undefined, options: ImportOptions, self: Command) => {
       const context = contextOf(self);
       const streams = positive(options.streams, "--streams", 64);
+      checkMode(file, options);
       if (options.cities) await runCities(context, options, streams);
       else {
         const run = { sending: sendingOf(options, streams), args: argumentsOf(self), isPiped: (file ?? "-") === "-" };
@@ -76,6 +85,12 @@ export function importCommand(): Command {
     ["real places through all three regions at once", "import --cities"],
     ["some of them, through one node", "import --cities --limit 10000 --nodes http://127.0.0.1:7001"],
   );
+}
+
+function checkMode(file: string | undefined, { cities, nodes, limit }: ImportOptions): void {
+  if (cities && file !== undefined) throw new CliError(EXIT.usage, "give a file or --cities, not both");
+  if (!cities && (nodes ?? limit) !== undefined)
+    throw new CliError(EXIT.usage, "--nodes and --limit can only be used with --cities");
 }
 
 /** The command line after `starling`, as it was typed. */
