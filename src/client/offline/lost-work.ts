@@ -91,8 +91,8 @@ export async function offerLost(
     lost = lost.map((one) => ({
       ...one,
       n: Infinity,
-      // Others may have removed the TTL since.
-      ttl: one.ttl && type && !expires && !until ? "none" : one.ttl,
+      // Others may have removed the TTL since. Behind a cut, the record has never got it.
+      ttl: one.ttl && type && !expires && !until && !lacks ? "none" : one.ttl,
       spans: [...(one.spans ?? []), [one.n, counted]],
     }));
     const rest = lost.filter((one) => !isDelete(one));

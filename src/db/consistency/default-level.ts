@@ -1,13 +1,10 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { PartitionSeen } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { notMet, waitsFor } from "./durability.ts";
 import { writeLevel } from "./levels.ts";
+import type { Confirm } from "./write-position.ts";
 
 // The default level of a bucket, for the calls that take no `?w=`: settling, undoing, and deleting by prefix.
-
-/** Rejects with 504 `level-not-met` if these writes are not as durable in time as their bucket asks. They stay all the same. */
-export type Confirm = (wrote: readonly PartitionSeen[]) => Promise<void>;
 
 /** To be called before the writes: it throws if the cluster can never meet the level. */
 export function defaultLevelOf(local: LocalShard, bucket: string): Confirm {

@@ -5,9 +5,8 @@ import type { PartitionSeen, ReplicaApi, WriteRequest, WriteResult } from "../..
 import { StoreFailedError, Unavailable } from "../../replica/api.ts";
 import { HoldsPlaces } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Confirm } from "../consistency/default-level.ts";
 import { joinSeen } from "../consistency/tokens.ts";
-import { wroteOf } from "../consistency/write-position.ts";
+import { type Confirm, wroteOf } from "../consistency/write-position.ts";
 import type { DatabaseDeps } from "../deps.ts";
 
 /** The records to delete: all keys of a bucket that begin with the prefix. */

@@ -207,3 +207,15 @@ it.each([
     expect(phone.copy.refused.map((edit) => edit.slug)).toEqual([slug]);
   }),
 );
+
+it("work that is lost with a disk keeps its TTL, although the other side of the cut has told the record without one", () =>
+  story(false, async ({ c, phone, cross, writeAtUs }) => {
+    await cross(() => phone.copy.at(KEY).edit((it) => it.note.set("mine"), { ttl: "1h" }));
+    await writeAtUs(count("e2"));
+    c.crash("eu1");
+    c.wipe("eu1");
+    c.heal();
+    c.start("eu1");
+    await c.kernel.sleep(120_000);
+    expect(phone.copy.refused.map(({ parts }) => parts)).toMatchObject([[{ key: KEY, ttl: "1h" }]]);
+  }));
