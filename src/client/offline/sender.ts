@@ -395,7 +395,7 @@ export class Sender {
     );
     const inherited = { slug, detail: `an earlier edit was refused: ${detail}` };
     // To give back what was never taken would raise the stock.
-    const taking = parts.filter((part) => !unmade.includes(part) && part.ops.some(isNamed(/take/)));
+    const taking = parts.filter((part) => !unmade.includes(part) && part.ops.some(isNamed(/take|dec/)));
     const later = [
       ...this.#laterOn(taking, n, isNamed(/give/), inherited),
       ...this.#laterOn(unmade, n, () => true, inherited),

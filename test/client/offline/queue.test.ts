@@ -77,13 +77,13 @@ test.each([
   expect(await copy.arrived().catch(({ slug }) => slug)).toBe(said);
 });
 
-test("an edit that gives back what a refused edit took is refused with it", async () => {
+test.each(["take", "decrement"] as const)("an edit that gives back a refused %s is refused with it", async (verb) => {
   const kit = await deviceKit();
   const stock = (op: object) => kit.node.json("POST", "/v1/ops/shop/count/box", { ops: [op] });
   await stock({ op: "bound", value: 1, min: 0 });
   const copy = await kit.opened();
   await kit.goOffline(copy);
-  await copy.edit((at) => [at("note/booking").set("mine"), at("count/box").take()]);
+  await copy.edit((at) => [at("note/booking").set("mine"), at("count/box")[verb]()]);
   await copy.edit((at) => [at("note/booking").delete(), at("count/box").giveBack()]);
   await count(copy);
   await stock({ op: "take" });
