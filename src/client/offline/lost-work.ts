@@ -59,7 +59,8 @@ export async function offerLost(
     const record = told.get(key);
     told.set(key, { ...record, key, own: [...(record?.own ?? []), ...own] });
   };
-  const offered = copy.refused.filter(({ repeats }) => repeats) as Offered[];
+  const listed = copy.refused;
+  const offered = listed.filter(({ repeats }) => repeats) as Offered[];
   const spanned = new Set(
     offered.flatMap(({ refusal, repeats }) => repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${refusal.key}`)),
   );
@@ -85,7 +86,9 @@ export async function offerLost(
     // Marks belong to the name under which the cluster knows the person. If there are none, that name may have changed.
     const why = lostDots
       ? NODE_LOST
-      : !marks || (now?.type && marks.length === 0) || lost.some(({ n, dot }) => lastsAt(dot).some((last) => last >= n))
+      : !marks ||
+          (now?.type && marks.length === 0) ||
+          lost.some(({ n, firstN = n, dot }) => lastsAt(dot).some((last) => last >= firstN))
         ? MAY_LACK
         : LACKS;
     lost = lost.map((one) => ({
@@ -113,18 +116,24 @@ export async function offerLost(
   }
   await Promise.all(offers);
   for (const old of offered) {
-    const [key, kept] = [old.refusal.key as string, old.repeats.filter(isKept)];
+    const kept = old.repeats.filter(isKept);
     if (kept.length === 0) continue;
+    const [key, rest] = [old.refusal.key as string, old.repeats.filter((one) => !isKept(one))];
     keep(key, kept.map(asKept));
-    await offer(
-      copy,
-      key,
-      old.repeats.filter((one) => !isKept(one)),
-      old.refusal,
-      old,
-    );
+    await offer(copy, key, rest, old.refusal, old);
   }
-  return buildingOn(copy, behind, isKept);
+  return [...buildingOn(copy, behind, isKept), ...inDoubt(copy, listed, lastsAt())];
+}
+
+/** Returns the entries of an earlier restore that this backup may have. Its mark may name a batch whose answer the device never got.
+ *  @param lasts the numbers in the backup's marks */
+function inDoubt(copy: Copy, listed: readonly Edit[], lasts: readonly number[]): Edit[] {
+  return listed
+    .filter(
+      ({ n, firstN = n, name, refusal }) =>
+        copy.has(name) && refusal?.slug === "restored" && lasts.some((last) => last >= firstN),
+    )
+    .map((edit) => ({ ...edit, refusal: { ...edit.refusal, ...MAY_LACK } }));
 }
 
 /** Returns the waiting edits that must be refused together with lost work.

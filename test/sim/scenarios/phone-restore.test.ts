@@ -540,6 +540,41 @@ it("repeated work gives each record the TTL that it had, also if the edit with t
     expect(copy.entries().map(([, page]) => page)).toEqual(["last", "last", "last", "draft"].map((note) => ({ note })));
   }));
 
+it.each([false, true])(
+  "a second restore puts lost work in doubt if its mark names an unanswered batch (repeated: %s)",
+  (isRepeated) =>
+    withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+      phone.connect();
+      await phone.load();
+      const count = async (by: number): Promise<void> => {
+        await phone.copy.at("dev-title").edit((it) => it.increment(by));
+        await c.kernel.sleep(500);
+      };
+      await count(1);
+      await backUpNow(c, "eu1");
+      await c.kernel.sleep(5_000);
+      const earlyMs = c.member("eu1").node?.clock.wallMs();
+      await c.kernel.sleep(5_000);
+      await count(10);
+      [phone.isDeaf, phone.lostPercent] = [true, 100];
+      await count(100);
+      phone.disconnect();
+      [phone.isDeaf, phone.lostPercent] = [false, 0];
+      await phone.load();
+      await backUpNow(c, "eu1");
+
+      await reconnectAfterRestore(earlyMs, "first");
+      expect(phone.copy.refused.map(({ slug }) => slug)).toEqual(["restored", "restored"]);
+      for (const lost of isRepeated ? phone.copy.refused : []) await lost.again();
+      await c.kernel.sleep(5_000);
+      await reconnectAfterRestore(Infinity, "second");
+      expect([phone.copy.at("dev-title").now, new Set(phone.copy.refused.map(({ slug }) => slug))]).toEqual([
+        111,
+        new Set(["outcome-unknown"]),
+      ]);
+    }),
+);
+
 it("lost work that a listener repeats as soon as it is listed counts once", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
