@@ -2,7 +2,7 @@
 
 import { bucketOf } from "./bucket.ts";
 import { type Imported, type ImportOptions, type ImportRow, importRows } from "./import.ts";
-import { checkBody, checkConnectOptions } from "./options.ts";
+import { checkBody, checkConnectOptions, checkNoMore } from "./options.ts";
 import type { Ask, Options } from "./transport.ts";
 import { Transport } from "./transport.ts";
 import type { Bucket, Keys, Register } from "./types.ts";
@@ -50,11 +50,13 @@ export class Starling {
   }
 
   /** Returns a bucket. The type `S` says what its keys hold; a key can be a pattern: [cart: `cart/${string}`] */
-  bucket<S extends Keys<S> = { readonly [key: string]: Register<unknown> }>(name: string): Bucket<S> {
+  bucket<S extends Keys<S> = { readonly [key: string]: Register<unknown> }>(name: string): Bucket<S>;
+  bucket(name: string, ...more: unknown[]): unknown {
+    checkNoMore(more);
     // The same name always gives the same object, because React would take a new object for another bucket.
     const bucket = this.#buckets.get(name) ?? bucketOf(this.#transport, name);
     this.#buckets.set(name, bucket);
-    return bucket as Bucket<S>;
+    return bucket;
   }
 }
 

@@ -3,7 +3,8 @@
 import { refused } from "./json.ts";
 
 /** How the options of a write begin, here and in other databases: conditions, expiry, merging, a part of a record, and a dry run. */
-const OF_WRITES = /^(?:only|if|ttl|expir|idem|dura|merge|upsert|overw|ignoreDup|exists|lastUp|e?tag$|fields?$|dry)/i;
+const OF_WRITES =
+  /^(?:only|if|ttl|expir|idem|dura|merge|upsert|overw|ignoreDup|exists|lastUp|e?tag$|fields?$|dry|maxStale)/i;
 
 /** Throws if an option has another name than these, which spaces separate. */
 export function checkNames(options: object | undefined, names: string): void {
@@ -16,10 +17,14 @@ export function checkSpelling(options: object | undefined, names: string): void 
   checkEach(options, (name) => names.split(" ").some((meant) => !(meant in Object(options)) && isTypo(name, meant)));
 }
 
-/** The same for `connect`, which also refuses the promises that only a single call can ask for. */
+/** The same for a client, a copy or a stream, which also refuses the promises that only a single call can ask for. */
+export function checkLastingOptions(options: object, names: string): void {
+  checkEach(options, (name) => /^(?:r|w|durable|maxStaleness|ttl)$/.test(name));
+  checkSpelling(options, names);
+}
+
 export function checkConnectOptions(options: object): void {
-  checkEach(options, (name) => /^(?:r|w|durable|maxStaleness)$/.test(name));
-  checkSpelling(options, "nodes timeoutMs evenIfOlder session token headers fetch");
+  checkLastingOptions(options, "nodes timeoutMs evenIfOlder session token headers fetch");
 }
 
 /** The same for a read, which also refuses a level: only its bucket can give it one. */

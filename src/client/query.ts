@@ -1,7 +1,7 @@
 // `starlingdb/client/query`: SQL over a cluster's tables. It is a separate entry point, because most applications don't need it.
 
 import { toJson } from "./json.ts";
-import { checkReadOptions } from "./options.ts";
+import { checkLastingOptions, checkReadOptions } from "./options.ts";
 import { lastingLines, type Sender } from "./reconnect.ts";
 import type { Ask, ReadOptions } from "./transport.ts";
 
@@ -52,8 +52,10 @@ export async function* live<R = Row>(
   starling: Sender,
   sql: string,
   params: readonly Param[] = [],
-  { signal, onError }: LiveOptions = {},
+  options: LiveOptions = {},
 ): AsyncGenerator<LiveRows<R>, void> {
+  checkLastingOptions(options, "signal onError");
+  const { signal, onError } = options;
   const ask = { ...askFor("/v1/query?live", sql, params), signal };
   let columns: Columns = [];
   let told: Told<R>[] | null = null;

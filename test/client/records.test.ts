@@ -1,6 +1,9 @@
 import { expect, test } from "vitest";
 import { type Change, type Counter, connect, type MapOf, type Options, type Register } from "../../src/client/index.ts";
+import { connect as connectOffline, openOffline } from "../../src/client/offline/index.ts";
 import { preload } from "../../src/client/preload.ts";
+import { live } from "../../src/client/query.ts";
+import { deviceKit } from "./offline/kit.ts";
 import { served } from "./served.ts";
 
 interface Shop {
@@ -303,4 +306,22 @@ test("null and false name no write and no import", async () => {
 
 test("a client refuses a level that only a call or a bucket can have", async () => {
   await expect(served({ w: "all" } as never)).rejects.toMatchObject({ slug: "bad-option" });
+});
+
+test("levels, bounds and TTLs are refused where they would have no effect", async () => {
+  const { starling } = await served();
+  const [shop, copy] = [starling.bucket("shop"), await (await deviceKit()).open()];
+  const [bound, level] = [{ maxStaleness: "1s" }, { durable: "all" }] as [never, never];
+  const mistakes = [
+    () => shop.at("a").update(() => 1, bound),
+    () => shop.changes(bound)[Symbol.asyncIterator]().next(),
+    () => Reflect.apply(shop.watch, shop, ["", () => {}, bound]),
+    () => preload(shop, "", bound),
+    () => live(starling, "SELECT 1", [], bound).next(),
+    () => Reflect.apply(starling.bucket, starling, ["shop", level]),
+    () => Reflect.apply(connectOffline({ nodes: [] }).bucket, null, ["shop", level]),
+    () => openOffline(shop, { person: "ada", ttl: "1s" } as never),
+    () => Reflect.apply(copy.arrived, copy, [level]),
+  ];
+  for (const mistake of mistakes) await expect((async () => mistake())()).rejects.toMatchObject({ slug: "bad-option" });
 });

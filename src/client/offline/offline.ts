@@ -2,7 +2,7 @@
 
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
-import { checkNames, checkNoMore, checkNoTerms, checkPrefix } from "../options.ts";
+import { checkLastingOptions, checkNames, checkNoMore, checkNoTerms, checkPrefix } from "../options.ts";
 import { checkFunction, type Files, onlyRemoves, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
@@ -188,7 +188,9 @@ class OfflineCopy {
     await this.#write(JSON.parse(toJson(all.filter(({ ops }) => ops.length > 0))), files);
   }
 
-  arrived(): Promise<void> {
+  arrived(options?: object): Promise<void> {
+    // As a handler of clicks, it gets an event.
+    if (options) checkLastingOptions(Object(options), "");
     const copy = this.#copy;
     // A refusal may come before the call, and must not pass for an arrival.
     const names = new Set([...copy.unsent, ...copy.refused].map(({ name }) => name));
