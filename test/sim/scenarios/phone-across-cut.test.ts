@@ -53,6 +53,15 @@ async function story(isInHome: boolean, body: (story: Story) => Promise<void>): 
   await inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 2 }) });
 }
 
+/** Ends the cut, and waits until all nodes know that the writes of eu are gone. */
+async function loseDiskOfEu(c: SimCluster): Promise<void> {
+  c.crash("eu1");
+  c.wipe("eu1");
+  c.heal();
+  c.start("eu1");
+  await c.kernel.sleep(120_000);
+}
+
 function shownOn({ copy }: Phone): object {
   const { tags = [], ...rest } = copy.at(KEY).now ?? {};
   return { ...rest, tags: [...tags].sort() };
@@ -135,11 +144,7 @@ it.each([false, true])(
     story(isInHome, async ({ c, phone, cross, writeAtUs }) => {
       await cross(() => phone.copy.at(KEY).edit((it) => it.tags.add("zed")));
       await writeAtUs(count("e2"));
-      c.crash("eu1");
-      c.wipe("eu1");
-      c.heal();
-      c.start("eu1");
-      await c.kernel.sleep(120_000);
+      await loseDiskOfEu(c);
       expect(shownOn(phone)).toEqual({ e1: 1, e2: 1, tags: ["ada", "bob"] });
       const { version } = phone.copy;
       await c.kernel.sleep(60_000);
@@ -160,11 +165,7 @@ it.each([false, true])("a phone lists exactly the edits that were lost with a di
     await writeAtUs(count("e2"));
     await copy.at(KEY).edit((it) => it.e1?.increment(100));
     await c.kernel.sleep(40_000);
-    c.crash("eu1");
-    c.wipe("eu1");
-    c.heal();
-    c.start("eu1");
-    await c.kernel.sleep(120_000);
+    await loseDiskOfEu(c);
     expect(copy.refused.map(({ key, slug, ops }) => `${key} ${slug} ${ops.length}`).sort()).toEqual(
       [KEY, "dev-page-2", "dev-status"].map((key) => `${key} outcome-unknown 1`),
     );
@@ -186,11 +187,7 @@ it("a phone lists the lost edits of all shards", () =>
     await cross(async () => {
       for (const key of keys) await phone.copy.at(key).edit((it) => it.note.set("new"));
     });
-    c.crash("eu1");
-    c.wipe("eu1");
-    c.heal();
-    c.start("eu1");
-    await c.kernel.sleep(120_000);
+    await loseDiskOfEu(c);
     expect(phone.copy.refused.map(({ key }) => key).sort()).toEqual(keys.toSorted());
   }));
 
@@ -212,10 +209,6 @@ it("work that is lost with a disk keeps its TTL, although the other side of the 
   story(false, async ({ c, phone, cross, writeAtUs }) => {
     await cross(() => phone.copy.at(KEY).edit((it) => it.note.set("mine"), { ttl: "1h" }));
     await writeAtUs(count("e2"));
-    c.crash("eu1");
-    c.wipe("eu1");
-    c.heal();
-    c.start("eu1");
-    await c.kernel.sleep(120_000);
+    await loseDiskOfEu(c);
     expect(phone.copy.refused.map(({ parts }) => parts)).toMatchObject([[{ key: KEY, ttl: "1h" }]]);
   }));
