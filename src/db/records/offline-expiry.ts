@@ -1,10 +1,9 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { BRINGS_VALUES, dotKey, samePath } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
-import { outlives } from "../../core/conflicts/settled.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
-import { RESTORED } from "../../core/kernel/restore-reason.ts";
 import { hasSeen, type ReadResult, type WriteRequest } from "../../replica/api.ts";
+import { type Rewrite, rewriteOf } from "./rewritten-values.ts";
 import type { Doubt, OfflineTerms, Seen } from "./seen.ts";
 
 // Pure: finds the offline edits after which values would expire at another time than if a region behind a cut had made them.
@@ -26,10 +25,9 @@ interface Taker {
   readonly hasDefaultTtl: boolean;
 }
 
-/** `restored`, `settled`: a value that the writer saw was written anew, and would miss the edit's TTL. `expiring`: the record has got an
- *  earlier end. `shared`: the edit's TTL would end a sum with others' counts. `unseen-ttl`: the edit would remove an end that its writer
- *  has not seen. `expired`: the edit has come too late to extend its record. */
-export type ExpiryReason = Doubt | "restored" | "settled" | "expiring" | "shared" | "unseen-ttl" | "expired";
+/** `expiring`: the record has got an earlier end. `shared`: the edit's TTL would end a sum with others' counts. `unseen-ttl`: the edit
+ *  would remove an end that its writer has not seen. `expired`: the edit has come too late to extend its record. */
+export type ExpiryReason = Doubt | Rewrite | "expiring" | "shared" | "unseen-ttl" | "expired";
 
 const NEVER = Number.POSITIVE_INFINITY;
 
@@ -55,9 +53,8 @@ function whyTtlMisses(
   const isSeen = hasSeen(seen);
   for (const cell of row.cells.values()) {
     if (isSeen(cell.dot) || !wouldMissTtl(request, cell, ends, nowMs)) continue;
-    if (doubt) return doubt;
-    if (cell.stamp.reason?.startsWith(RESTORED)) return "restored";
-    if (outlives(cell, { path: [], removeAll: true }, { isSeen, hasLostOwn: false }, policy)) return "settled";
+    const reason = doubt ?? rewriteOf(cell, { path: [], removeAll: true }, { isSeen, hasLostOwn: false }, policy);
+    if (reason) return reason;
   }
   return null;
 }

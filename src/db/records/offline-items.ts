@@ -2,15 +2,15 @@ import type { Cell, Dot, Op, Row } from "../../../crdt/index.ts";
 import { dotKey, samePath, startsWith } from "../../../crdt/index.ts";
 import { type Assigned, CHANGED_MAX, type OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
-import { isSettled, outlives } from "../../core/conflicts/settled.ts";
+import { isSettled } from "../../core/conflicts/settled.ts";
 import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { RESTORED } from "../../core/kernel/restore-reason.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { type ExpiryReason, whyExpiryDiffers } from "./offline-expiry.ts";
+import { isRestored, type Rewrite, rewriteOf } from "./rewritten-values.ts";
 import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
@@ -19,9 +19,8 @@ import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 const TRANSIT_MAX_MS = 120_000;
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
- *  `settled`: a policy has written anew a value that the writer saw. `restored`: a restore of the bucket has written a value anew.
  *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean. */
-type Reason = Doubt | "counted" | "settled" | "restored" | "misplaced" | ExpiryReason;
+type Reason = Doubt | Rewrite | "counted" | "misplaced" | ExpiryReason;
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -143,14 +142,12 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
   const hasLostOwn = seen.dots.some((dot) => !seen.vector.covers(dot) && !row.cells.has(dotKey(dot)));
   for (const cell of row.cells.values()) {
     const isSum = cell.content.kind === "counter" || cell.content.kind === "past";
-    const isRestored = cell.stamp.reason?.startsWith(RESTORED);
-    if (isSeen(cell.dot) || !(doubt || isSum || isRestored || isSettled(cell))) continue;
+    if (isSeen(cell.dot) || !(doubt || isSum || isRestored(cell) || isSettled(cell))) continue;
     const met = removals.filter((op) => meets(op, cell));
     const last = met.at(-1);
     if (!last) continue;
-    if (doubt) return doubt;
-    if (isRestored) return "restored";
-    if (outlives(cell, last, { isSeen, hasLostOwn }, policy)) return "settled";
+    const reason = doubt ?? rewriteOf(cell, last, { isSeen, hasLostOwn }, policy);
+    if (reason) return reason;
     // In a region, too, a delete leaves a sum that has grown. But a reset there is exact, and the region's own counts lie apart.
     // To drop a field is meant as exactly as to reset it.
     const isReset = met.some((op) => ("slot" in op ? op.slot.op === "reset" : op.path.length > 0));
