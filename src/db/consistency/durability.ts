@@ -93,14 +93,24 @@ export function durabilityStatusOf(local: LocalShard, wrote: readonly PartitionS
   return { durable: Object.fromEntries(durableByRegion(local, wrote)), have, missing };
 }
 
-/** The 504 for a write that was made and not undone, but is not durable enough yet. */
-export function notMet(local: LocalShard, awaited: WriteLevel, wrote: readonly PartitionSeen[]): ProblemError {
+const REPEAT =
+  "/v1/receipts/{receipt} says where it is, and the same request with its Idempotency-Key waits again without writing again";
+
+/** The 504 for a write that was made and not undone, but is not durable enough yet.
+ *  @param advice what the caller can do about it */
+export function notMet(
+  local: LocalShard,
+  awaited: WriteLevel,
+  wrote: readonly PartitionSeen[],
+  advice: string = REPEAT,
+): ProblemError {
   const { replica, tokens, env } = local;
   return notMetAt(
     local,
     awaited,
     durabilityStatusOf(local, wrote),
     tokens.receipt(replica.notEverywhere(wrote), env.clock.wallMs()),
+    advice,
   );
 }
 
@@ -109,13 +119,14 @@ export function notMetAt(
   { name, timeoutMs }: Pick<WriteLevel, "name" | "timeoutMs">,
   { durable, have, missing }: DurabilityStatus,
   receipt: string | null,
+  advice: string = REPEAT,
 ): ProblemError {
   noteNotMet("write", levelName(name));
   // In a batch over several shards, each holder may lack the writes that another holder took.
   const where = have.length > 0 ? have.join(", ") : "one holder of each shard";
   return new ProblemError(
     "level-not-met",
-    `the write is on disk at ${where}, and w=${name} was not met within ${timeoutMs} ms: ${missing.join(", ")} did not say so yet. It was not undone, and goes on spreading; /v1/receipts/{receipt} says where it is, and the same request with its Idempotency-Key waits again without writing again`,
+    `the write is on disk at ${where}, and w=${name} was not met within ${timeoutMs} ms: ${missing.join(", ")} did not say so yet. It was not undone, and goes on spreading; ${advice}`,
     { members: { written: true, durable, have, missing, receipt } },
   );
 }

@@ -7,9 +7,6 @@ export interface WritePosition extends PartitionSeen {
   readonly isNew: boolean;
 }
 
-/** Rejects with 504 `level-not-met` if these writes are not as durable in time as their bucket asks. They stay all the same. */
-export type Confirm = (wrote: readonly PartitionSeen[]) => Promise<void>;
-
 /** A write that changed nothing only reports the present state. An owner has that state once it has all that this node has seen. */
 export function wroteOf({ partition, dots, vector, isRepeated }: WriteResult): WritePosition {
   const last = dots.at(-1);

@@ -6,7 +6,7 @@ import { StoreFailedError, Unavailable } from "../../replica/api.ts";
 import { HoldsPlaces } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { joinSeen } from "../consistency/tokens.ts";
-import { type Confirm, wroteOf } from "../consistency/write-position.ts";
+import { wroteOf } from "../consistency/write-position.ts";
 import type { DatabaseDeps } from "../deps.ts";
 
 /** The records to delete: all keys of a bucket that begin with the prefix. */
@@ -65,8 +65,12 @@ export class Deletions {
   }
 
   /** Throws ProblemError `too-many-operations`.
-   *  @param confirm is asked once, after the last page, so that a cut doesn't slow down each page */
-  start(scope: DeletionScope, by: Pick<WriteRequest, "author" | "reason" | "requestId">, confirm: Confirm): Deletion {
+   *  @param confirm rejects if the writes are not durable enough. It is asked once, after the last page, so that a cut doesn't slow down each page */
+  start(
+    scope: DeletionScope,
+    by: Pick<WriteRequest, "author" | "reason" | "requestId">,
+    confirm: (wrote: readonly PartitionSeen[]) => Promise<void>,
+  ): Deletion {
     this.mustHaveRoom();
     const id = `delete-${toHex(this.#env.secretBytes(8))}`;
     const { bucket, prefix } = scope;

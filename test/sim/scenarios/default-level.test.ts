@@ -54,7 +54,7 @@ it.each([false, true])("settling, undoing and deleting by prefix meet the bucket
     expect(await deleted("k1")).toMatchObject({
       state: "failed",
       progress: { done: 1 },
-      problems: [expect.stringContaining("w=all, the default of bucket b, was not met")],
+      problems: [expect.stringContaining("w=all is the default of bucket b")],
     });
     c.heal();
     await c.kernel.sleep(20_000);
