@@ -23,6 +23,7 @@ const CHARS_MIN = 50_000;
 const UNDER_WAY_MS = 10_000;
 const GAPS_MAX = 8;
 const LOST = { slug: "seen-lost", detail: "this node can't tell what the author saw" };
+const UNANSWERED = { ...LOST, detail: "another node may have taken an earlier edit of this record" };
 const NOT_HERE = { slug: "seen-not-here", detail: "the node that has what the author saw is away" };
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
 const ROLLED_BACK = {
@@ -303,7 +304,7 @@ export class Sender {
     const missed = late ? this.#mayMiss(edits).map(asMissed) : [];
     // The other node has added the counts to its own sum. A delete that misses this sum would bring all of it back.
     const counting = joined(wasElsewhere ? edits : []).filter(({ ops }) => ops.some(isNamed(/crement/)));
-    const doomed = this.#laterOn(counting, last, isNamed(/delete|Field/));
+    const doomed = this.#laterOn(counting, last, isNamed(/delete|Field/), UNANSWERED);
     return this.#end(edits, undefined, { ...more, taken: missed.length > 0 ? undefined : sending }, [
       ...missed,
       ...doomed,
@@ -312,7 +313,7 @@ export class Sender {
 
   /** Refuses the edits after `last` that have such an operation on one of these records, or on another record of an edit that is
    *  refused by this. */
-  #laterOn(records: readonly Part[], last: number, isMeant: (op: Op) => boolean, refusal: Refusal = LOST): Edit[] {
+  #laterOn(records: readonly Part[], last: number, isMeant: (op: Op) => boolean, refusal: Refusal): Edit[] {
     const keys = new Set(records.map(({ key }) => key));
     return this.#copy.unsent.flatMap((edit) => {
       const { n, parts } = edit;
@@ -407,7 +408,7 @@ export class Sender {
   async #doubt(edits: readonly Edit[], nodes: readonly string[]): Promise<boolean> {
     if (this.#isOver("doubt")) {
       // If the batch has counted, later edits would miss its values, which their author saw.
-      const later = this.#laterOn(joined(edits), (edits.at(-1) as Edit).n, removes);
+      const later = this.#laterOn(joined(edits), (edits.at(-1) as Edit).n, removes, UNANSWERED);
       return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, {}, later);
     }
     this.#sinceMs.doubt ??= this.#copy.device.nowMs();

@@ -250,6 +250,19 @@ test("a refusal is not final while another node may have taken the edit; its mar
   expect(copy.at("count/a").now).toBe(1);
 });
 
+test("a delete behind a count that two nodes may have taken is refused, and says so", async () => {
+  const kit = await deviceKit(BOTH);
+  const copy = await kit.opened();
+  kit.fate = () => "down";
+  await count(copy);
+  await copy.at("count/a").delete();
+  await kit.until(copy, () => copy.status === "offline");
+  kit.fate = ({ node }) => (node === "eu" ? "down" : undefined);
+  await kit.settled(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", detail: expect.stringContaining("another node") }]);
+  expect(await kit.shop.at("count/a").get()).toBe(1);
+});
+
 test("a full disk stops new edits, and never the sending", async () => {
   const kit = await deviceKit();
   const first = await kit.opened();
