@@ -2,7 +2,7 @@ import { changesOf, watch } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
 import { refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
-import { checkLastingOptions, checkListOptions, checkNoMore, checkNoTerms, checkPrefix } from "./options.ts";
+import { checkListOptions, checkNoMore, checkNoTerms, checkPlainOptions, checkPrefix } from "./options.ts";
 import { Record } from "./record.ts";
 import { checkFunction, type Op, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
@@ -90,7 +90,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
     entries: (prefix?: string, options?: ReadOptions) => entriesOf(transport, name, prefix, options),
     changes: (options: ChangesOptions = {}) => changesOf(transport, name, options),
     watch: (prefix: string, onChange: () => void, options: object = {}) => {
-      checkLastingOptions(options, "");
+      checkPlainOptions(options, "");
       return watch(transport, name, prefix, onChange);
     },
   };

@@ -32,9 +32,7 @@ export function checkLine(text: string): string {
   // Some keep the ends of lines, which would count as lines of their own.
   const line = text.replace(/\r?\n$/, "");
   if (line.includes("\n"))
-    throw refused(
-      "import needs a line at a time, but this text has several: use node:readline to read the lines of a file",
-    );
+    throw refused("import needs a line at a time, but this text has several: read a file with node:readline");
   return line;
 }
 

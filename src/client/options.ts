@@ -11,20 +11,21 @@ export function checkNames(options: object | undefined, names: string): void {
   checkEach(options, (name) => !names.split(" ").includes(name));
 }
 
-/** Throws if an option's name is one of these with a typo. Other names pass, since programs that were written for earlier releases may
- *  hand on objects that have more than options. */
+/** Throws if an option's name is one of these with a typo, or is another database's name for a level. Other names pass, since programs
+ *  that were written for earlier releases may hand on objects that have more than options. */
 export function checkSpelling(options: object | undefined, names: string): void {
+  checkEach(options, (name) => /^(?:consistency|level|\w+Concern)$/.test(name));
   checkEach(options, (name) => names.split(" ").some((meant) => !(meant in Object(options)) && isTypo(name, meant)));
 }
 
-/** The same for a client, a copy or a stream, which also refuses the promises that only a single call can ask for. */
-export function checkLastingOptions(options: object, names: string): void {
+/** The same for a call that has no level, bound or TTL, such as one that opens a client, a copy or a stream. It refuses these. */
+export function checkPlainOptions(options: object, names: string): void {
   checkEach(options, (name) => /^(?:r|w|durable|maxStaleness|ttl)$/.test(name));
   checkSpelling(options, names);
 }
 
 export function checkConnectOptions(options: object): void {
-  checkLastingOptions(options, "nodes timeoutMs evenIfOlder session token headers fetch");
+  checkPlainOptions(options, "nodes timeoutMs evenIfOlder session token headers fetch");
 }
 
 /** The same for a read, which also refuses a level: only its bucket can give it one. */
@@ -35,8 +36,9 @@ export function checkReadOptions(options: object): void {
 
 /** The same for a write, which also refuses the names of other databases' options. */
 export function checkWriteOptions(options: object): void {
-  const isOwn = /^(?:onlyIf|ttl|idempotencyKey|durable)$/;
-  checkEach(options, (name) => OF_WRITES.test(name) && !isOwn.test(name));
+  // A write that is under way can't be taken back. But one that its caller has given up must not begin.
+  (options as { readonly signal?: AbortSignal }).signal?.throwIfAborted();
+  checkEach(options, (name) => OF_WRITES.test(name) && !/^(?:onlyIf|ttl|idempotencyKey|durable)$/.test(name));
   checkSpelling(options, "onlyIf idempotencyKey durable reason");
 }
 

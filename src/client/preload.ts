@@ -1,7 +1,7 @@
 // `starlingdb/client/preload`: reads on a server what the hooks of a page begin with.
 
 import { StarlingError } from "./errors.ts";
-import { checkLastingOptions } from "./options.ts";
+import { checkPlainOptions } from "./options.ts";
 import type { Bucket } from "./types.ts";
 
 // A page must not wait for ever while no node answers.
@@ -23,7 +23,7 @@ export async function preload<S>(
   prefix = "",
   options: { readonly signal?: AbortSignal } = {},
 ): Promise<Preloaded> {
-  checkLastingOptions(options, "signal");
+  checkPlainOptions(options, "signal");
   const { signal = AbortSignal.timeout(PRELOAD_MS) } = options;
   const records = new Map<string, unknown>();
   const withSession = !bucket.source().options.evenIfOlder;

@@ -1,7 +1,7 @@
 // `starlingdb/client/query`: SQL over a cluster's tables. It is a separate entry point, because most applications don't need it.
 
 import { toJson } from "./json.ts";
-import { checkLastingOptions, checkReadOptions } from "./options.ts";
+import { checkPlainOptions, checkReadOptions } from "./options.ts";
 import { lastingLines, type Sender } from "./reconnect.ts";
 import type { Ask, ReadOptions } from "./transport.ts";
 
@@ -54,7 +54,7 @@ export async function* live<R = Row>(
   params: readonly Param[] = [],
   options: LiveOptions = {},
 ): AsyncGenerator<LiveRows<R>, void> {
-  checkLastingOptions(options, "signal onError");
+  checkPlainOptions(options, "signal onError");
   const { signal, onError } = options;
   const ask = { ...askFor("/v1/query?live", sql, params), signal };
   let columns: Columns = [];

@@ -138,16 +138,15 @@ export class Transport {
     const { evenIfOlder = this.options.evenIfOlder, maxStaleness } = options;
     const bound = maxStaleness === undefined ? "" : `&maxStaleness=${encodeURIComponent(maxStaleness)}`;
     const ask = { ...given, path: given.path + bound };
-    const one = { isWhole };
-    if (this.#session.length === 0) return this.#send(ask, one);
+    if (this.#session.length === 0) return this.#send(ask, { isWhole });
     const path = `${ask.path}&r=session${evenIfOlder ? `&timeoutMs=${OLDER_AFTER_MS}` : ""}`;
     try {
       // Without this preference, the session would replace a stronger level that the bucket has.
-      return await this.#send({ ...ask, path, headers: { ...ask.headers, prefer: "default-level" } }, one);
+      return await this.#send({ ...ask, path, headers: { ...ask.headers, prefer: "default-level" } }, { isWhole });
     } catch (error) {
       // The short wait may have been too short for the bound or the bucket's level, too.
       if (!evenIfOlder || !/^(?:session|staleness|level)-not-met$/.test((error as StarlingError).slug)) throw error;
-      return this.#send(ask, one);
+      return this.#send(ask, { isWhole });
     }
   }
 

@@ -163,6 +163,8 @@ test("an option with a typo or without an effect is refused, and an object may h
     () => shop.entries({ prefix: "n" }).next(),
     () => shop.changes({ prefx: "n" }).next(),
     ...["r", "w", "durable"].map((name) => () => notice.get({ [name]: "quorum" })),
+    ...["consistency", "level", "readConcern"].map((name) => () => notice.get({ [name]: "quorum" })),
+    ...["consistency", "level", "writeConcern"].map((name) => () => notice.set("a", { [name]: "quorum" })),
     () => shop.changes("n").next(),
     () => shop.entries("n", { limit: 2 }).next(),
     () => notice.delete("field"),
@@ -172,6 +174,14 @@ test("an option with a typo or without an effect is refused, and an object may h
   for (const mistake of mistakes) await expect(mistake()).rejects.toMatchObject({ slug: "bad-option" });
   expect(await notice.get({ user: "ada" })).toBeUndefined();
   expect(connecting({ nodes: [], node: "eu", timeout: 1, port: 80 }).session).toBeUndefined();
+});
+
+test("a write doesn't begin if its caller has given it up", async () => {
+  const [shop, copy] = [(await served()).starling.bucket("shop"), await (await deviceKit()).open()];
+  const options = { signal: AbortSignal.abort() } as never;
+  await expect(shop.at("a").set(1, options)).rejects.toMatchObject({ name: "AbortError" });
+  await expect(copy.edit(() => {}, options)).rejects.toMatchObject({ name: "AbortError" });
+  expect(await shop.at("a").get()).toBeUndefined();
 });
 
 test("a read of a session asks that the bucket's default level holds, too", async () => {

@@ -1,7 +1,7 @@
 // `starlingdb/client/offline`: a part of a bucket on the device, which can be read and edited without a connection.
 
 import { refused } from "../json.ts";
-import { checkConnectOptions, checkLastingOptions, checkNoMore, checkPrefix } from "../options.ts";
+import { checkConnectOptions, checkNoMore, checkPlainOptions, checkPrefix } from "../options.ts";
 import type { Options } from "../transport.ts";
 import type { Keys, NamedBucket, Register } from "../types.ts";
 import { openBrowser } from "./browser.ts";
@@ -24,7 +24,7 @@ export interface OpenOptions extends OfflineOptions {
 export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOptions): Promise<Offline<S>> {
   const { person, issuer = "", prefix = "", storage } = options;
   if (!person) throw refused("a copy needs a person");
-  checkLastingOptions(options, "prefix issuer version upgrade storage");
+  checkPlainOptions(options, "prefix issuer version upgrade storage");
   checkPrefix(prefix);
   const source = bucket.source();
   const name = JSON.stringify(["starling", issuer, person, source.bucket, prefix]);

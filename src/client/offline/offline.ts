@@ -2,7 +2,7 @@
 
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
-import { checkLastingOptions, checkNames, checkNoMore, checkNoTerms, checkPrefix } from "../options.ts";
+import { checkNames, checkNoMore, checkNoTerms, checkPlainOptions, checkPrefix } from "../options.ts";
 import { checkFunction, type Files, onlyRemoves, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
@@ -190,7 +190,7 @@ class OfflineCopy {
 
   arrived(options?: object): Promise<void> {
     // As a handler of clicks, it gets an event.
-    if (options) checkLastingOptions(Object(options), "");
+    if (options) checkPlainOptions(Object(options), "");
     const copy = this.#copy;
     // A refusal may come before the call, and must not pass for an arrival.
     const names = new Set([...copy.unsent, ...copy.refused].map(({ name }) => name));
