@@ -140,3 +140,17 @@ it("a part whose chunks are out of reach is asked for again, and a level counts 
     expect([await us.has("b/l", "b", content("b")), await eu.has("b/k", "a", BYTES)]).toEqual([true, true]);
     expect([await eu.parts("b/m", "c"), (await eu.ask("GET /v1/conflicts")).json.conflicts]).toEqual([[0], []]);
   }));
+
+it("an import stops while too few nodes have the bytes of a file, and doesn't call its written line refused", () =>
+  withFiles(async ([eu], c) => {
+    c.member("us").node?.disk.fillBlobs(true);
+    await eu.attach("b/k", "a", BYTES);
+    const line = { ...JSON.parse((await eu.ask("GET /v1/export?bucket=b")).text), key: "copy" };
+    expect(await eu.tries("PUT /v1/policies/b", { show: "lww", w: "all" })).toBe("200");
+    const send = async () => (await eu.ask("POST /v1/import", line, { "idempotency-key": "once" })).json;
+    for (const attempt of ["first", "repeated"])
+      expect(await send(), attempt).toMatchObject({ type: "import-stopped", written: 1, refused: 0 });
+    c.member("us").node?.disk.fillBlobs(false);
+    await quiet(c);
+    expect(await send()).toEqual({ written: 1, empty: 0, refused: 0, errors: [] });
+  }));

@@ -3,7 +3,7 @@ import type { LocalShard } from "../local-shard.ts";
 import { notMet, waitsFor } from "./durability.ts";
 import { writeLevel } from "./levels.ts";
 
-// The default level of a bucket, for the calls that take no `?w=`: settling, undoing, and deleting by prefix.
+// The default level of a bucket, for the calls that take no `?w=`: settling, undoing, importing, and deleting by prefix.
 
 /** To be called before the writes: it throws if the cluster can never meet the level. The function that it returns rejects with 504
  *  `level-not-met` if the writes are not that durable in time. They stay all the same. */

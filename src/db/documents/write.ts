@@ -138,7 +138,7 @@ function editAckOf(local: LocalShard, key: RowKey, result: WriteResult, terms: W
 }
 
 /** Describes the present document as if it had been written just now. */
-async function asWritten({ replica, env, config }: LocalShard, key: RowKey): Promise<WriteResult> {
+export async function asWritten({ replica, env, config }: LocalShard, key: RowKey): Promise<WriteResult> {
   const { row, keyHash, partition, sessionVector: vector } = await replica.read(key);
   const digest = rowDigest(env.sha256, config.cluster.salt, keyHash, row);
   return { row, keyHash, digest, partition, dots: [], isRepeated: false, stamp: null, vector };

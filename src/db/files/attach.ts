@@ -137,9 +137,10 @@ export class Attaching {
   /** For a manifest from an export, a backup or the journal of conflicts. */
   async #mustHaveChunks(content: Content, row: Row): Promise<void> {
     const file = fileIn(content);
-    if (!file || isIn(row, content)) return;
+    if (!file) return;
+    // A repeated request finds its file in the record, and must wait for its level again.
     this.bringsChunks = true;
-    if (await tryToHold(chunksOfFiles(this.#local), this.#pins(), file.body)) return;
+    if (isIn(row, content) || (await tryToHold(chunksOfFiles(this.#local), this.#pins(), file.body))) return;
     throw new InputError(
       "file-gone",
       `no node that can be reached has the bytes of file ${file.$file}: restore it from a backup, or upload it again`,

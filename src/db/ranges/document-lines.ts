@@ -2,11 +2,12 @@ import { ENGINES } from "../../../crdt/index.ts";
 import { documentIn } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
-import { Unavailable } from "../../replica/api.ts";
+import { Unavailable, type WriteResult } from "../../replica/api.ts";
 import type { Editor } from "../../replica/documents/edits.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { documentJson } from "../documents/document-loader.ts";
+import { asWritten } from "../documents/write.ts";
 import { checkBucket, checkKey } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { isObject, type JsonObject, member, RawJson, toJson } from "../values/json.ts";
@@ -79,12 +80,12 @@ export function documentFrom(
 
 /** Resolves when the document is durable at this node. Rejects with InputError, or with Unavailable if the node can't write for a
  *  long time. */
-export async function importDocument(local: LocalShard, line: JsonObject, editor: Editor): Promise<void> {
+export async function importDocument(local: LocalShard, line: JsonObject, editor: Editor): Promise<WriteResult> {
   const { at, engine, update } = documentFrom(local, line);
   for (let attempt = 0; ; attempt++)
     try {
-      await local.documents.use(at, engine, (room) => room.change(async () => update, editor));
-      return;
+      const result = await local.documents.use(at, engine, (room) => room.change(async () => update, editor));
+      return result ?? (await asWritten(local, at));
     } catch (error) {
       if (!(error instanceof Unavailable) || error.slug === "moved" || attempt === RETRIES) throw error;
       await new Promise<void>((resume) => local.env.timers.after(RETRY_MS * 2 ** attempt, resume));

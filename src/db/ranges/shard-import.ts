@@ -2,10 +2,11 @@ import type { Row } from "../../../crdt/index.ts";
 import { InputError, InternalError, present } from "../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { NOT_UTF8 } from "../../core/kernel/text-encoding.ts";
-import { RefusedItem, type ReplicaApi } from "../../replica/api.ts";
+import { RefusedItem, type ReplicaApi, type WriteResult } from "../../replica/api.ts";
 import type { WriteRequest } from "../../replica/types/records.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
 import type { Principal } from "../../security/auth/principal.ts";
+import { writeLevel } from "../consistency/levels.ts";
 import type { Context } from "../context.ts";
 import { writeAllWithFiles } from "../files/file-writes.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -16,6 +17,7 @@ import { validatorOf } from "../schemas/validator.ts";
 import { isObject, type JsonObject, member, parseToStore } from "../values/json.ts";
 import { type ImportedRecord, lifeIn } from "../values/record-line.ts";
 import { documentFrom, importDocument, isDocumentLine } from "./document-lines.ts";
+import { awaitLevels, isUnmet, stopFor, type WrittenLine } from "./import-levels.ts";
 import { recordAt } from "./import-phases.ts";
 import { writeRecords, writesOf } from "./import-record.ts";
 import { Tally } from "./import-tally.ts";
@@ -126,6 +128,7 @@ export class ShardImport implements Importer {
       const record = recordAt(line, this.#local.policies, this.#local.replica.ends.nowMs());
       if (record.lives) mayEnd(this.#local);
       if (this.#skipsExpired(record)) return;
+      this.#mustOfferLevel(record.bucket);
       this.#batch.push({ line: number, record });
       this.#batchBytes += bytes?.length ?? 0;
       this.#batchWrites += 1 + record.siblings.length;
@@ -145,11 +148,22 @@ export class ShardImport implements Importer {
     return hasExpired;
   }
 
+  /** Throws InputError if the cluster can never meet the bucket's default level. */
+  #mustOfferLevel(bucket: string): void {
+    writeLevel(this.#local, {}, bucket);
+  }
+
+  async #awaitLevels(lines: readonly WrittenLine[]): Promise<void> {
+    const failure = await awaitLevels(this.#local, lines);
+    this.failure ??= failure;
+  }
+
   async #takeDocument(number: number, line: JsonObject): Promise<void> {
     const expiry = lifeIn(line);
     if (this.#skipsExpired(expiry)) return;
     const { at, engine } = documentFrom(this.#local, line);
     mustEditDocument(this.#caller, at, Boolean(expiry.life));
+    this.#mustOfferLevel(at.bucket);
     if (this.#isDryRun) {
       validatorOf(this.#local.plane.state, at)?.({ type: "document", engine, cells: [] });
       this.tally.written += 1;
@@ -157,8 +171,9 @@ export class ShardImport implements Importer {
     }
     while (this.#inFlight.size >= DOCUMENTS_IN_FLIGHT) await Promise.race(this.#inFlight);
     const written: Promise<void> = importDocument(this.#local, line, { ...this.#by, ...expiry })
-      .then(() => {
+      .then((result) => {
         this.tally.written += 1;
+        return this.#awaitLevels([{ bucket: at.bucket, result }]);
       })
       .catch((error: Error) => {
         if (error instanceof InputError) this.tally.refuse(number, error);
@@ -232,17 +247,27 @@ export class ShardImport implements Importer {
       return [];
     }
     const waiting: Held[] = [];
+    const written: WrittenLine[] = [];
     for (const [i, held] of batch.entries()) {
-      const result = results[i];
+      const result = present(results[i], "each record has an outcome");
       if (this.#passesOn(held.line, result)) continue;
       if (result instanceof Unavailable && !isLast) waiting.push(held);
-      else if (result instanceof InputError) this.tally.refuse(held.line, result);
-      else if (result instanceof Error) this.failure = result;
-      // An empty set counts as an absent key, as everywhere.
-      else if (result?.row.cells.size === 0) this.tally.empty += 1;
-      else this.tally.written += 1;
+      else this.#count(held.line, result);
+      if (isWritten(result)) written.push({ bucket: held.record.bucket, result });
     }
+    await this.#awaitLevels(written);
     return waiting;
+  }
+
+  #count(line: number, result: Outcome): void {
+    if (isUnmet(result)) {
+      this.tally.written += 1;
+      this.failure = stopFor(result);
+    } else if (result instanceof InputError) this.tally.refuse(line, result);
+    else if (result instanceof Error) this.failure = result;
+    // An empty set counts as an absent key, as everywhere.
+    else if (result.row.cells.size === 0) this.tally.empty += 1;
+    else this.tally.written += 1;
   }
 
   #passesOn(line: number, result: unknown): boolean {
@@ -278,6 +303,11 @@ function textOfLine(bytes: Uint8Array): string {
 
 /** The record that writes leave, or why they are refused. */
 type Outcome = { readonly row: Row } | Error;
+
+/** False for a refusal, and in a dry run. */
+function isWritten(outcome: Outcome): outcome is WriteResult {
+  return "dots" in outcome;
+}
 
 /** Tries each record on what the replica has now. The records don't see each other. */
 function tryRecords(

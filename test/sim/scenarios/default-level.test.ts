@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import * as Y from "yjs";
 import { inCluster } from "../../control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
@@ -80,3 +81,37 @@ it("calls about many records refuse the headers that are about one", () =>
       expect(answers).toMatchObject(answers.map(() => ({ status: 400, type: "precondition-not-offered" })));
     }
   }));
+
+it.each([false, true])(
+  "an import meets the bucket's level, and its repetition waits again (in a home: %s)",
+  (isInHome) =>
+    withConflicts(isInHome, async (c) => {
+      const doc = new Y.Doc();
+      doc.clientID = 1;
+      doc.getText("text").insert(0, "hello");
+      const state = Buffer.from(Y.encodeStateAsUpdate(doc)).toString("base64");
+      const lines = [
+        { bucket: "b", key: "count", type: "counter", value: 3 },
+        { bucket: "b", key: "text", type: "document", engine: "yjs", state },
+      ];
+      const send = (line: { bucket: string; key: string }, query = "") =>
+        ask(c, `POST /v1/import${query}`, line, {
+          "content-type": "application/x-ndjson",
+          "idempotency-key": line.key,
+        });
+      const done = { status: 200, written: 1, refused: 0 };
+      const detail = expect.stringContaining("w=all is the default of bucket b");
+
+      c.cutRegion("us");
+      for (const line of lines) {
+        expect(await send(line, "?dryRun")).toMatchObject(done);
+        expect(await send({ ...line, bucket: "plain" })).toMatchObject(done);
+        for (const _ of ["first", "repeated"])
+          expect(await send(line)).toMatchObject({ ...done, status: 503, type: "import-stopped", detail });
+      }
+      c.heal();
+      await c.kernel.sleep(20_000);
+      for (const line of lines) expect(await send(line)).toMatchObject(done);
+      expect(await everywhere(c, "count")).toEqual([3, 3]);
+    }),
+);

@@ -1,0 +1,38 @@
+import { groupBy } from "../../core/kernel/group-by.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { Unavailable, type WriteResult } from "../../replica/api.ts";
+import { defaultLevelOf } from "../consistency/default-level.ts";
+import { isCounting, usualLevel } from "../consistency/levels.ts";
+import { joinSeen } from "../consistency/tokens.ts";
+import { wroteOf } from "../consistency/write-position.ts";
+import type { LocalShard } from "../local-shard.ts";
+
+// An import meets the default write level of each of its buckets. It waits batch by batch: after a whole file, the peers could be further
+// behind than a level's timeout allows.
+
+export interface WrittenLine {
+  readonly bucket: string;
+  readonly result: WriteResult;
+}
+
+/** Resolves with the error that stops the import, or with null when all these lines are durable enough. */
+export async function awaitLevels(local: LocalShard, lines: readonly WrittenLine[]): Promise<Error | null> {
+  try {
+    for (const [bucket, own] of groupBy(lines, (line) => line.bucket))
+      if (isCounting(usualLevel(local, "w", bucket)))
+        await defaultLevelOf(local, bucket)(joinSeen(own.map(({ result }) => wroteOf(result))));
+    return null;
+  } catch (error) {
+    return isUnmet(error) ? stopFor(error) : (error as Error);
+  }
+}
+
+/** True for the error of a line that was written, and so must not count as refused. */
+export function isUnmet(error: unknown): error is ProblemError {
+  return error instanceof ProblemError && error.slug === "level-not-met";
+}
+
+/** Clients repeat an import that has stopped, and each repetition waits for the level again. */
+export function stopFor({ slug, message }: ProblemError): Unavailable {
+  return new Unavailable(slug, message);
+}
