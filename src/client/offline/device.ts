@@ -124,6 +124,8 @@ export interface Place {
   /** The number of the last edit whose operations have left the disk with their record: for want of room, or because the rights may
    *  have changed. */
   readonly forgotten?: number | undefined;
+  /** The number of the last edit whose author may have seen values that a restore, or the loss of a node, has taken. */
+  readonly lastBeforeLoss?: number | undefined;
 }
 
 /** How far the queue was sent. */

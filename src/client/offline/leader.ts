@@ -261,6 +261,8 @@ export class Leader {
       const { gaps = [] } = copy.sending;
       const [from, to] = gaps.at(-1) ?? [];
       const isFilled = to === Infinity && marks.some((mark) => numberIn(mark) === from);
+      const isLoss = lost || (!copy.place.token && copy.records.size > 0);
+      const beforeLoss = copy.queue.findLast(({ n }) => isLoss && n < Infinity);
       return {
         ...(isFilled && {
           sending: { ...copy.sending, gaps: [...gaps.slice(0, -1), [from as number, counted] as const] },
@@ -274,6 +276,7 @@ export class Leader {
           serial: copy.place.serial + 1,
           needsAnswer: this.#needsAnswer ?? copy.place.needsAnswer,
           valueBytesMax: this.#valueBytesMax,
+          lastBeforeLoss: beforeLoss?.n ?? copy.place.lastBeforeLoss,
           ...notes,
         },
       };

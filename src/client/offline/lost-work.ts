@@ -1,13 +1,10 @@
 // After a restore, or the loss of a node, the device may have the only copy of work that nodes had confirmed.
 // It offers that work among the refused edits.
 
-import { onlyRemoves } from "../recorder.ts";
-import type { Typed } from "../typed-values.ts";
-import { appliedIfFits } from "./apply.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, DotRange, Edit, OwnOp, Refusal, Told } from "./device.ts";
-import { afterExpiry, isDelete, isDormant, isForgottenWork, OWN_MAX } from "./own-ops.ts";
+import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
 import { isAmong, undoes } from "./own-writes.ts";
 import { placeOf } from "./places.ts";
 
@@ -79,7 +76,8 @@ export async function offerLost(
     const isThere = (one: OwnOp): unknown =>
       lostDots
         ? !isAmong(lostDots, one.dot)
-        : (isSame && !isIdleRemoval(now, one)) || (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
+        : (isSame && !isIdleRemoval(now, one.op)) ||
+          (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
     keep(key, own.filter(isThere).map(asKept));
     // The tab may have ended between an offer and its snapshot.
     let lost = own.filter((one) => !isThere(one) && !spanned.has(`${one.n} ${key}`) && (now?.type || !one.isExpired));
@@ -168,7 +166,7 @@ function runsOf(own: readonly OwnOp[]): OwnOp[][] {
 export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise<void> {
   for (const [key, record] of told) {
     const own = copy.lastTold(key)?.own ?? [];
-    const due = own.filter((one) => record.type && isDormant(one) && !isIdleRemoval(record, one));
+    const due = own.filter((one) => record.type && isDormant(one) && !isIdleRemoval(record, one.op));
     if (due.length === 0) continue;
     told.set(key, { ...record, own: own.filter((one) => !due.includes(one)) });
     // The queue has the removal itself if the tab has ended between an offer and its record.
@@ -176,12 +174,6 @@ export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise
     const open = due.filter(({ op }) => !queued.some((other) => undoes(op, other)));
     for (const run of runsOf(open)) await offer(copy, key, run, IS_BACK);
   }
-}
-
-/** True for a removal that finds nothing to remove in this record. */
-function isIdleRemoval(record: Told | undefined, { op }: OwnOp): boolean {
-  const after = appliedIfFits(record as Typed, op);
-  return onlyRemoves(op) && !!after && JSON.stringify(after.value) === JSON.stringify(record?.value);
 }
 
 /** Adds these operations on one record to the refused edits, if there are any.

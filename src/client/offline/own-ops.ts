@@ -2,6 +2,8 @@
 // (lost-work.ts).
 
 import { type Op, onlyRemoves } from "../recorder.ts";
+import type { Typed } from "../typed-values.ts";
+import { appliedIfFits } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, Edit, OwnOp, Place, Told } from "./device.ts";
 import { dotOf, withoutRepeated } from "./own-writes.ts";
@@ -13,8 +15,14 @@ export const OWN_MAX = 200;
 
 export const isDelete = ({ op }: OwnOp): boolean => op.op === "delete";
 
-/** A lost removal of something that the backup lacks, too. It is offered only if another device brings that back. */
+/** A removal from before a restore, of something that the backup lacks. It is offered only if another device brings that back. */
 export const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
+
+/** True for a removal that finds nothing to remove in this record. */
+export function isIdleRemoval(record: Told | undefined, op: Op): boolean {
+  const after = appliedIfFits(record as Typed, op);
+  return onlyRemoves(op) && JSON.stringify(after?.value) === JSON.stringify(record?.value);
+}
 
 /** What is left of a device's work on a record that has expired. The work must not bring the record back, nor end a new one at its key. But if the
  *  device has set the TTL, it has deleted the record by that. */
@@ -57,10 +65,23 @@ export function noteOwn(
       const dot = dotOf(n, dots);
       // A removal that has left no record has given none a TTL.
       const ttl = record.type || !ops.every(onlyRemoves) ? given : undefined;
+      const hasMissed = (op: Op): boolean =>
+        firstN <= (copy.place.lastBeforeLoss ?? 0) && [before(key), record].every((one) => isIdleRemoval(one, op));
       for (const [at, op] of ops.entries())
         own = [
           ...outlasting(own, op, ttl),
-          { ...repeats?.[at], isExpired: undefined, n, firstN, dot, atMs, op, ttl, onlyIf, version },
+          {
+            ...repeats?.[at],
+            isExpired: undefined,
+            n: hasMissed(op) ? Infinity : n,
+            firstN,
+            dot,
+            atMs,
+            op,
+            ttl,
+            onlyIf,
+            version,
+          },
         ];
       // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
       const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);

@@ -1,0 +1,66 @@
+import { expect, it } from "vitest";
+import { backUpNow } from "../../homes/backups-kit.ts";
+import { type Scene, withPhone } from "./phone-restore-kit.ts";
+
+// After a restore, a device's work meets what other writers send to the new cluster.
+
+const inField = (field: string, op: object): object => ({ op: "update", field, ops: [op] });
+const add = (element: string): object => inField("tags", { op: "add", elements: [element] });
+const note = (value: string): object => inField("note", { op: "assign", value });
+
+async function otherWrites({ c, request }: Scene, key: string, ...ops: object[]): Promise<void> {
+  const [headers, body] = [{ "content-type": "application/json" }, JSON.stringify({ ops })];
+  expect((await request("eu1", { method: "POST", path: `/v1/ops/b/${key}`, headers, body })).status).toBe(200);
+  await c.kernel.sleep(3_000);
+}
+
+async function repeatAll({ c, phone }: Scene): Promise<void> {
+  for (const edit of phone.copy.refused) await edit.again();
+  await c.kernel.sleep(5_000);
+}
+
+/** The backup has the first page with two tags. */
+function withBackup(run: (scene: Scene) => Promise<void>): Promise<void> {
+  return withPhone(async (scene) => {
+    scene.phone.connect();
+    await scene.phone.load();
+    await scene.phone.copy.at("dev-page-1").edit((it) => it.tags.add("ada", "bob"));
+    await scene.c.kernel.sleep(3_000);
+    await backUpNow(scene.c, "eu1");
+    await run(scene);
+  });
+}
+
+it.each(["waited", "was repeated"])(
+  "a removal that %s, and found nothing, is listed when its value comes back",
+  (how) =>
+    withBackup(async (scene) => {
+      const { c, phone } = scene;
+      const { copy } = phone;
+      const lostWork = async (): Promise<void> => {
+        await otherWrites(scene, "dev-page-1", add("dan"), add("eve"), note("signed"));
+        await otherWrites(scene, "dev-page-2", note("a mistake"));
+      };
+      await lostWork();
+      if (how === "waited") phone.disconnect();
+      await copy.at("dev-page-1").edit((it) => [it.tags.remove("dan"), it.note.drop()]);
+      await copy.at("dev-page-2").delete();
+      await c.kernel.sleep(3_000);
+      await scene.reconnectAfterRestore();
+      await repeatAll(scene);
+      // This one is made after the restore, so its author has not seen what comes back.
+      await copy.at("dev-page-1").edit((it) => it.tags.remove("eve"));
+      await c.kernel.sleep(3_000);
+      expect([copy.unsent, copy.refused]).toEqual([[], []]);
+
+      await lostWork();
+      expect(copy.refused.map(({ key, slug, ops }) => [key, slug, ops.length]).sort()).toEqual([
+        ["dev-page-1", "outcome-unknown", 2],
+        ["dev-page-2", "outcome-unknown", 1],
+      ]);
+      await repeatAll(scene);
+      expect(copy.entries()).toEqual([["dev-page-1", { tags: ["ada", "bob", "eve"] }]]);
+      await lostWork();
+      expect(copy.refused).toEqual([]);
+    }),
+);
