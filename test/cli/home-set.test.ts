@@ -47,9 +47,12 @@ test("home ls tells new shards from old ones without a ready holder", async () =
   expect((await starling("home ls eu")).stdout).toMatch(/eu\.0.*no holder is ready\n.*eu_1\.0.*new shards are opening/);
 });
 
-test.each(["home ls eu", "home set eu --buckets eu-"])("%s names the buckets that were moved away", async (line) => {
-  expect((await starling(line)).stderr).toContain("are not in home eu, whatever its prefixes say: eu-old");
-});
+test.each(["home ls eu", "home set eu --buckets eu-", "home set eu --dry-run"])(
+  "%s names the buckets that were moved away",
+  async (line) => {
+    expect((await starling(line)).stderr).toContain("are not in home eu, whatever its prefixes say: eu-old");
+  },
+);
 
 test.each([
   ["home set eu --buckets inv- --buckets scan-", "as in --buckets inv-,scan-"],

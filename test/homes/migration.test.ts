@@ -176,6 +176,8 @@ it("a home names the buckets that have its prefix, and were moved away", () =>
     await said(await sendJson(c, "eu1", "PUT", "/v1/kv/eu-old/k", 1));
     await moved(c, "eu1", "everywhere", "eu-old");
     expect(await c.getJson("us1", "/cluster/homes/eu")).toMatchObject({ moved: [], movedAway: ["eu-old"] });
+    const tried = await sendJson(c, "eu1", "PUT", "/cluster/homes/eu?dryRun", {});
+    expect(JSON.parse(await tried.text())).toMatchObject({ dryRun: true, movedAway: ["eu-old"] });
   }));
 
 it("refuses moves that make no sense, and the removal of a home that a bucket has moved to", () =>

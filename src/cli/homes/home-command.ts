@@ -11,6 +11,8 @@ type ShardView = HomeView["holders"][number];
 
 type HomeView = ResponseOf<"GET /cluster/homes/{id}">;
 
+type MovedAway = Pick<HomeView, "home" | "movedAway">;
+
 interface SetOptions extends ConfirmOptions {
   readonly regions?: string;
   readonly buckets?: string;
@@ -72,7 +74,7 @@ function showResharding({ out }: Context, view: HomeView): void {
 }
 
 /** A move outlasts its bucket, and beats each prefix. So a later bucket of that name is not where its name suggests. */
-function noteMovedAway({ out }: Context, { home, movedAway = [] }: HomeView): void {
+function noteMovedAway({ out }: Context, { home, movedAway = [] }: MovedAway): void {
   if (movedAway.length === 0) return;
   out.note(
     `these buckets were moved elsewhere, and are not in home ${home}, whatever its prefixes say: ${movedAway.join(", ")}. \`starling move BUCKET --to ${home}\` brings one back`,
@@ -180,10 +182,11 @@ async function setHome(context: Context, home: string, options: SetOptions): Pro
   });
 }
 
-function showTrial(context: Context, verdict: string, trial: Consequences): void {
+function showTrial(context: Context, verdict: string, trial: Consequences & MovedAway): void {
   context.out.result(trial, () => {
     context.out.line(`${verdict}; nothing was changed`);
     showConsequences(context, trial);
+    noteMovedAway(context, trial);
   });
 }
 

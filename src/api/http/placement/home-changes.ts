@@ -38,7 +38,7 @@ import {
 } from "../handler/control.ts";
 import { mustHaveKeysFor } from "../security/bucket-keys.ts";
 import { mustBeFreeOfGateways } from "./gateway-buckets.ts";
-import { homeIn, homeView } from "./homes.ts";
+import { homeIn, homeView, movedFrom } from "./homes.ts";
 import { checkedResharding } from "./resharding.ts";
 
 // The handlers that make, change and remove homes.
@@ -81,7 +81,15 @@ export async function putHome(api: Api, call: HttpRequest, id: string): Promise<
   if (dryRun) {
     const [regionChanges, census] = [regionChangesOfHomes(state, change.next), await censusOf(api, state, 0)];
     const fromShards = isResharding ? old.shards : undefined;
-    return jsonResponse(api, call, { dryRun, home, fromShards, regionChanges, warnings: warningsBy(census) });
+    const movedAway = movedFrom({ ...state, homes: change.next.homes }, home);
+    return jsonResponse(api, call, {
+      dryRun,
+      home,
+      fromShards,
+      movedAway,
+      regionChanges,
+      warnings: warningsBy(census),
+    });
   }
   const version = await agree(api, call, change.ask, old?.version ?? 0);
   const members = await censusOf(api, stateOf(api), timeoutOf(call));

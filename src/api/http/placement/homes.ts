@@ -75,7 +75,7 @@ function movedTo(state: ControlState, name: string): string[] {
   return pinned.filter((bucket) => homeByPrefix(state, bucket) !== name);
 }
 
-function movedFrom(state: ControlState, name: string): string[] {
+export function movedFrom(state: ControlState, name: string): string[] {
   const others = sorted(state.pins).filter(({ home }) => nameOfHome(home) !== name);
   return others.map(({ bucket }) => bucket).filter((bucket) => homeByPrefix(state, bucket) === name);
 }

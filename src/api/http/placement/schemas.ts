@@ -56,6 +56,7 @@ export const homeTrial = z
     dryRun: z.literal(true),
     home: z.string(),
     fromShards: count.optional().openapi({ description: "Only if the change would reshard the home." }),
+    movedAway: ofHome.movedAway,
     regionChanges,
     warnings,
   })
