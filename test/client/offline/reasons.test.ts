@@ -164,6 +164,8 @@ test("an edit that would do something else than it says rejects", async () => {
   expect(() => Reflect.apply(copy.at, copy, ["note/1", { onlyIf: "present" }])).toThrow("belong to the write");
   await expect(cart.edit((it) => it.note.set(it.milk as never))).rejects.toThrow("can't read a field");
   await expect(cart.edit((it) => it.note.set(it.milk ? "a" : "b"))).rejects.toThrow("can't read a field");
+  await expect(cart.edit((it) => void ("note" in it || cart.now))).rejects.toThrow("can't read a field");
+  await expect(cart.edit((it) => void it.milk.increment)).rejects.toThrow("doesn't call it");
   await expect(cart.edit(() => {}, { ttl: "1h" })).rejects.toThrow("a ttl needs a change");
   await expect(cart.edit(() => ({ note: "crack" }) as never)).rejects.toThrow("ignores what its function returns");
   const both = cart.edit((it) => ({ note: "crack", milk: it.milk.increment() }));
