@@ -82,8 +82,8 @@ export class Restorer {
   readonly #cluster: SimCluster;
   #folders = 0;
 
-  constructor(c: SimCluster, more: Partial<Env> = {}, name = "restorer") {
-    this.env = { ...c.kernel.makeEnv({ name, region: "eu" }).env, ...more };
+  constructor(c: SimCluster, more: Partial<Env> = {}, name = "restorer", offsetMs = 0) {
+    this.env = { ...c.kernel.makeEnv({ name, region: "eu", clock: { offsetMs } }).env, ...more };
     this.#cluster = c;
     this.restoring = new BackupRestorer(this.env, startNode);
   }

@@ -60,7 +60,8 @@ export async function restoredNode(
   name = "restorer",
   without?: string,
 ): Promise<SimCluster["request"]> {
-  const { restoring, env } = new Restorer(c, {}, name);
+  // The clock of a new machine begins at the epoch, which is before all that the backup has.
+  const { restoring, env } = new Restorer(c, {}, name, c.kernel.nowMs);
   const plan = await restoring.plan(archiveIn(c, "eu"), atMs, { region: "eu", without });
   const made = configFor("/restored", plan);
   // Each restore founds a cluster of its own, which knows no token of the others.

@@ -192,6 +192,8 @@ export interface Saw {
   readonly sawMore?: boolean | undefined;
   /** When the record expires. Null if it doesn't, and undefined if the device's own edits may change that, or if it doesn't matter. */
   readonly expires?: string | null | undefined;
+  /** For work that is sent again after a restore: when it was first made, by the nodes' clock. It must not replace newer values. */
+  readonly unmodifiedSinceMs?: number | undefined;
   /** For each operation that replaces a JSON value, the members that it changes. Null if an upgrade has moved the operation. */
   readonly changed: readonly (readonly Path[] | null | undefined)[];
 }

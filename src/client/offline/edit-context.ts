@@ -3,8 +3,9 @@
 import type { Op } from "../recorder.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
-import type { Copy, Pending } from "./copy.ts";
-import type { Edit, Part, Path, Saw } from "./device.ts";
+import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
+import type { Edit, OwnOp, Part, Path, Refusal, Saw } from "./device.ts";
+import { IS_BACK } from "./lost-work.ts";
 import { undoes, undoesLacked } from "./own-writes.ts";
 import { areAlong, isObject, memberOf, placeOf, removes } from "./places.ts";
 
@@ -67,7 +68,8 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     const mayEnd = (part.ttl ? told?.until : part.onlyIf) || copy.pending.get(part.key)?.some(({ ttl }) => ttl);
     // But one that extends it must not begin it anew.
     const expires = mayEnd ? part.ttl && told?.expires : (told?.expires ?? null);
-    return { revision: earlier ? then?.revision : now, sawMore, expires, changed };
+    const unmodifiedSinceMs = old && unmodifiedSinceOf(copy, part, old);
+    return { revision: earlier ? then?.revision : now, sawMore, expires, unmodifiedSinceMs, changed };
   });
   // No token covers such a value together with the rest of its record, so a node would confirm the edit and leave the value.
   // A TTL is a delete that takes effect later.
@@ -87,13 +89,28 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
 /** True if the part would undo what the device has done after the edit with this number: remove its values, or bring back what it has
  *  removed. Nodes take all of a device's own values for seen by its next edit. */
 function undoesLater(copy: Copy, { key, ops }: Part, number: number): boolean {
-  const waiting = copy.pending.get(key)?.flatMap(({ edit, ops }) => ops.map((op) => ({ ...edit, op }))) ?? [];
-  const told = copy.lastTold(key);
   // What the device has forgotten may have been anywhere.
-  if (Math.max(told?.forgotten ?? 0, copy.place.forgotten ?? 0) > number) return true;
-  return [...(told?.own ?? []), ...waiting].some(
+  if (Math.max(copy.lastTold(key)?.forgotten ?? 0, copy.place.forgotten ?? 0) > number) return true;
+  return workOn(copy, key).some(
     ({ n, firstN = n, op: later }) => firstN > number && ops.some((op) => undoes(op, later) || undoes(later, op)),
   );
+}
+
+/** Lost work acts on what shows now, but its author never saw what was written after it. Returns undefined if the edit is meant for such
+ *  values: the person was told of them, or they are those of an entry that she has sent before this one. */
+function unmodifiedSinceOf(copy: Copy, { key, ops }: Part, old: Edit): number | undefined {
+  const { slug, detail } = old.refusal as Refusal;
+  const isMeant =
+    /seen-lost|own-edit-away/.test(slug) ||
+    detail === IS_BACK.detail ||
+    workOn(copy, key).some((own) => own.n > old.n && ops.some((op) => undoes(op, own.op)));
+  return isMeant ? undefined : old.atMs - aheadMsOf(copy.sending.clock);
+}
+
+/** The confirmed and the waiting operations of this device on a record. */
+function workOn(copy: Copy, key: string): Pick<OwnOp, "n" | "firstN" | "op">[] {
+  const waiting = copy.pending.get(key)?.flatMap(({ edit, ops }) => ops.map((op) => ({ ...edit, op }))) ?? [];
+  return [...(copy.lastTold(key)?.own ?? []), ...waiting];
 }
 
 /** True if the part removes values at a place where this operation does.

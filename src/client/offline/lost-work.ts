@@ -19,7 +19,7 @@ const BUILDS_ON = {
   slug: "restored",
   detail: "the cluster was restored from a backup that may lack the work before this edit: decide on that first",
 };
-const IS_BACK = {
+export const IS_BACK = {
   slug: "outcome-unknown",
   detail: "the cluster was restored from a backup that lacks this removal, and another device has written there",
 };

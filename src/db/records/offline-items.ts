@@ -19,8 +19,9 @@ import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 const TRANSIT_MAX_MS = 120_000;
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
- *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean. */
-type Reason = Doubt | Rewrite | "counted" | "misplaced" | ExpiryReason;
+ *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
+ *  `overtaken`: work that a restore has lost would replace a newer value. */
+type Reason = Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | ExpiryReason;
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -66,8 +67,7 @@ export function offlineRequest(
       actor: replica.actor(),
       hasDefaultTtl: replica.owners.ttls.has(request.bucket),
     };
-    const reason =
-      whyInexact(row, item) ?? (replacesUnmeant(row, item) ? "misplaced" : whyExpiryDiffers(item, row, ends, node));
+    const reason = whyInexact(row, item) ?? whyUnmeant(row, item) ?? whyExpiryDiffers(item, row, ends, node);
     if (reason === "not-here" && !item.isLate) throw notHere();
     if (reason) throw new ProblemError(SLUGS[reason], DETAILS[reason], { status: 409 });
   };
@@ -105,6 +105,7 @@ const SLUGS: Readonly<Record<Reason, string>> = {
   settled: "seen-lost",
   restored: "seen-lost",
   misplaced: "seen-lost",
+  overtaken: "seen-lost",
   expiring: "seen-lost",
   shared: "seen-lost",
   "unseen-ttl": "seen-lost",
@@ -122,6 +123,8 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "a restore has brought back a value here, which this edit would leave: look at the record, and decide again",
   misplaced:
     "an upgrade has moved a value of this edit to a place that has another one, which its writer didn't mean to replace: look at the record, and decide again",
+  overtaken:
+    "this edit would replace or remove a value that was written after it: look at the record, and decide again",
   expiring:
     "the record has got an expiry time, or an earlier one, that the writer has not seen, and this edit would expire with it: look at the record, and decide again",
   shared:
@@ -135,7 +138,7 @@ const DETAILS: Readonly<Record<Reason, string>> = {
 };
 
 function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Reason | null {
-  const removals = request.ops.filter((op): op is Op => "removeAll" in op || ("slot" in op && REMOVES.has(op.slot.op)));
+  const removals = removalsOf(request);
   if (removals.length === 0) return null;
   if (doubt === "not-here") return doubt;
   const isSeen = hasSeen(seen);
@@ -157,8 +160,22 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
   return null;
 }
 
+/** Why the item would replace a value that it covers, but was not written for. */
+function whyUnmeant(row: Row, item: OfflineItem): Reason | null {
+  if (isMisplaced(row, item)) return "misplaced";
+  return isOvertaken(row, item) ? "overtaken" : null;
+}
+
+function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem): boolean {
+  if (unmodifiedSinceMs === undefined) return false;
+  const removals = removalsOf(request);
+  return [...row.cells.values()].some(
+    (cell) => cell.stamp.hlc.ms > unmodifiedSinceMs && removals.some((op) => meets(op, cell)),
+  );
+}
+
 /** The writer's earlier values that its token doesn't cover were moved there, too. */
-function replacesUnmeant(row: Row, { request, terms, seen }: OfflineItem): boolean {
+function isMisplaced(row: Row, { request, terms, seen }: OfflineItem): boolean {
   const moved = new Set(terms.assigned?.flatMap(({ path, changed }) => (changed === null ? JSON.stringify(path) : [])));
   if (moved.size === 0) return false;
   const isSeen = hasSeen(seen);
@@ -171,6 +188,10 @@ function replacesUnmeant(row: Row, { request, terms, seen }: OfflineItem): boole
 }
 
 const REMOVES: ReadonlySet<string> = new Set(["assign", "remove", "clear", "disable", "reset"]);
+
+function removalsOf({ ops }: WriteRequest): Op[] {
+  return ops.filter((op): op is Op => "removeAll" in op || ("slot" in op && REMOVES.has(op.slot.op)));
+}
 
 function meets(op: Op, { path, content }: Cell): boolean {
   if ("removeAll" in op || (op.slot.op === "assign" && op.path.length === 0)) return startsWith(path, op.path);

@@ -44,6 +44,8 @@ export interface OfflineTerms {
   readonly expires?: string | null | undefined;
   /** When the request was sent, by the clock of the node that it went to (wall ms). */
   readonly sentMs?: number | null | undefined;
+  /** The item must not remove or replace a value from after this time (wall ms). */
+  readonly unmodifiedSinceMs?: number | undefined;
   readonly assigned?: readonly AssignedTerms[] | undefined;
 }
 

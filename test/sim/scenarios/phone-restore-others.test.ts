@@ -64,3 +64,32 @@ it.each(["waited", "was repeated"])(
       expect(copy.refused).toEqual([]);
     }),
 );
+
+it.each([0, 3_600_000, -3_600_000])("lost work asks before it replaces newer values (clock %i ms ahead)", (aheadMs) =>
+  withBackup(async (scene) => {
+    const { c, phone } = scene;
+    const { copy } = phone;
+    await copy.edit((at) => [at("dev-title").increment(5), at("dev-status").set("old")]);
+    await c.kernel.sleep(3_000);
+    await backUpNow(c, "eu1");
+    phone.aheadMs = aheadMs;
+    await copy.at("dev-title").edit((it) => [it.reset(), it.increment()]);
+    await copy.edit((at) => [at("dev-page-1").tags.remove("bob"), at("dev-status").set("lost")]);
+    await c.kernel.sleep(3_000);
+    phone.disconnect();
+    await copy.at("dev-page-1").edit((it) => it.note.set("waited"));
+    await copy.at("dev-status").set("waited");
+    await c.kernel.sleep(3_000);
+    await scene.reconnectAfterRestore();
+    await otherWrites(scene, "dev-title", { op: "increment", by: 100 });
+    await otherWrites(scene, "dev-page-1", note("newer"), add("cy"));
+    const shown = (): unknown[] => copy.entries().map(([, value]) => value);
+
+    await repeatAll(scene);
+    expect(shown()).toEqual([{ tags: ["ada", "cy"], note: "newer" }, "waited", 105]);
+    const asked = { slug: "seen-lost", detail: expect.stringContaining("was written after it") };
+    expect(copy.refused).toMatchObject([asked, asked]);
+    await repeatAll(scene);
+    expect([shown(), copy.refused]).toEqual([[{ tags: ["ada", "cy"], note: "waited" }, "waited", 1], []]);
+  }),
+);

@@ -72,6 +72,9 @@ const offline = z
     sentMs: z.number().nullable().optional().openapi({
       description: "When the request was sent, by the node's clock, in ms since 1970. Ages count back from this time.",
     }),
+    unmodifiedSinceMs: z.number().optional().openapi({
+      description: "The item is refused if it would remove or replace a value from after this time, in ms since 1970.",
+    }),
     assigned: z.array(assignedTerms).max(OPS_MAX).optional(),
   })
   .openapi("OfflineEdit", {
