@@ -27,6 +27,7 @@ import { Forwarding } from "./forward/forwarding.ts";
 import { type Handlers, withFollowers } from "./forward/upstream-proxy.ts";
 import { type Api, baseHeaders, makeApi, problemAnswer, toResponse } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
+import { beforeRoute, readKeys, readsBySets } from "./handler/set-reads.ts";
 import { pageRoutes } from "./pages.ts";
 import { KV, kv, OPS, ops } from "./records/kv.ts";
 import { makeRoutes } from "./routes.ts";
@@ -87,7 +88,7 @@ export function makeApp(deps: HttpDeps): App {
       const waiting = preflight ? null : letIn(api, call);
       if (waiting) await waiting;
       if (spans) trace(spans, call, isOps ? OPS_LABEL : kvLabel(call.path));
-      answer = preflight ?? (await handlers.onKeys(call, isOps));
+      answer = preflight ?? (await answerKeys(api, handlers, call, isOps));
       const showing = api.setWrites.afterWrite(call, isOps ? OPS : KV, answer);
       if (showing) await showing;
     } catch (error) {
@@ -146,6 +147,10 @@ export function makeApp(deps: HttpDeps): App {
   };
 }
 
+function answerKeys(api: Api, handlers: Handlers, call: HttpRequest, isOps: boolean): Promise<BufferedResponse> {
+  return readsBySets(call) ? readKeys(api, call, KV, () => handlers.onKeys(call, isOps)) : handlers.onKeys(call, isOps);
+}
+
 /** Such calls take one way, whether their connection passes their bodies whole or as streams. */
 function isOnKeys(method: string, path: string): boolean {
   return path.startsWith(method === "POST" ? `${OPS}/` : `${KV}/`);
@@ -198,6 +203,8 @@ function routeTable(api: Api, routes: readonly Route[]): Table {
         const waiting = letIn(api, c.env.call);
         if (waiting) await waiting;
         if (api.env.spans) trace(api.env.spans, c.env.call, route.path);
+        const meeting = beforeRoute(api, c.env.call, route.path);
+        if (meeting) await meeting;
         demand(c.env.call, route, right);
       }
       const named = c.req.param("id") ?? c.req.param("bucket");

@@ -1,14 +1,16 @@
 import type { Row } from "../../../crdt/index.ts";
-import { EVERYWHERE, shardsOf } from "../../cluster/placement/shard-map.ts";
+import { EVERYWHERE, type Shard, shardsOf } from "../../cluster/placement/shard-map.ts";
 import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
 import { type Home, homeOf, isInside } from "../../core/metadata/homes.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
+import type { Context } from "../context.ts";
 import { OWN, type PlainChange } from "../records/routed-rows.ts";
 import { ignoreTransient, Rows, Unavailable, type Writer } from "../records/rows.ts";
 import { asRefusal } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
 import { EverywhereSource } from "./everywhere-source.ts";
 import { HomeSource } from "./home-source.ts";
+import { MEET_TERMS } from "./read-terms.ts";
 import type { Pass, Sink, Source } from "./source.ts";
 
 // Feeds a protocol's in-memory view of a bucket or of a prefix, wherever the bucket lives, and through its moves. Nothing is written to
@@ -101,6 +103,13 @@ export class BucketMirror {
     const work = (source: Source): Promise<void> => source.catchUp(keys, session);
     // The first attempt needs no other shard than those of the keys.
     if (this.#source) await work(this.#source).catch(() => this.#patiently(work));
+  }
+
+  /** Waits until the listener has what a read with this session, level and bound would see. Rejects as that read would. */
+  meetTerms(context: Context): Promise<void> {
+    const ask = (shard: Shard, node?: string): Promise<null> =>
+      this.#router.one(shard, MEET_TERMS, context, { bucket: this.#bucket }, node ? { node } : {});
+    return this.#patiently((source) => source.atSources(ask));
   }
 
   /** Resolves when the listener has the changes. Those of one shard count together, and the shard of the first one is written first.

@@ -1,3 +1,4 @@
+import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
 import type { PlainChange } from "../records/routed-rows.ts";
 import type { Rows, Writer } from "../records/rows.ts";
@@ -57,6 +58,10 @@ export class EverywhereSource implements Source {
 
   catchUp(): Promise<void> {
     return Promise.resolve();
+  }
+
+  async atSources(ask: (shard: Shard) => Promise<unknown>): Promise<void> {
+    await ask(EVERYWHERE);
   }
 
   async write(writer: Writer, changes: readonly PlainChange[], slots: Semaphore): Promise<void> {

@@ -5,7 +5,7 @@ import { pollUntil } from "../../runtime/env/timeout.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
 import { contextOf, MEET_LEVEL, OWN, type PlainChange, WRITE } from "../records/routed-rows.ts";
 import { Unavailable, type Writer } from "../records/rows.ts";
-import { type Refusal, shardsMissing } from "../router/fan-out.ts";
+import { type Refusal, shardsMissing, shardsOfPrefix } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
 import { AWAIT_SESSION } from "./row-feed-rpc.ts";
 import { ShardReader } from "./shard-reader.ts";
@@ -20,6 +20,7 @@ const HEAD_START_MS = 500;
 export class HomeSource implements Source {
   readonly #router: Router;
   readonly #bucket: string;
+  readonly #prefix: string;
   readonly #readers: readonly ShardReader[];
   /** All callers share one wait, because there may be thousands. */
   #settling: Promise<unknown> | undefined;
@@ -33,6 +34,7 @@ export class HomeSource implements Source {
     };
     this.#router = router;
     this.#bucket = mirrored.bucket;
+    this.#prefix = mirrored.prefix;
     this.#readers = shards.map((shard) => new ShardReader(shard, { router, mirrored, sink, onSettled }));
   }
 
@@ -93,6 +95,12 @@ export class HomeSource implements Source {
           ),
         ),
     );
+  }
+
+  async atSources(ask: (shard: Shard, node: string) => Promise<unknown>): Promise<void> {
+    const numbers = new Set(shardsOfPrefix(this.#router, this.#bucket, this.#prefix).map(({ number }) => number));
+    const readers = this.#readers.filter(({ shard }) => numbers.has(shard.number));
+    await Promise.all(readers.map((reader) => reader.atHolder((node) => ask(reader.shard, node))));
   }
 
   async write(writer: Writer, all: readonly PlainChange[]): Promise<void> {

@@ -9,6 +9,7 @@ import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
+import { MEET_TERMS } from "./read-terms.ts";
 import { LocalRowFeed, type RowBatch, type RowFeed } from "./row-feed.ts";
 import type { Mirrored } from "./source.ts";
 
@@ -33,6 +34,7 @@ export const AWAIT_SESSION: ShardOp<{ readonly session: string }, null> = {
 
 export function serveRowFeeds(router: Router): void {
   router.serve(AWAIT_SESSION);
+  router.serve(MEET_TERMS);
   router.everywhere.placement?.shardRpc.serve(KIND, async (held, channel, first) => {
     const mirrored = parseBody(askedSchema, first.head);
     if (!held.isReady) return channel.refuse("not-ready");

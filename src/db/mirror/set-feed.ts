@@ -2,6 +2,7 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { OpenSetFeed, SetFeed } from "../../security/auth/memberships.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { problemOf } from "../problems.ts";
+import { OWN } from "../records/routed-rows.ts";
 import type { Router } from "../router/router.ts";
 import { BucketMirror } from "./bucket-mirror.ts";
 
@@ -36,6 +37,7 @@ export function openSetFeed(router: Router, ...[bucket, prefix, take]: Parameter
       await mirror.whole();
     },
     catchUp: (keys, session) => mirror.catchUp(keys, session),
+    meetTerms: (terms) => mirror.meetTerms({ ...OWN, ...terms, caller: OWN.caller }),
     stop: () => mirror.stop(),
   };
 }

@@ -1,4 +1,5 @@
 import type { Row } from "../../../crdt/index.ts";
+import type { Shard } from "../../cluster/placement/shard-map.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
 import type { PlainChange } from "../records/routed-rows.ts";
 import type { Writer } from "../records/rows.ts";
@@ -28,7 +29,7 @@ export interface Sink {
   lost(): void;
 }
 
-/** Feeds a sink for as long as the bucket has the same shards. The methods are those of `BucketMirror`. */
+/** Feeds a sink for as long as the bucket has the same shards. Methods without a comment are those of `BucketMirror`. */
 export interface Source {
   readonly isWhole: boolean;
   readonly trouble: string | null;
@@ -36,6 +37,9 @@ export interface Source {
   whole(): Promise<void>;
   meetReadLevel(): Promise<void>;
   catchUp(keys: readonly string[], session: string | null): Promise<void>;
+  /** Runs an operation at the replicas that feed the sink, and waits until the sink has all that they have then.
+   *  @param ask gets no node for the replica of this node */
+  atSources(ask: (shard: Shard, node?: string) => Promise<unknown>): Promise<void>;
   write(writer: Writer, changes: readonly PlainChange[], slots: Semaphore): Promise<void>;
   stop(): void;
 }

@@ -3,7 +3,7 @@ import type { PlaneApi } from "../../cluster/control-plane/api.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { setSegmentsOf } from "../../core/metadata/key-patterns.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
-import { Unavailable } from "../../replica/api.ts";
+import { type StalenessBound, Unavailable } from "../../replica/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { within } from "../../runtime/env/timeout.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -22,6 +22,16 @@ const CATCH_UP_MS = 2_000;
 /** Sets that didn't fit are read again at most this often. */
 const FULL_MS = 10_000;
 
+/** What a read waits for, as in the database's `Context`. */
+export interface ReadTerms {
+  readonly requestId: string;
+  readonly session?: string | undefined;
+  readonly readLevel?: string | undefined;
+  readonly keepsDefaultLevel?: boolean | undefined;
+  readonly bound?: StalenessBound | undefined;
+  readonly timeoutMs?: number | undefined;
+}
+
 /** Tells the records under one prefix: first all of them, then each that changes. */
 export interface SetFeed {
   /** Why this node serves nothing of the bucket; null if it does. */
@@ -34,6 +44,8 @@ export interface SetFeed {
   whole(): Promise<void>;
   /** Resolves when the writes of a session to these keys have been told; without a session, what their holders have now. */
   catchUp(keys: readonly string[], session: string | null): Promise<void>;
+  /** Resolves when all has been told that a read on these terms would see. Rejects as that read would. */
+  meetTerms(terms: ReadTerms): Promise<void>;
   stop(): void;
 }
 

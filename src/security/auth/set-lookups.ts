@@ -45,10 +45,15 @@ export class SetLookups {
   /** Makes the caller whose rules were filled in with `setsWith`. */
   principal(...parts: PrincipalParts): Principal {
     if (this.#lookups.length === 0) return new Principal(...parts);
-    const unserved = this.#lookups.map(({ sets }) => sets).filter(({ refusal }) => refusal);
+    const unserved = this.sets.filter(({ refusal }) => refusal);
     const principal = unserved.length > 0 ? new PartlyServed(unserved, parts) : new Principal(...parts);
     lookupsOfPrincipal.set(principal, this);
     return principal;
+  }
+
+  /** The sets that the rules name, once for each rule. */
+  get sets(): Sets[] {
+    return this.#lookups.map(({ sets }) => sets);
   }
 
   get isCurrent(): boolean {

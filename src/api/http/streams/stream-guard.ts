@@ -6,6 +6,7 @@ import { charsOf, type StreamReservation } from "../../../security/auth/stream-b
 import type { HttpRequest } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";
 import type { Right, Route } from "../handler/route.ts";
+import { renewAfterRead } from "../handler/set-reads.ts";
 import { bucketOf, demand } from "../security/rights.ts";
 
 const STREAMS = /^(?:text\/event-stream|application\/x-ndjson)/;
@@ -24,7 +25,7 @@ export async function whileAllowed(
   let before = call.caller;
   const response = await answer;
   const reader = readerOf(response);
-  if (!reader) return response;
+  if (!reader) return renewAfterRead(api, call) ? unlessRefused(response, () => demand(call, route, right)) : response;
   const { access } = api;
   const tokenChars = charsOf(api.credentials.shownBy(call));
   try {
@@ -71,6 +72,16 @@ export async function whileAllowed(
     return isCut ? { done: true, value: undefined } : piece;
   };
   return whileRead(response, { read, cancel: (reason) => reader.cancel(reason) }, begin);
+}
+
+async function unlessRefused(response: Response, check: () => void): Promise<Response> {
+  try {
+    check();
+    return response;
+  } catch (error) {
+    await response.body?.cancel();
+    throw error;
+  }
 }
 
 /** Counts a streamed answer against its reader's limit. Throws 429. */
