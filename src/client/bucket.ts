@@ -91,6 +91,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
     changes: (options: ChangesOptions = {}) => changesOf(transport, name, options),
     watch: (prefix: string, onChange: () => void, options: object = {}) => {
       checkPlainOptions(options, "");
+      checkListOptions(options);
       return watch(transport, name, prefix, onChange);
     },
   };

@@ -74,7 +74,7 @@ export function checkNoTerms(options: object, advice: string): void {
 
 /** Throws if a listing is asked for what other databases' listings do. */
 export function checkListOptions(options: object | undefined): void {
-  checkEach(options, (name) => /^(?:limit|where|order|desc|reverse|after|start)/.test(name));
+  checkEach(options, (name) => /^(?:limit|offset|where|filter|sort|order|desc|reverse|after|start)/.test(name));
 }
 
 /** As a text, `{ prefix }` would match no key. */

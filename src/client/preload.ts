@@ -1,7 +1,7 @@
 // `starlingdb/client/preload`: reads on a server what the hooks of a page begin with.
 
 import { StarlingError } from "./errors.ts";
-import { checkPlainOptions } from "./options.ts";
+import { checkListOptions, checkPlainOptions } from "./options.ts";
 import type { Bucket } from "./types.ts";
 
 // A page must not wait for ever while no node answers.
@@ -24,6 +24,7 @@ export async function preload<S>(
   options: { readonly signal?: AbortSignal } = {},
 ): Promise<Preloaded> {
   checkPlainOptions(options, "signal");
+  checkListOptions(options);
   const { signal = AbortSignal.timeout(PRELOAD_MS) } = options;
   const records = new Map<string, unknown>();
   const withSession = !bucket.source().options.evenIfOlder;

@@ -1,6 +1,7 @@
 // `starlingdb/client/react`: React hooks for the records of a bucket and the rows of a query.
 
 import { useCallback, useMemo, useRef, useState, useSyncExternalStore } from "react";
+import { checkNames } from "./options.ts";
 import type { Preloaded } from "./preload.ts";
 import { live, type Param, type Row } from "./query.ts";
 import type { Sender } from "./reconnect.ts";
@@ -18,18 +19,18 @@ export interface FollowOptions {
 export function useRecords<S, P extends string = string>(
   bucket: Bucket<S>,
   prefix?: P,
-  { initial }: FollowOptions = {},
+  options: FollowOptions = {},
 ): Watched<Under<S, P>> {
-  return useFollowed(bucket, prefix ?? "", NOTHING, underPrefix, initial) as Watched<Under<S, P>>;
+  return useFollowed(bucket, prefix ?? "", NOTHING, underPrefix, options) as Watched<Under<S, P>>;
 }
 
 /** Returns one record; undefined until it has arrived, or if there is none. */
 export function useRecord<S, K extends keyof S & string>(
   bucket: Bucket<S>,
   key: K,
-  { initial }: FollowOptions = {},
+  options: FollowOptions = {},
 ): ValueOf<S[K]> | undefined {
-  return useFollowed(bucket, key, undefined, ofKey, initial) as ValueOf<S[K]> | undefined;
+  return useFollowed(bucket, key, undefined, ofKey, options) as ValueOf<S[K]> | undefined;
 }
 
 const NOTHING: Seen = { records: new Map(), isLive: false };
@@ -40,9 +41,10 @@ function useFollowed<T>(
   prefix: string,
   nothing: T,
   pick: (seen: Seen, prefix: string, last: T) => T,
-  given: Preloaded | undefined,
+  options: FollowOptions,
 ): T {
-  const initial = useInitial(bucket as AnyBucket, prefix, given);
+  checkNames(options, "initial");
+  const initial = useInitial(bucket as AnyBucket, prefix, options.initial);
   const first = useMemo(
     () => (initial ? pick({ records: new Map(initial.entries), isLive: false }, prefix, nothing) : nothing),
     [initial, prefix, nothing, pick],
@@ -117,8 +119,9 @@ export function useQuery<R = Row>(
   starling: Sender,
   sql: string,
   params: readonly Param[] = [],
-  { initial }: { readonly initial?: readonly R[] | undefined } = {},
+  { initial, ...others }: { readonly initial?: readonly R[] | undefined } = {},
 ): QueriedRows<R> {
+  checkNames(others, "");
   const shown = useRef<{ readonly now: QueriedRows<R>; readonly by?: unknown }>({ now: NO_ROWS });
   // Each render makes the array anew. As JSON alone, NaN would pass for null.
   const asked = JSON.stringify([params, String(params)]);

@@ -3,6 +3,7 @@ import { type Change, type Counter, connect, type MapOf, type Options, type Regi
 import { connect as connectOffline, openOffline } from "../../src/client/offline/index.ts";
 import { preload } from "../../src/client/preload.ts";
 import { live } from "../../src/client/query.ts";
+import { useQuery, useRecords } from "../../src/client/react.ts";
 import { deviceKit } from "./offline/kit.ts";
 import { served } from "./served.ts";
 
@@ -335,3 +336,17 @@ test("levels, bounds and TTLs are refused where they would have no effect", asyn
   ];
   for (const mistake of mistakes) await expect((async () => mistake())()).rejects.toMatchObject({ slug: "bad-option" });
 });
+
+test.each<object>([{ limit: 1 }, { where: () => false }, { orderBy: "by" }, { filter: "by" }])(
+  "calls that follow records refuse %o, which they would ignore",
+  async (options) => {
+    const { starling } = await served();
+    const shop = starling.bucket<Shop>("shop");
+    const refusal = `there is no option ${Object.keys(options)}`;
+    await expect(preload(shop, "seat/", options)).rejects.toThrow(refusal);
+    await expect(async () => shop.changes(options)[Symbol.asyncIterator]().next()).rejects.toThrow(refusal);
+    expect(() => Reflect.apply(shop.watch, shop, ["seat/", () => {}, options])).toThrow(refusal);
+    expect(() => Reflect.apply(useRecords, null, [shop, "seat/", options])).toThrow(refusal);
+    expect(() => Reflect.apply(useQuery, null, [starling, "SELECT 1", [], options])).toThrow(refusal);
+  },
+);
