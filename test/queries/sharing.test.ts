@@ -49,6 +49,18 @@ it.each([
       const again = [await watch("bob"), await watch("eve")];
       await c.kernel.sleep(1_000);
       expect(again.map(keysOf)).toEqual([[], both]);
+
+      // A bound on staleness holds for the invitation, too.
+      c.cutRegion("us");
+      await admin("POST /v1/ops/b/members/red", adding("bob"));
+      const bounded = clientAt(c, "us1")(
+        "POST /v1/query?maxStaleness=0s&timeoutMs=4000",
+        { sql: "SELECT * FROM t" },
+        bearer(issuer.token("bob")),
+      );
+      await c.kernel.sleep(300);
+      c.heal();
+      expect((await bounded).json.rows).toHaveLength(2);
     },
     { secured: true, tuning: SMALL },
   ),
