@@ -20,8 +20,8 @@ const TRANSIT_MAX_MS = 120_000;
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
  *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
- *  `overtaken`: work that a restore has lost would replace a newer value. */
-type Reason = Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | ExpiryReason;
+ *  `overtaken`: work that a restore has lost would replace a newer value. `remains`: a delete with a condition would leave its record. */
+type Reason = Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | "remains" | ExpiryReason;
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -106,6 +106,7 @@ const SLUGS: Readonly<Record<Reason, string>> = {
   restored: "seen-lost",
   misplaced: "seen-lost",
   overtaken: "seen-lost",
+  remains: "seen-lost",
   expiring: "seen-lost",
   shared: "seen-lost",
   "unseen-ttl": "seen-lost",
@@ -125,6 +126,8 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "an upgrade has moved a value of this edit to a place that has another one, which its writer didn't mean to replace: look at the record, and decide again",
   overtaken:
     "this edit would replace or remove a value that was written after it: look at the record, and decide again",
+  remains:
+    "others have written here since, so this delete would leave a record that meets its condition again: look at the record, and decide again",
   expiring:
     "the record has got an expiry time, or an earlier one, that the writer has not seen, and this edit would expire with it: look at the record, and decide again",
   shared:
@@ -160,10 +163,18 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
   return null;
 }
 
-/** Why the item would replace a value that it covers, but was not written for. */
+/** Why the item would not have its meant effect, although it removes exactly what it covers. */
 function whyUnmeant(row: Row, item: OfflineItem): Reason | null {
   if (isMisplaced(row, item)) return "misplaced";
-  return isOvertaken(row, item) ? "overtaken" : null;
+  if (isOvertaken(row, item)) return "overtaken";
+  return leavesClaimed(row, item) ? "remains" : null;
+}
+
+/** A delete with a condition claims its record, as when a draft is published. If a part stayed, the next claim would succeed, too. */
+function leavesClaimed(row: Row, { request, seen }: OfflineItem): boolean {
+  if (!request.guard || !request.ops.some((op) => "removeAll" in op && op.path.length === 0)) return false;
+  const isSeen = hasSeen(seen);
+  return [...row.cells.values()].some(({ dot }) => !isSeen(dot));
 }
 
 function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem): boolean {

@@ -180,3 +180,30 @@ test("a drop of a counter is refused if others have added to the sum that the de
   await kit.goOnline(copy);
   expect(copy.refused).toMatchObject([{ slug: "seen-lost" }]);
 });
+
+test("a draft that somebody has edited meanwhile isn't published, since its rest could be published again", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/draft").edit((it) => it.note.set("draft"));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.edit((at) => [at("note/published").set("draft"), at("cart/draft", PRESENT).delete()]);
+  await kit.shop.at("cart/draft").edit((it) => it.tags.add("unseen"));
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/draft" }]);
+  expect(copy.entries()).toEqual([["cart/draft", { note: "draft", tags: ["unseen"] }]]);
+  await kit.goOffline(copy);
+  await copy.refused[0]?.again();
+  await kit.goOnline(copy);
+  expect([copy.entries(), copy.refused]).toEqual([[["note/published", "draft"]], []]);
+});
+
+test("a device's own edits of a draft don't keep it from publishing the draft", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/draft").edit((it) => it.milk.increment());
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/draft").edit((it) => [it.note.set("own"), it.milk.increment()], { ttl: "1h" });
+  await copy.edit((at) => [at("note/published").set("own"), at("cart/draft", PRESENT).delete()]);
+  await kit.goOnline(copy);
+  expect([copy.entries(), copy.refused]).toEqual([[["note/published", "own"]], []]);
+});
