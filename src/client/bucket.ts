@@ -84,7 +84,11 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
       };
       // All keys of the batch share a shard. Conditions keep it at the first node, as they keep a single write there.
       const place = items.some((item) => item.ifMatch ?? item.ifNoneMatch) ? undefined : items[0];
-      await withUploads(transport, items, files, place, () => write(transport, { ...ask, place }, options));
+      await transport.inTurn(items, (first) =>
+        withUploads(transport, items, files, { place, first }, () =>
+          write(transport, { ...ask, place, first }, options),
+        ),
+      );
     },
     getAll: (keys: readonly string[], options?: ReadOptions) => getAll(transport, bucket, keys, options),
     entries: (prefix?: string, options?: ReadOptions) => entriesOf(transport, name, prefix, options),

@@ -2,25 +2,28 @@
 
 import { StarlingError } from "./errors.ts";
 import { type AskForUpload, downloadOf, PART_MS, UPLOAD_TRIES, upload } from "./files.ts";
-import type { Files, Op } from "./recorder.ts";
+import type { Files } from "./recorder.ts";
 import type { Place } from "./routes.ts";
-import { pause, type Transport } from "./transport.ts";
+import { type Placed, pause, type Transport } from "./transport.ts";
 import type { AttachedFile, DownloadOptions } from "./types.ts";
+import type { Written } from "./write-order.ts";
 
 // After no node has answered, a part is sent again after each of these pauses.
 const PAUSES_MS = [0, 1_000, 4_000];
 
-/** Uploads the files of a write, and then sends it. If the node that gets the write lacks parts, it gets these, and the write again.
- *  @param place the record whose holder gets the write, and so the parts */
+/** The parts go to the same holder as their write, and for the same person. */
+type Way = Pick<Placed, "place" | "first">;
+
+/** Uploads the files of a write, and then sends it. If the node that gets the write lacks parts, it gets these, and the write again. */
 export async function withUploads(
   transport: Transport,
-  items: readonly (Place & { readonly ops?: readonly Op[] })[],
+  items: readonly Written[],
   files: Files,
-  place: Place | undefined,
+  way: Way,
   write: () => Promise<Response>,
 ): Promise<Response> {
   if (Object.keys(files).length === 0) return write();
-  const ask = askingForUploads(transport, place);
+  const ask = askingForUploads(transport, way);
   for (let tries = 0; ; tries++) {
     for (const { bucket, key, ops = [] } of items) await upload(ask, bucket, key, ops, files);
     try {
@@ -31,14 +34,14 @@ export async function withUploads(
   }
 }
 
-function askingForUploads(transport: Transport, place: Place | undefined): AskForUpload {
+function askingForUploads(transport: Transport, way: Way): AskForUpload {
   const timeoutMs = Math.max(PART_MS, transport.options.timeoutMs ?? 0);
   const headers = { "content-type": "application/octet-stream" };
   return async (path, init) => {
     const ask = init.body ? { ...init, headers, timeoutMs } : init;
     for (let tries = 0; ; tries++)
       try {
-        return await transport.stage({ ...ask, path, place });
+        return await transport.stage({ ...ask, ...way, path });
       } catch (error) {
         const pauseMs = PAUSES_MS[tries];
         if ((error as StarlingError).slug !== "no-answer" || pauseMs === undefined) throw error;

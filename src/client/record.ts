@@ -4,7 +4,7 @@ import { download, withUploads } from "./online-files.ts";
 import { pathOf } from "./record-path.ts";
 import { recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
-import { newName, type ReadOptions, type Transport } from "./transport.ts";
+import { type FirstToken, newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { AttachedFile, DownloadOptions, EditOptions, Snapshot, WriteOptions } from "./types.ts";
 import { removesAny, WITHOUT_VALUE, type Write, write } from "./write.ts";
 
@@ -49,12 +49,20 @@ export class Record {
     this.#path = pathOf(bucket, key);
   }
 
-  #read(query: string, options?: ReadOptions): Promise<Response> {
-    return this.#transport.read({ method: "GET", path: `/v1/kv${this.#path}${query}`, place: this.#place }, options);
+  #read(query: string, options?: ReadOptions, first?: FirstToken): Promise<Response> {
+    return this.#transport.read(
+      { method: "GET", path: `/v1/kv${this.#path}${query}`, place: this.#place, first },
+      options,
+    );
   }
 
   #write(ask: Omit<Write, "path">, options?: WriteOptions, family = "kv"): Promise<Response> {
     return write(this.#transport, { ...ask, path: `/v1/${family}${this.#path}`, place: this.#place }, options);
+  }
+
+  /** Replaces or deletes the whole record. */
+  #replace(ask: Omit<Write, "path">, options?: WriteOptions): Promise<Response> {
+    return this.#transport.inTurn([this.#place], (first) => this.#write({ ...ask, first }, options), ask.first);
   }
 
   async get(options?: ReadOptions): Promise<unknown> {
@@ -68,8 +76,13 @@ export class Record {
     return type === SIBLINGS_TYPE ? (value as { latest: unknown }).latest : value;
   }
 
-  async read(options?: ReadOptions): Promise<Snapshot<unknown>> {
-    const response = await this.#read("view=record", options);
+  read(options?: ReadOptions): Promise<Snapshot<unknown>> {
+    return this.#snapshot(options);
+  }
+
+  /** @param first makes the read and its `set` one call */
+  async #snapshot(options?: ReadOptions, first?: FirstToken): Promise<Snapshot<unknown>> {
+    const response = await this.#read("view=record", options, first);
     const isThere = response.status !== 404;
     const seen = isThere ? ((await response.json()) as Partial<Seen>) : {};
     const context = seen.context ?? response.headers.get("starling-context") ?? undefined;
@@ -79,26 +92,29 @@ export class Record {
       conflict: seen.conflict ?? null,
       // A proxy that compresses makes it weak, and no weak one matches.
       tag: isThere ? (response.headers.get("etag")?.replace(/^W\//, "") ?? null) : null,
-      set: (value, more) => this.set(value, more, context),
+      set: (value, more) => this.set(value, more, context, first),
     };
   }
 
-  async set(value: unknown, options?: WriteOptions, context?: string): Promise<void> {
+  async set(value: unknown, options?: WriteOptions, context?: string, first?: FirstToken): Promise<void> {
     checkValue(value);
     const { body, type } = bodyOf(value);
-    await this.#write({ method: "PUT", body, headers: { "content-type": type, "starling-context": context } }, options);
+    await this.#replace(
+      { method: "PUT", body, first, headers: { "content-type": type, "starling-context": context } },
+      options,
+    );
   }
 
   async update(merge: (values: readonly unknown[]) => unknown, options?: WriteOptions): Promise<unknown> {
     if (typeof merge !== "function") throw refused("update takes a function; to change fields, call edit", "bad-edit");
-    const before = await this.read();
+    const before = await this.#snapshot({}, {});
     const value = merged(merge, before.siblings);
     await before.set(value, options);
     return value;
   }
 
   async delete(options?: WriteOptions): Promise<void> {
-    await this.#write({ method: "DELETE", removes: true }, options);
+    await this.#replace({ method: "DELETE", removes: true }, options);
   }
 
   async edit(change: Change, { returnsValue = true, ...options }: EditOptions = {}): Promise<unknown> {
@@ -106,8 +122,11 @@ export class Record {
     const headers = returnsValue ? {} : WITHOUT_VALUE;
     const ask = { method: "POST", body: toJson({ ops }), headers, removes: removesAny({ ...options, ops }) };
     const place = options.onlyIf === undefined ? this.#place : undefined;
-    const response = await withUploads(this.#transport, [{ ...this.#place, ops }], files, place, () =>
-      this.#write(ask, options, "ops"),
+    const items = [{ ...this.#place, ops }];
+    const response = await this.#transport.inTurn(items, (first) =>
+      withUploads(this.#transport, items, files, { place, first }, () =>
+        this.#write({ ...ask, first }, options, "ops"),
+      ),
     );
     if (!returnsValue || response.status === 204) return undefined;
     // The answer to an edit that has set bytes is these bytes.

@@ -3,6 +3,7 @@ import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
 import { areOfOnePerson, haveSameRights } from "./token.ts";
+import { WriteOrder, type Written } from "./write-order.ts";
 
 export interface Options {
   /** Addresses of nodes, the nearest region first. If one can't be reached, the client asks the next one. A request about
@@ -42,14 +43,19 @@ export interface Placed extends Omit<Ask, "body"> {
   readonly body?: string | ArrayBuffer;
   /** The record whose holder should get the request. */
   readonly place?: Place | undefined;
+  readonly first?: FirstToken | undefined;
+}
+
+/** Gets the token of a call's first request. Its later requests must be of the same person: under another one, a write would have the
+ *  wrong author, and its `Idempotency-Key` would be a new one. */
+export interface FirstToken {
+  token?: string | undefined;
 }
 
 /** A write with an `Idempotency-Key`. */
 interface Named extends Placed {
   /** When it was first sent, by the wall clock: no other clock counts the time in which a machine sleeps. */
   readonly firstMs?: number | undefined;
-  /** Gets the token with which it is first sent. Each caller has keys of its own, so under another one it would be a new write. */
-  readonly first?: { token?: string | undefined };
 }
 
 export interface ReadOptions {
@@ -111,6 +117,7 @@ export class Transport {
   // One for each request that no later answer covers: those that run at once know nothing of each other.
   #session: readonly string[];
   #canRepeat = true;
+  readonly #order = new WriteOrder();
   /** Each stream compares the newest token with its own. */
   readonly #streams = new Set<(token: string | undefined) => void>();
 
@@ -171,6 +178,17 @@ export class Transport {
       if (slug === NO_NAMES[0]) this.#canRepeat = false;
       return answer;
     }
+  }
+
+  /** Runs a write after this session's earlier ones that it doesn't commute with, for the person who is signed in now. */
+  inTurn<T>(items: readonly Written[], write: (first: FirstToken) => Promise<T>, first: FirstToken = {}): Promise<T> {
+    return this.#order.run(items, async (earlier) => {
+      if (earlier.length > 0) {
+        first.token ??= await this.#token({}, false);
+        await Promise.all(earlier);
+      }
+      return write(first);
+    });
   }
 
   /** Sends a request of an upload. It changes no record, so it is repeated as freely as a query, and its outcome is never in doubt. */

@@ -87,7 +87,7 @@ describe("a session", () => {
 
   test("of more writes than one header carries is read once all of them were carried", async () => {
     const { asked, shop } = recording(({ method }, n) => (method === "GET" ? value(n) : done(n)));
-    await Promise.all(Array.from({ length: 40 }, () => shop.at("notice").set("a")));
+    await Promise.all(Array.from({ length: 40 }, () => shop.at("sold").edit((it) => it.increment())));
     await shop.at("sold").get();
     const reads = asked.filter(({ method }) => method === "GET");
     expect(reads.map(({ session }) => session.length)).toEqual([16, 16, 10]);

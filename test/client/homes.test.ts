@@ -45,7 +45,7 @@ describe("for a bucket in a home, the client", () => {
     const { asked, shop } = recording(
       (_, n) => new Response(null, { status: 204, headers: { "starling-session": `a${n}, b${n}, c${n}` } }),
     );
-    await ended(Promise.all(Array.from({ length: 10 }, () => shop.at("notice").set("a"))));
+    await ended(Promise.all(Array.from({ length: 10 }, () => shop.at("sold").edit((it) => it.increment()))));
     await ended(shop.at("notice").set("b"));
     expect(asked.at(-1)?.session).toHaveLength(16);
   });

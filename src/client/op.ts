@@ -1,0 +1,2 @@
+/** An operation as `POST /v1/ops` takes it. */
+export type Op = { readonly op: string; readonly [name: string]: unknown };
