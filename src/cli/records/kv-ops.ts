@@ -54,10 +54,10 @@ export function kvOpsCommands(): Command[] {
       "write a field of a map; a value that isn't valid JSON is stored as text",
       ([field, value]) => [{ op: "update", field, ops: [{ op: "assign", value: jsonOrText(value ?? "") }] }],
       ["kv set-field demo profile name Ada", "kv set-field demo profile age 36"],
-    ),
+    ).hook("preAction", noteDots),
     opCommand("remove-field", "<field>", "remove a field of a map", ([field]) => [{ op: "removeField", field }], [
       "kv remove-field demo profile age",
-    ]),
+    ]).hook("preAction", noteDots),
     attachCommand(),
     opCommand(
       "ops",
@@ -67,6 +67,15 @@ export function kvOpsCommands(): Command[] {
       [`kv ops demo profile '[{"op":"update","field":"cart","ops":[{"op":"add","elements":["milk"]}]}]'`],
     ),
   ];
+}
+
+/** Rules, tables and conflicts write a path with dots. */
+function noteDots(command: Command): void {
+  const [, , field = ""] = command.args;
+  if (field.includes("."))
+    contextOf(command).out.note(
+      `${JSON.stringify(field)} is the name of one field, and no path: \`starling kv ops\` changes a field inside another`,
+    );
 }
 
 /** A command that counts in a counter with bounds. The counter may be inside a map. */

@@ -330,7 +330,9 @@ async function catchUp({ client, out, options: { bucket } }: Job): Promise<void>
   if (!missing) return;
   const upstream = (await client.get("/cluster/status")).checks.find(({ name }) => name === "upstream");
   if (upstream?.ok === false) throw new CliError(EXIT.unavailable, `${upstream.detail}. Nothing is written`);
-  out.note(`${missing.join(", ") || "some nodes"} can't be reached: their last writes aren't considered`);
+  out.note(
+    `${missing.join(", ") || "some nodes"} can't be reached: their last writes aren't considered. If they count meanwhile in a counter that is restored, their earlier counts in it may count twice`,
+  );
 }
 
 async function compare(

@@ -38,6 +38,7 @@ export function queryCommand(): Command {
       const context = contextOf(self);
       if (csv && (live || context.out.json))
         throw new CliError(EXIT.usage, "--csv can't be used together with --live or --json");
+      noteNumbers(context.out, sql, params);
       if (live) return follow(context, { sql, params });
       // The schema allows any JSON in a cell; SQLite has only these values.
       const answer = (await context.client.json("POST", "/v1/query", { sql, params })) as Answer;
@@ -51,6 +52,16 @@ export function queryCommand(): Command {
     ["for a spreadsheet", 'query "SELECT * FROM orders" --csv > orders.csv'],
     ["as it changes", 'query "SELECT key, total FROM orders ORDER BY total DESC LIMIT 10" --live'],
   );
+}
+
+/** A shell has only texts, and SQLite takes each text for greater than each number. */
+function noteNumbers(out: Output, sql: string, params: readonly string[]): void {
+  const numbers = params.filter((value) => /^[-+]?\d*\.?\d+(?:e[-+]?\d+)?$/i.test(value));
+  const converted = sql.match(/\b(?:cast\s*\(|limit|offset)\s*[?$]/gi) ?? [];
+  if (numbers.length > converted.length)
+    out.note(
+      "values are sent as text. SQLite compares a text as a number only with a numeric column: beside sum(…) or any other expression, write CAST(? AS NUMERIC)",
+    );
 }
 
 function show(out: Output, { columns, rows }: Answer): void {
