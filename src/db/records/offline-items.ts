@@ -20,8 +20,8 @@ const TRANSIT_MAX_MS = 120_000;
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
  *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
- *  `overtaken`: work that a restore has lost would replace a newer value. `remains`: a delete with a condition would leave its record. */
-type Reason = Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | "remains" | ExpiryReason;
+ *  `overtaken`: work that a restore has lost would replace a newer value. `changed`: a delete with a condition meets unseen changes. */
+type Reason = Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | "changed" | ExpiryReason;
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -32,6 +32,8 @@ export interface OfflineItem {
   readonly mayHaveMoved: boolean;
   /** The writer has waited long enough for what this node lacks. */
   readonly isLate: boolean;
+  /** The record has another revision than its writer saw, and the writer names no write of its own since. */
+  readonly hasChanged?: boolean;
 }
 
 /** What the writer saw. If the record still has the revision that was on the screen, that is all of it, whatever the token is worth. */
@@ -39,7 +41,8 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
   const { request, terms, seen } = item;
   if (!terms.revision) return item;
   const read = await local.replica.read(request);
-  if (revisionOf(local.recordViewOf(request, read)) !== terms.revision) return item;
+  if (revisionOf(local.recordViewOf(request, read)) !== terms.revision)
+    return { ...item, hasChanged: seen.dots.length === 0 };
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
   return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null };
@@ -106,7 +109,7 @@ const SLUGS: Readonly<Record<Reason, string>> = {
   restored: "seen-lost",
   misplaced: "seen-lost",
   overtaken: "seen-lost",
-  remains: "seen-lost",
+  changed: "seen-lost",
   expiring: "seen-lost",
   shared: "seen-lost",
   "unseen-ttl": "seen-lost",
@@ -126,8 +129,8 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "an upgrade has moved a value of this edit to a place that has another one, which its writer didn't mean to replace: look at the record, and decide again",
   overtaken:
     "this edit would replace or remove a value that was written after it: look at the record, and decide again",
-  remains:
-    "others have written here since, so this delete would leave a record that meets its condition again: look at the record, and decide again",
+  changed:
+    "others have changed this record since, and a delete with a condition takes only the record that its writer saw: look at the record, and decide again",
   expiring:
     "the record has got an expiry time, or an earlier one, that the writer has not seen, and this edit would expire with it: look at the record, and decide again",
   shared:
@@ -167,14 +170,15 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
 function whyUnmeant(row: Row, item: OfflineItem): Reason | null {
   if (isMisplaced(row, item)) return "misplaced";
   if (isOvertaken(row, item)) return "overtaken";
-  return leavesClaimed(row, item) ? "remains" : null;
+  return claimsChanged(row, item) ? "changed" : null;
 }
 
-/** A delete with a condition claims its record, as when a draft is published. If a part stayed, the next claim would succeed, too. */
-function leavesClaimed(row: Row, { request, seen }: OfflineItem): boolean {
+/** A delete with a condition claims its record, as when a draft is published. If a part stayed, the next claim would succeed, too.
+ *  And what others have removed from the draft would be published. */
+function claimsChanged(row: Row, { request, seen, hasChanged }: OfflineItem): boolean {
   if (!request.guard || !request.ops.some((op) => "removeAll" in op && op.path.length === 0)) return false;
   const isSeen = hasSeen(seen);
-  return [...row.cells.values()].some(({ dot }) => !isSeen(dot));
+  return hasChanged || [...row.cells.values()].some(({ dot }) => !isSeen(dot));
 }
 
 function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem): boolean {

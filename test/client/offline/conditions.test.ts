@@ -197,6 +197,32 @@ test("a draft that somebody has edited meanwhile isn't published, since its rest
   expect([copy.entries(), copy.refused]).toEqual([[["note/published", "draft"]], []]);
 });
 
+test("a draft isn't published with what somebody has removed from it meanwhile", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/draft").edit((it) => it.tags.add("ring", "gold"));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.edit((at) => [at("cart/published").tags.add("ring", "gold"), at("cart/draft", PRESENT).delete()]);
+  await kit.shop.at("cart/draft").edit((it) => it.tags.remove("gold"));
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/draft" }]);
+  expect(copy.entries()).toEqual([["cart/draft", { tags: ["ring"] }]]);
+});
+
+test.each(["offline", "online"])(
+  "a device that is %s publishes a draft from which it has just removed",
+  async (how) => {
+    const kit = await deviceKit();
+    await kit.shop.at("cart/draft").edit((it) => it.tags.add("ring", "gold"));
+    const copy = await kit.opened();
+    if (how === "offline") await kit.goOffline(copy);
+    await copy.at("cart/draft").edit((it) => it.tags.remove("gold"));
+    await copy.edit((at) => [at("cart/published").tags.add("ring"), at("cart/draft", PRESENT).delete()]);
+    await kit.goOnline(copy);
+    expect([copy.entries(), copy.refused]).toEqual([[["cart/published", { tags: ["ring"] }]], []]);
+  },
+);
+
 test("a device's own edits of a draft don't keep it from publishing the draft", async () => {
   const kit = await deviceKit();
   await kit.shop.at("cart/draft").edit((it) => it.milk.increment());
