@@ -39,6 +39,12 @@ async function fetchSchema(client: NodeClient, name: string, start: string): Pro
   return { schema, hasExceptions: prefixes.some((one) => one !== start && one.startsWith(start)) };
 }
 
+/** True if the schema plainly says that this field is an array or an object, as sets, maps and files are. */
+export function isComposite(schema: unknown, [name, ...rest]: readonly string[]): boolean {
+  const { type, properties }: ObjectSchema = Object(schema);
+  return name === undefined ? type === "array" || type === "object" : isComposite(properties?.[name], rest);
+}
+
 /** True if no valid record has this field. */
 export function rulesOut(schema: unknown, path: readonly string[]): boolean {
   const [name, ...rest] = path;

@@ -2,7 +2,7 @@ import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { contextOf, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
-import { rulesOut, schemaOfKeys } from "../framework/schema-fields.ts";
+import { isComposite, rulesOut, schemaOfKeys } from "../framework/schema-fields.ts";
 import { formatCount } from "../output/format.ts";
 import type { Output } from "../output/output.ts";
 import { writeHeaders } from "../records/write-options.ts";
@@ -72,9 +72,10 @@ function setCommand(): Command {
         );
       const { schema, hasExceptions } = await schemaOfKeys(client, bucket, prefix ?? "");
       const where = hasExceptions ? ", except under longer prefixes with schemas of their own" : "";
-      for (const { name, path } of declaration.columns)
-        if (path.length > 0 && rulesOut(schema, path))
-          out.note(`column ${name} will be null${where}: the schema of these keys allows no field ${path.join(".")}`);
+      for (const column of declaration.columns) {
+        const why = whyNull(schema, column);
+        if (why) out.note(`column ${column.name} will be null${where}: ${why}`);
+      }
       out.result(answer, () =>
         out.line(`table ${table} shows the records of ${bucket} (version ${answer.version}); it is being built now`),
       );
@@ -87,6 +88,11 @@ function setCommand(): Command {
     ],
     ["from inside the value", "table set orders --column city=address.city --column total:integer"],
   );
+}
+
+function whyNull(schema: unknown, { name, type, path }: Column): string | null {
+  if (path.length > 0 && rulesOut(schema, path)) return `the schema of these keys allows no field ${path.join(".")}`;
+  return type !== "json" && isComposite(schema, path) ? `an array or an object needs the type ${name}:json` : null;
 }
 
 function columnFrom(text: string): Column {
