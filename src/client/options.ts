@@ -50,7 +50,8 @@ export function checkImportOptions(options: object): void {
 
 /** `fetch` sends an object as the text "[object Object]", and no body at all for the names that other libraries have for it. */
 export function checkBody(ask: { readonly body?: unknown }): void {
-  checkEach(ask, (name) => /^(?:data|json)$/.test(name));
+  // The terms of such a request stand in its path and its headers.
+  checkEach(ask, (name) => /^(?:data|json|query|params|searchParams|r|w)$/.test(name) || OF_WRITES.test(name));
   if (Array.isArray(ask.body) || (ask.body && Object.getPrototypeOf(ask.body) === Object.prototype))
     throw refused("a body must be a text: pass JSON.stringify(value)", "bad-option");
 }

@@ -350,3 +350,13 @@ test.each<object>([{ limit: 1 }, { where: () => false }, { orderBy: "by" }, { fi
     expect(() => Reflect.apply(useQuery, null, [starling, "SELECT 1", [], options])).toThrow(refusal);
   },
 );
+
+test.each<object>([{ dryRun: true }, { query: { dryRun: true } }, { idempotencyKey: "once" }, { onlyIf: "absent" }])(
+  "send refuses %o, and sends nothing",
+  async (more) => {
+    const { starling, asked } = await served();
+    const send = async () => starling.send({ method: "DELETE", path: "/v1/kv/shop?all", ...more });
+    await expect(send).rejects.toMatchObject({ slug: "bad-option" });
+    expect(asked).toEqual([]);
+  },
+);
