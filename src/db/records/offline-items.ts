@@ -1,9 +1,9 @@
-import type { Cell, Dot, Op, Row } from "../../../crdt/index.ts";
-import { dotKey, samePath, startsWith } from "../../../crdt/index.ts";
+import type { Cell, Dot, Row } from "../../../crdt/index.ts";
+import { dotKey, meets, removalsOf } from "../../../crdt/index.ts";
 import { type Assigned, CHANGED_MAX, type OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { isSettled } from "../../core/conflicts/settled.ts";
-import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
+import { utf8 } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
@@ -144,7 +144,7 @@ const DETAILS: Readonly<Record<Reason, string>> = {
 };
 
 function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Reason | null {
-  const removals = removalsOf(request);
+  const removals = removalsOf(request.ops);
   if (removals.length === 0) return null;
   if (doubt === "not-here") return doubt;
   const isSeen = hasSeen(seen);
@@ -183,7 +183,7 @@ function claimsChanged(row: Row, { request, seen, hasChanged }: OfflineItem): bo
 
 function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem): boolean {
   if (unmodifiedSinceMs === undefined) return false;
-  const removals = removalsOf(request);
+  const removals = removalsOf(request.ops);
   return [...row.cells.values()].some(
     (cell) => cell.stamp.hlc.ms > unmodifiedSinceMs && removals.some((op) => meets(op, cell)),
   );
@@ -200,19 +200,6 @@ function isMisplaced(row: Row, { request, terms, seen }: OfflineItem): boolean {
       moved.has(JSON.stringify(path)) &&
       (seen.vector.covers(dot) || (isSeen(dot) && stamp.author !== request.author)),
   );
-}
-
-const REMOVES: ReadonlySet<string> = new Set(["assign", "remove", "clear", "disable", "reset"]);
-
-function removalsOf({ ops }: WriteRequest): Op[] {
-  return ops.filter((op): op is Op => "removeAll" in op || ("slot" in op && REMOVES.has(op.slot.op)));
-}
-
-function meets(op: Op, { path, content }: Cell): boolean {
-  if ("removeAll" in op || (op.slot.op === "assign" && op.path.length === 0)) return startsWith(path, op.path);
-  if (!samePath(path, op.path)) return false;
-  if (op.slot.op !== "remove") return true;
-  return content.kind === "element" && op.slot.elements.some((element) => equalBytes(element, content.element));
 }
 
 /** The dots with which the sums in a cell began. */

@@ -20,6 +20,7 @@ import {
   MAX_REMOVES,
   type OpenEntry,
   observeHlc,
+  onlyRemoves,
   openRow,
   planRecord,
   type RegisterContent,
@@ -141,13 +142,11 @@ export function write(
   return written;
 }
 
-const REMOVES: ReadonlySet<string> = new Set(["remove", "clear", "disable", "reset"]);
-
 /** A stub says that something was removed that isn't here yet. A request that names itself may then be a repetition, older than what is
  *  here. So it waits a moment. After that its values are put beside what is here, and don't remove it. */
 function asSeen({ row, place }: WorkingRow, request: WriteRequest): WriteRequest {
   if (!request.mark || row.stubs.size === 0 || request.seen !== "blind") return request;
-  const isRemoval = request.ops.some((op) => "removeAll" in op || ("slot" in op && REMOVES.has(op.slot.op)));
+  const isRemoval = request.ops.some(onlyRemoves);
   if (!request.hasWaited || isRemoval) throw new Lacking(place.partition, [...row.stubs.values()]);
   return { ...request, seen: { dots: [] } };
 }
