@@ -15,6 +15,8 @@ const MOVED = {
   detail: "upgrade has moved this edit, or an earlier one, to other values",
 };
 
+const OLD_TAB = { ...MOVED, detail: "an older tab has sent an earlier edit without upgrade" };
+
 /** Returns the edit as this version would have made it, or else with a refusal. Its name stays, so that a mark still finds it. */
 export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOptions): Edit {
   const { version: from = 0, saw, refusal } = edit;
@@ -55,7 +57,7 @@ export function upgradedQueue(queue: readonly Edit[], options: OfflineOptions, r
   const origins: Origins = new Map();
   return queue.map((old) => {
     const edit = upgraded(old, options);
-    if (edit === old) return edit;
+    if (edit === old) return missesOlder(edit, queue, options, records) ? { ...edit, refusal: OLD_TAB } : edit;
     const refusal =
       edit.refusal ??
       old.parts.map(({ key }) => failed.get(key)).find(Boolean) ??
@@ -64,6 +66,14 @@ export function upgradedQueue(queue: readonly Edit[], options: OfflineOptions, r
     for (const { key } of old.parts) failed.set(key, refusal);
     return { ...edit, refusal };
   });
+}
+
+/** A newer tab shows older edits as it would rewrite them, but this one sends them as they are. So that tab's removals may miss their values. */
+function missesOlder(edit: Edit, queue: readonly Edit[], { version = 0 }: OfflineOptions, records: Records): boolean {
+  const { parts, counted, n, version: own = 0 } = edit;
+  if (own <= version || removalsOf(parts).length === 0) return false;
+  const earlier = [...queue, ...parts.flatMap(({ key }) => records.get(key)?.own ?? [])];
+  return earlier.some((one) => one.n > counted && one.n < n && (one.version ?? 0) < own);
 }
 
 type Records = ReadonlyMap<string, Told>;

@@ -160,6 +160,21 @@ test("the edits of an old tab are rewritten by the new one that leads, and repla
   await expect(kit.open({ version: "2" as never })).rejects.toMatchObject({ slug: "bad-option" });
 });
 
+test("while an old tab leads, a new tab's removal of what it shows as rewritten is refused", async () => {
+  const kit = await deviceKit();
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  await old.at("count/a").edit((it) => it.increment());
+  const copy = await kit.open(V2);
+  await copy.at("count/new/a").delete();
+  await kit.goOnline(old);
+  await kit.until(copy, () => copy.unsent.length === 0);
+  expect([copy.entries(), slugsOf(copy)]).toEqual([[["count/a", 1]], ["seen-lost"]]);
+  await copy.at("count/a").delete();
+  await kit.until(copy, () => copy.unsent.length === 0);
+  expect([copy.entries(), slugsOf(copy)]).toEqual([[], ["seen-lost"]]);
+});
+
 test("work that a restore has lost is offered by its versions, and a file apart from the rest", async () => {
   const kit = await deviceKit();
   // This node has no store for chunks, so the file becomes a plain value on its way.
