@@ -74,16 +74,16 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
         newName,
       );
       const items = drafts.map((draft) => itemOf(draft, ttl));
-      const removes = items.some(removesAny);
+      const hasCondition = items.some((item) => item.ifMatch ?? item.ifNoneMatch);
       const ask = {
         method: "POST",
         path: "/v1/batch?atomic&",
         body: toJson({ items }),
         headers: WITHOUT_VALUE,
-        removes,
+        needsSession: hasCondition || items.some(removesAny),
       };
       // All keys of the batch share a shard. Conditions keep it at the first node, as they keep a single write there.
-      const place = items.some((item) => item.ifMatch ?? item.ifNoneMatch) ? undefined : items[0];
+      const place = hasCondition ? undefined : items[0];
       await transport.inTurn(items, (first) =>
         withUploads(transport, items, files, { place, first }, () =>
           write(transport, { ...ask, place, first }, options),

@@ -114,13 +114,13 @@ export class Record {
   }
 
   async delete(options?: WriteOptions): Promise<void> {
-    await this.#replace({ method: "DELETE", removes: true }, options);
+    await this.#replace({ method: "DELETE", needsSession: true }, options);
   }
 
   async edit(change: Change, { returnsValue = true, ...options }: EditOptions = {}): Promise<unknown> {
     const [ops, files] = recorded(change, newName);
     const headers = returnsValue ? {} : WITHOUT_VALUE;
-    const ask = { method: "POST", body: toJson({ ops }), headers, removes: removesAny({ ...options, ops }) };
+    const ask = { method: "POST", body: toJson({ ops }), headers, needsSession: removesAny({ ...options, ops }) };
     const place = options.onlyIf === undefined ? this.#place : undefined;
     const items = [{ ...this.#place, ops }];
     const response = await this.#transport.inTurn(items, (first) =>

@@ -10,8 +10,8 @@ export const WITHOUT_VALUE = { prefer: "return=minimal" };
 
 /** Its path must end so that a query parameter can follow. */
 export interface Write extends Placed {
-  /** A node that lacks what the session has seen would confirm such a write, and leave the values. */
-  readonly removes?: boolean;
+  /** True if it removes values, or has conditions. A node that lacks what the session has seen would confirm it wrongly. */
+  readonly needsSession?: boolean;
 }
 
 /** True for a delete, and for an edit that removes values or their TTL. */
@@ -25,7 +25,7 @@ export function write(transport: Transport, ask: Write, options: WriteOptions = 
   const { reason, durable, w = durable, ttl, idempotencyKey, onlyIf } = options;
   checkTtl(ttl);
   const { ifMatch, ifNoneMatch } = conditionOf(onlyIf);
-  const needsSession = ask.removes && !transport.options.evenIfOlder;
+  const needsSession = (ask.needsSession || onlyIf !== undefined) && !transport.options.evenIfOlder;
   const headers = {
     "content-type": "application/json",
     "starling-reason": reason && utf8Header(reason),

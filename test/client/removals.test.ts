@@ -21,13 +21,15 @@ async function behindACut(options: Partial<Options> = {}) {
   return connect({ nodes: ["http://us"], fetch: send, ...options }).bucket<Teams>("b");
 }
 
-test("removals need their session, and other writes don't", async () => {
+test("removals and conditions need their session, and other writes don't", async () => {
   const teams = await behindACut();
   const team = teams.at("team");
   await team.edit((it) => it.members.add("bob"));
   await teams.edit((at) => at("team").name.set("remove"));
   for (const removal of [
     () => team.delete(),
+    () => team.edit((it) => it.name.set("Red"), { onlyIf: "present" }),
+    () => teams.edit((at) => at("team", { onlyIf: "present" }).name.set("Red")),
     () => team.edit((it) => it.members.remove("bob"), { returnsValue: false }),
     () => team.edit((it) => it.name.drop()),
     () => teams.edit((at) => at("team").members.clear()),
