@@ -96,6 +96,8 @@ export interface ReplicaApi {
   connectivity(): "full" | "catching-up" | "partial";
   /** Leaves out what every owner has, as far as this node knows. */
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[];
+  /** What covers the deletes in a bucket that some owner may lack. */
+  unsettledDeletes(bucket: string): PartitionSeen[];
 
   /** The rows that are in conflict. */
   conflicts(range: OpeningRange): Promise<Page<OpeningPlace>>;

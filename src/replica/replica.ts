@@ -33,6 +33,7 @@ import { ChangedKeys } from "./read/changed-keys.ts";
 import { DocumentStore } from "./read/documents.ts";
 import { EventBus } from "./read/event-bus.ts";
 import { ForwardedReads } from "./read/forwarded-reads.ts";
+import { LastDeletes } from "./read/last-deletes.ts";
 import { hasSums, type LogEnd, seenAtDots, seenAtSums } from "./read/log-positions.ts";
 import { readWrites } from "./read/reader.ts";
 import { StoredRecords } from "./read/stored-records.ts";
@@ -80,6 +81,7 @@ export class Replica implements ReplicaApi {
   readonly #forwardedReads: ForwardedReads;
   readonly #writes: ClientWrites;
   readonly #buckets: BucketCounts;
+  readonly #lastDeletes: LastDeletes;
   readonly #repairs: Repairs;
   #stopped = false;
 
@@ -97,6 +99,7 @@ export class Replica implements ReplicaApi {
     this.region = options.config.node.region;
     this.owners = options.owners;
     this.#partitions = partitions;
+    this.#lastDeletes = new LastDeletes(partitions);
     this.remembered = saved.settings;
     this.layout = options.tuning?.layout ?? LAYOUT;
     const parts = makeParts(options, this.layout, partitions, saved, {
@@ -315,6 +318,10 @@ export class Replica implements ReplicaApi {
     return this.#parts.peers.notEverywhere(seen);
   }
 
+  unsettledDeletes(bucket: string): PartitionSeen[] {
+    return this.#lastDeletes.of(bucket, (seen) => this.notEverywhere(seen));
+  }
+
   changes(...[wants, seen, more, withMarks]: Parameters<ReplicaApi["changes"]>): ChangedKeys {
     const [{ store }, { env }] = [this.#parts, this.#o];
     const options = { store, partitions: this.#partitions, owners: this.owners, clock: env.clock, ends: this.ends };
@@ -430,6 +437,7 @@ export class Replica implements ReplicaApi {
     this.#parts.escrow.committed(published);
     this.#parts.gc.committed(published);
     const { hidden, isListed } = this.owners;
+    this.#lastDeletes.committed(published);
     this.#eventBus.committed(hidden ? { ...published, conflicts: published.conflicts.filter(isListed) } : published);
   }
 

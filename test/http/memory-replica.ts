@@ -320,6 +320,10 @@ export class MemoryReplica implements ReplicaApi {
     return "partial";
   }
 
+  unsettledDeletes(): PartitionSeen[] {
+    return [];
+  }
+
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[] {
     return [...seen];
   }

@@ -166,6 +166,7 @@ export const KEY_PAGE: ShardOp<z.infer<typeof askedSchema>, ShardPage> = {
       ...rows.map(({ row, facts }): Entry => [row.key, toJson(itemView(row, facts, withValues))]),
     ];
     const seen = rows.map(({ row }) => ({ partition: row.partition, vector: row.sessionVector }));
+    seen.push(...local.replica.unsettledDeletes(bucket));
     return { entries, next: next?.key ?? null, seen: forSession(local, seen), staleness: stalenessText(local), late };
   },
 };
