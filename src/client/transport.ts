@@ -1,3 +1,4 @@
+import { type Attempts, attemptsOf, noteAttempt, withRetryAge } from "./attempts.ts";
 import { isSlug, NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
 import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
@@ -12,7 +13,7 @@ export interface Options {
   /** How long the client waits for the answer of a node. The default is 5 s. */
   readonly timeoutMs?: number;
   /** If no node has everything that this session wrote and saw, for example because a region was lost, reads return what a node has,
-   *  and removals take what it has. */
+   *  and removals and conditions go by what it has. */
   readonly evenIfOlder?: boolean;
   /** The `session` of another client, to continue its session. */
   readonly session?: string | undefined;
@@ -56,6 +57,7 @@ export interface FirstToken {
 interface Named extends Placed {
   /** When it was first sent, by the wall clock: no other clock counts the time in which a machine sleeps. */
   readonly firstMs?: number | undefined;
+  readonly attempts?: Attempts | undefined;
 }
 
 export interface ReadOptions {
@@ -162,8 +164,8 @@ export class Transport {
     const { headers = {} } = ask;
     const given = Object.entries(headers).find(([header, name]) => name && header.toLowerCase() === NAME)?.[1];
     const name = given ?? (this.#canRepeat ? newName() : undefined);
-    const { firstMs = Date.now(), first = {} } = ask;
-    const named = { ...ask, firstMs, first, headers: given ? headers : { ...headers, [NAME]: name } };
+    const { firstMs = Date.now(), first = {}, attempts = given ? attemptsOf(given, ask.path) : {} } = ask;
+    const named = { ...ask, firstMs, first, attempts, headers: given ? headers : { ...headers, [NAME]: name } };
     try {
       return await this.#send(named, { isRepeatable: name !== undefined, maybeAt, isWhole: true });
     } catch (error) {
@@ -218,9 +220,11 @@ export class Transport {
     let said: StarlingError | null = null;
     const bucket = /^\/v1\/\w+\/([^/?]+)/.exec(ask.path)?.[1];
     for (const node of this.#inOrder(bucket, ask.place)) {
+      const sentMs = Date.now();
       try {
         const answer = await this.#try(node, { ...ask, token }, isWhole);
         if (!(answer instanceof StarlingError)) {
+          noteAttempt(ask.attempts, sentMs);
           this.#watchToken(ask, token);
           if (ask.place) this.routes.answered(ask.place, node, answer, (at, path) => this.#look(at, path, token));
           return carriesAll ? answer : this.#send(ask, sending);
@@ -235,6 +239,7 @@ export class Transport {
         // A function may have a newer token.
         if ((error as StarlingError).status === 401 && typeof this.options.token === "function" && !wasRefused)
           return this.#send(ask, { ...sending, maybeAt }, round, true);
+        if (error instanceof NotYetDurableError || ask.signal?.aborted) noteAttempt(ask.attempts, sentMs);
         if (error instanceof StarlingError) throw refusedBy(node, error, maybeAt);
         if (ask.signal?.aborted) throw error;
         this.#awayUntilMs.set(node, Date.now() + AWAY_MS);
@@ -242,7 +247,9 @@ export class Transport {
         last = error;
         if (!isRead(ask) && !neverArrived(error)) maybeAt.add(node);
       }
-      if (maybeAt.size > 0 && !isRepeatable) break;
+      if (maybeAt.size === 0) continue;
+      noteAttempt(ask.attempts, sentMs);
+      if (!isRepeatable) break;
     }
     if (said?.slug === "no-holder" && round < HOLDER_ROUNDS && (isRepeatable || maybeAt.size === 0)) {
       await pause(1_000, ask.signal);
@@ -347,12 +354,13 @@ export class Transport {
 
   #fetch(node: string, ask: Signed, session: readonly string[], signal: AbortSignal): Promise<Response> {
     const { method, path, body, headers, token, isStream } = ask;
-    const all = {
+    const all: Record<string, string | undefined> = {
       ...(token && { authorization: `Bearer ${token}` }),
       ...this.options.headers,
       ...headers,
       ...(session.length > 0 && { "starling-session": session.join(", ") }),
     };
+    all.prefer = withRetryAge(all.prefer, ask.attempts);
     const named = Object.entries(all).filter((header): header is [string, string] => header[1] !== undefined);
     const at = node.replace(/\/$/, "");
     const init = { method, headers: named, signal, ...(body !== undefined && { body }) };

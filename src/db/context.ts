@@ -27,6 +27,8 @@ export interface Context {
   /** How long to wait for other nodes. */
   readonly timeoutMs?: number | undefined;
   readonly idempotencyKey?: string | undefined;
+  /** How long ago the client sent an attempt of this write that may have counted. */
+  readonly retryAgeMs?: number | undefined;
   /** Why the client writes. It is stored with the values. */
   readonly reason?: string | undefined;
   readonly span?: Span | undefined;

@@ -1,3 +1,5 @@
+import { InputError } from "./assert.ts";
+
 /** The preferences that nodes know (RFC 7240). Nodes of earlier releases ignore one, while they would refuse a parameter. */
 export type Preference = "return=minimal" | "default-level" | "session";
 
@@ -5,7 +7,19 @@ export type Preference = "return=minimal" | "default-level" | "session";
 export function isPreferred(header: string | null | undefined, preference: Preference): boolean {
   if (!header) return false;
   if (header === preference) return true;
+  return statedIn(header, preference.split("=")[0]) === preference;
+}
+
+/** How long ago the client first sent this request. Throws InputError `bad-parameter`. */
+export function retryAgeMsIn(header: string | null | undefined): number | undefined {
+  const stated = header && /retry-age-ms/i.test(header) ? statedIn(header, "retry-age-ms") : undefined;
+  if (stated === undefined) return undefined;
+  const digits = /=(\d{1,15})$/.exec(stated)?.[1];
+  if (!digits) throw new InputError("bad-parameter", "Prefer: retry-age-ms takes a whole number of milliseconds");
+  return Number(digits);
+}
+
+function statedIn(header: string, name: string | undefined): string | undefined {
   const stated = header.split(",").map((one) => one.toLowerCase().replace(/;.*|[\s"]/g, ""));
-  const [name] = preference.split("=");
-  return stated.find((one) => one.split("=")[0] === name) === preference;
+  return stated.find((one) => one.split("=")[0] === name);
 }

@@ -30,7 +30,7 @@ import { tokensOfWriter } from "./ack.ts";
 import { withMarks } from "./idempotency.ts";
 import { type OfflineTerms, withoutUndone } from "./seen.ts";
 import { lifeFrom } from "./ttl.ts";
-import { guardOf } from "./write-terms.ts";
+import { guardOf, retryOf } from "./write-terms.ts";
 
 // Batches at one replica: group commit, or one atomic transaction, and then a snapshot read by optimistic retry.
 
@@ -262,11 +262,8 @@ export function tryRequest(local: LocalShard, context: Context, item: BatchItem)
   }
 }
 
-function requestOf(
-  local: LocalShard,
-  { caller, requestId, reason: common }: Context,
-  item: Exclude<BatchItem, { action: "get" }>,
-): WriteRequest {
+function requestOf(local: LocalShard, context: Context, item: Exclude<BatchItem, { action: "get" }>): WriteRequest {
+  const { caller, requestId, reason: common } = context;
   const { bucket, key } = item;
   const reason = item.reason === undefined ? common : checkReason(item.reason);
   const guard = guardOf(local, item, item.ifMatch ?? null, item.ifNoneMatch ?? null);
@@ -274,7 +271,8 @@ function requestOf(
     item.context === undefined ? "blind" : local.tokens.openContext(item, item.context);
   const life = lifeFrom(local, "ttl" in item ? item.ttl : undefined);
   const ops = withoutUndone(opsOf(local, item), seen);
-  const base = { bucket, key, seen, author: caller.name, requestId, ops, ...life };
+  const retry = retryOf(local, context);
+  const base = { bucket, key, seen, author: caller.name, requestId, ops, ...life, ...(retry && { retry }) };
   const judge = judgeOf(local, caller, item);
   return { ...base, ...(reason !== undefined && { reason }), ...(guard && { guard }), ...(judge && { judge }) };
 }

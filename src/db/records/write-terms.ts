@@ -36,6 +36,7 @@ export interface WriteTerms {
   readonly guard: WriteRequest["guard"];
   readonly judge: WriteRequest["judge"];
   readonly life: WriteRequest["life"];
+  readonly retry: WriteRequest["retry"];
   /** What the session had seen before this write. */
   readonly before: readonly PartitionSeen[];
   readonly awaited: WriteLevel;
@@ -63,9 +64,22 @@ export function termsOf(local: LocalShard, context: Context, options: WriteOptio
     guard,
     judge,
     life,
+    retry: retryOf(local, context),
     before: sessionOf(local, context),
     awaited,
   };
+}
+
+/** Owners send a watermark each second. With an older one, this node may be behind a cut. */
+const IN_SYNC_MS = 2_000;
+
+/** A node that has heard all owners since the first attempt has its receipt, or else the retry is the only attempt that counts. */
+export function retryOf({ replica, env }: LocalShard, { retryAgeMs }: Context): WriteRequest["retry"] {
+  if (retryAgeMs === undefined) return undefined;
+  const stalenessMs = replica.watermarks.stalenessMs() ?? Number.POSITIVE_INFINITY;
+  if (stalenessMs <= Math.min(retryAgeMs, IN_SYNC_MS)) return undefined;
+  const arrivalMs = Math.floor(env.clock.wallMs());
+  return { firstSentMs: arrivalMs - retryAgeMs, arrivalMs };
 }
 
 /** The terms of a writer that follows changes, once this node has what it saw. */
@@ -82,13 +96,13 @@ export async function withClaimMet(
 }
 
 export function requestOf(key: RowKey, ops: readonly Op[], terms: WriteTerms, mark?: RequestMark): WriteRequest {
-  const { author, requestId, seen, reason, guard, judge, life } = terms;
+  const { author, requestId, seen, reason, guard, judge, life, retry } = terms;
   const { bucket, key: name } = key;
   // Most requests are literals: an object that a spread has made slows down each function that reads it.
   const plain = mark
     ? { bucket, key: name, ops, seen, author, requestId, mark }
     : { bucket, key: name, ops, seen, author, requestId };
-  const isPlain = reason === undefined && !guard && life === undefined;
+  const isPlain = reason === undefined && !guard && life === undefined && !retry;
   if (isPlain && !judge) return plain;
   if (isPlain && judge && !mark) return { bucket, key: name, ops, seen, author, requestId, judge };
   return {
@@ -96,6 +110,7 @@ export function requestOf(key: RowKey, ops: readonly Op[], terms: WriteTerms, ma
     ...(judge && { judge }),
     ...(reason !== undefined && { reason }),
     ...(guard && { guard }),
+    ...(retry && { retry }),
     ...(life !== undefined && { life }),
   };
 }

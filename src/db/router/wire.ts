@@ -1,5 +1,6 @@
 import { z } from "zod";
 import { EMPTY_BYTES, fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
+import { retryAgeMsIn } from "../../core/kernel/prefer-header.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { Channel, Message } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
@@ -113,6 +114,7 @@ export function headOf(op: { name: string; isRead: boolean }, context: Context, 
     "starling-default-level": context.keepsDefaultLevel ? "kept" : undefined,
     "starling-needs-session": context.needsSession ? "true" : undefined,
     "idempotency-key": idempotencyKey,
+    "starling-retry": context.retryAgeMs === undefined ? undefined : `retry-age-ms=${context.retryAgeMs}`,
     // A header has one character for each byte.
     "starling-reason": reason && String.fromCharCode(...utf8(reason)),
     ...request.headers,
@@ -152,6 +154,7 @@ export function received(head: RequestHead, bytes: Uint8Array = EMPTY_BYTES): [C
     bound: boundFrom(parameters),
     timeoutMs: timeoutIn(parameters.get("timeoutMs")),
     idempotencyKey: headers["idempotency-key"],
+    retryAgeMs: retryAgeMsIn(headers["starling-retry"]),
     reason: reason && fromUtf8(Uint8Array.from(reason, (char) => char.charCodeAt(0))),
   };
   // A copy: a value stays in memory with its row, and the rest of the frame must not stay with it.

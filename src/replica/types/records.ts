@@ -44,6 +44,8 @@ export interface WriteRequest extends RowKey {
   readonly judge?: Judge;
   /** Names the request, so that it counts once even if it is repeated, here or at another node. */
   readonly mark?: RequestMark;
+  /** An earlier attempt may have counted at a node that this one has not heard since. */
+  readonly retry?: Retry;
   /** The id of the first write of this atomic batch. If this record knows it, the name belongs to a batch with another order. */
   readonly firstMarkId?: Uint8Array;
   /** The values depend on what this node has: another node that takes the same request may write different ones. */
@@ -63,6 +65,12 @@ export interface WriteRequest extends RowKey {
   readonly span?: Span;
   /** The write brings values from another replica, or removes those that went there. `ops` is empty then. */
   readonly carried?: CarriedWrite;
+}
+
+/** Both by this node's wall clock. */
+export interface Retry {
+  readonly firstSentMs: number;
+  readonly arrivalMs: number;
 }
 
 export interface Judge {

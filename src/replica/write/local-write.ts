@@ -42,6 +42,7 @@ import { mustLeaveHolds } from "../escrow/hold.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { planCompensation } from "../idempotency/compensation.ts";
 import { alikeOf, checkSame, type Doubled } from "../idempotency/deduplication.ts";
+import { sparingNewer } from "../idempotency/late-retry.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { checkGrowth, checkRowSize } from "../limits/admission.ts";
 import type { CarriedWrite, WriteRequest } from "../types/records.ts";
@@ -100,7 +101,9 @@ export function write(
   const { rules } = batch.context.owners;
   const rule = rules.byBucket?.get(bucket);
   if (rule) checkBucketRule(request, rule, rules.usedBytes(bucket));
-  const planned = planOf(batch, working, asSeen(working, request), author, wish);
+  let asked = asSeen(working, request);
+  if (asked.retry) asked = sparingNewer(expiryFilter.show(working.row, wish.nowMs).row, asked, asked.retry, maxDriftMs);
+  const planned = planOf(batch, working, asked, author, wish);
   const { plan, alike } = request.mark ? sharedWith(batch, working.row, planned, request) : { plan: planned };
   // A request that may be repeated is remembered also when there was nothing to do: later there might be.
   const isIdle = plan.adds.length === 0 && plan.removes.length === 0 && !request.mark;

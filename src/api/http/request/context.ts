@@ -1,6 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
-import { isPreferred, type Preference } from "../../../core/kernel/prefer-header.ts";
+import { isPreferred, type Preference, retryAgeMsIn } from "../../../core/kernel/prefer-header.ts";
 import { boundFrom } from "../../../db/consistency/bound-parameters.ts";
 import { type Context, TIMEOUT_MS_MAX } from "../../../db/context.ts";
 import { checkReason } from "../../../db/keys.ts";
@@ -31,6 +31,7 @@ export function contextOf(
       ? integerOf(query, "timeoutMs", { min: 0, max: TIMEOUT_MS_MAX, otherwise: 0 })
       : undefined,
     idempotencyKey: headers.get("idempotency-key") ?? undefined,
+    retryAgeMs: retryAgeMsIn(headers.get("prefer")),
     reason: undefined,
     span,
   };

@@ -156,7 +156,7 @@ export const REQUEST_HEADERS: Readonly<Record<string, z.ZodType>> = {
   "Last-Event-ID": z.string().openapi({ description: "The stream continues after this event." }),
   Prefer: z.string().openapi({
     description:
-      "With `return=minimal`, the answer leaves out the new value. This saves much time if the value is large. With `default-level`, a read with `r=session` also meets the default level of its bucket. With `session`, a stream of changes begins, and a write is taken, only at a node that has what `Starling-Session` has seen.",
+      "With `return=minimal`, the answer leaves out the new value. This saves much time if the value is large. With `default-level`, a read with `r=session` also meets the default level of its bucket. With `session`, a stream of changes begins, and a write is taken, only at a node that has what `Starling-Session` has seen. With `retry-age-ms=N`, a repeated write says how long ago it was first sent, so that a node behind a cut spares newer values.",
   }),
   "Starling-Context": z.string().openapi({
     description:

@@ -1,0 +1,28 @@
+import { type Cell, meets, onlyRemoves, type Row, removalsOf } from "../../../crdt/index.ts";
+import type { Retry, WriteRequest } from "../types/records.ts";
+import { Unavailable } from "../types/unavailable.ts";
+
+// A request without a context replaces what its node has. If it has counted behind a cut, its retry would also take what was written here
+// since, which its client never saw. Clocks decide only what is spared, never what goes (I15).
+
+/** Returns the request so that its values stand beside those that are newer than its first attempt. A removal of such a value is refused:
+ *  the first attempt may have failed, and then the value would stay without a conflict.
+ *  @param shown the row without what has expired */
+export function sparingNewer(shown: Row, request: WriteRequest, retry: Retry, maxDriftMs: number): WriteRequest {
+  if (request.seen !== "blind") return request;
+  // The author's previous write may be stamped by a clock that is ahead, and the items of one batch replace each other.
+  const isNewer = ({ stamp: { author, hlc } }: Cell): boolean =>
+    author === request.author
+      ? hlc.ms > retry.firstSentMs + maxDriftMs && hlc.ms < retry.arrivalMs
+      : hlc.ms > retry.firstSentMs;
+  const removals = removalsOf(request.ops);
+  const cells = [...shown.cells.values()];
+  const spared = new Set(cells.filter((cell) => isNewer(cell) && removals.some((op) => meets(op, cell))));
+  if (spared.size === 0) return request;
+  if (removals.some((op) => onlyRemoves(op) && [...spared].some((cell) => meets(op, cell))))
+    throw new Unavailable(
+      "catching-up",
+      "this retry would remove a value that was written after its first attempt, which may have counted at a node that this one has not heard since: ask again later, or look at the record and send a new request",
+    );
+  return { ...request, seen: { dots: cells.filter((cell) => !spared.has(cell)).map(({ dot }) => dot) } };
+}
