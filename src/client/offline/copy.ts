@@ -6,12 +6,12 @@ import type {
   Clock,
   Device,
   Edit,
+  LinkState,
   News,
   Part,
   Place,
   Saw,
   Sending,
-  Status,
   Told,
   ToldSibling,
 } from "./device.ts";
@@ -23,6 +23,8 @@ import { upgraded } from "./upgrade.ts";
 const TIMER_MAX_MS = 1_000_000_000;
 // Two readings of a node's clock differ by the time of their way.
 const CLOCK_NOISE_MS = 1_000;
+
+export const UNTRIED: LinkState = ["offline", undefined, true];
 
 /** A part of an edit that the feed has not told. Its edit may still lack its number. */
 export interface Pending extends Part {
@@ -53,7 +55,7 @@ export class Copy {
   sending: Sending = { device: "", answered: 0 };
   /** All edits in order, refused ones too. */
   queue: Edit[] = [];
-  link: readonly [status: Status, why?: string | undefined] = ["offline"];
+  link: LinkState = UNTRIED;
   isFull = false;
   /** The number of the last edit that the disk had when this tab opened it. */
   lastInherited: number | undefined;

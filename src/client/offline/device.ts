@@ -247,6 +247,9 @@ export interface Refusal {
  *  `forbidden`: the person may not read these records. `full`: the disk refused the last write. `closed`: the copy was closed. */
 export type Status = "live" | "offline" | "sign-in" | "forbidden" | "full" | "closed";
 
+/** `isUntried` lasts until a node is live, or each one has failed once. */
+export type LinkState = readonly [status: Status, why?: string | undefined, isUntried?: true];
+
 /** What changed in one step. */
 export interface News {
   readonly records?: readonly Told[];
@@ -258,7 +261,7 @@ export interface News {
   readonly edits?: readonly Edit[];
   /** Edits that have left the queue. */
   readonly gone?: readonly Edit[];
-  readonly link?: readonly [status: Status, why?: string | undefined];
+  readonly link?: LinkState;
   /** The leading tab should try at once, and say how the link is. With `anew`, its connection is probably dead. */
   readonly wake?: "now" | "anew";
   readonly isClosed?: boolean;

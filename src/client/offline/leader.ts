@@ -1,7 +1,7 @@
 import { StarlingError } from "../errors.ts";
 import { numberIn } from "./batch.ts";
 import { type Ask, type Link, RECONNECT } from "./connection.ts";
-import type { Copy } from "./copy.ts";
+import { type Copy, UNTRIED } from "./copy.ts";
 import type { BatchDot, News, Status, Told } from "./device.ts";
 import { offerDormant, offerLost } from "./lost-work.ts";
 import { noteOwn } from "./own-ops.ts";
@@ -59,7 +59,7 @@ export class Leader {
     const copy = this.#copy;
     const { nodes } = this.#link;
     copy.listeners.add((news) => this.#hear(news));
-    this.#say("offline");
+    if (!copy.link[2]) copy.share({ link: UNTRIED });
     if (!copy.sending.device) await this.#save(() => ({ sending: { ...copy.sending, device: copy.device.newName() } }));
     // What a node says counts for more than another one's silence.
     let said: StarlingError | undefined;
@@ -109,7 +109,7 @@ export class Leader {
 
   #say(status: Status, why?: string): void {
     const { link } = this.#copy;
-    if (link[0] !== status || link[1] !== why) this.#copy.share({ link: [status, why] });
+    if (link[0] !== status || link[1] !== why || link[2]) this.#copy.share({ link: [status, why] });
   }
 
   /** No node worked. */

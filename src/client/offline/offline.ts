@@ -212,6 +212,8 @@ class OfflineCopy {
           this.#rejected = copy.refused;
           reject(new StarlingError(refusal.slug, refusal.detail, 0));
         } else if (copy.isClosed) reject(closed());
+        // Only a node can tell a copy that has just opened whether a restore has lost its work.
+        else if (copy.link[2] && copy.place.counted > 0) return;
         else if (isAsking && copy.link[0] === "live" && (copy.place.serial === serial || !copy.place.token)) return;
         // A node of an earlier release tells no clock. Only its answer, and not its feed, says that removals have missed.
         else if ((copy.sending.sent && !copy.sending.clock ? copy.queue : copy.unsent).some(isMine)) return;

@@ -78,6 +78,27 @@ it.each([
   }),
 );
 
+it("arrived() on a copy that has just opened waits for a node, which tells of lost work", () =>
+  withPhone(async ({ c, phone, restoreCluster }) => {
+    phone.connect();
+    await phone.load();
+    await backUpNow(c, "eu1");
+    await phone.copy.at("dev-title").edit((it) => it.increment());
+    await c.kernel.sleep(2_000);
+    const arrivedAfterOpening = async (): Promise<unknown> => {
+      await phone.load();
+      const slug = await phone.copy.arrived().catch((error) => error.slug);
+      phone.kill();
+      return slug;
+    };
+    phone.kill();
+    await restoreCluster();
+    phone.disconnect();
+    expect(await arrivedAfterOpening()).toBeUndefined();
+    phone.connect();
+    expect(await arrivedAfterOpening()).toBe("restored");
+  }));
+
 it("through restores of older and newer backups, a device offers exactly the work that each one lacks", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
