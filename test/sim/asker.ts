@@ -94,9 +94,12 @@ export class Asker {
 
   /** Repeats a write under its name, at any node, until an answer arrives. Null: there was none in time. */
   async named(name: string, ask: Ask): Promise<Answer | null> {
-    const headers = { "starling-reason": name, ...ask.headers, "idempotency-key": name };
+    const firstMs = this.cluster.kernel.nowMs;
     let node = pick(this.nodes, this.rng);
     while (this.cluster.kernel.nowMs < this.untilMs) {
+      const ageMs = Math.round(this.cluster.kernel.nowMs - firstMs);
+      const retry = ageMs > 0 && { prefer: `retry-age-ms=${ageMs}` };
+      const headers = { "starling-reason": name, ...retry, ...ask.headers, "idempotency-key": name };
       const isTwice = this.rng.below(100) < TWICE_PERCENT;
       const other = this.#another(node);
       const sent = [node, ...(isTwice ? [other] : [])].map((to) => this.once(to, { ...ask, headers }));
