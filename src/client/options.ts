@@ -48,7 +48,8 @@ export function checkImportOptions(options: object): void {
   checkSpelling(options, "name reason");
 }
 
-/** `fetch` sends an object as the text "[object Object]", and no body at all for the names that other libraries have for it. */
+/** Throws for what `send` would ignore: the options of a write, and other libraries' names for a body or a query. Also for an object as the
+ *  body, which `fetch` sends as the text "[object Object]". */
 export function checkBody(ask: { readonly body?: unknown }): void {
   // The terms of such a request stand in its path and its headers.
   checkEach(ask, (name) => /^(?:data|json|query|params|searchParams|r|w)$/.test(name) || OF_WRITES.test(name));

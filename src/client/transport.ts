@@ -95,8 +95,6 @@ const NO_NAMES = ["level-not-final", "idempotency-not-offered"];
 const TOO_OLD =
   "it was first sent more than 23 hours ago and might count twice, so it is not sent again: read the record to find out";
 
-const OTHER_PERSON = "it is the write of a person who is no longer signed in, so it is not sent again";
-
 // After these errors, the write may be stored.
 const UNSURE = ["internal", "outcome-unknown", "storage-failed", "import-stopped"];
 
@@ -211,7 +209,7 @@ export class Transport {
     // If nobody is signed in after a refusal, the node's 401 tells the application more.
     if (ask.first && (token || !wasRefused)) {
       ask.first.token ??= token;
-      if (!areOfOnePerson(ask.first.token, token)) throw new OutcomeUnknownError(OTHER_PERSON);
+      if (!areOfOnePerson(ask.first.token, token)) throw ofOtherPerson(ask);
     }
     // Each answer stands for those that its request carried: a read that must know all is asked until it carried the last.
     const carriesAll = this.#session.length <= TOKENS_MAX || !ask.path.includes("r=session");
@@ -382,6 +380,11 @@ export class Transport {
 /** A repetition might count as a new write by now. */
 function isTooOld({ firstMs }: Named): boolean {
   return firstMs !== undefined && Date.now() - firstMs > REPEAT_MS;
+}
+
+function ofOtherPerson({ attempts }: Named): StarlingError {
+  const why = "this write is of a person who is no longer signed in, so it is not sent";
+  return attempts?.firstMs === undefined ? new StarlingError("other-person", why, 401) : new OutcomeUnknownError(why);
 }
 
 function isRead({ method, path, isQuery }: Placed): boolean {

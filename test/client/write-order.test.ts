@@ -91,5 +91,5 @@ test("a write that uploads, reads or waits first is not sent for the next person
   ];
   signedIn.name = "cy";
   expect(await rounds(calls)).toEqual([["GET kv", "GET uploads", "GET uploads"]]);
-  for (const call of calls) await expect(call).rejects.toThrow("no longer signed in");
+  for (const call of calls) await expect(call).rejects.toMatchObject({ name: "StarlingError", slug: "other-person" });
 });
