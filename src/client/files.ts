@@ -4,7 +4,8 @@ import { StarlingError } from "./errors.ts";
 import { refused } from "./json.ts";
 import { checkNames } from "./options.ts";
 import { encodedPathOf } from "./record-path.ts";
-import type { Files, Op } from "./recorder.ts";
+import type { Op } from "./op.ts";
+import type { Files } from "./recorder.ts";
 import type { AttachedFile, DownloadOptions, FileBytes } from "./types.ts";
 
 /** Nodes take an upload in parts of exactly this size. */

@@ -1,7 +1,7 @@
 // Computes what a record shows after operations that no node has taken yet.
 
 import { refused } from "../json.ts";
-import type { Op } from "../recorder.ts";
+import type { Op } from "../op.ts";
 import { isTyped, type Typed } from "../typed-values.ts";
 import type { TypeName } from "../types.ts";
 import { memberOf } from "./places.ts";

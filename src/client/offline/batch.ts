@@ -1,6 +1,6 @@
 // Which edits travel together, and in which form.
 
-import type { Op } from "../recorder.ts";
+import type { Op } from "../op.ts";
 import type { Edit, Part } from "./device.ts";
 
 // A node takes 256 items by default.

@@ -1,7 +1,7 @@
 // What an offline copy needs of the device on which it runs, and what it stores there. browser.ts provides this in browsers;
 // tests provide it in virtual time.
 
-import type { Op } from "../recorder.ts";
+import type { Op } from "../op.ts";
 import type { Typed } from "../typed-values.ts";
 import type { FileBytes } from "../types.ts";
 

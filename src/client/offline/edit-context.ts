@@ -1,6 +1,6 @@
 // What the author of an edit saw. A node needs this to merge the edit as if a region had written it at that time.
 
-import type { Op } from "../recorder.ts";
+import type { Op } from "../op.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";

@@ -219,7 +219,7 @@ export class Leader {
         if (kind === "record" || kind === "deleted") records.set(data.key, data);
         if (kind !== "token") continue;
         if (isWhole && (lost || !this.#copy.place.token)) {
-          const edits = await offerLost(this.#copy, records, marks, dots, shards, lost);
+          const edits = await offerLost(this.#copy, records, { marks, dots, shards, lostDots: lost });
           // In a living cluster, a node may be taking these edits right now.
           if (!lost) await this.#save(() => ({ edits }));
         } else await offerDormant(this.#copy, records);

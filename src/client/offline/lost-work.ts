@@ -26,20 +26,25 @@ export const IS_BACK = {
 
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
 
+/** What a snapshot says about the device's batches. */
+interface KeptBatches {
+  /** The last ones in the backup. Absent if the person may read nothing there. */
+  readonly marks?: readonly string[];
+  readonly dots?: readonly BatchDot[];
+  /** Those of the bucket's home. Each is as of its own backup, so the marks of the others prove nothing about it. */
+  readonly shards?: readonly number[] | undefined;
+  /** No backup was restored, but these batches have gone with the data of a node. */
+  readonly lostDots?: readonly DotRange[] | undefined;
+}
+
 /** Moves the operations that the backup lacks from their records to refused edits, and takes back the refused edits that it has. These
  *  edits have the device's own operations and nobody else's, so that all devices can send theirs again.
  *  Returns the waiting edits that build on lost work. They are refused, too: otherwise they would count before it.
- *  @param told the snapshot of the restored cluster
- *  @param marks the device's last batches in the backup. Absent if the person may read nothing there
- *  @param shards those of the bucket's home. Each is as of its own backup, so the marks of the others prove nothing about it
- *  @param lostDots no backup was restored, but these batches have gone with the data of a node */
+ *  @param told the snapshot of the restored cluster */
 export async function offerLost(
   copy: Copy,
   told: Map<string, Told>,
-  marks?: readonly string[],
-  dots: readonly BatchDot[] = [],
-  shards?: readonly number[],
-  lostDots?: readonly DotRange[],
+  { marks, dots = [], shards, lostDots }: KeptBatches = {},
 ): Promise<Edit[]> {
   const { counted, departed = [], forgotten: lastForgotten } = copy.place;
   const { gaps = [] } = copy.sending;

@@ -1,6 +1,6 @@
 // Read-your-writes across a cut. A node on the other side tells records without the edits that the first node has confirmed.
 
-import type { Op } from "../recorder.ts";
+import type { Op } from "../op.ts";
 import type { Typed } from "../typed-values.ts";
 import { appliedIfFits } from "./apply.ts";
 import type { BatchDot, DotRange, OwnOp, Told } from "./device.ts";

@@ -1,6 +1,7 @@
 // Places in a record: where an operation acts, whether it removes values there, and what a value has there.
 
-import { type Op, onlyRemoves } from "../recorder.ts";
+import type { Op } from "../op.ts";
+import { onlyRemoves } from "../recorder.ts";
 import type { Path } from "./device.ts";
 
 /** Returns the innermost operation, and the fields that lead to its place. To attach a file is to assign a register. */

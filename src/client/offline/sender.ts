@@ -1,6 +1,6 @@
 import { StarlingError } from "../errors.ts";
 import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
-import type { Op } from "../recorder.ts";
+import type { Op } from "../op.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";

@@ -1,4 +1,4 @@
-import type { Op } from "../recorder.ts";
+import type { Op } from "../op.ts";
 import type {
   AtOnce,
   AttachedFile,

@@ -1,8 +1,8 @@
 // Rewrites the edits that an older version of the application has left.
 
 import { toJson } from "../json.ts";
+import type { Op } from "../op.ts";
 import { checkNames } from "../options.ts";
-import type { Op } from "../recorder.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { checkParts } from "./checks.ts";
 import type { Edit, Part, Refusal, Told } from "./device.ts";

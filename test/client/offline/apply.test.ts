@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { applied } from "../../../src/client/offline/apply.ts";
-import type { Op } from "../../../src/client/recorder.ts";
+import type { Op } from "../../../src/client/op.ts";
 import { plain, type Typed } from "../../../src/client/typed-values.ts";
 import { served } from "../served.ts";
 
