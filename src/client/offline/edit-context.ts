@@ -3,6 +3,7 @@
 import type { Op } from "../op.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
+import { fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
 import type { Edit, OwnOp, Part, Path, Refusal, Saw } from "./device.ts";
 import { IS_BACK } from "./lost-work.ts";
@@ -69,7 +70,8 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     // But one that extends it must not begin it anew.
     const expires = mayEnd ? part.ttl && told?.expires : (told?.expires ?? null);
     const unmodifiedSinceMs = old && unmodifiedSinceOf(copy, part, old);
-    return { revision: earlier ? then?.revision : now, sawMore, expires, unmodifiedSinceMs, changed };
+    const newCounters = newCountersOf(copy, part);
+    return { revision: earlier ? then?.revision : now, sawMore, expires, unmodifiedSinceMs, newCounters, changed };
   });
   // No token covers such a value together with the rest of its record, so a node would confirm the edit and leave the value.
   // A TTL is a delete that takes effect later.
@@ -122,6 +124,14 @@ function meets({ ops }: Pending, op: Op, isAll = false): boolean {
     return removes(earlier) && areAlong(earlier, op) && !(isAll && (name === "remove" || above.length > path.length));
   };
   return removes(op) && ops.some(isMet);
+}
+
+function newCountersOf(copy: Copy, { key, ops }: Part): Path[] {
+  return ops
+    .map((op) => placeOf(op))
+    .flatMap(([{ op }, path]) =>
+      /crement|reset/.test(op) && !path.reduce<unknown>(fieldOf, copy.typed(key)) ? [path] : [],
+    );
 }
 
 function changedBy(copy: Copy, { key }: Part, outer: Op): Path[] | undefined {

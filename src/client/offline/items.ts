@@ -21,6 +21,7 @@ interface Assigned extends Ages {
 export interface OfflineTerms {
   readonly revision: string | null | undefined;
   sawMore?: true;
+  newCounters?: Path[];
   unmodifiedSinceMs?: number | undefined;
   readonly expires: string | null | undefined;
   /** NaN, which travels as null, if the device can't tell. */
@@ -46,6 +47,7 @@ export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, devic
       const item = terms.get(key) ?? { revision, expires: saw?.expires, sentMs, assigned: [] };
       if (saw?.sawMore || own?.sawMore) item.sawMore = true;
       item.unmodifiedSinceMs ??= saw?.unmodifiedSinceMs;
+      if (saw?.newCounters?.length) item.newCounters = [...(item.newCounters ?? []), ...saw.newCounters];
       terms.set(key, item);
       for (const [i, outer] of ops.entries()) {
         const [{ op }, path] = placeOf(outer);

@@ -31,6 +31,14 @@ export function stalenessText({ replica }: Pick<LocalShard, "replica">): string 
   return stalenessMs === null ? "unknown" : `${Math.ceil(stalenessMs)}ms`;
 }
 
+/** Owners send a watermark each second. With an older one, this node may be behind a cut. */
+const IN_SYNC_MS = 2_000;
+
+/** True if no owner is away, and this replica has all that was written longer ago than `ageMs`. */
+export function hearsAllOwners({ replica }: Pick<LocalShard, "replica">, ageMs: number = IN_SYNC_MS): boolean {
+  return (replica.watermarks.stalenessMs() ?? Number.POSITIVE_INFINITY) <= Math.min(ageMs, IN_SYNC_MS);
+}
+
 /** Throws `level-not-final`. The node that takes a request must call this before it asks a holder, because one of an earlier release
  *  would ignore the bound. */
 export function mustOfferBound({ plane }: Pick<LocalShard, "plane">, { bound }: Pick<Context, "bound">): void {

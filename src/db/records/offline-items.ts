@@ -5,8 +5,10 @@ import type { Policy } from "../../core/conflicts/policy.ts";
 import { isSettled } from "../../core/conflicts/settled.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
+import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
+import { hearsAllOwners } from "../consistency/staleness.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { type ExpiryReason, whyExpiryDiffers } from "./offline-expiry.ts";
@@ -20,8 +22,9 @@ const TRANSIT_MAX_MS = 120_000;
 
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
  *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
- *  `overtaken`: work that a restore has lost would replace a newer value. `changed`: a delete with a condition meets unseen changes. */
-type Reason = Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | "changed" | ExpiryReason;
+ *  `overtaken`: work that a restore has lost would replace a newer value. `changed`: a delete with a condition meets unseen changes.
+ *  `revived`: a count would bring back a sum whose removal this node lacks. */
+type Reason = Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | "changed" | "revived" | ExpiryReason;
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -70,7 +73,11 @@ export function offlineRequest(
       actor: replica.actor(),
       hasDefaultTtl: replica.owners.ttls.has(request.bucket),
     };
-    const reason = whyInexact(row, item) ?? whyUnmeant(row, item) ?? whyExpiryDiffers(item, row, ends, node);
+    const reason =
+      whyInexact(row, item) ??
+      whyUnmeant(row, item) ??
+      (!hearsAllOwners({ replica }) && revivesSum(row, item, node.actor) ? "revived" : null) ??
+      whyExpiryDiffers(item, row, ends, node);
     if (reason === "not-here" && !item.isLate) throw notHere();
     if (reason) throw new ProblemError(SLUGS[reason], DETAILS[reason], { status: 409 });
   };
@@ -110,6 +117,7 @@ const SLUGS: Readonly<Record<Reason, string>> = {
   misplaced: "seen-lost",
   overtaken: "seen-lost",
   changed: "seen-lost",
+  revived: "seen-lost",
   expiring: "seen-lost",
   shared: "seen-lost",
   "unseen-ttl": "seen-lost",
@@ -131,6 +139,8 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "this edit would replace or remove a value that was written after it: look at the record, and decide again",
   changed:
     "others have changed this record since, and a delete with a condition takes only the record that its writer saw: look at the record, and decide again",
+  revived:
+    "this node has not heard that a counter of this edit was removed, and the edit would bring it back: send the edit again when the nodes reach each other",
   expiring:
     "the record has got an expiry time, or an earlier one, that the writer has not seen, and this edit would expire with it: look at the record, and decide again",
   shared:
@@ -150,8 +160,7 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
   const isSeen = hasSeen(seen);
   const hasLostOwn = seen.dots.some((dot) => !seen.vector.covers(dot) && !row.cells.has(dotKey(dot)));
   for (const cell of row.cells.values()) {
-    const isSum = cell.content.kind === "counter" || cell.content.kind === "past";
-    if (isSeen(cell.dot) || !(doubt || isSum || isRestored(cell) || isSettled(cell))) continue;
+    if (isSeen(cell.dot) || !(doubt || isSum(cell) || isRestored(cell) || isSettled(cell))) continue;
     const met = removals.filter((op) => meets(op, cell));
     const last = met.at(-1);
     if (!last) continue;
@@ -179,6 +188,27 @@ function claimsChanged(row: Row, { request, seen, hasChanged }: OfflineItem): bo
   if (!request.guard || !request.ops.some((op) => "removeAll" in op && op.path.length === 0)) return false;
   const isSeen = hasSeen(seen);
   return hasChanged || [...row.cells.values()].some(({ dot }) => !isSeen(dot));
+}
+
+/** A sum that the writer's token covers, and that it doesn't see, was removed behind a cut. A node adds each count to its own sum, under a
+ *  new dot, which that removal would leave. */
+function revivesSum(row: Row, { request, terms, seen, isLate }: OfflineItem, actor: ActorId): boolean {
+  const paths = new Set(terms.newCounters?.map((path) => JSON.stringify(path)));
+  if (paths.size === 0) return false;
+  const isSeen = hasSeen(seen);
+  // A short token says nothing to a node that lacks some of what it covers.
+  const maySeeAll = isLate && seen.vector.entries().length === 0;
+  const removals = removalsOf(request.ops);
+  return [...row.cells.values()].some((cell) => {
+    if (!isSum(cell) || !paths.has(JSON.stringify(cell.path)) || !(maySeeAll || isSeen(cell.dot))) return false;
+    const removal = removals.find((op) => meets(op, cell));
+    // A reset of any node's sum would leave a 0.
+    return removal ? "slot" in removal : nodeOfActor(cell.dot.actor) === nodeOfActor(actor);
+  });
+}
+
+function isSum({ content }: Cell): boolean {
+  return content.kind === "counter" || content.kind === "past";
 }
 
 function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem): boolean {

@@ -46,6 +46,8 @@ export interface OfflineTerms {
   readonly sentMs?: number | null | undefined;
   /** The item must not remove or replace a value from after this time (wall ms). */
   readonly unmodifiedSinceMs?: number | undefined;
+  /** The paths at which the item counts or resets, and the writer saw no counter. */
+  readonly newCounters?: readonly (readonly string[])[] | undefined;
   readonly assigned?: readonly AssignedTerms[] | undefined;
 }
 

@@ -4,6 +4,7 @@ import type { PartitionSeen, WriteRequest } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type WriteLevel, writeLevel } from "../consistency/levels.ts";
 import { sessionOf } from "../consistency/session.ts";
+import { hearsAllOwners } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
 import { checkReason } from "../keys.ts";
 import { hashOf, type LocalShard } from "../local-shard.ts";
@@ -70,15 +71,10 @@ export function termsOf(local: LocalShard, context: Context, options: WriteOptio
   };
 }
 
-/** Owners send a watermark each second. With an older one, this node may be behind a cut. */
-const IN_SYNC_MS = 2_000;
-
 /** A node that has heard all owners since the first attempt has its receipt, or else the retry is the only attempt that counts. */
-export function retryOf({ replica, env }: LocalShard, { retryAgeMs }: Context): WriteRequest["retry"] {
-  if (retryAgeMs === undefined) return undefined;
-  const stalenessMs = replica.watermarks.stalenessMs() ?? Number.POSITIVE_INFINITY;
-  if (stalenessMs <= Math.min(retryAgeMs, IN_SYNC_MS)) return undefined;
-  const arrivalMs = Math.floor(env.clock.wallMs());
+export function retryOf(local: LocalShard, { retryAgeMs }: Context): WriteRequest["retry"] {
+  if (retryAgeMs === undefined || hearsAllOwners(local, retryAgeMs)) return undefined;
+  const arrivalMs = Math.floor(local.env.clock.wallMs());
   return { firstSentMs: arrivalMs - retryAgeMs, arrivalMs };
 }
 

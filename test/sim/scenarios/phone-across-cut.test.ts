@@ -115,6 +115,26 @@ it("a record that the phone has deleted stays away, and its later counts begin a
     expect(shownOn(phone)).toEqual({ e1: 1, tags: [] });
   }));
 
+it.each(
+  [false, true].flatMap((isInHome) =>
+    ["delete", "drop"].flatMap((removal) => [false, true].map((isToldAgain) => ({ isInHome, removal, isToldAgain }))),
+  ),
+)("a count brings back nothing that was removed on the first side: %o", ({ isInHome, removal, isToldAgain }) =>
+  story(isInHome, async ({ c, phone, cross, writeAtUs }) => {
+    const page = phone.copy.at(KEY);
+    await writeAtUs(count("e2"), count("e2"));
+    await cross(() => (removal === "delete" ? page.delete() : page.edit((it) => it.e2?.drop())));
+    if (isToldAgain) await writeAtUs(tags("add", "fay"));
+    await page.edit((it) => it.e2?.increment());
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
+    c.heal();
+    await c.kernel.sleep(20_000);
+    await phone.copy.refused[0]?.again();
+    await c.kernel.sleep(5_000);
+    expect(await get(c, "eu1", KEY)).toMatchObject({ e2: 1 });
+  }),
+);
+
 it("an edit is no longer away when its batch has arrived and left the record as it was", () =>
   story(false, async ({ c, phone, cross, writeAtUs }) => {
     await cross(() => phone.copy.at(KEY).edit((it) => it.tags.remove("bob")));
