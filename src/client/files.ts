@@ -2,9 +2,9 @@
 
 import { StarlingError } from "./errors.ts";
 import { refused } from "./json.ts";
+import type { Op } from "./op.ts";
 import { checkNames } from "./options.ts";
 import { encodedPathOf } from "./record-path.ts";
-import type { Op } from "./op.ts";
 import type { Files } from "./recorder.ts";
 import type { AttachedFile, DownloadOptions, FileBytes } from "./types.ts";
 
