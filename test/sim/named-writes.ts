@@ -2,7 +2,7 @@ import type { Rng } from "../../src/core/kernel/rng.ts";
 import type { Ask, Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
 import type { NamedRequest } from "./checkers/named.ts";
-import { checkNamed, type ShownRecord } from "./checkers/named-records.ts";
+import { checkNamed, type SentRequest, type ShownRecord } from "./checkers/named-records.ts";
 import { type Customer, opsPath, PROMISED, recordPath } from "./customer.ts";
 import { pick } from "./workload.ts";
 
@@ -23,7 +23,7 @@ export class NamedWrites implements Customer {
   readonly #asker: Asker;
   readonly #kinds: readonly Kind[];
   readonly #writers: number;
-  readonly #requests = new Map<string, { readonly key: Kind; readonly request: NamedRequest; isDone: boolean }>();
+  readonly #requests = new Map<string, SentRequest & { readonly key: Kind }>();
 
   constructor(asker: Asker, kinds: readonly Kind[], writers: number) {
     this.#asker = asker;
@@ -60,7 +60,7 @@ export class NamedWrites implements Customer {
   }
 
   async #send(key: Kind, { ask, ...request }: Drawn): Promise<void> {
-    const sent = { key, request, isDone: false };
+    const sent = { key, request, isDone: false, firstMs: this.#asker.cluster.kernel.nowMs };
     this.#requests.set(request.name, sent);
     const answer = await this.#asker.named(request.name, ask);
     sent.isDone = answer !== null && answer.status < 300;

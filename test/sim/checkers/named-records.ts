@@ -12,6 +12,8 @@ export interface SentRequest {
   readonly request: NamedRequest;
   /** It was told that the request counted. */
   readonly isDone: boolean;
+  /** The simulated time of its first attempt. */
+  readonly firstMs?: number;
 }
 
 /** What a node shows of a record: several values where they are in conflict, none where it is absent. */
@@ -49,21 +51,32 @@ interface Taken {
 
 /** All that nodes took, in the order in which they did. */
 function takenOf(id: KeyId, sent: readonly SentRequest[], ledger: Ledger): Taken {
-  const requests = new Map(sent.map(({ request }) => [request.name, request]));
+  const requests = new Map(sent.map((one) => [one.request.name, one]));
   const twin = new NamedTwin();
   const copies = new Map<Written, Copy>();
   for (const write of ledger.byKey.get(id) ?? []) {
-    const request = requests.get(write.entry.stamp.reason ?? "");
+    const { request, firstMs } = requests.get(nameOf(write)) ?? {};
     if (!request) continue; // what nodes write by themselves changes nothing that a client sees
     const here = new Set([...write.here].flatMap((other) => copies.get(other) ?? []));
-    const copy = { request, here, lacksSome: lacksSome(write) };
+    const copy = { request, here, lacksSome: lacksSome(write), spared: sparedBy(write, firstMs) };
     copies.set(write, copy);
     twin.take(copy);
   }
   return { twin, copies };
 }
 
-/** All disks have the same by now: a write whose last copy was destroyed is on none. */
+const nameOf = ({ entry }: Written): string => entry.stamp.reason ?? "";
+
+/** A retry may leave what is newer than its first attempt, in truth or by the nodes' clocks. It must replace all else. */
+function sparedBy(retry: Written, firstMs: number | undefined): Set<string> {
+  if (firstMs === undefined) return new Set();
+  const firstStampMs = retry.entry.stamp.hlc.ms - (retry.atMs - firstMs);
+  const here = [...retry.here];
+  const newer = here.filter(({ atMs, entry }) => atMs > firstMs || entry.stamp.hlc.ms > firstStampMs).map(nameOf);
+  const replaced = here.filter(({ cells }) => [...cells.keys()].some((dot) => retry.removes.has(dot))).map(nameOf);
+  return new Set(newer.filter((name) => !replaced.includes(name)));
+}
+
 /** Did somebody remove what hadn't come to this node? */
 function lacksSome({ here }: Written): boolean {
   const known = new Set(
@@ -77,6 +90,7 @@ function diskBehind(node: string, ledger: Ledger): DiskState {
   return ledger.disk(ledger.hasDisk(node) ? node : (ledger.disks.nodes[0] ?? node));
 }
 
+/** All disks have the same by now: a write whose last copy was destroyed is on none. */
 function keptOf(copies: Taken["copies"], node: string, ledger: Ledger): Copy[] {
   const { vectors } = diskBehind(node, ledger);
   return [...copies].filter(([write]) => isCovered(vectors, write)).map(([, copy]) => copy);

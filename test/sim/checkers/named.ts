@@ -22,6 +22,8 @@ export interface Copy {
   readonly here: ReadonlySet<Copy>;
   /** This node lacked what others had removed. It can't tell an old request from a new one then: the values stand beside what is there. */
   readonly lacksSome?: boolean;
+  /** The names of requests that came after this one was first sent, and beside whose values this retry has put its own. */
+  readonly spared?: ReadonlySet<string>;
 }
 
 /** A value: the name of its request, its place, and which copy it is where that matters. */
@@ -62,7 +64,7 @@ export class NamedTwin {
       if (effect.kind !== "write" && effect.kind !== "remove") continue;
       const which = request.isMadeHere ? this.#taken.size : 0;
       const by = effect.kind === "write" ? [request.name, effect.place, which].join(END) : null;
-      for (const value of stands)
+      for (const value of [...stands].filter((one) => by === null || !copy.spared?.has(nameOf(one))))
         if (value !== by && (effect.place === undefined || placeOf(value) === effect.place)) pairs.push([value, by]);
       if (by !== null) adds.push(by);
     }
