@@ -14,8 +14,12 @@ test.each([
   [["kv", "remove-field", "b", "k", "release.by"], /"release.by" is the name of one field/],
   [["kv", "set-field", "b", "k", "care.food", "1"], /"care.food" is the name of one field/],
   [["kv", "set-field", "b", "k", "weight", "1.5"], /^$/],
+  [["kv", "remove", "b", "k", "ada", "issuer:bob"], /the set has no "issuer:bob"\n/],
+  [["kv", "remove", "b", "k", "bob"], /^$/],
 ])("%j notes %s", async (words, note) => {
-  const server = createServer((_, response) => response.end('{"columns":[],"rows":[]}'));
+  const server = createServer(({ method }, response) =>
+    response.end(method === "GET" ? '["ada","bob"]' : '{"columns":[],"rows":[]}'),
+  );
   onTestFinished(() => void server.close());
   await once(server.listen(0, "127.0.0.1"), "listening");
   const node = `127.0.0.1:${(server.address() as AddressInfo).port}`;

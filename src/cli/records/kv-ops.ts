@@ -46,7 +46,7 @@ export function kvOpsCommands(): Command[] {
     ]),
     opCommand("remove", "<elements...>", "remove texts from a set", (elements) => [{ op: "remove", elements }], [
       "kv remove demo tags red",
-    ]),
+    ]).hook("preAction", noteAbsent),
     opCommand("clear", "", "remove all elements of a set", () => [{ op: "clear" }], ["kv clear demo tags"]),
     opCommand(
       "set-field",
@@ -67,6 +67,16 @@ export function kvOpsCommands(): Command[] {
       [`kv ops demo profile '[{"op":"update","field":"cart","ops":[{"op":"add","elements":["milk"]}]}]'`],
     ),
   ];
+}
+
+/** A member's name with a typo, or with its issuer, would remove nobody. */
+async function noteAbsent(command: Command): Promise<void> {
+  const [bucket = "", key = "", ...elements] = command.args;
+  const { client, out } = contextOf(command);
+  // The removal itself reports a node that is away, and needs no right to read.
+  const set = await client.request("GET", keyPath("/v1/kv", bucket, key)).then(jsonValue, () => null);
+  const absent = Array.isArray(set) ? elements.filter((one) => !set.includes(one)) : [];
+  if (absent.length > 0) out.note(`at this node the set has no ${absent.map((one) => JSON.stringify(one)).join(", ")}`);
 }
 
 /** Rules, tables and conflicts write a path with dots. */
