@@ -168,8 +168,8 @@ async function bringBack(
   const hasPlain = objects.some(({ bodies }) => bodies.some(({ key }) => key === undefined));
   const isSealing = hasPlain && (await isEncryptedNow(client, bucket, options));
   if (isSealing) sealing.mustBePossible();
-  await mustMeanCluster(job, changes);
-  await mustMeanNewest(job, changes, asOf);
+  const isOfOtherCluster = await mustMeanCluster(job, changes);
+  await mustMeanNewest(job, changes, asOf, isOfOtherCluster);
   const isWriting = changes.counts["bring back"] + changes.counts["set back"] > 0;
   const exposure = isWriting ? await confirmExposure(job, { bucket, home: job.home }, options) : {};
   const rights = await confirmMemberships(job, members, named, options);
@@ -265,28 +265,43 @@ function differingText(keys: readonly string[]): string {
   );
 }
 
-/** Backups of another cluster are right after `restore --into`, or to fill a test cluster. They are also an easy mistake. */
-async function mustMeanCluster({ options, out, client, cluster }: Job, { counts }: Changes): Promise<void> {
+/** Backups of another cluster are right after `restore --into`, or to fill a test cluster. They are also an easy mistake. Resolves
+ *  with true if they are known to be such. */
+async function mustMeanCluster({ options, out, client, cluster }: Job, { counts }: Changes): Promise<boolean> {
   const response = await client.request("GET", "/cluster/status", { allow: [FORBIDDEN] });
   const { cluster: living } = (await response.json()) as Partial<ResponseOf<"GET /cluster/status">>;
-  if (living?.id === cluster.id) return;
+  if (living?.id === cluster.id) return false;
   const theirs = `these backups are of the cluster ${cluster.name} (id ${cluster.id})`;
-  if (!living) return out.note(`${theirs}; this token may not ask whether the node belongs to it`);
+  if (!living) {
+    out.note(`${theirs}; this token may not ask whether the node belongs to it`);
+    return false;
+  }
   out.note(`${theirs}, but the node belongs to another one, ${living.name} (id ${living.id})`);
+  out.note(
+    "if offline copies list work as lost that these backups have, their users should dismiss it: sent again, it counts twice",
+  );
   const isMeant =
     options.dryRun || options.cluster !== undefined || counts["bring back"] + counts["set back"] + counts.delete === 0;
   const answer = isMeant ? undefined : await terminal()?.(`Restore them into ${living.name}? Type yes: `);
   if (answer !== undefined && answer.trim() !== "yes") throw new CliError(EXIT.failed, "Nothing is written");
+  return true;
 }
 
 /** Without `--at`, all that is replaced or deleted was written after the newest backup, and this archive can't undo that. A script may mean
  *  just that, but a person may not know how old that backup is. */
-async function mustMeanNewest({ options, out }: Job, { overwritten, counts }: Changes, asOf: string): Promise<void> {
+async function mustMeanNewest(
+  { options, out }: Job,
+  { overwritten, counts }: Changes,
+  asOf: string,
+  isOfOtherCluster: boolean,
+): Promise<void> {
   const undone = Math.max(overwritten, counts["bring back"] + counts["set back"] + counts.delete);
   if (options.at !== undefined || undone === 0 || (overwritten === 0 && !isReplacing(options))) return;
   out.note(
-    `${formatCount(undone)} records were written or deleted after the backup of ${asOf}. This archive lacks these writes, and this restore undoes them. ` +
-      "To keep those up to a later time, name that time with --at",
+    isOfOtherCluster
+      ? `${formatCount(undone)} records differ from the backup of ${asOf}. This restore undoes what was written to them in this cluster`
+      : `${formatCount(undone)} records were written or deleted after the backup of ${asOf}. This archive lacks these writes, and this restore undoes them. ` +
+          "To keep those up to a later time, name that time with --at",
   );
   const answer = options.dryRun ? undefined : await terminal()?.("Undo all these writes? Type yes: ");
   if (answer !== undefined && answer.trim() !== "yes") throw new CliError(EXIT.failed, "Nothing is written");

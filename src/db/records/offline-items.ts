@@ -23,8 +23,10 @@ const TRANSIT_MAX_MS = 120_000;
 /** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
  *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
  *  `overtaken`: work that a restore has lost would replace a newer value. `changed`: a delete with a condition meets unseen changes.
- *  `revived`: a count would bring back a sum whose removal this node lacks. */
-type Reason = Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | "changed" | "revived" | ExpiryReason;
+ *  `revived`: a count would bring back a sum whose removal this node lacks. `recovered`: a restore of the bucket may have brought lost
+ *  work back. */
+type Reason =
+  Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | "changed" | "revived" | "recovered" | ExpiryReason;
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -118,6 +120,7 @@ const SLUGS: Readonly<Record<Reason, string>> = {
   overtaken: "seen-lost",
   changed: "seen-lost",
   revived: "seen-lost",
+  recovered: "seen-lost",
   expiring: "seen-lost",
   shared: "seen-lost",
   "unseen-ttl": "seen-lost",
@@ -139,6 +142,8 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "this edit would replace or remove a value that was written after it: look at the record, and decide again",
   changed:
     "others have changed this record since, and a delete with a condition takes only the record that its writer saw: look at the record, and decide again",
+  recovered:
+    "a restore of the bucket has written this record since, and may have brought this work back, which would then count twice: look at the record, and decide again",
   revived:
     "this node has not heard that a counter of this edit was removed, and the edit would bring it back: send the edit again when the nodes reach each other",
   expiring:
@@ -178,6 +183,7 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
 /** Why the item would not have its meant effect, although it removes exactly what it covers. */
 function whyUnmeant(row: Row, item: OfflineItem): Reason | null {
   if (isMisplaced(row, item)) return "misplaced";
+  if (mayBeRecovered(row, item)) return "recovered";
   if (isOvertaken(row, item)) return "overtaken";
   return claimsChanged(row, item) ? "changed" : null;
 }
@@ -209,6 +215,12 @@ function revivesSum(row: Row, { request, terms, seen, isLate }: OfflineItem, act
 
 function isSum({ content }: Cell): boolean {
   return content.kind === "counter" || content.kind === "past";
+}
+
+/** Any field tells, since a later count takes the restore's reason from a sum. */
+function mayBeRecovered({ cells }: Row, { terms: { unmodifiedSinceMs } }: OfflineItem): boolean {
+  if (unmodifiedSinceMs === undefined) return false;
+  return [...cells.values()].some((cell) => isRestored(cell) && cell.stamp.hlc.ms > unmodifiedSinceMs);
 }
 
 function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem): boolean {

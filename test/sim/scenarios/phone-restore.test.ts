@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { RESTORED } from "../../../src/core/kernel/restore-reason.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { archiveIn, backUpNow, withBackups } from "../../homes/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -97,6 +98,25 @@ it("arrived() on a copy that has just opened waits for a node, which tells of lo
     expect(await arrivedAfterOpening()).toBeUndefined();
     phone.connect();
     expect(await arrivedAfterOpening()).toBe("restored");
+  }));
+
+it("a lost count that a restore of the bucket may have brought back needs a second decision", () =>
+  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    await backUpNow(c, "eu1");
+    const count = phone.copy.at("dev-title");
+    await count.edit((it) => it.increment(10));
+    await c.kernel.sleep(2_000);
+    await reconnectAfterRestore();
+    const headers = { "content-type": "application/json", "starling-reason": `${RESTORED}today` };
+    const body = JSON.stringify({ ops: [{ op: "increment", by: 10 }] });
+    await request("eu1", { method: "POST", path: "/v1/ops/b/dev-title", headers, body });
+    for (const after of [[10, "seen-lost"], [20]]) {
+      await phone.copy.refused[0]?.again();
+      await c.kernel.sleep(2_000);
+      expect([count.now, ...phone.copy.refused.map(({ slug }) => slug)]).toEqual(after);
+    }
   }));
 
 it("through restores of older and newer backups, a device offers exactly the work that each one lacks", () =>
