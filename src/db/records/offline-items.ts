@@ -6,27 +6,19 @@ import { isSettled } from "../../core/conflicts/settled.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
 import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
-import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import { hearsAllOwners } from "../consistency/staleness.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { type ExpiryReason, whyExpiryDiffers } from "./offline-expiry.ts";
-import { isRestored, type Rewrite, rewriteOf } from "./rewritten-values.ts";
+import { whyExpiryDiffers } from "./offline-expiry.ts";
+import { type Reason, refusalFor } from "./offline-refusals.ts";
+import { isRestored, rewriteOf } from "./rewritten-values.ts";
 import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
 
 // The items of a batch that have the member `offline`. Such an item removes all that its writer saw, or is refused.
 
 /** A device gives up on a request after a minute, and buffers may deliver it later. Beyond this, a clock is the likelier cause. */
 const TRANSIT_MAX_MS = 120_000;
-
-/** Why a removal might miss something. `counted`: a node keeps one sum for all its clients, and has added to the one that was seen.
- *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
- *  `overtaken`: work that a restore has lost would replace a newer value. `changed`: a delete with a condition meets unseen changes.
- *  `revived`: a count would bring back a sum whose removal this node lacks. `recovered`: a restore of the bucket may have brought lost
- *  work back. */
-type Reason =
-  Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | "changed" | "revived" | "recovered" | ExpiryReason;
 
 export interface OfflineItem {
   readonly request: WriteRequest;
@@ -81,7 +73,7 @@ export function offlineRequest(
       (!hearsAllOwners({ replica }) && revivesSum(row, item, node.actor) ? "revived" : null) ??
       whyExpiryDiffers(item, row, ends, node);
     if (reason === "not-here" && !item.isLate) throw notHere();
-    if (reason) throw new ProblemError(SLUGS[reason], DETAILS[reason], { status: 409 });
+    if (reason) throw refusalFor(reason);
   };
   const hasOwnCounts = (cell: Cell): boolean => beginnings(cell).some((first) => namesSince(item.seen.dots, first));
   return { ...request, guard, hasOwnCounts, offline: { device: fnv1a(utf8(device)), assigned } };
@@ -110,53 +102,6 @@ function union(earlier: Assigned["changed"], later: Assigned["changed"]): Assign
   const all = new Map([...earlier, ...later].map((path) => [JSON.stringify(path), path]));
   return all.size > CHANGED_MAX ? undefined : [...all.values()];
 }
-
-const SLUGS: Readonly<Record<Reason, string>> = {
-  lost: "seen-lost",
-  counted: "seen-lost",
-  settled: "seen-lost",
-  restored: "seen-lost",
-  misplaced: "seen-lost",
-  overtaken: "seen-lost",
-  changed: "seen-lost",
-  revived: "seen-lost",
-  recovered: "seen-lost",
-  expiring: "seen-lost",
-  shared: "seen-lost",
-  "unseen-ttl": "seen-lost",
-  expired: "seen-lost",
-  "not-here": "seen-not-here",
-};
-
-const DETAILS: Readonly<Record<Reason, string>> = {
-  lost: "the record has changed, and no node can tell any more which of its values the writer saw, as after a move, a restore, a cut or a lost answer, if its copy had not loaded, or if an edit that waited hid them: look at the record, and decide again",
-  counted:
-    "others have counted here since, and their counts can't be told from those that the writer saw: look at the record, and decide again",
-  settled:
-    "a policy has settled a conflict with a value that this edit replaces or removes, and that value would still show: look at the record, and decide again",
-  restored:
-    "a restore has brought back a value here, which this edit would leave: look at the record, and decide again",
-  misplaced:
-    "an upgrade has moved a value of this edit to a place that has another one, which its writer didn't mean to replace: look at the record, and decide again",
-  overtaken:
-    "this edit would replace or remove a value that was written after it: look at the record, and decide again",
-  changed:
-    "others have changed this record since, and a delete with a condition takes only the record that its writer saw: look at the record, and decide again",
-  recovered:
-    "a restore of the bucket has written this record since, and may have brought this work back, which would then count twice: look at the record, and decide again",
-  revived:
-    "this node has not heard that a counter of this edit was removed, and the edit would bring it back: send the edit again when the nodes reach each other",
-  expiring:
-    "the record has got an expiry time, or an earlier one, that the writer has not seen, and this edit would expire with it: look at the record, and decide again",
-  shared:
-    "others have counted here since, and the TTL of this edit would end their counts, too: look at the record, and decide again",
-  "unseen-ttl":
-    "the record has got an expiry time that the writer has not seen, and this edit would remove it: look at the record, and decide again",
-  expired:
-    "the record has expired before this edit arrived, so its TTL can't keep the record's other values: look at the record, and decide again",
-  "not-here":
-    "this edit removes or replaces values, or has a TTL, and the node that has what the writer saw is away: send the edit again when that node is back",
-};
 
 function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Reason | null {
   const removals = removalsOf(request.ops);
