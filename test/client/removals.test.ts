@@ -52,3 +52,8 @@ test("a removal that needs its session goes to the next node, which has it", asy
   expect(await team.edit((it) => it.members.remove("bob"), { returnsValue: false })).toBeUndefined();
   expect(await team.get()).toEqual({ members: ["ada"] });
 });
+
+test("delete() of a field names the call that is meant", async () => {
+  const team = (await behindACut()).at("team");
+  await expect(team.edit((it) => Reflect.get(it.name, "delete")())).rejects.toThrow("call drop()");
+});
