@@ -7,8 +7,8 @@ import type { Typed } from "../typed-values.ts";
 import { appliedIfFits } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, Edit, OwnOp, Place, Told } from "./device.ts";
-import { dotOf, withoutRepeated } from "./own-writes.ts";
-import { placeOf } from "./places.ts";
+import { dotOf, isAmong, withoutRepeated } from "./own-writes.ts";
+import { placeOf, removes } from "./places.ts";
 
 /** The operations that a device remembers of each record, and of all records that have left the copy. Those that a later one has replaced
  *  don't count. */
@@ -70,7 +70,7 @@ export function noteOwn(
         firstN <= (copy.place.lastBeforeLoss ?? 0) && [before(key), record].every((one) => isIdleRemoval(one, op));
       for (const [at, op] of ops.entries())
         own = [
-          ...outlasting(own, op, ttl),
+          ...outlasting(own, op, ttl, record.lacks),
           {
             ...repeats?.[at],
             isExpired: undefined,
@@ -112,8 +112,9 @@ export function isForgottenWork({ repeats }: Edit): boolean {
 }
 
 /** Returns what still has an effect of these operations after a later one. A TTL lasts until the next one, or until the whole record is
- *  replaced or deleted. */
-function outlasting(own: readonly OwnOp[], later: Op, ttl?: string): OwnOp[] {
+ *  replaced or deleted.
+ *  @param lacks the batches behind a cut. Their adds stay beside a later add of the same element, and a removal here would miss them */
+function outlasting(own: readonly OwnOp[], later: Op, ttl: string | undefined, lacks: Told["lacks"]): OwnOp[] {
   const [{ op: name, elements }, above] = placeOf(later);
   const rest = (op: Op): Op[] => {
     if (op.op === "update") return rest((op.ops as [Op])[0]).map((inside) => ({ ...op, ops: [inside] }));
@@ -121,6 +122,7 @@ function outlasting(own: readonly OwnOp[], later: Op, ttl?: string): OwnOp[] {
     return left?.length === 0 ? [] : [{ ...op, elements: left }];
   };
   return own.flatMap((one) => {
+    if (isAmong(lacks, one.dot) && !removes(one.op) && !removes(later)) return one;
     const [, path] = placeOf(one.op);
     if ((one.ttl && !ttl && !/assign|delete/.test(later.op)) || !above.every((field, at) => field === path[at]))
       return one;

@@ -135,6 +135,24 @@ it.each(
   }),
 );
 
+it.each([0, 2_000])("an element that the phone has added on both sides is not removed on one, %i ms later", (pauseMs) =>
+  story(false, async ({ c, phone, cross }) => {
+    const page = phone.copy.at(KEY);
+    const invite = (): Promise<void> => page.edit((it) => it.tags.add("eve"));
+    await cross(invite);
+    await invite();
+    await phone.copy.arrived();
+    await c.kernel.sleep(pauseMs);
+    await page.edit((it) => it.tags.clear());
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: expect.stringMatching(/away|not-here/) });
+    c.heal();
+    await c.kernel.sleep(20_000);
+    await phone.copy.refused[0]?.again();
+    await c.kernel.sleep(5_000);
+    expect(await get(c, "eu1", KEY)).toEqual({ e1: 1 });
+  }),
+);
+
 it("an edit is no longer away when its batch has arrived and left the record as it was", () =>
   story(false, async ({ c, phone, cross, writeAtUs }) => {
     await cross(() => phone.copy.at(KEY).edit((it) => it.tags.remove("bob")));
