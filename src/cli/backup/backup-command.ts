@@ -29,7 +29,7 @@ function listCommand(): Command {
 
 function verifyCommand(open: OpenRestoring): Command {
   const command = withArchive(new Command("verify"))
-    .description("check whether all backups in an archive can be restored; needs no running node. Exit code 1 if not")
+    .description("check whether an archive has the files of all its backups; needs no running node. Exit code 1 if not")
     .option("--deep", "also read all files, make the data of the newest backup, and compare its digests")
     .action(async ({ deep = false }: { readonly deep?: boolean }, self: Command) =>
       (await import("./backup-views.ts")).verifyBackups(self, deep, open),

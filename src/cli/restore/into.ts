@@ -136,7 +136,7 @@ function tellOpen(out: Output, { state }: ClusterPlan): void {
 
 function tellWithdrawals(out: Output, { configuredMs }: ClusterPlan): void {
   out.note(
-    `these backups know of no right that was withdrawn after ${new Date(configuredMs).toISOString()}: withdraw such rights again`,
+    `these backups know of no token, role or issuer that was withdrawn after ${new Date(configuredMs).toISOString()}: withdraw such rights again`,
   );
 }
 

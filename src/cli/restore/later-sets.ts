@@ -45,7 +45,7 @@ export async function confirmLaterSets(out: Output, source: Source, options: Res
   if (namedSets.length === 0) return {};
   const names = namedSets.map(({ bucket, prefix }) => preview(`${bucket}/${prefix}`, 200));
   out.note(
-    `roles give rights by the sets under ${names.join(", ")}. Whoever was removed from them after the newest backup is a member again: check these sets before clients connect`,
+    `roles give rights by the sets under ${names.join(", ")}. Whoever was removed from them after the newest backup is a member again${plan.state.homes.size > 0 ? " (each shard has backups at times of its own)" : ""}: check these sets before clients connect`,
   );
   const members = new ReturningMembers(namedSets);
   const unchecked: string[] = [];
