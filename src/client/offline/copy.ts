@@ -15,7 +15,7 @@ import type {
   Told,
   ToldSibling,
 } from "./device.ts";
-import { withLackedOps } from "./own-writes.ts";
+import { exists, withLackedOps } from "./own-writes.ts";
 import type { Authorship, OfflineOptions, Shown } from "./types.ts";
 import { upgraded } from "./upgrade.ts";
 
@@ -249,7 +249,7 @@ export class Copy {
 
   #note({ records = [], edits = [], gone = [], place, sending, link }: News): void {
     for (const record of records) {
-      if (record.type) this.records.set(record.key, record);
+      if (exists(record)) this.records.set(record.key, record);
       else this.records.delete(record.key);
       this.#shown.delete(record.key);
     }

@@ -46,7 +46,7 @@ export type Change =
 /** The values of the table `copy`: blocks of records, of which later ones replace earlier ones, and the state. */
 export type Stored = Pick<News, "records" | "isWhole" | "place" | "sending">;
 
-/** A record as the feed tells it. Without a type it is gone. */
+/** A record as the feed tells it. Without a type its node has none. */
 export interface Told extends Partial<Typed> {
   readonly key: string;
   readonly siblings?: readonly ToldSibling[];

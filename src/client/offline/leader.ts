@@ -5,6 +5,7 @@ import { type Copy, UNTRIED } from "./copy.ts";
 import type { BatchDot, News, Status, Told } from "./device.ts";
 import { offerDormant, offerLost } from "./lost-work.ts";
 import { noteOwn } from "./own-ops.ts";
+import { exists } from "./own-writes.ts";
 import { makeSave, type Save } from "./persistence.ts";
 import { Sender } from "./sender.ts";
 
@@ -254,7 +255,7 @@ export class Leader {
       const notes = noteOwn(copy, told, counted, dots, isWhole && !lost && copy.place.token !== "");
       const records = [...told.values()].filter((record) => {
         const old = copy.records.get(record.key);
-        return old ? JSON.stringify(record) !== JSON.stringify(old) : record.type;
+        return old ? JSON.stringify(record) !== JSON.stringify(old) : exists(record);
       });
       const gone = copy.queue.filter(({ refusal }) => marks.includes(refusal?.batch as string));
       // A gap ends when the batch that was missing has arrived, with its mark.

@@ -7,7 +7,7 @@ import type { Typed } from "../typed-values.ts";
 import { appliedIfFits } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, Edit, OwnOp, Place, Told } from "./device.ts";
-import { dotOf, isAmong, withoutRepeated } from "./own-writes.ts";
+import { dotOf, exists, isAmong, withoutRepeated } from "./own-writes.ts";
 import { placeOf, removes } from "./places.ts";
 
 /** The operations that a device remembers of each record, and of all records that have left the copy. Those that a later one has replaced
@@ -88,9 +88,10 @@ export function noteOwn(
       const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
       told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });
     }
-  for (const { key, type, own } of told.values()) {
+  for (const record of told.values()) {
+    const { key, own } = record;
     departed.delete(key);
-    if (!type && own?.length) departed.set(key, { key, own });
+    if (!exists(record) && own?.length) departed.set(key, { key, own });
   }
   // Once a refused edit says that this work is lost, no later restore has to.
   let forgotten = copy.queue.some(isForgottenWork) ? undefined : copy.place.forgotten;

@@ -36,7 +36,12 @@ function lackedOps({ lacks, own }: Partial<Told> = {}): Op[] {
 
 export function withLackedOps(told: Told | undefined): Typed | undefined {
   // The other side may have written another type there, which will be a conflict.
-  return lackedOps(told).reduce(appliedIfFits, told as Typed | undefined);
+  return lackedOps(told).reduce(appliedIfFits, told?.type ? (told as Typed) : undefined);
+}
+
+/** True if the record exists at its node, or by this device's edits that the node lacks. */
+export function exists(told: Told): boolean {
+  return Boolean(told.type ?? withLackedOps(told));
 }
 
 /** True if these operations would remove or replace what the record lacks. */

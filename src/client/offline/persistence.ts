@@ -1,5 +1,6 @@
 import type { Copy } from "./copy.ts";
 import type { Change, News } from "./device.ts";
+import { exists } from "./own-writes.ts";
 
 // 50,000 records as values of their own take six times as long to read as in blocks, and fifty times as long to write.
 const BLOCK_RECORDS = 500;
@@ -30,7 +31,7 @@ export function makeSave(copy: Copy): Save {
     const isWhole = records.length > 0 && (news.isWhole || copy.loose > LOOSE_MAX);
     if (isWhole) {
       const byKey = new Map([...copy.records, ...records.map((record) => [record.key, record] as const)]);
-      records = [...byKey.values()].filter(({ type }) => type);
+      records = [...byKey.values()].filter(exists);
       owed = [...owed.filter(([table]) => table === "queue"), ["copy"]];
       copy.loose = 0;
     }

@@ -231,8 +231,9 @@ export class Feed {
   }
 
   async #gone({ bucket, key }: RowKey, read: ReadResult): Promise<string> {
+    const lacks = this.#lacked?.of({ bucket, key });
     const { id, ...more } = await whyGone(this.#local, { bucket, key }, read);
-    return this.#o.form.event("deleted", toJson({ bucket, key, ...more }), null, id);
+    return this.#o.form.event("deleted", toJson({ bucket, key, ...more, lacks }), null, id);
   }
 
   get #policiesNow(): number {

@@ -153,6 +153,21 @@ it.each([0, 2_000])("an element that the phone has added on both sides is not re
   }),
 );
 
+it("the phone's edit on the first side shows, and guards its removal, also if the other side has no record", () =>
+  story(false, async ({ c, phone, cross }) => {
+    await cross(() => phone.copy.at(KEY).edit((it) => it.tags.add("eve")));
+    await c.request("us1", { method: "DELETE", path: `/v1/kv/b/${KEY}` });
+    await c.kernel.sleep(2_000);
+    await phone.load();
+    expect(phone.copy.entries()).toEqual([[KEY, { tags: ["eve"] }]]);
+    await phone.copy.at(KEY).delete();
+    expect(phone.copy.refused).toMatchObject([{ slug: "own-edit-away" }]);
+    await c.request("eu1", { method: "DELETE", path: `/v1/kv/b/${KEY}` });
+    c.heal();
+    await c.kernel.sleep(20_000);
+    expect(phone.copy.entries()).toEqual([]);
+  }));
+
 it("an edit is no longer away when its batch has arrived and left the record as it was", () =>
   story(false, async ({ c, phone, cross, writeAtUs }) => {
     await cross(() => phone.copy.at(KEY).edit((it) => it.tags.remove("bob")));
