@@ -39,7 +39,7 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
   if (!terms.revision) return item;
   const read = await local.replica.read(request);
   if (revisionOf(local.recordViewOf(request, read)) !== terms.revision)
-    return { ...item, hasChanged: seen.dots.length === 0 };
+    return { ...item, hasChanged: seen.dots.every((dot) => seen.vector.covers(dot)) };
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
   return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null };

@@ -197,10 +197,11 @@ test("a draft that somebody has edited meanwhile isn't published, since its rest
   expect([copy.entries(), copy.refused]).toEqual([[["note/published", "draft"]], []]);
 });
 
-test("a draft isn't published with what somebody has removed from it meanwhile", async () => {
+test.each([false, true])("a draft isn't published with what others have removed (own draft: %s)", async (isOwn) => {
   const kit = await deviceKit();
-  await kit.shop.at("cart/draft").edit((it) => it.tags.add("ring", "gold"));
   const copy = await kit.opened();
+  await (isOwn ? copy.at("cart/draft") : kit.shop.at("cart/draft")).edit((it) => it.tags.add("ring", "gold"));
+  await kit.until(copy, () => copy.at("cart/draft").now && kit.device.queue.size === 0);
   await kit.goOffline(copy);
   await copy.edit((at) => [at("cart/published").tags.add("ring", "gold"), at("cart/draft", PRESENT).delete()]);
   await kit.shop.at("cart/draft").edit((it) => it.tags.remove("gold"));
