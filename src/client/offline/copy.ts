@@ -165,6 +165,12 @@ export class Copy {
     }
   }
 
+  /** Notes that the copy is about to ask the nodes again, if none has answered so far. */
+  noteRetry(): void {
+    const [status, why] = this.link;
+    if (status === "offline") this.link = [status, why, true];
+  }
+
   has(name: string): boolean {
     return this.#edits.has(name);
   }

@@ -89,6 +89,7 @@ export class Leader {
   }
 
   #hear({ wake, edits, gone, isClosed, sending }: News): void {
+    if (wake === "anew") this.#copy.noteRetry();
     if (wake) this.#copy.device.tell({ link: this.#copy.link });
     if (wake === "anew" || isClosed) this.#end.abort(RECONNECT);
     if (!(wake || isClosed || gone?.length || (edits?.length && !sending))) return;

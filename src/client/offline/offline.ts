@@ -205,6 +205,11 @@ class OfflineCopy {
       this.#askedAt = serial;
       copy.share({ wake: "anew" });
     }
+    // Nodes may be back, and restored, while the copy waits out its backoff.
+    if (copy.link[0] === "offline" && !copy.link[2] && copy.unsent.length === 0) {
+      copy.noteRetry();
+      copy.share({ wake: "anew" });
+    }
     return new Promise((resolve, reject) => {
       const look = (): void => {
         const refusal = copy.refused.find(isMine)?.refusal;
@@ -212,7 +217,7 @@ class OfflineCopy {
           this.#rejected = copy.refused;
           reject(new StarlingError(refusal.slug, refusal.detail, 0));
         } else if (copy.isClosed) reject(closed());
-        // Only a node can tell a copy that has just opened whether a restore has lost its work.
+        // Only a node can tell a copy whether a restore has lost its work.
         else if (copy.link[2] && copy.place.counted > 0) return;
         else if (isAsking && copy.link[0] === "live" && (copy.place.serial === serial || !copy.place.token)) return;
         // A node of an earlier release tells no clock. Only its answer, and not its feed, says that removals have missed.

@@ -100,6 +100,21 @@ it("arrived() on a copy that has just opened waits for a node, which tells of lo
     expect(await arrivedAfterOpening()).toBe("restored");
   }));
 
+it("arrived() on a copy in its backoff asks the nodes again", () =>
+  withPhone(async ({ c, phone, restoreCluster }) => {
+    phone.connect();
+    await phone.load();
+    await backUpNow(c, "eu1");
+    await phone.copy.at("dev-title").edit((it) => it.increment());
+    await c.kernel.sleep(2_000);
+    phone.disconnect();
+    await c.kernel.sleep(60_000);
+    await phone.copy.arrived();
+    await restoreCluster();
+    phone.connect();
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "restored" });
+  }));
+
 it("a lost count that a restore of the bucket may have brought back needs a second decision", () =>
   withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
     phone.connect();
