@@ -144,7 +144,8 @@ export function settleCopies(row: OpenRow): void {
   );
 }
 
-function isCounted({ content }: Cell): boolean {
+/** True if the cell holds sums of a counter without bounds. */
+export function isCounted({ content }: Cell): boolean {
   return content.kind === "counter" || content.kind === "past";
 }
 

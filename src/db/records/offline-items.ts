@@ -1,5 +1,5 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
-import { dotKey, meets, removalsOf } from "../../../crdt/index.ts";
+import { dotKey, isCounted, meets, removalsOf } from "../../../crdt/index.ts";
 import { type Assigned, CHANGED_MAX, type OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { isSettled } from "../../core/conflicts/settled.ts";
@@ -110,7 +110,7 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
   const isSeen = hasSeen(seen);
   const hasLostOwn = seen.dots.some((dot) => !seen.vector.covers(dot) && !row.cells.has(dotKey(dot)));
   for (const cell of row.cells.values()) {
-    if (isSeen(cell.dot) || !(doubt || isSum(cell) || isRestored(cell) || isSettled(cell))) continue;
+    if (isSeen(cell.dot) || !(doubt || isCounted(cell) || isRestored(cell) || isSettled(cell))) continue;
     const met = removals.filter((op) => meets(op, cell));
     const last = met.at(-1);
     if (!last) continue;
@@ -151,15 +151,11 @@ function revivesSum(row: Row, { request, terms, seen, isLate }: OfflineItem, act
   const maySeeAll = isLate && seen.vector.entries().length === 0;
   const removals = removalsOf(request.ops);
   return [...row.cells.values()].some((cell) => {
-    if (!isSum(cell) || !paths.has(JSON.stringify(cell.path)) || !(maySeeAll || isSeen(cell.dot))) return false;
+    if (!isCounted(cell) || !paths.has(JSON.stringify(cell.path)) || !(maySeeAll || isSeen(cell.dot))) return false;
     const removal = removals.find((op) => meets(op, cell));
     // A reset of any node's sum would leave a 0.
     return removal ? "slot" in removal : nodeOfActor(cell.dot.actor) === nodeOfActor(actor);
   });
-}
-
-function isSum({ content }: Cell): boolean {
-  return content.kind === "counter" || content.kind === "past";
 }
 
 /** Any field tells, since a later count takes the restore's reason from a sum. */

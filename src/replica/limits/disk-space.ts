@@ -1,3 +1,4 @@
+import { onlyRemoves } from "../../../crdt/index.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import type { WriteRequest } from "../types/records.ts";
@@ -60,8 +61,7 @@ export class DiskSpaceMonitor {
   admit({ ops, settles }: WriteRequest): void {
     this.refresh();
     if (this.level === "ample" || this.level === "low") return;
-    const gives =
-      settles === true || ops.every((op) => "removeAll" in op || ("slot" in op && GIVES_ROOM.has(op.slot.op)));
+    const gives = settles === true || ops.every(onlyRemoves);
     if (this.level === "full" || !gives) throw diskFull(this.level);
   }
 
@@ -120,8 +120,6 @@ export class DiskSpaceMonitor {
     });
   }
 }
-
-const GIVES_ROOM: ReadonlySet<string> = new Set(["remove", "clear", "disable", "reset"]);
 
 export function diskFull(level: "scarce" | "full"): Unavailable {
   return new Unavailable(
