@@ -9,7 +9,6 @@ import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import { hearsAllOwners } from "../consistency/staleness.ts";
 import type { LocalShard } from "../local-shard.ts";
-import type { RecordView } from "../values/record-view.ts";
 import { whyExpiryDiffers } from "./offline-expiry.ts";
 import { type Reason, refusalFor } from "./offline-refusals.ts";
 import { isRestored, rewriteOf } from "./rewritten-values.ts";
@@ -31,23 +30,6 @@ export interface OfflineItem {
   readonly isLate: boolean;
   /** The record has another revision than its writer saw, and the writer names no write of its own since. */
   readonly hasChanged?: boolean;
-}
-
-/** What the writer saw. If the record still has the revision that was on the screen, that is all of it, whatever the token is worth. */
-export async function byRevision(local: LocalShard, item: OfflineItem): Promise<OfflineItem> {
-  const { request, terms, seen } = item;
-  if (!terms.revision) return item;
-  const read = await local.replica.read(request);
-  if (revisionOf(local.recordViewOf(request, read)) !== terms.revision)
-    return { ...item, hasChanged: seen.dots.every((dot) => seen.vector.covers(dot)) };
-  const isSeen = hasSeen(seen);
-  const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
-  return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null };
-}
-
-/** A writer that has emptied a record knows all of it, too. */
-function revisionOf(facts: RecordView | null): string {
-  return facts?.revision ?? "empty";
 }
 
 /** The item's write. Its guard runs after the node has looked for the request's name, so a batch that has counted is never refused.
@@ -186,7 +168,7 @@ function isMisplaced(row: Row, { request, terms, seen }: OfflineItem): boolean {
 }
 
 /** The dots with which the sums in a cell began. */
-function beginnings({ dot, content }: Cell): Dot[] {
+export function beginnings({ dot, content }: Cell): Dot[] {
   if (content.kind === "past") return content.runs.map(({ actor, base }) => ({ actor, seq: base }));
   return content.kind === "counter" && content.base > 0 ? [{ actor: dot.actor, seq: content.base }] : [];
 }
@@ -203,41 +185,4 @@ export function sharedSums({ row, dots }: WriteResult, seen: Seen, own: readonly
   return [...row.cells.values()]
     .filter(({ dot, content }) => content.kind === "counter" && !isKnown(dot))
     .flatMap((cell) => beginnings(cell).filter((first) => counted.has(dotKey(cell.dot)) || counted.has(dotKey(first))));
-}
-
-/** What a writer sends with its next edit of the record, until the stream has told this one. */
-export interface KnownRevision {
-  /** The record's revision, if the writer knows all of it. */
-  readonly revision: string | undefined;
-  /** The context doesn't name all that the write has left. */
-  readonly sawMore: true | undefined;
-}
-
-/** @param own the dots that the answer's context names */
-export function knownAfter(
-  local: LocalShard,
-  item: OfflineItem,
-  result: WriteResult,
-  own: readonly Dot[],
-): KnownRevision {
-  const { request, seen, doubt } = item;
-  // Only the mark remembers such a batch.
-  if (result.isRepeated && result.dots.length === 0) return { revision: undefined, sawMore: true };
-  const isKnown = hasSeen({ dots: own, vector: seen.vector });
-  const unknown = [...result.row.cells.values()].filter(({ dot }) => !isKnown(dot));
-  const shown = new Set([...result.dots, ...seen.dots].map(dotKey));
-  const named = new Set(own.map(dotKey));
-  const isNamed = (cell: Cell): boolean =>
-    cell.content.kind === "counter" && beginnings(cell).some((first) => named.has(dotKey(first)));
-  // A move gives values new dots, so those of a repeated request may be among the unknown ones.
-  const isRenamed =
-    result.isRepeated && item.mayHaveMoved && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
-  return {
-    revision:
-      unknown.length === 0 && doubt !== "not-here" ? revisionOf(local.writtenFactsOf(request, result)) : undefined,
-    // If no node can tell what the writer saw, it may have seen any of them.
-    sawMore:
-      unknown.some((cell) => isRenamed || doubt === "lost" || (shown.has(dotKey(cell.dot)) && !isNamed(cell))) ||
-      undefined,
-  };
 }

@@ -21,7 +21,8 @@ import {
 } from "./batch.ts";
 import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
 import { withMarks } from "./idempotency.ts";
-import { byRevision, knownAfter, type OfflineItem, offlineRequest, sharedSums } from "./offline-items.ts";
+import { type OfflineItem, offlineRequest, sharedSums } from "./offline-items.ts";
+import { byRevision, knownAfter } from "./offline-revisions.ts";
 import { meetClaim, ownDots, type ResolvedClaim, type Seen, vectorOf, withoutUndone } from "./seen.ts";
 
 // Atomic batches with a token of changes as their causal context: the edits of a device. It follows changes, so results show no values.

@@ -1,0 +1,61 @@
+import { type Cell, type Dot, dotKey } from "../../../crdt/index.ts";
+import { hasSeen, type WriteResult } from "../../replica/api.ts";
+import type { LocalShard } from "../local-shard.ts";
+import type { RecordView } from "../values/record-view.ts";
+import { beginnings, type OfflineItem } from "./offline-items.ts";
+
+// The revisions that offline edits carry, and that their answers give to the next edit of the record.
+
+/** What the writer saw. If the record still has the revision that was on the screen, that is all of it, whatever the token is worth. */
+export async function byRevision(local: LocalShard, item: OfflineItem): Promise<OfflineItem> {
+  const { request, terms, seen } = item;
+  if (!terms.revision) return item;
+  const read = await local.replica.read(request);
+  if (revisionOf(local.recordViewOf(request, read)) !== terms.revision)
+    return { ...item, hasChanged: seen.dots.every((dot) => seen.vector.covers(dot)) };
+  const isSeen = hasSeen(seen);
+  const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
+  return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null };
+}
+
+/** A writer that has emptied a record knows all of it, too. */
+function revisionOf(facts: RecordView | null): string {
+  return facts?.revision ?? "empty";
+}
+
+/** What a writer sends with its next edit of the record, until the stream has told this one. */
+export interface KnownRevision {
+  /** The record's revision, if the writer knows all of it. */
+  readonly revision: string | undefined;
+  /** The context doesn't name all that the write has left. */
+  readonly sawMore: true | undefined;
+}
+
+/** @param own the dots that the answer's context names */
+export function knownAfter(
+  local: LocalShard,
+  item: OfflineItem,
+  result: WriteResult,
+  own: readonly Dot[],
+): KnownRevision {
+  const { request, seen, doubt } = item;
+  // Only the mark remembers such a batch.
+  if (result.isRepeated && result.dots.length === 0) return { revision: undefined, sawMore: true };
+  const isKnown = hasSeen({ dots: own, vector: seen.vector });
+  const unknown = [...result.row.cells.values()].filter(({ dot }) => !isKnown(dot));
+  const shown = new Set([...result.dots, ...seen.dots].map(dotKey));
+  const named = new Set(own.map(dotKey));
+  const isNamed = (cell: Cell): boolean =>
+    cell.content.kind === "counter" && beginnings(cell).some((first) => named.has(dotKey(first)));
+  // A move gives values new dots, so those of a repeated request may be among the unknown ones.
+  const isRenamed =
+    result.isRepeated && item.mayHaveMoved && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
+  return {
+    revision:
+      unknown.length === 0 && doubt !== "not-here" ? revisionOf(local.writtenFactsOf(request, result)) : undefined,
+    // If no node can tell what the writer saw, it may have seen any of them.
+    sawMore:
+      unknown.some((cell) => isRenamed || doubt === "lost" || (shown.has(dotKey(cell.dot)) && !isNamed(cell))) ||
+      undefined,
+  };
+}
