@@ -28,7 +28,7 @@ export interface OfflineItem {
   readonly mayHaveMoved: boolean;
   /** The writer has waited long enough for what this node lacks. */
   readonly isLate: boolean;
-  /** The record has another revision than its writer saw, and the writer names no write of its own since. */
+  /** The record has changed since its writer saw it, and the writer's own writes don't explain that. */
   readonly hasChanged?: boolean;
 }
 

@@ -6,16 +6,22 @@ import { beginnings, type OfflineItem } from "./offline-items.ts";
 
 // The revisions that offline edits carry, and that their answers give to the next edit of the record.
 
+// An answer's revision includes the writer's own writes, and has one of these suffixes. With `changed`, others had changed the record
+// before those writes: what they have removed leaves no other trace.
+const UNCHANGED = "own";
+const CHANGED = "changed";
+
 /** What the writer saw. If the record still has the revision that was on the screen, that is all of it, whatever the token is worth. */
 export async function byRevision(local: LocalShard, item: OfflineItem): Promise<OfflineItem> {
   const { request, terms, seen } = item;
   if (!terms.revision) return item;
+  const [revision, suffix] = terms.revision.split(".");
   const read = await local.replica.read(request);
-  if (revisionOf(local.recordViewOf(request, read)) !== terms.revision)
-    return { ...item, hasChanged: seen.dots.every((dot) => seen.vector.covers(dot)) };
+  if (revisionOf(local.recordViewOf(request, read)) !== revision)
+    return { ...item, hasChanged: suffix !== undefined || seen.dots.every((dot) => seen.vector.covers(dot)) };
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
-  return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null };
+  return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null, hasChanged: suffix === CHANGED };
 }
 
 /** A writer that has emptied a record knows all of it, too. */
@@ -50,9 +56,11 @@ export function knownAfter(
   // A move gives values new dots, so those of a repeated request may be among the unknown ones.
   const isRenamed =
     result.isRepeated && item.mayHaveMoved && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
+  const knowsAll = unknown.length === 0 && doubt !== "not-here";
+  // A repeated request finds its own first attempt as a change, and can't tell it from that of others.
+  const suffix = item.hasChanged ? CHANGED : UNCHANGED;
   return {
-    revision:
-      unknown.length === 0 && doubt !== "not-here" ? revisionOf(local.writtenFactsOf(request, result)) : undefined,
+    revision: knowsAll ? `${revisionOf(local.writtenFactsOf(request, result))}.${suffix}` : undefined,
     // If no node can tell what the writer saw, it may have seen any of them.
     sawMore:
       unknown.some((cell) => isRenamed || doubt === "lost" || (shown.has(dotKey(cell.dot)) && !isNamed(cell))) ||

@@ -210,6 +210,20 @@ test.each([false, true])("a draft isn't published with what others have removed 
   expect(copy.entries()).toEqual([["cart/draft", { tags: ["ring"] }]]);
 });
 
+test.each([1, 2])("a draft isn't published with what others have removed, behind %i waiting edits", async (edits) => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/draft").edit((it) => it.tags.add("ring", "gold"));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  // Edits with different TTLs travel apart.
+  for (let n = 1; n <= edits; n++) await copy.at("cart/draft").edit((it) => it.note.set("own"), { ttl: `${n}h` });
+  await copy.edit((at) => [at("cart/published").tags.add("ring", "gold"), at("cart/draft", PRESENT).delete()]);
+  await kit.shop.at("cart/draft").edit((it) => it.tags.remove("gold"));
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/draft" }]);
+  expect(copy.entries()).toEqual([["cart/draft", { note: "own", tags: ["ring"] }]]);
+});
+
 test.each(["offline", "online"])(
   "a device that is %s publishes a draft from which it has just removed",
   async (how) => {
