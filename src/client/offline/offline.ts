@@ -69,6 +69,8 @@ class OfflineCopy {
   #rejected: readonly Edit[];
   /** The serial number of the feed's token at which `arrived` has asked for a new connection. Further calls must not end that one. */
   #askedAt?: number;
+  /** When `arrived` has last cut the backoff short. */
+  #retriedMs = -Infinity;
   readonly #dismissed = new Set<string>();
 
   constructor(copy: Copy, newLink: () => Link) {
@@ -207,8 +209,14 @@ class OfflineCopy {
     }
     // Nodes may be back, and restored, while the copy waits out its backoff.
     if (copy.link[0] === "offline" && !copy.link[2] && copy.unsent.length === 0) {
+      const ask = (): void => {
+        this.#retriedMs = copy.device.nowMs();
+        if (copy.link[0] === "offline") copy.share({ wake: "anew" });
+      };
       copy.noteRetry();
-      copy.share({ wake: "anew" });
+      // A program may call this whenever the status changes, and so after each failed round.
+      if (copy.device.nowMs() - this.#retriedMs < FRESH_MS) copy.device.after(FRESH_MS, ask);
+      else ask();
     }
     return new Promise((resolve, reject) => {
       const look = (): void => {

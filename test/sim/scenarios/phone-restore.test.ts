@@ -115,6 +115,18 @@ it("arrived() on a copy in its backoff asks the nodes again", () =>
     await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "restored" });
   }));
 
+it("arrived() after each change tries the nodes once a second at most", () =>
+  withPhone(async ({ c, phone }) => {
+    await phone.load();
+    let changes = 0;
+    const stop = phone.copy.onChange(() => ++changes < 1_000 && void phone.copy.arrived());
+    phone.copy.retry();
+    await c.kernel.sleep(10_000);
+    stop();
+    expect(changes).toBeGreaterThan(5);
+    expect(changes).toBeLessThan(40);
+  }));
+
 it("a lost count that a restore of the bucket may have brought back needs a second decision", () =>
   withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
     phone.connect();
