@@ -1,0 +1,184 @@
+import { expect, it } from "vitest";
+import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { inCluster } from "../../control-plane/clusters.ts";
+import type { SimCluster } from "../cluster.ts";
+import { founded, nodesIn, setHome } from "../homes.ts";
+import { moved, setApart } from "../moves.ts";
+import { Phone } from "../phone.ts";
+import { pick } from "../workload.ts";
+
+// Phones share records through cuts, crashes, moves and lost answers, in any order. Each value is written once. It must stay unless an edit
+// has removed it while it showed, and must be gone if one has.
+
+const NODES = ["eu1", "us1", "ap1"];
+const RECORDS = 30;
+const ROUNDS = 9;
+
+type Key = `dev-page-${string}`;
+
+interface Entry {
+  readonly phone: Phone;
+  readonly key: Key;
+  readonly atMs: number;
+  readonly wrote: string | undefined;
+  readonly removed: readonly string[];
+  readonly shown: readonly string[];
+}
+
+function valuesOf({ copy }: Phone, key: Key) {
+  const { now, siblings } = copy.at(key);
+  const notes = [now?.note, ...siblings.map(({ value }) => value)].filter(Boolean) as string[];
+  const tags = [...(now?.tags ?? [])];
+  return { notes, tags, all: [...notes, ...tags].sort() };
+}
+
+async function randomEdit(phone: Phone, key: Key, value: string, rng: Rng) {
+  const page = phone.copy.at(key);
+  const { notes, tags, all } = valuesOf(phone, key);
+  const kind = pick(["add", "add", "set", "set", "remove", "clear", "drop", "delete"], rng);
+  const done = (wrote: string | undefined, removed: string[]) => () => ({ kind, wrote, removed });
+  const [tag] = tags;
+  if (kind === "set") return page.edit((it) => it.note.set(value)).then(done(value, notes));
+  if (kind === "remove" && tag) return page.edit((it) => it.tags.remove(tag)).then(done(undefined, [tag]));
+  if (kind === "clear" && tag) return page.edit((it) => it.tags.clear()).then(done(undefined, tags));
+  if (kind === "drop" && notes[0]) return page.edit((it) => it.note.drop()).then(done(undefined, notes));
+  if (kind === "delete" && all[0]) return page.delete().then(done(undefined, all));
+  await page.edit((it) => it.tags.add(value));
+  return { kind: "add", wrote: value, removed: [] };
+}
+
+class Team {
+  readonly entries: Entry[] = [];
+  readonly log: string[] = [];
+  readonly phones: Phone[];
+  readonly #c: SimCluster;
+  readonly #rng: Rng;
+  readonly #reached = ["eu1", "us1"];
+  #isAtHome = false;
+
+  constructor(c: SimCluster, rng: Rng) {
+    this.#c = c;
+    this.#rng = rng;
+    this.phones = this.#reached.map((_, at) => {
+      const request: SimCluster["request"] = (node, ...rest) =>
+        node === this.#reached[at] ? c.request(node, ...rest) : Promise.reject(new TypeError("no route"));
+      return new Phone({ cluster: c, bucket: "b", nodes: NODES, rng: rng.fork(), request });
+    });
+  }
+
+  async work(): Promise<void> {
+    const rng = this.#rng;
+    for (let edits = 10 + rng.below(50); edits > 0; edits--) {
+      await this.#c.kernel.sleep(pick([2, 2, 2, 20, 200], rng));
+      const [phone, atMs] = [pick(this.phones, rng), this.#c.kernel.nowMs];
+      const key: Key = `dev-page-${rng.below(RECORDS)}`;
+      const shown = valuesOf(phone, key).all;
+      const { kind, wrote, removed } = await randomEdit(phone, key, `v${this.entries.length}`, rng);
+      this.entries.push({ phone, key, atMs, wrote, removed, shown });
+      this.#note(`${key}: phone ${this.phones.indexOf(phone)} ${kind} +${wrote ?? ""} -${removed} of ${shown}`);
+    }
+    await this.#c.kernel.sleep(pick([0, 2_000, 2_000, 50_000], rng));
+  }
+
+  async happen(): Promise<void> {
+    const [c, rng] = [this.#c, this.#rng];
+    const [phone, node] = [pick(this.phones, rng), pick(NODES, rng)];
+    const turn = (): void => {
+      this.#reached[this.phones.indexOf(phone)] = node;
+      phone.disconnect();
+      phone.connect();
+    };
+    const events: [string, () => unknown][] = [
+      ["turn", turn],
+      ["turn", turn],
+      ["offline", () => phone.disconnect()],
+      ["online", () => phone.connect()],
+      ["reload", () => phone.load()],
+      ["lossy", () => Object.assign(phone, { lostPercent: 40 - phone.lostPercent })],
+      ["turn", turn],
+      ["cut", () => setApart(c, node)],
+      ["cut", () => setApart(c, node)],
+      ["crash", () => c.isAlive(node) && c.crash(node)],
+      ["repair", () => this.repair()],
+      ["move", () => this.#move()],
+    ];
+    const [name, event] = pick(events, rng);
+    this.#note(`${name} (phone ${this.phones.indexOf(phone)}, ${node})`);
+    await event();
+  }
+
+  repair(): void {
+    this.#c.heal();
+    for (const node of NODES) if (!this.#c.isAlive(node)) this.#c.start(node);
+  }
+
+  async #move(): Promise<void> {
+    this.repair();
+    await this.#c.kernel.sleep(20_000);
+    this.#isAtHome = !this.#isAtHome;
+    await Promise.all([moved(this.#c, "eu1", this.#isAtHome ? "home" : "everywhere", "b"), this.work()]);
+  }
+
+  #note(line: string): void {
+    this.log.push(`${Math.floor(this.#c.kernel.nowMs)} ${line}`);
+  }
+}
+
+function fateOf({ phone, atMs }: Entry): string {
+  return phone.copy.refused.find(({ at }) => at.getTime() === Math.floor(atMs))?.slug ?? "taken";
+}
+
+/** Says what is wrong with the value of this edit, if anything. */
+function faultOf({ entries, phones }: Team, entry: Entry, value: string): string | undefined {
+  const laterOnPhone = ({ phone, key, atMs }: Entry): Entry[] =>
+    entries.filter((one) => one.phone === phone && one.key === key && one.atMs > atMs);
+  const removals = entries.filter(({ removed }) => removed.includes(value));
+  const taken = removals.filter((one) => fateOf(one) === "taken");
+  // An edit on top of a refused removal may take that one's values: its author has seen them.
+  const mustStay = fateOf(entry) === "taken" && removals.length === 0;
+  const mustGo = taken.length > 0 || !/taken|unknown/.test(fateOf(entry));
+  const [shows, ...others] = phones.map((phone) => valuesOf(phone, entry.key).all.includes(value));
+  if (others.includes(!shows)) return "shows on some phones only";
+  if (shows ? mustGo : mustStay) return shows ? "has stayed" : "is lost";
+  if (mustStay && laterOnPhone(entry).some(({ shown }) => !shown.includes(value))) return "was hidden from its author";
+  const wasBack = taken.flatMap(laterOnPhone).some(({ shown }) => shown.includes(value));
+  return wasBack ? "was shown after its removal" : undefined;
+}
+
+function check(team: Team): void {
+  const { entries, log } = team;
+  expect(entries.filter((entry) => fateOf(entry) === "taken").length).toBeGreaterThan(entries.length / 2);
+  for (const entry of entries) {
+    const fault = entry.wrote && faultOf(team, entry, entry.wrote);
+    if (!fault) continue;
+    const story = log.filter((line) => line.includes(`${entry.key}:`) || !line.includes("dev-page"));
+    const fates = entries.filter(({ key }) => key === entry.key).map(fateOf);
+    expect.fail([`${entry.wrote} ${fault}, after`, ...story, `The edits were: ${fates}`].join("\n"));
+  }
+}
+
+// TEAM_SEEDS=1..50 runs more.
+const [FIRST = 1, LAST = FIRST] = (process.env.TEAM_SEEDS ?? "4").split("..").map(Number);
+
+it.each(Array.from({ length: LAST - FIRST + 1 }, (_, n) => FIRST + n))("seed %i", (seed) => {
+  const run = async (c: SimCluster): Promise<void> => {
+    await founded(c);
+    await setHome(c, "home", { buckets: ["h-"], regions: { eu: "all", us: "all" }, shards: 1 + (seed % 2) });
+    const team = new Team(c, seededRng(seed));
+    for (const phone of team.phones) phone.connect();
+    for (const phone of team.phones) await phone.load();
+    await c.kernel.sleep(5_000);
+    for (let round = 0; round < ROUNDS; round++) {
+      await team.work();
+      await team.happen();
+      await team.happen();
+    }
+    team.repair();
+    for (const phone of team.phones) Object.assign(phone, { lostPercent: 0 }).connect();
+    await c.until(() => team.phones.every(({ copy }) => copy.unsent.length === 0), 900_000, "the queues are empty");
+    await c.kernel.sleep(60_000);
+    check(team);
+    for (const phone of team.phones) phone.kill();
+  };
+  return inCluster(seed, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });
+});
