@@ -1,4 +1,4 @@
-import { changesOf, watch } from "./changes.ts";
+import { changesOf } from "./changes.ts";
 import { StarlingError } from "./errors.ts";
 import { refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
@@ -9,6 +9,7 @@ import { checkFunction, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import { newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
+import { watch } from "./watch.ts";
 import { checkTtl, conditionOf, removesAny, WITHOUT_VALUE, write } from "./write.ts";
 
 // A handle for one bucket: atomic batches, reads of many keys, and scans that follow cursors. It is untyped here; types.ts has what callers
@@ -44,6 +45,7 @@ function itemOf({ ops = [], ttl: own, ...item }: Draft, common: string | undefin
 
 export function bucketOf(transport: Transport, bucket: string): unknown {
   const name = encodeURIComponent(bucket);
+  const changes = (options: ChangesOptions = {}): ReturnType<typeof changesOf> => changesOf(transport, name, options);
   return {
     source: () => ({ bucket, options: transport.options }),
     at: (key: string, ...more: unknown[]) => {
@@ -93,11 +95,11 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
     },
     getAll: (keys: readonly string[], options?: ReadOptions) => getAll(transport, bucket, keys, options),
     entries: (prefix?: string, options?: ReadOptions) => entriesOf(transport, name, prefix, options),
-    changes: (options: ChangesOptions = {}) => changesOf(transport, name, options),
+    changes,
     watch: (prefix: string, onChange: () => void, options: object = {}) => {
       checkPlainOptions(options, "");
       checkListOptions(options);
-      return watch(transport, name, prefix, onChange);
+      return watch(changes, prefix, onChange);
     },
   };
 }

@@ -1,8 +1,9 @@
 // Lets the stream of a page go on where the server's read has ended, so that the records don't travel twice.
 
 import type { Preloaded } from "./preload.ts";
-import { type Follower, follow, type Seen } from "./streams.ts";
+import { type Follower, follow } from "./streams.ts";
 import type { Bucket, Register } from "./types.ts";
+import { watch } from "./watch.ts";
 
 export type AnyBucket = Bucket<Record<string, Register<unknown>>>;
 
@@ -34,38 +35,9 @@ function followedOf(bucket: AnyBucket): Followed {
     starts,
     watch(prefix, onChange) {
       const start = starts.find((one) => one.token && one.prefix === prefix);
-      return start ? watchFrom(bucket, prefix, start, onChange) : bucket.watch(prefix, onChange);
+      return start
+        ? watch((options) => bucket.changes(options), prefix, onChange, start)
+        : bucket.watch(prefix, onChange);
     },
   };
-}
-
-function watchFrom(
-  bucket: AnyBucket,
-  prefix: string,
-  { entries, token }: Preloaded,
-  onChange: () => void,
-): ReturnType<Followed["watch"]> {
-  const end = new AbortController();
-  const records = new Map(entries);
-  const unreadable = new Map<string, Error>();
-  const watched = { now: { records: new Map(records), isLive: false } as Seen, stop: () => end.abort() };
-  const show = (now: Seen): void => {
-    watched.now = now;
-    onChange();
-  };
-  const onError = (error: Error): void => show({ ...watched.now, isLive: false, error });
-  void (async () => {
-    for await (const change of bucket.changes({ prefix, since: token, signal: end.signal, onError })) {
-      if (change.kind === "live") {
-        show({ records: new Map(records), isLive: true, unreadable: new Map(unreadable) });
-        continue;
-      }
-      for (const map of [records, unreadable])
-        if (change.kind === "snapshot") map.clear();
-        else map.delete(change.key);
-      if (change.kind === "record") records.set(change.key, change.value);
-      if (change.kind === "unreadable") unreadable.set(change.key, change.error);
-    }
-  })().catch(onError);
-  return watched;
 }

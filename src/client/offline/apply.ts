@@ -2,9 +2,9 @@
 
 import { refused } from "../json.ts";
 import type { Op } from "../op.ts";
+import { memberOf } from "../places.ts";
 import { isTyped, type Typed } from "../typed-values.ts";
 import type { TypeName } from "../types.ts";
-import { memberOf } from "./places.ts";
 
 type Fields = Readonly<Record<string, unknown>>;
 

@@ -2,10 +2,11 @@
 // tests provide it in virtual time.
 
 import type { Op } from "../op.ts";
+import type { Path } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import type { FileBytes } from "../types.ts";
 
-export type { FileBytes };
+export type { FileBytes, Path };
 
 /** The surroundings of one tab. All tabs of a copy share one disk, one lock and one channel. */
 export interface Device {
@@ -180,9 +181,6 @@ export interface Clock {
   /** It means something only to the tab that has read it. */
   readonly monotonicMs?: number | undefined;
 }
-
-/** The fields or members that lead to a value. */
-export type Path = readonly string[];
 
 /** What the author of an edit saw of one record. */
 export interface Saw {

@@ -1,14 +1,14 @@
 // What the author of an edit saw. A node needs this to merge the edit as if a region had written it at that time.
 
 import type { Op } from "../op.ts";
+import { areAlong, isObject, memberOf, placeOf, removes, undoes } from "../places.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
 import { fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
 import type { Edit, OwnOp, Part, Path, Refusal, Saw } from "./device.ts";
 import { IS_BACK } from "./lost-work.ts";
-import { undoes, undoesLacked } from "./own-writes.ts";
-import { areAlong, isObject, memberOf, placeOf, removes } from "./places.ts";
+import { undoesLacked } from "./own-writes.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
 const DEPTH_MAX = 16;

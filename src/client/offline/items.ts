@@ -1,8 +1,8 @@
 // The member `offline` of a batch's items: what their author saw, and how long ago.
 
+import { placeOf } from "../places.ts";
 import { aheadMsOf } from "./copy.ts";
 import type { Clock, Device, Edit, Path, Sending } from "./device.ts";
-import { placeOf } from "./places.ts";
 
 // Nodes compare no more members.
 const CHANGED_MAX = 256;

@@ -1,12 +1,12 @@
 // After a restore, or the loss of a node, the device may have the only copy of work that nodes had confirmed.
 // It offers that work among the refused edits.
 
+import { placeOf, undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, DotRange, Edit, OwnOp, Refusal, Told } from "./device.ts";
 import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
-import { isAmong, undoes } from "./own-writes.ts";
-import { placeOf } from "./places.ts";
+import { isAmong } from "./own-writes.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
 const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster was restored from a backup that may lack this work" };

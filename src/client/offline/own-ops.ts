@@ -2,13 +2,13 @@
 // (lost-work.ts).
 
 import type { Op } from "../op.ts";
+import { placeOf, removes } from "../places.ts";
 import { onlyRemoves } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import { appliedIfFits } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, Edit, OwnOp, Place, Told } from "./device.ts";
 import { dotOf, exists, isAmong, withoutRepeated } from "./own-writes.ts";
-import { placeOf, removes } from "./places.ts";
 
 /** The operations that a device remembers of each record, and of all records that have left the copy. Those that a later one has replaced
  *  don't count. */

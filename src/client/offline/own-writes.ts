@@ -1,10 +1,10 @@
 // Read-your-writes across a cut. A node on the other side tells records without the edits that the first node has confirmed.
 
 import type { Op } from "../op.ts";
+import { undoes } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import { appliedIfFits } from "./apply.ts";
 import type { BatchDot, DotRange, OwnOp, Told } from "./device.ts";
-import { areAlong, placeOf, removes } from "./places.ts";
 
 /** Returns the dot of the batch that has the edit with this number. */
 export function dotOf(n: number, dots: readonly BatchDot[]): BatchDot | undefined {
@@ -47,10 +47,4 @@ export function exists(told: Told): boolean {
 /** True if these operations would remove or replace what the record lacks. */
 export function undoesLacked(told: Told | undefined, ops: readonly Op[]): boolean {
   return lackedOps(told).some((lacked) => ops.some((op) => undoes(op, lacked)));
-}
-
-/** True if the operation removes or replaces what the other one wrote. */
-export function undoes(op: Op, other: Op): boolean {
-  const [these, those] = [op, other].map((one) => placeOf(one)[0].elements as unknown[] | undefined);
-  return removes(op) && areAlong(op, other) && (!these || !those || these.some((one) => those.includes(one)));
 }

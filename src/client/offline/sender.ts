@@ -1,13 +1,13 @@
 import { StarlingError } from "../errors.ts";
 import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
 import type { Op } from "../op.ts";
+import { placeOf, removes } from "../places.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Refusal, Sending, Wrote } from "./device.ts";
 import { termsOf } from "./items.ts";
 import type { Save } from "./persistence.ts";
-import { placeOf, removes } from "./places.ts";
 import { upgradedQueue } from "./upgrade.ts";
 
 // Nodes know the name of a request for a day at least.

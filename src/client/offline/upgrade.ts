@@ -3,10 +3,10 @@
 import { toJson } from "../json.ts";
 import type { Op } from "../op.ts";
 import { checkNames } from "../options.ts";
+import { areAlong, placeOf, removes } from "../places.ts";
 import { onlyRemoves } from "../recorder.ts";
 import { checkParts } from "./checks.ts";
 import type { Edit, Part, Refusal, Told } from "./device.ts";
-import { areAlong, placeOf, removes } from "./places.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** At another place, a removal would succeed and do nothing, and a value could replace one that its author meant to keep. */

@@ -1,8 +1,10 @@
 // Places in a record: where an operation acts, whether it removes values there, and what a value has there.
 
-import type { Op } from "../op.ts";
-import { onlyRemoves } from "../recorder.ts";
-import type { Path } from "./device.ts";
+import type { Op } from "./op.ts";
+import { onlyRemoves } from "./recorder.ts";
+
+/** The fields or members that lead to a value. */
+export type Path = readonly string[];
 
 /** Returns the innermost operation, and the fields that lead to its place. To attach a file is to assign a register. */
 export function placeOf(op: Op, path: Path = []): readonly [op: Op, path: Path] {
@@ -20,6 +22,12 @@ export function removes(op: Op): boolean {
 export function areAlong(a: Op, b: Op): boolean {
   const other = placeOf(b)[1];
   return placeOf(a)[1].every((field, at) => at >= other.length || field === other[at]);
+}
+
+/** True if the operation removes or replaces what the other one wrote. */
+export function undoes(op: Op, other: Op): boolean {
+  const [these, those] = [op, other].map((one) => placeOf(one)[0].elements as unknown[] | undefined);
+  return removes(op) && areAlong(op, other) && (!these || !those || these.some((one) => those.includes(one)));
 }
 
 export function memberOf(value: unknown, name: string): unknown {

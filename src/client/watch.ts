@@ -1,0 +1,42 @@
+import type { RawChange } from "./changes.ts";
+import type { Preloaded } from "./preload.ts";
+import type { Seen } from "./streams.ts";
+import type { ChangesOptions } from "./types.ts";
+
+/** Keeps the records that `changes` returns in a map.
+ *  @param start the records that show first, and the token from which the stream goes on */
+export function watch(
+  changes: (options: ChangesOptions) => AsyncIterable<RawChange>,
+  prefix: string,
+  onChange: () => void,
+  start?: Preloaded,
+): { readonly now: Seen; stop(): void } {
+  const end = new AbortController();
+  const records = new Map(start?.entries);
+  const unreadable = new Map<string, Error>();
+  const watched = { now: { records: new Map(records), isLive: false } as Seen, stop: () => end.abort() };
+  const show = (now: Seen): void => {
+    watched.now = now;
+    onChange();
+  };
+  const onError = (error: Error): void => show({ ...watched.now, isLive: false, error });
+  const follow = async (): Promise<void> => {
+    for await (const change of changes({ prefix, since: start?.token, signal: end.signal, onError })) {
+      if (change.kind === "live") {
+        show({
+          records: new Map(records),
+          isLive: true,
+          ...(unreadable.size > 0 && { unreadable: new Map(unreadable) }),
+        });
+        continue;
+      }
+      for (const map of [records, unreadable])
+        if (change.kind === "snapshot") map.clear();
+        else map.delete(change.key);
+      if (change.kind === "record") records.set(change.key, change.value);
+      if (change.kind === "unreadable") unreadable.set(change.key, change.error);
+    }
+  };
+  follow().catch(onError);
+  return watched;
+}
