@@ -4,7 +4,7 @@ import { useCallback, useMemo, useRef, useState, useSyncExternalStore } from "re
 import { checkNames } from "./options.ts";
 import type { Preloaded } from "./preload.ts";
 import { live, type Param, type Row } from "./query.ts";
-import type { Sender } from "./reconnect.ts";
+import { despiteRefusals, type Sender } from "./reconnect.ts";
 import { type AnyBucket, followFrom } from "./resume.ts";
 import type { Seen } from "./streams.ts";
 import type { Bucket, Under, ValueOf, Watched } from "./types.ts";
@@ -139,10 +139,11 @@ export function useQuery<R = Row>(
       };
       show(first);
       const onError = (error: Error): void => show({ ...shown.current.now, isLive: false, error });
-      void (async () => {
+      const follow = async (): Promise<void> => {
         for await (const { rows } of live<R>(starling, sql, kept, { signal: end.signal, onError }))
           show({ rows, isLive: true });
-      })().catch(onError);
+      };
+      despiteRefusals(follow, (error) => show({ ...NO_ROWS, error }), end.signal).catch(onError);
       return () => end.abort();
     },
     [starling, sql, kept, first],

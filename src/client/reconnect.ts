@@ -4,6 +4,8 @@ import type { Ask } from "./transport.ts";
 const PAUSE_MS = 1_000;
 // The pause doubles up to this while the client has no token that nodes accept.
 const PAUSE_MAX_MS = 30_000;
+// The same while its person lacks the rights. She may be looking at the screen when her invitation comes.
+const REFUSED_PAUSE_MAX_MS = 10_000;
 // Nodes send a sign of life every 15 s.
 const SILENT_MS = 40_000;
 
@@ -51,6 +53,25 @@ export async function* lastingLines(
     }
     await pause(pauseMs - PAUSE_MS * Math.random(), signal);
   }
+}
+
+/** Follows a stream for a screen. If nodes refuse it, `onRefused` must empty the screen, and the stream is asked for again: the person may
+ *  get the rights, or another one may sign in. Rejects with any other error. */
+export async function despiteRefusals(
+  follow: () => Promise<void>,
+  onRefused: (error: Error) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  for (let pauseMs = PAUSE_MS; !signal.aborted; pauseMs = Math.min(REFUSED_PAUSE_MAX_MS, 2 * pauseMs))
+    try {
+      return await follow();
+    } catch (error) {
+      // To a person without rights, a table doesn't exist.
+      const { status, message } = error as Error & { status?: number };
+      if (status !== 403 && !/no such table/.test(message)) throw error;
+      onRefused(error as Error);
+      await pause(pauseMs - (PAUSE_MS * Math.random()) / 2, signal);
+    }
 }
 
 function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {

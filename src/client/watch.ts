@@ -1,5 +1,6 @@
 import type { RawChange } from "./changes.ts";
 import type { Preloaded } from "./preload.ts";
+import { despiteRefusals } from "./reconnect.ts";
 import type { Seen } from "./streams.ts";
 import type { ChangesOptions } from "./types.ts";
 
@@ -20,8 +21,13 @@ export function watch(
     onChange();
   };
   const onError = (error: Error): void => show({ ...watched.now, isLive: false, error });
+  let since = start?.token;
+  const onRefused = (error: Error): void => {
+    since = undefined;
+    show({ records: new Map(), isLive: false, error });
+  };
   const follow = async (): Promise<void> => {
-    for await (const change of changes({ prefix, since: start?.token, signal: end.signal, onError })) {
+    for await (const change of changes({ prefix, since, signal: end.signal, onError })) {
       if (change.kind === "live") {
         show({
           records: new Map(records),
@@ -37,6 +43,6 @@ export function watch(
       if (change.kind === "unreadable") unreadable.set(change.key, change.error);
     }
   };
-  follow().catch(onError);
+  despiteRefusals(follow, onRefused, end.signal).catch(onError);
   return watched;
 }

@@ -44,6 +44,19 @@ test("a query shows nothing, then its rows as they are; or why there are none", 
   await expect.poll(() => seen.at(-1)).toMatchObject({ rows: [], isLive: false, error: { slug: "bad-sql" } });
 });
 
+test("a query drops its rows when its person loses the table, and gets them back with her rights", async () => {
+  const answers = [
+    () => new Response(snapshot(row("cup", 3))),
+    () => Response.json({ type: "bad-sql", detail: "no such table: shop" }, { status: 400 }),
+    () => lasting(snapshot(row("cup", 4))),
+  ];
+  const { starling } = recording((_, n) => answers[n - 1]?.() ?? refused());
+  const seen: QueriedRows<unknown>[] = [];
+  root.render(createElement(Shelf, { starling, least: 2, seen }));
+  await expect.poll(() => seen.at(-1)?.rows, { timeout: 20_000 }).toEqual([{ key: "cup", stock: 4 }]);
+  expect(seen.at(-2)).toMatchObject({ rows: [], isLive: false, error: { slug: "bad-sql" } });
+});
+
 test("a parameter that JSON would turn into null is refused, and nothing is asked", async () => {
   const { starling } = recording(() => lasting(snapshot(row("cup", 3))));
   const seen: QueriedRows<unknown>[] = [];
