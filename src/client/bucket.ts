@@ -45,7 +45,7 @@ function itemOf({ ops = [], ttl: own, ...item }: Draft, common: string | undefin
 
 export function bucketOf(transport: Transport, bucket: string): unknown {
   const name = encodeURIComponent(bucket);
-  const changes = (options: ChangesOptions = {}): ReturnType<typeof changesOf> => changesOf(transport, name, options);
+  const changes = (options: ChangesOptions = {}): ReturnType<typeof changesOf> => changesOf(transport, bucket, options);
   return {
     source: () => ({ bucket, options: transport.options }),
     at: (key: string, ...more: unknown[]) => {
@@ -83,6 +83,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
         path: "/v1/batch?atomic&",
         body: toJson({ items }),
         headers: WITHOUT_VALUE,
+        items,
         needsSession: hasCondition || items.some(removesAny),
       };
       // All keys of the batch share a shard. Conditions keep it at the first node, as they keep a single write there.

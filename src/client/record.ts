@@ -57,7 +57,11 @@ export class Record {
   }
 
   #write(ask: Omit<Write, "path">, options?: WriteOptions, family = "kv"): Promise<Response> {
-    return write(this.#transport, { ...ask, path: `/v1/${family}${this.#path}`, place: this.#place }, options);
+    return write(
+      this.#transport,
+      { items: [this.#place], ...ask, path: `/v1/${family}${this.#path}`, place: this.#place },
+      options,
+    );
   }
 
   /** Replaces or deletes the whole record. */
@@ -125,7 +129,7 @@ export class Record {
     const items = [{ ...this.#place, ops }];
     const response = await this.#transport.inTurn(items, (first) =>
       withUploads(this.#transport, items, files, { place, first }, () =>
-        this.#write({ ...ask, first }, options, "ops"),
+        this.#write({ ...ask, first, items }, options, "ops"),
       ),
     );
     if (!returnsValue || response.status === 204) return undefined;
@@ -151,7 +155,7 @@ export class Record {
   }
 
   async #post(family: string, body: object, options?: WriteOptions): Promise<unknown> {
-    const response = await this.#write({ method: "POST", body: toJson(body) }, options, family);
+    const response = await this.#write({ method: "POST", body: toJson(body), items: [] }, options, family);
     return response.status === 204 ? undefined : response.json();
   }
 }

@@ -3,6 +3,7 @@ import { isSlug, NotYetDurableError, OutcomeUnknownError, StarlingError, Strange
 import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
+import type { StreamedSessions } from "./streamed-sessions.ts";
 import { areOfOnePerson, haveSameRights } from "./token.ts";
 import { WriteOrder, type Written } from "./write-order.ts";
 
@@ -45,6 +46,8 @@ export interface Placed extends Omit<Ask, "body"> {
   /** The record whose holder should get the request. */
   readonly place?: Place | undefined;
   readonly first?: FirstToken | undefined;
+  /** What a write changes. */
+  readonly items?: readonly Written[];
 }
 
 /** Gets the token of a call's first request. Its later requests must be of the same person: under another one, a write would have the
@@ -58,6 +61,8 @@ interface Named extends Placed {
   /** When it was first sent, by the wall clock: no other clock counts the time in which a machine sleeps. */
   readonly firstMs?: number | undefined;
   readonly attempts?: Attempts | undefined;
+  /** The session tokens with which streams have told its records. */
+  readonly shown?: readonly string[];
 }
 
 export interface ReadOptions {
@@ -113,6 +118,8 @@ interface Sending {
 export class Transport {
   readonly options: Options;
   readonly routes: Routes;
+  /** One for each open stream of changes. */
+  readonly streamed = new Set<StreamedSessions>();
   readonly #awayUntilMs: Map<string, number>;
   // One for each request that no later answer covers: those that run at once know nothing of each other.
   #session: readonly string[];
@@ -308,7 +315,7 @@ export class Transport {
   async #try(node: string, ask: Signed, isWhole: boolean, waitedMs = 0): Promise<Response | StarlingError> {
     if (isTooOld(ask)) throw new OutcomeUnknownError(TOO_OLD);
     const { signal, timeoutMs = this.options.timeoutMs ?? TIMEOUT_MS } = ask;
-    const sent = this.#session.slice(0, TOKENS_MAX);
+    const sent = [...this.#session, ...(ask.shown ?? [])].slice(0, TOKENS_MAX);
     const late = new AbortController();
     const timer = setTimeout(() => late.abort(new Error(`${node} took longer than ${timeoutMs} ms`)), timeoutMs);
     signal?.addEventListener("abort", () => late.abort(signal.reason));

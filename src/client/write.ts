@@ -37,8 +37,9 @@ export function write(transport: Transport, ask: Write, options: WriteOptions = 
     ...(needsSession && { prefer: ["session", ask.headers?.prefer ?? []].flat().join() }),
   };
   const path = `${ask.path}${ttl ? `ttl=${ttl}&` : ""}${w ? `w=${w}` : ""}`;
+  const shown = needsSession ? [...transport.streamed].flatMap((one) => one.of(ask.items ?? [])) : [];
   // A holder checks a condition against its own data, so clients with and without a shard map must ask the same node.
-  return transport.write({ ...ask, headers, path, place: onlyIf === undefined ? ask.place : undefined });
+  return transport.write({ ...ask, headers, path, shown, place: onlyIf === undefined ? ask.place : undefined });
 }
 
 /** A time that is left may come out as 0 or NaN, which would pass for no TTL. */

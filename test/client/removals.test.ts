@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { connect, type MapOf, type Options, type Register, type SetOf } from "../../src/client/index.ts";
+import { lasting } from "./recording.ts";
 import { served } from "./served.ts";
 
 // test/sim/scenarios/session-removals.test.ts shows when a node refuses a write that needs its session.
@@ -56,4 +57,29 @@ test("a removal that needs its session goes to the next node, which has it", asy
 test("delete() of a field names the call that is meant", async () => {
   const team = (await behindACut()).at("team");
   await expect(team.edit((it) => Reflect.get(it.name, "delete")())).rejects.toThrow("call drop()");
+});
+
+test("a removal carries the session of the record that a watch shows, and no other request does", async () => {
+  const lines = [
+    { kind: "record", session: "told", data: { key: "team", type: "map", value: { name: "Red" } } },
+    { kind: "token", token: "t" },
+  ];
+  const sessions: (string | null)[] = [];
+  const send: NonNullable<Options["fetch"]> = async (url, init) => {
+    const headers = { "starling-node": "us" };
+    const text = lines.map((line) => `${JSON.stringify(line)}\n`).join("");
+    if (String(url).includes("/changes")) return new Response(lasting(text).body, { headers });
+    sessions.push(new Headers(init?.headers).get("starling-session"));
+    return new Response(null, { status: 204, headers });
+  };
+  const starling = connect({ nodes: ["http://us"], fetch: send });
+  const teams = starling.bucket<Teams>("b");
+  const watched = teams.watch("", () => {});
+  await expect.poll(() => watched.now.isLive).toBe(true);
+  await teams.at("team").delete();
+  await teams.edit((at) => at("team").name.drop());
+  await teams.at("team").edit((it) => it.members.add("eve"));
+  await starling.bucket<Teams>("other").at("team").delete();
+  watched.stop();
+  expect(sessions).toEqual(["told", "told", null, null]);
 });

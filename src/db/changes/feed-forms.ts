@@ -10,8 +10,9 @@ export interface Form {
   /** Writes one event.
    *  @param token stands with the last event of a group; else null, or ANEW
    *  @param id names a change; it stays the same wherever and however often the change is sent. SSE has no place for it, because
-   *  there the event's id is the token */
-  readonly event: (kind: Kind, json: string, token: string | null, id?: string) => string;
+   *  there the event's id is the token
+   *  @param session covers the values of a record that some owner may lack. SSE leaves it out */
+  readonly event: (kind: Kind, json: string, token: string | null, id?: string, session?: string | null) => string;
   /** A sign that the node is still there. */
   readonly heartbeat: string;
 }
@@ -29,9 +30,10 @@ export const EVENTS: Form = {
 };
 
 export const LINES: Form = {
-  event: (kind, json, token, id) => {
+  event: (kind, json, token, id, session) => {
     const named = id === undefined ? "" : `,"id":${JSON.stringify(id)}`;
-    if (kind !== "token") return `{"kind":"${kind}"${named},"data":${json}}\n`;
+    const covered = session ? `,"session":"${session}"` : "";
+    if (kind !== "token") return `{"kind":"${kind}"${named}${covered},"data":${json}}\n`;
     return `{"kind":"token","token":${JSON.stringify(token)}${json === EARLY ? `,"data":${json}` : ""}}\n`;
   },
   heartbeat: "\n",

@@ -7,6 +7,7 @@ import { covers, scanning } from "../../security/auth/covered-keys.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { vectorOf } from "../records/seen.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import { toJson } from "../values/json.ts";
 import type { Found } from "../values/record-view.ts";
@@ -220,14 +221,15 @@ export class Feed {
   }
 
   /** Returns "" if there is no record. */
-  #record(key: RowKey, read: Found & Pick<ReadResult, "phases">): string {
+  #record(key: RowKey, read: Found & Pick<ReadResult, "phases" | "partition">): string {
     const facts = this.#local.recordViewOf(key, read);
     if (!facts) return "";
     const { scope, form } = this.#o;
     const forDevice = scope.marks
       ? { revision: facts.revision, lacks: this.#lacked?.of(key), ...partialExpiry(this.#local, key, read) }
       : {};
-    return form.event("record", recordEvent(key, facts, forDevice), null, facts.changeId);
+    const session = scope.marks ? null : sessionOfValues(this.#local, read);
+    return form.event("record", recordEvent(key, facts, forDevice), null, facts.changeId, session);
   }
 
   async #gone({ bucket, key }: RowKey, read: ReadResult): Promise<string> {
@@ -315,6 +317,16 @@ export class Feed {
     this.#wake?.();
     this.#wake = null;
   }
+}
+
+/** With this token, a removal goes only to a node that has the values which its writer was shown. Null if every owner has them. */
+function sessionOfValues(
+  { replica, tokens }: LocalShard,
+  { row, partition }: Pick<ReadResult, "row" | "partition">,
+): string | null {
+  const vector = vectorOf(Array.from(row.cells.values(), ({ dot }) => dot));
+  const [unsettled] = replica.notEverywhere([{ partition, vector }]);
+  return unsettled ? tokens.firstSession(unsettled) : null;
 }
 
 export function isEmpty({ isSnapshot, before, text, after }: FeedChunk<unknown>): boolean {
