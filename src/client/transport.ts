@@ -1,5 +1,6 @@
 import { type Attempts, attemptsOf, noteAttempt, withRetryAge } from "./attempts.ts";
 import { isSlug, NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
+import { type Call, WritesInDoubt } from "./in-doubt.ts";
 import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
@@ -99,6 +100,8 @@ const NO_NAMES = ["level-not-final", "idempotency-not-offered"];
 
 const TOO_OLD =
   "it was first sent more than 23 hours ago and might count twice, so it is not sent again: read the record to find out";
+const OVERTAKEN =
+  "it could undo a later write of this session, so it is not sent again: read the record, or call the same again() once more";
 
 // After these errors, the write may be stored.
 const UNSURE = ["internal", "outcome-unknown", "storage-failed", "import-stopped"];
@@ -125,6 +128,7 @@ export class Transport {
   #session: readonly string[];
   #canRepeat = true;
   readonly #order = new WriteOrder();
+  readonly #inDoubt = new WritesInDoubt();
   /** Each stream compares the newest token with its own. */
   readonly #streams = new Set<(token: string | undefined) => void>();
 
@@ -165,17 +169,21 @@ export class Transport {
   }
 
   /** Sends a write with an `Idempotency-Key`, so that it counts once, even if it is sent several times and to several nodes. */
-  async write(ask: Named, maybeAt = new Set<string>()): Promise<Response> {
+  async write(ask: Named, maybeAt = new Set<string>(), call: Call = this.#inDoubt.begin(ask.items)): Promise<Response> {
     const { headers = {} } = ask;
     const given = Object.entries(headers).find(([header, name]) => name && header.toLowerCase() === NAME)?.[1];
     const name = given ?? (this.#canRepeat ? newName() : undefined);
     const { firstMs = Date.now(), first = {}, attempts = given ? attemptsOf(given, ask.path) : {} } = ask;
     const named = { ...ask, firstMs, first, attempts, headers: given ? headers : { ...headers, [NAME]: name } };
     try {
-      return await this.#send(named, { isRepeatable: name !== undefined, maybeAt, isWhole: true });
+      const answer = await this.#send(named, { isRepeatable: name !== undefined, maybeAt, isWhole: true });
+      this.#inDoubt.confirm(call);
+      return answer;
     } catch (error) {
+      if (error instanceof NotYetDurableError) this.#inDoubt.confirm(call);
+      if (error instanceof OutcomeUnknownError) this.#inDoubt.doubt(call);
       if (name && !isTooOld(named) && (error instanceof NotYetDurableError || error instanceof OutcomeUnknownError))
-        error.again = async () => void (await this.write(named, maybeAt));
+        error.again = () => this.inTurn(ask.items ?? [], () => this.#again(named, maybeAt, call));
       const { slug } = error as StarlingError;
       if (given || !name || !NO_NAMES.includes(slug)) throw error;
       // It may have arrived at a node that takes names.
@@ -185,6 +193,14 @@ export class Transport {
       if (slug === NO_NAMES[0]) this.#canRepeat = false;
       return answer;
     }
+  }
+
+  async #again(named: Named, maybeAt: Set<string>, call: Call): Promise<void> {
+    const { isOvertaken } = call;
+    // A caller who was told of the later write, and asks once more, has decided against it.
+    call.isOvertaken = false;
+    if (isOvertaken) throw new OutcomeUnknownError(OVERTAKEN);
+    await this.write(named, maybeAt, call);
   }
 
   /** Runs a write after this session's earlier ones that it doesn't commute with, for the person who is signed in now. */

@@ -1,0 +1,55 @@
+import { expect, test } from "vitest";
+import { WritesInDoubt } from "../../src/client/in-doubt.ts";
+import { connect, type Options, type OutcomeUnknownError } from "../../src/client/index.ts";
+import type { Shop } from "./offline/kit.ts";
+import { served } from "./served.ts";
+
+async function lossyCart() {
+  const { node } = await served();
+  let isLost = false;
+  const send: NonNullable<Options["fetch"]> = async (url, init) => {
+    if (isLost) throw new TypeError("fetch failed");
+    return node.call(init?.method ?? "GET", String(url).slice("http://eu".length), init);
+  };
+  const cart = connect({ nodes: ["http://eu"], fetch: send })
+    .bucket<Shop>("shop")
+    .at("cart/a");
+  /** Returns the `again` of an edit that never arrives. */
+  const lose = async (change: Parameters<typeof cart.edit>[0]) => {
+    isLost = true;
+    const error = await cart.edit(change).catch((error: unknown) => error);
+    isLost = false;
+    return (error as Required<OutcomeUnknownError>).again;
+  };
+  return { cart, lose };
+}
+
+test("again() undoes a later write of its session only at its second call", async () => {
+  const { cart, lose } = await lossyCart();
+  const set = await lose((it) => it.note.set("600"));
+  const add = await lose((it) => it.tags.add("zed"));
+  const later = cart.edit((it) => [it.note.set("60"), it.tags.remove("zed")]);
+  for (const again of [set, add]) await expect(again()).rejects.toThrow("could undo a later write");
+  expect([await later, await cart.get()]).toEqual([{ note: "60" }, { note: "60" }]);
+  await set();
+  expect(await cart.get()).toEqual({ note: "600" });
+});
+
+test("again() passes writes that commute with it, and earlier ones", async () => {
+  const { cart, lose } = await lossyCart();
+  const first = await lose((it) => [it.note.set("same"), it.tags.add("zed"), it.milk.increment()]);
+  await cart.edit((it) => [it.note.set("same"), it.tags.remove("bob"), it.milk.increment()]);
+  const second = await lose((it) => it.note.set("last"));
+  await first();
+  await second();
+  expect(await cart.get()).toEqual({ note: "last", tags: ["zed"], milk: 2 });
+});
+
+test("the last 1,000 writes in doubt are tracked", () => {
+  const writes = new WritesInDoubt();
+  const begin = () => writes.begin([{ bucket: "b", key: "k" }]);
+  const calls = Array.from({ length: 1_001 }, begin);
+  for (const call of calls) writes.doubt(call);
+  writes.confirm(begin());
+  expect(calls.filter(({ isOvertaken }) => isOvertaken)).toEqual(calls.slice(1));
+});
