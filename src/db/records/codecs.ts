@@ -19,6 +19,7 @@ import type { HistoryQuery } from "./history.ts";
 import type { HoldRequest } from "./holds.ts";
 import type { Read } from "./read.ts";
 import { spreadSchema } from "./receipts.ts";
+import type { OfflineTerms } from "./seen.ts";
 import type { Write } from "./write.ts";
 
 // The operations on records as they travel between nodes: JSON, with bytes in base64 and large integers as text. The asking node has
@@ -211,14 +212,17 @@ const opJson: z.ZodType<OpJson> = z.lazy(() =>
   ]),
 );
 const assigned = z.object({ path, ageMs: z.int(), maxAgeMs: z.int().optional(), changed: z.array(path).nullish() });
+// A member that is missing here would be dropped on the way to a holder.
 const offline = z
   .object({
     revision: text.nullish(),
     sawMore: z.boolean().optional(),
     expires: text.nullish(),
     sentMs: z.number().nullish(),
+    unmodifiedSinceMs: z.number().optional(),
+    newCounters: z.array(path).optional(),
     assigned: z.array(assigned).optional(),
-  })
+  } satisfies Record<keyof OfflineTerms, z.ZodType>)
   .optional();
 const itemTerms = {
   ...rowKey,

@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
-import { founded, nodesIn, setHome } from "../homes.ts";
+import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
 import { Phone } from "../phone.ts";
 import { del, get, ops } from "./kit.ts";
 
@@ -57,3 +57,15 @@ it("if that holder stays away, the edit's outcome is unknown", () =>
     await c.kernel.sleep(120_000);
     expect(copy.refused.map(({ slug }) => slug)).toEqual(["outcome-unknown"]);
   }));
+
+it("the terms of an offline edit reach the holder", () => {
+  const run = async (c: SimCluster): Promise<void> => {
+    await founded(c);
+    await setHome(c, "home", { buckets: ["b"], regions: { eu: "all" }, shards: 1 });
+    await ops(c, "eu1", KEY, [{ op: "assign", value: "newer" }]);
+    const items = [{ action: "delete", bucket: "b", key: KEY, offline: { revision: null, unmodifiedSinceMs: 1 } }];
+    const answer = await sendJson(c, "ap1", "POST", "/v1/batch?atomic", { seen: "", items });
+    expect(await answer.text()).toContain("a value that was written after it");
+  };
+  return inCluster(1, run, { nodes: nodesIn({ eu: 1, ap: 1 }) });
+});
