@@ -44,3 +44,18 @@ test("`health` tells why a node gives no report", async () => {
   const ran = await runAgainst((_, response) => void response.writeHead(503).end(JSON.stringify(problem)), "health");
   expect(ran).toEqual({ code: EXIT.unavailable, notes: expect.stringContaining(problem.detail) });
 });
+
+test.each([
+  [["ap", "us"], 0, /^$/],
+  [["ap"], 0, /nothing was compared with us:/],
+  [[], EXIT.failed, /nothing was compared with ap, us:/],
+])("`sync` that has reached %j names the other peers", async (reached: string[], code, notes) => {
+  const ran = await runAgainst(({ method }, response) => {
+    const peers = ["ap", "us"].map((node) => {
+      const lastSync = method === "POST" && reached.includes(node) ? "now" : "earlier";
+      return { node, link: "up", lastSync, differences: 0, sentBytes: 0, receivedBytes: 0 };
+    });
+    response.end(JSON.stringify({ peers, records: 0, digest: "" }));
+  }, "sync");
+  expect(ran).toEqual({ code, notes: expect.stringMatching(notes) });
+});

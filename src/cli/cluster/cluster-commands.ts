@@ -156,9 +156,14 @@ function syncCommand(): Command {
     .description("compare this node's data with all nodes that it can reach now, and show what was different")
     .action(async (_options, self: Command) => {
       const { out, client } = contextOf(self);
+      const before = await client.json("GET", "/cluster/sync/status");
       const answer = await client.json("POST", "/cluster/sync", undefined, {
         patienceMs: SYNC_PATIENCE_MS,
       });
+      // In the first seconds of a cut, a link still counts as up.
+      const away = answer.peers
+        .filter(({ node, lastSync }) => lastSync === (before.peers.find((one) => one.node === node)?.lastSync ?? null))
+        .map(({ node }) => node);
       out.result(answer, () => {
         out.table(
           ["peer", "link", "last sync", "partitions that differ", "to send", "to come", "sent", "received", "via"],
@@ -166,7 +171,9 @@ function syncCommand(): Command {
             peer.node,
             peer.reason === undefined ? stateText(out, peer.link) : `${stateText(out, peer.link)}: ${peer.reason}`,
             peer.lastSync,
-            peer.differences === null ? null : peer.differences + (peer.sumDifferences ?? 0),
+            peer.differences === null || away.includes(peer.node)
+              ? null
+              : peer.differences + (peer.sumDifferences ?? 0),
             peer.lag?.to,
             peer.lag?.from,
             formatBytes(peer.sentBytes),
@@ -176,6 +183,10 @@ function syncCommand(): Command {
         );
         out.line(`${formatCount(answer.records)} records, digest ${answer.digest}`);
       });
+      if (away.length === 0) return;
+      const skipped = `nothing was compared with ${away.join(", ")}: see \`starling reach\``;
+      if (away.length === answer.peers.length) throw new CliError(EXIT.failed, skipped);
+      out.note(skipped);
     });
   return withExamples(command, ["compare now, instead of at the next interval", "sync"]);
 }

@@ -100,7 +100,8 @@ function showHomes({ out }: Context, homes: readonly HomeView[]): void {
         ...home.holders.map((one) => stateText(home, one)),
       ]);
       const state = states.size > 1 ? [...states].filter((one) => one !== "equal") : [...states];
-      const figures = [formatCount(home.records), formatBytes(home.bytes)];
+      const isCounted = home.holders.every(({ ready }) => ready.length > 0);
+      const figures = isCounted ? [formatCount(home.records), formatBytes(home.bytes)] : [null, null];
       return [home.home, bucketsText(home), regionsText(home), home.shards, home.outside, ...figures, state.join(", ")];
     }),
   );
