@@ -188,6 +188,8 @@ export interface Saw {
   readonly revision?: string | null | undefined;
   /** More than the edit's token covers. */
   readonly sawMore?: boolean | undefined;
+  /** The removals must be refused if they would leave an unseen value. */
+  readonly removesAll?: boolean;
   /** When the record expires. Null if it doesn't, and undefined if the device's own edits may change that, or if it doesn't matter. */
   readonly expires?: string | null | undefined;
   /** For work that is sent again after a restore: when it was first made, by the nodes' clock. It must not replace newer values. */

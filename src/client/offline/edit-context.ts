@@ -8,6 +8,7 @@ import { fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
 import type { Edit, OwnOp, Part, Path, Refusal, Saw } from "./device.ts";
 import { IS_BACK } from "./lost-work.ts";
+import { isIdleRemoval } from "./own-ops.ts";
 import { undoesLacked } from "./own-writes.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
@@ -71,7 +72,8 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     const expires = mayEnd ? part.ttl && told?.expires : (told?.expires ?? null);
     const unmodifiedSinceMs = old && unmodifiedSinceOf(copy, part, old);
     const newCounters = newCountersOf(copy, part);
-    return { revision: earlier ? then?.revision : now, sawMore, expires, unmodifiedSinceMs, newCounters, changed };
+    const revision = earlier ? then?.revision : now;
+    return { revision, sawMore, removesAll: removesAll(copy, part), expires, unmodifiedSinceMs, newCounters, changed };
   });
   // No token covers such a value together with the rest of its record, so a node would confirm the edit and leave the value.
   // A TTL is a delete that takes effect later.
@@ -124,6 +126,15 @@ function meets({ ops }: Pending, op: Op, isAll = false): boolean {
     return removes(earlier) && areAlong(earlier, op) && !(isAll && (name === "remove" || above.length > path.length));
   };
   return removes(op) && ops.some(isMet);
+}
+
+/** An edit that only removes what doesn't show is meant for values of which the program knows in another way. And whoever settles a
+ *  conflict writes one of its values anew, which a removal of them all would miss. */
+function removesAll(copy: Copy, { key, ops }: Part): boolean {
+  const hasConflict = (op: Op): unknown =>
+    onlyRemoves(op) &&
+    copy.records.get(key)?.siblings?.some(({ path = [] }) => placeOf(op)[1].every((field, at) => field === path[at]));
+  return ops.every((op) => onlyRemoves(op) && isIdleRemoval(copy.typed(key), op)) || ops.some(hasConflict);
 }
 
 function newCountersOf(copy: Copy, { key, ops }: Part): Path[] {

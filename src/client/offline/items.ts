@@ -21,6 +21,7 @@ interface Assigned extends Ages {
 export interface OfflineTerms {
   readonly revision: string | null | undefined;
   sawMore?: true;
+  removesAll?: true;
   newCounters?: Path[];
   unmodifiedSinceMs?: number | undefined;
   readonly expires: string | null | undefined;
@@ -46,6 +47,7 @@ export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, devic
       const revision = (own?.seen === edit.seen && own.revision) || (edit.seen || saw ? saw?.revision : null);
       const item = terms.get(key) ?? { revision, expires: saw?.expires, sentMs, assigned: [] };
       if (saw?.sawMore || own?.sawMore) item.sawMore = true;
+      if (saw?.removesAll) item.removesAll = true;
       item.unmodifiedSinceMs ??= saw?.unmodifiedSinceMs;
       if (saw?.newCounters?.length) item.newCounters = [...(item.newCounters ?? []), ...saw.newCounters];
       terms.set(key, item);

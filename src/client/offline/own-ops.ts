@@ -20,7 +20,7 @@ export const isDelete = ({ op }: OwnOp): boolean => op.op === "delete";
 export const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
 
 /** True for a removal that finds nothing to remove in this record. */
-export function isIdleRemoval(record: Told | undefined, op: Op): boolean {
+export function isIdleRemoval(record: Partial<Typed> | undefined, op: Op): boolean {
   const after = appliedIfFits(record as Typed, op);
   return onlyRemoves(op) && JSON.stringify(after?.value) === JSON.stringify(record?.value);
 }

@@ -217,6 +217,7 @@ const offline = z
   .object({
     revision: text.nullish(),
     sawMore: z.boolean().optional(),
+    removesAll: z.boolean().optional(),
     expires: text.nullish(),
     sentMs: z.number().nullish(),
     unmodifiedSinceMs: z.number().optional(),

@@ -1,5 +1,5 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
-import { dotKey, isCounted, meets, removalsOf } from "../../../crdt/index.ts";
+import { dotKey, isCounted, meets, onlyRemoves, removalsOf } from "../../../crdt/index.ts";
 import { type Assigned, CHANGED_MAX, type OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { isSettled } from "../../core/conflicts/settled.ts";
@@ -112,7 +112,14 @@ function whyUnmeant(row: Row, item: OfflineItem): Reason | null {
   if (isMisplaced(row, item)) return "misplaced";
   if (mayBeRecovered(row, item)) return "recovered";
   if (isOvertaken(row, item)) return "overtaken";
-  return claimsChanged(row, item) ? "changed" : null;
+  if (claimsChanged(row, item)) return "changed";
+  return missesValues(row, item) ? "missed" : null;
+}
+
+function missesValues({ cells }: Row, { request, terms, seen }: OfflineItem): boolean {
+  if (!terms.removesAll) return false;
+  const [isSeen, removals] = [hasSeen(seen), removalsOf(request.ops).filter(onlyRemoves)];
+  return [...cells.values()].some((cell) => !isSeen(cell.dot) && removals.some((op) => meets(op, cell)));
 }
 
 /** A delete with a condition claims its record, as when a draft is published. If a part stayed, the next claim would succeed, too.

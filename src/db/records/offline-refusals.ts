@@ -9,9 +9,18 @@ import type { Doubt } from "./seen.ts";
  *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
  *  `overtaken`: work that a restore has lost would replace a newer value. `changed`: a delete with a condition meets unseen changes.
  *  `revived`: a count would bring back a sum whose removal this node lacks. `recovered`: a restore of the bucket may have brought lost
- *  work back. */
+ *  work back. `missed`: a removal that is meant for all values meets an unseen one. */
 export type Reason =
-  Doubt | Rewrite | "counted" | "misplaced" | "overtaken" | "changed" | "revived" | "recovered" | ExpiryReason;
+  | Doubt
+  | Rewrite
+  | "counted"
+  | "misplaced"
+  | "overtaken"
+  | "changed"
+  | "revived"
+  | "recovered"
+  | "missed"
+  | ExpiryReason;
 
 const DETAILS: Readonly<Record<Reason, string>> = {
   lost: "the record has changed, and no node can tell any more which of its values the writer saw, as after a move, a restore, a cut or a lost answer, if its copy had not loaded, or if an edit that waited hid them: look at the record, and decide again",
@@ -27,6 +36,8 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "this edit would replace or remove a value that was written after it: look at the record, and decide again",
   changed:
     "others have changed this record since, and a delete with a condition takes only the record that its writer saw: look at the record, and decide again",
+  missed:
+    "this removal would leave a value that its writer has not seen, as when it had not reached the device, or somebody has settled a conflict there: look at the record, and decide again",
   recovered:
     "a restore of the bucket has written this record since, and may have brought this work back, which would then count twice: look at the record, and decide again",
   revived:

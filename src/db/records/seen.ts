@@ -40,6 +40,8 @@ export interface OfflineTerms {
   readonly revision?: string | null | undefined;
   /** The writer saw more than its token and its context name. */
   readonly sawMore?: boolean | undefined;
+  /** The item's removals must leave no value, not even one that the writer hasn't seen. */
+  readonly removesAll?: boolean | undefined;
   /** When the record that the writer was told expires. Null if it doesn't, or if there was none. */
   readonly expires?: string | null | undefined;
   /** When the request was sent, by the clock of the node that it went to (wall ms). */

@@ -248,3 +248,33 @@ test("a device's own edits of a draft don't keep it from publishing the draft", 
   await kit.goOnline(copy);
   expect([copy.entries(), copy.refused]).toEqual([[["note/published", "own"]], []]);
 });
+
+test("a removal of what the device doesn't show is refused if the node has it", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  for (const key of ["a", "b", "c"]) await kit.shop.at(`cart/${key}`).edit((it) => it.tags.add("zed"));
+  await copy.at("cart/a").delete();
+  await copy.at("cart/b").edit((it) => it.tags.remove("zed"));
+  await copy.at("cart/c").edit((it) => it.tags.remove("nobody"));
+  await copy.at("cart/d").delete();
+  await kit.goOnline(copy);
+  expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`)).toEqual(["cart/a seen-lost", "cart/b seen-lost"]);
+  for (const { again } of copy.refused) await again();
+  await kit.settled(copy);
+  expect([copy.entries(), copy.refused]).toEqual([[["cart/c", { tags: ["zed"] }]], []]);
+});
+
+test.each([false, true])("a drop of a conflict is refused only if it was settled meanwhile (%s)", async (isSettled) => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/a").edit((it) => it.note.set("own"));
+  await kit.shop.at("cart/a").edit((it) => it.note.set("other"));
+  await kit.goOnline(copy);
+  await kit.goOffline(copy);
+  await copy.at("cart/a").edit((it) => it.note.drop());
+  await kit.shop.at("cart/a").edit((it) => (isSettled ? it.note.set("other") : it.milk.increment()));
+  await kit.goOnline(copy);
+  expect([copy.at("cart/a").now, copy.refused.length]).toEqual(isSettled ? [{ note: "other" }, 1] : [{ milk: 1 }, 0]);
+});

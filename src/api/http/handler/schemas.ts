@@ -72,6 +72,9 @@ const offline = z
     sentMs: z.number().nullable().optional().openapi({
       description: "When the request was sent, by the node's clock, in ms since 1970. Ages count back from this time.",
     }),
+    removesAll: z.boolean().optional().openapi({
+      description: "The item is refused if one of its removals would leave a value that the writer has not seen.",
+    }),
     newCounters: z.array(z.array(z.string())).optional().openapi({
       description: "The paths at which the item counts or resets, and its writer saw no counter.",
     }),
