@@ -1,7 +1,6 @@
 // Places in a record: where an operation acts, whether it removes values there, and what a value has there.
 
-import type { Op } from "./op.ts";
-import { onlyRemoves } from "./recorder.ts";
+import { type Op, onlyRemoves } from "./op.ts";
 
 /** The fields or members that lead to a value. */
 export type Path = readonly string[];

@@ -1,8 +1,7 @@
 import { utf8Header } from "./headers.ts";
 import { refused } from "./json.ts";
-import type { Op } from "./op.ts";
+import { type Op, onlyRemoves } from "./op.ts";
 import { checkWriteOptions } from "./options.ts";
-import { onlyRemoves } from "./recorder.ts";
 import type { Placed, Transport } from "./transport.ts";
 import type { Condition, WriteOptions } from "./types.ts";
 

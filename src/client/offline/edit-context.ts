@@ -1,8 +1,7 @@
 // What the author of an edit saw. A node needs this to merge the edit as if a region had written it at that time.
 
-import type { Op } from "../op.ts";
+import { type Op, onlyRemoves } from "../op.ts";
 import { areAlong, isObject, memberOf, placeOf, removes, undoes } from "../places.ts";
-import { onlyRemoves } from "../recorder.ts";
 import { plain } from "../typed-values.ts";
 import { fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";

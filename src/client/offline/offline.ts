@@ -2,8 +2,9 @@
 
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
+import { onlyRemoves } from "../op.ts";
 import { checkNames, checkNoMore, checkNoTerms, checkPlainOptions, checkPrefix } from "../options.ts";
-import { checkFunction, type Files, onlyRemoves, record } from "../recorder.ts";
+import { checkFunction, type Files, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";

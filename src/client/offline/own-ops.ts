@@ -1,9 +1,8 @@
 // What a device remembers of its confirmed operations. It shows them behind a cut (own-writes.ts), and offers them after a restore
 // (lost-work.ts).
 
-import type { Op } from "../op.ts";
+import { type Op, onlyRemoves } from "../op.ts";
 import { placeOf, removes } from "../places.ts";
-import { onlyRemoves } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import { appliedIfFits } from "./apply.ts";
 import type { Copy } from "./copy.ts";

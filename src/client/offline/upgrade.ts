@@ -1,10 +1,9 @@
 // Rewrites the edits that an older version of the application has left.
 
 import { toJson } from "../json.ts";
-import type { Op } from "../op.ts";
+import { type Op, onlyRemoves } from "../op.ts";
 import { checkNames } from "../options.ts";
 import { areAlong, placeOf, removes } from "../places.ts";
-import { onlyRemoves } from "../recorder.ts";
 import { checkParts } from "./checks.ts";
 import type { Edit, Part, Refusal, Told } from "./device.ts";
 import type { OfflineOptions } from "./types.ts";
