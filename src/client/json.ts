@@ -9,8 +9,9 @@ export function toJson(given: unknown): string {
       value === undefined
         ? !Array.isArray(this)
         : isJson(value) && !ArrayBuffer.isView(original) && !(original instanceof Date && value === null);
-    if (!isKept) throw refused(`${JSON.stringify(name)} is ${nameOf(original)}, which JSON can't hold`);
-    return value;
+    if (isKept) return value;
+    const what = Array.isArray(this) ? `element ${name}` : name ? JSON.stringify(name) : "the value";
+    throw refused(`${what} is ${nameOf(original)}, which JSON can't hold`);
   });
 }
 

@@ -82,7 +82,7 @@ test("what JSON would change is refused by name, and plain data of any origin is
   const changed = { Blob: new Blob([bytes]), ArrayBuffer: bytes.buffer, Uint8Array: bytes, Buffer: Buffer.from(bytes) };
   for (const [name, photo] of Object.entries({ ...changed, RegExp: /a/, Error: new Error("e"), Point: new Point() }))
     await expect(at.set({ photo })).rejects.toThrow(`"photo" is a ${name}`);
-  await expect(at.set([undefined])).rejects.toThrow('"0" is undefined');
+  await expect(at.set([undefined])).rejects.toThrow("element 0 is undefined");
   await expect(at.set({ run: () => 1 })).rejects.toThrow('"run" is a Function');
   const bare = Object.assign(Object.create(null), { a: 1 });
   await at.set({ bare, framed: runInNewContext("({ b: [2] })"), at: new Date(0), absent: undefined });
