@@ -73,10 +73,15 @@ class OfflineCopy {
   /** When `arrived` has last cut the backoff short. */
   #retriedMs = -Infinity;
   readonly #dismissed = new Set<string>();
+  /** The calls of `arrived` that wait. They look before the application's listeners, which may dismiss a refused edit at once. */
+  readonly #waiting = new Set<() => void>();
 
   constructor(copy: Copy, newLink: () => Link) {
     this.#copy = copy;
     this.#newLink = newLink;
+    copy.listeners.add(() => {
+      for (const look of this.#waiting) look();
+    });
     this.#reported = this.#rejected = copy.refused.filter(({ refusal }) => !isOfUpgrade(refusal as Refusal));
   }
 
@@ -232,9 +237,9 @@ class OfflineCopy {
         // A node of an earlier release tells no clock. Only its answer, and not its feed, says that removals have missed.
         else if ((copy.sending.sent && !copy.sending.clock ? copy.queue : copy.unsent).some(isMine)) return;
         resolve();
-        copy.listeners.delete(look);
+        this.#waiting.delete(look);
       };
-      copy.listeners.add(look);
+      this.#waiting.add(look);
       look();
     });
   }

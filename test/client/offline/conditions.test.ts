@@ -278,3 +278,16 @@ test.each([false, true])("a drop of a conflict is refused only if it was settled
   await kit.goOnline(copy);
   expect([copy.at("cart/a").now, copy.refused.length]).toEqual(isSettled ? [{ note: "other" }, 1] : [{ milk: 1 }, 0]);
 });
+
+test("arrived() rejects for an edit that a listener dismisses at once", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("note/a").set("old");
+  const copy = await kit.opened();
+  copy.onChange(() => void copy.refused[0]?.dismiss());
+  await kit.goOffline(copy);
+  await copy.at("note/a").set("new", PRESENT);
+  await kit.shop.at("note/a").delete();
+  const arrival = copy.arrived().catch(({ slug }) => slug);
+  await kit.goOnline(copy);
+  expect(await arrival).toBe("precondition-failed");
+});
