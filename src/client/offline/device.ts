@@ -105,6 +105,9 @@ export interface OwnOp {
   readonly op: Op;
   readonly ttl?: string | undefined;
   readonly onlyIf?: "present" | undefined;
+  /** The number of the device's last edit of the record without that condition. It may have created the record, and this operation may
+   *  have taken its place. So if a restore loses both, this one is offered without the condition. */
+  readonly unconditionalN?: number | undefined;
   readonly version?: number | undefined;
 }
 

@@ -97,6 +97,7 @@ export async function offerLost(
     lost = lost.map((one) => ({
       ...one,
       n: Infinity,
+      onlyIf: !one.unconditionalN || isKept({ n: one.unconditionalN, dot: one.dot }) ? one.onlyIf : undefined,
       // Others may have removed the TTL since. Behind a cut, the record has never got it.
       ttl: one.ttl && type && !expires && !until && !lacks ? "none" : one.ttl,
       spans: [...(one.spans ?? []), [one.n, counted]],

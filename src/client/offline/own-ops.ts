@@ -55,13 +55,13 @@ export function noteOwn(
       });
   }
   for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version } of copy.queue)
-    for (const { key, ops, ttl: given, onlyIf: asked } of saw && !refusal && n > copy.place.counted && n <= counted
+    for (const { key, ops, ttl: given, onlyIf } of saw && !refusal && n > copy.place.counted && n <= counted
       ? parts
       : []) {
       const record = told.get(key) ?? before(key);
       let own = [...(record.own ?? [])];
-      // An earlier edit without the condition may have created the record, and this one may take its place.
-      const onlyIf = own.every((one) => one.onlyIf) ? asked : undefined;
+      const last = own.at(-1);
+      const unconditionalN = onlyIf && (last?.onlyIf ? last.unconditionalN : last?.n);
       const dot = dotOf(n, dots);
       // A removal that has left no record has given none a TTL.
       const ttl = record.type || !ops.every(onlyRemoves) ? given : undefined;
@@ -80,6 +80,7 @@ export function noteOwn(
             op,
             ttl,
             onlyIf,
+            unconditionalN,
             version,
           },
         ];

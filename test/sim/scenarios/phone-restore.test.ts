@@ -669,3 +669,23 @@ it("a device that has deleted more records than it remembers says that a restore
     await reconnectAfterRestore();
     expect(copy.refused.map(({ ops }) => ops.length)).toEqual([...Array(200).fill(1), 0]);
   }));
+
+it("lost work keeps its condition, unless the creation of its record is lost, too", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    const write = async (key: `dev-page-${string}`, note: string, options = {}): Promise<void> => {
+      await phone.copy.at(key).edit((it) => it.note.set(note), options);
+      await c.kernel.sleep(2_000);
+    };
+    await write("dev-page-kept", "new");
+    await backUpNow(c, "eu1");
+    await write("dev-page-lost", "new");
+    for (const key of ["dev-page-kept", "dev-page-lost"] as const)
+      for (const note of ["second", "third"]) await write(key, note, { onlyIf: "present" });
+    await reconnectAfterRestore();
+    expect(phone.copy.refused.map(({ key, parts }) => [key, parts[0]?.onlyIf])).toEqual([
+      ["dev-page-kept", "present"],
+      ["dev-page-lost", undefined],
+    ]);
+  }));
