@@ -1,6 +1,6 @@
 // A write without an answer may never have arrived. If it is sent again, it then counts after the later writes of its session.
 
-import type { Op } from "./op.ts";
+import { type Op, undoesTtl } from "./op.ts";
 import { undoes } from "./places.ts";
 import type { Written } from "./write-order.ts";
 
@@ -10,8 +10,8 @@ const WRITES_MAX = 1_000;
 /** One write through all its attempts. */
 export interface Call {
   readonly serial: number;
-  /** By bucket and key. Undefined if the whole record is replaced or deleted. */
-  readonly ops: ReadonlyMap<string, readonly Op[] | undefined>;
+  /** By bucket and key. */
+  readonly items: ReadonlyMap<string, Written>;
   /** A later write that this one would undo is confirmed. */
   isOvertaken?: boolean;
 }
@@ -21,7 +21,7 @@ export class WritesInDoubt {
   #serial = 0;
 
   begin(items: readonly Written[] = []): Call {
-    return { serial: this.#serial++, ops: new Map(items.map(({ bucket, key, ops }) => [`${bucket}/${key}`, ops])) };
+    return { serial: this.#serial++, items: new Map(items.map((item) => [`${item.bucket}/${item.key}`, item])) };
   }
 
   doubt(call: Call): void {
@@ -33,11 +33,12 @@ export class WritesInDoubt {
     for (const earlier of this.#calls)
       earlier.isOvertaken ||=
         earlier.serial < call.serial &&
-        [...call.ops].some(([key, ops]) => earlier.ops.has(key) && !commute(earlier.ops.get(key), ops));
+        [...call.items].some(([key, later]) => couldUndo(earlier.items.get(key), later));
   }
 }
 
-function commute(these: readonly Op[] | undefined, those: readonly Op[] | undefined): boolean {
+function couldUndo(earlier: Written | undefined, { ops, ttl }: Written): boolean {
+  if (!earlier) return false;
   const differ = (a: Op, b: Op): boolean => (undoes(a, b) || undoes(b, a)) && JSON.stringify(a) !== JSON.stringify(b);
-  return these !== undefined && those !== undefined && !these.some((a) => those.some((b) => differ(a, b)));
+  return !earlier.ops || !ops || undoesTtl(earlier.ttl, ttl) || earlier.ops.some((a) => ops.some((b) => differ(a, b)));
 }

@@ -5,3 +5,8 @@ export type Op = { readonly op: string; readonly [name: string]: unknown };
 export function onlyRemoves({ op, ops }: Op): boolean {
   return op === "update" ? (ops as Op[]).some(onlyRemoves) : /remove|clear|disable|reset|delete/.test(op);
 }
+
+/** True if an edit with this TTL, were it to count after another edit of its record, would change when that one's values expire. */
+export function undoesTtl(ttl: string | undefined, other = "none"): boolean {
+  return (ttl ?? other) !== other;
+}

@@ -126,7 +126,7 @@ export class Record {
     const headers = returnsValue ? {} : WITHOUT_VALUE;
     const ask = { method: "POST", body: toJson({ ops }), headers, needsSession: removesAny({ ...options, ops }) };
     const place = options.onlyIf === undefined ? this.#place : undefined;
-    const items = [{ ...this.#place, ops }];
+    const items = [{ ...this.#place, ops, ttl: options.ttl }];
     const response = await this.#transport.inTurn(items, (first) =>
       withUploads(this.#transport, items, files, { place, first }, () =>
         this.#write({ ...ask, first, items }, options, "ops"),

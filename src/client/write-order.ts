@@ -7,6 +7,7 @@ import type { Place } from "./routes.ts";
 /** Without operations, the write replaces or deletes its whole record. */
 export interface Written extends Place {
   readonly ops?: readonly Op[];
+  readonly ttl?: string | undefined;
 }
 
 /** When the writes that have asked for a lock will have ended: the exclusive ones, and all. */

@@ -15,9 +15,9 @@ async function lossyCart() {
     .bucket<Shop>("shop")
     .at("cart/a");
   /** Returns the `again` of an edit that never arrives. */
-  const lose = async (change: Parameters<typeof cart.edit>[0]) => {
+  const lose = async (change: Parameters<typeof cart.edit>[0], options = {}) => {
     isLost = true;
-    const error = await cart.edit(change).catch((error: unknown) => error);
+    const error = await cart.edit(change, options).catch((error: unknown) => error);
     isLost = false;
     return (error as Required<OutcomeUnknownError>).again;
   };
@@ -28,8 +28,9 @@ test("again() undoes a later write of its session only at its second call", asyn
   const { cart, lose } = await lossyCart();
   const set = await lose((it) => it.note.set("600"));
   const add = await lose((it) => it.tags.add("zed"));
+  const expire = await lose((it) => it.milk.increment(), { ttl: "1m" });
   const later = cart.edit((it) => [it.note.set("60"), it.tags.remove("zed")]);
-  for (const again of [set, add]) await expect(again()).rejects.toThrow("could undo a later write");
+  for (const again of [set, add, expire]) await expect(again()).rejects.toThrow("could undo a later write");
   expect([await later, await cart.get()]).toEqual([{ note: "60" }, { note: "60" }]);
   await set();
   expect(await cart.get()).toEqual({ note: "600" });

@@ -1,6 +1,6 @@
 // What the author of an edit saw. A node needs this to merge the edit as if a region had written it at that time.
 
-import { type Op, onlyRemoves } from "../op.ts";
+import { type Op, onlyRemoves, undoesTtl } from "../op.ts";
 import { areAlong, isObject, memberOf, placeOf, removes, undoes } from "../places.ts";
 import { plain } from "../typed-values.ts";
 import { fieldOf } from "./apply.ts";
@@ -91,11 +91,12 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
 
 /** True if the part would undo what the device has done after the edit with this number: remove its values, or bring back what it has
  *  removed. Nodes take all of a device's own values for seen by its next edit. */
-function undoesLater(copy: Copy, { key, ops }: Part, number: number): boolean {
+function undoesLater(copy: Copy, { key, ops, ttl }: Part, number: number): boolean {
   // What the device has forgotten may have been anywhere.
   if (Math.max(copy.lastTold(key)?.forgotten ?? 0, copy.place.forgotten ?? 0) > number) return true;
   return workOn(copy, key).some(
-    ({ n, firstN = n, op: later }) => firstN > number && ops.some((op) => undoes(op, later) || undoes(later, op)),
+    ({ n, firstN = n, op: later, ttl: laterTtl }) =>
+      firstN > number && (undoesTtl(ttl, laterTtl) || ops.some((op) => undoes(op, later) || undoes(later, op))),
   );
 }
 
@@ -111,8 +112,8 @@ function unmodifiedSinceOf(copy: Copy, { key, ops }: Part, old: Edit): number | 
 }
 
 /** The confirmed and the waiting operations of this device on a record. */
-function workOn(copy: Copy, key: string): Pick<OwnOp, "n" | "firstN" | "op">[] {
-  const waiting = copy.pending.get(key)?.flatMap(({ edit, ops }) => ops.map((op) => ({ ...edit, op }))) ?? [];
+function workOn(copy: Copy, key: string): Pick<OwnOp, "n" | "firstN" | "op" | "ttl">[] {
+  const waiting = copy.pending.get(key)?.flatMap(({ edit, ops, ttl }) => ops.map((op) => ({ ...edit, op, ttl }))) ?? [];
   return [...(copy.lastTold(key)?.own ?? []), ...waiting];
 }
 

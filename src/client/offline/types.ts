@@ -86,7 +86,7 @@ export interface UnsentEdit {
   readonly key: string;
   readonly ops: readonly Op[];
   /** All records of the edit. */
-  readonly parts: readonly { readonly key: string; readonly ops: readonly Op[] }[];
+  readonly parts: readonly Part[];
   readonly at: Date;
 }
 

@@ -9,7 +9,7 @@ import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
 import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import { hearsAllOwners } from "../consistency/staleness.ts";
 import type { LocalShard } from "../local-shard.ts";
-import { whyExpiryDiffers } from "./offline-expiry.ts";
+import { type Ends, whyExpiryDiffers } from "./offline-expiry.ts";
 import { type Reason, refusalFor } from "./offline-refusals.ts";
 import { isRestored, rewriteOf } from "./rewritten-values.ts";
 import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
@@ -51,7 +51,7 @@ export function offlineRequest(
     };
     const reason =
       whyInexact(row, item) ??
-      whyUnmeant(row, item) ??
+      whyUnmeant(row, item, ends) ??
       (!hearsAllOwners({ replica }) && revivesSum(row, item, node.actor) ? "revived" : null) ??
       whyExpiryDiffers(item, row, ends, node);
     if (reason === "not-here" && !item.isLate) throw notHere();
@@ -108,10 +108,10 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
 }
 
 /** Why the item would not have its meant effect, although it removes exactly what it covers. */
-function whyUnmeant(row: Row, item: OfflineItem): Reason | null {
+function whyUnmeant(row: Row, item: OfflineItem, ends: Ends): Reason | null {
   if (isMisplaced(row, item)) return "misplaced";
   if (mayBeRecovered(row, item)) return "recovered";
-  if (isOvertaken(row, item)) return "overtaken";
+  if (isOvertaken(row, item, ends)) return "overtaken";
   if (claimsChanged(row, item)) return "changed";
   return missesValues(row, item) ? "missed" : null;
 }
@@ -153,11 +153,12 @@ function mayBeRecovered({ cells }: Row, { terms: { unmodifiedSinceMs } }: Offlin
   return [...cells.values()].some((cell) => isRestored(cell) && cell.stamp.hlc.ms > unmodifiedSinceMs);
 }
 
-function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem): boolean {
+function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem, ends: Ends): boolean {
   if (unmodifiedSinceMs === undefined) return false;
+  const changesExpiry = request.life === null ? ends.expiresMs !== undefined : request.life !== undefined;
   const removals = removalsOf(request.ops);
   return [...row.cells.values()].some(
-    (cell) => cell.stamp.hlc.ms > unmodifiedSinceMs && removals.some((op) => meets(op, cell)),
+    (cell) => cell.stamp.hlc.ms > unmodifiedSinceMs && (changesExpiry || removals.some((op) => meets(op, cell))),
   );
 }
 

@@ -689,3 +689,30 @@ it("lost work keeps its condition, unless the creation of its record is lost, to
       ["dev-page-lost", undefined],
     ]);
   }));
+
+it.each([
+  ["its device", "1h", "none"],
+  ["its device", "none", "30d"],
+  ["another writer", "1h", "none"],
+  ["another writer", "none", "30d"],
+])("lost work needs a second decision if %s has written since (TTL %s after %s)", (writer, ttl, laterTtl) =>
+  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    await backUpNow(c, "eu1");
+    const page = phone.copy.at("dev-page-1");
+    await page.edit((it) => it.tags.add("bin"), { ttl });
+    await c.kernel.sleep(2_000);
+    await reconnectAfterRestore();
+    const body = JSON.stringify({ ops: [{ op: "update", field: "note", ops: [{ op: "assign", value: "later" }] }] });
+    const headers = { "content-type": "application/json" };
+    if (writer === "its device") await page.edit((it) => it.note.set("later"), { ttl: laterTtl });
+    else await request("eu1", { method: "POST", path: `/v1/ops/b/dev-page-1?ttl=${laterTtl}`, headers, body });
+    await c.kernel.sleep(2_000);
+    for (const after of [[undefined, "seen-lost"], [["bin"]]]) {
+      await phone.copy.refused[0]?.again();
+      await c.kernel.sleep(2_000);
+      expect([page.now?.tags, ...phone.copy.refused.map(({ slug }) => slug)]).toEqual(after);
+    }
+  }),
+);
