@@ -56,6 +56,8 @@ export function queryCommand(): Command {
 
 /** A shell has only texts, and SQLite takes each text for greater than each number. */
 function noteNumbers(out: Output, sql: string, params: readonly string[]): void {
+  if (params.some((value) => /^(?:true|false)$/i.test(value)))
+    out.note("values are sent as text, and SQLite keeps a boolean as a number: for such a column, pass 1 or 0");
   const numbers = params.filter((value) => /^[-+]?\d*\.?\d+(?:e[-+]?\d+)?$/i.test(value));
   const converted = sql.match(/\b(?:cast\s*\(|limit|offset)\s*[?$]/gi) ?? [];
   if (numbers.length > converted.length)
