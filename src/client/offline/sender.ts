@@ -326,11 +326,13 @@ export class Sender {
   /** Returns what later edits need to know of the records that these have written.
    *  @param results absent if the batch has counted, and its answer is lost for good */
   #wrote(edits: readonly Edit[], results?: Answer["results"]): Pick<Sending, "own" | "wrote"> {
-    const { sending, queue } = this.#copy;
+    const { sending, queue, refused } = this.#copy;
     // A context is needed while an edit in the queue has a token that doesn't cover it: the next edit may take over that token.
     const least = queue.reduce((least, edit) => (edit.refusal ? least : Math.min(least, edit.counted)), Infinity);
-    const own = new Map([...(sending.own ?? [])].filter(([, [, n]]) => least < n));
-    const wrote = new Map([...(sending.wrote ?? [])].filter(([, { n }]) => least < n));
+    // A refused edit keeps its token when it is sent again, but may stay for long. So it holds only the contexts of its own records.
+    const held = new Set(joined(refused).map(({ key }) => key));
+    const own = new Map([...(sending.own ?? [])].filter(([key, [, n]]) => least < n || held.has(key)));
+    const wrote = new Map([...(sending.wrote ?? [])].filter(([key, { n }]) => least < n || held.has(key)));
     for (const [at, { key }] of joined(edits).entries()) {
       const { n, seen, counted } = edits.at(-1) as Edit;
       const { revision, sawMore, context } = results?.[at] ?? { sawMore: true };

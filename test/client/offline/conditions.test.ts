@@ -291,3 +291,23 @@ test("arrived() rejects for an edit that a listener dismisses at once", async ()
   await kit.goOnline(copy);
   expect(await arrival).toBe("precondition-failed");
 });
+
+test("a refused removal of the device's own value takes that when it is sent again after other work", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/a").edit((it) => it.tags.add("ada"));
+  await kit.shop.at("note/needed").set("there");
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/a").edit((it) => it.tags.add("zed"));
+  await copy.edit((at) => [at("cart/a").tags.remove("zed"), at("note/needed", PRESENT).set("removed")]);
+  await kit.shop.at("note/needed").delete();
+  await kit.goOnline(copy);
+  await kit.shop.at("note/needed").set("back");
+  for (const value of [1, 2]) {
+    await copy.at("note/other").set(value);
+    await kit.settled(copy);
+  }
+  await copy.refused[0]?.again();
+  await kit.settled(copy);
+  expect([copy.at("cart/a").now, copy.refused]).toEqual([{ tags: ["ada"] }, []]);
+});

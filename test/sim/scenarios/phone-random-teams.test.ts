@@ -2,12 +2,12 @@ import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
-import { founded, nodesIn, setHome } from "../homes.ts";
+import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
 import { moved, setApart } from "../moves.ts";
 import { Phone } from "../phone.ts";
 import { pick } from "../workload.ts";
 
-// Phones share records through cuts, crashes, moves and lost answers, in any order. Each value is written once. It must stay unless an edit
+// Phones share records through cuts, crashes, moves, lost answers and refusals, in any order. Each value is written once. It must stay unless an edit
 // has removed it while it showed, and must be gone if one has.
 
 const NODES = ["eu1", "us1", "ap1"];
@@ -37,7 +37,7 @@ async function randomEdit(phone: Phone, key: Key, value: string, rng: Rng) {
   const { notes, tags, all } = valuesOf(phone, key);
   const kind = pick(["add", "add", "set", "set", "remove", "clear", "drop", "delete"], rng);
   const done = (wrote: string | undefined, removed: string[]) => () => ({ kind, wrote, removed });
-  const [tag] = tags;
+  const tag = tags.at(-1);
   if (kind === "set") return page.edit((it) => it.note.set(value)).then(done(value, notes));
   if (kind === "remove" && tag) return page.edit((it) => it.tags.remove(tag)).then(done(undefined, [tag]));
   if (kind === "clear" && tag) return page.edit((it) => it.tags.clear()).then(done(undefined, tags));
@@ -50,11 +50,14 @@ async function randomEdit(phone: Phone, key: Key, value: string, rng: Rng) {
 class Team {
   readonly entries: Entry[] = [];
   readonly log: string[] = [];
+  /** The times of the edits that were refused, and sent again. */
+  readonly repeated = new Set<number>();
   readonly phones: Phone[];
   readonly #c: SimCluster;
   readonly #rng: Rng;
   readonly #reached = ["eu1", "us1"];
   #isAtHome = false;
+  #hasSchema = false;
 
   constructor(c: SimCluster, rng: Rng) {
     this.#c = c;
@@ -70,8 +73,10 @@ class Team {
     const rng = this.#rng;
     for (let edits = 10 + rng.below(50); edits > 0; edits--) {
       await this.#c.kernel.sleep(pick([2, 2, 2, 20, 200], rng));
-      const [phone, atMs] = [pick(this.phones, rng), this.#c.kernel.nowMs];
-      const key: Key = `dev-page-${rng.below(RECORDS)}`;
+      const atMs = this.#c.kernel.nowMs;
+      const fresh = { phone: pick(this.phones, rng), key: `dev-page-${rng.below(RECORDS)}` as Key };
+      // Many edits build on one that still waits.
+      const { phone, key } = pick([fresh, this.entries.at(-1) ?? fresh], rng);
       const shown = valuesOf(phone, key).all;
       const { kind, wrote, removed } = await randomEdit(phone, key, `v${this.entries.length}`, rng);
       this.entries.push({ phone, key, atMs, wrote, removed, shown });
@@ -101,6 +106,9 @@ class Team {
       ["crash", () => c.isAlive(node) && c.crash(node)],
       ["repair", () => this.repair()],
       ["move", () => this.#move()],
+      ["schema", () => this.setSchema(!this.#hasSchema)],
+      ["schema", () => this.setSchema(!this.#hasSchema)],
+      ["again", () => this.repeat(phone)],
     ];
     const [name, event] = pick(events, rng);
     this.#note(`${name} (phone ${this.phones.indexOf(phone)}, ${node})`);
@@ -110,6 +118,26 @@ class Team {
   repair(): void {
     this.#c.heal();
     for (const node of NODES) if (!this.#c.isAlive(node)) this.#c.start(node);
+  }
+
+  /** The schema refuses about half of all edits. */
+  async setSchema(isOn: boolean): Promise<void> {
+    if (isOn === this.#hasSchema) return;
+    this.repair();
+    await this.#c.kernel.sleep(20_000);
+    this.#hasSchema = isOn;
+    const schema = isOn ? { required: ["tags"], properties: { note: { pattern: "[02468]$" } } } : { type: "object" };
+    const answer = await sendJson(this.#c, "eu1", "PUT", "/v1/schemas/b", schema);
+    expect(answer.status, await answer.text()).toBeLessThan(300);
+  }
+
+  /** Sends the refused edits again that keep what their author had seen. */
+  async repeat({ copy }: Phone): Promise<void> {
+    for (const { slug, at, again } of copy.refused) {
+      if (/seen-lost|own-edit-away|unknown/.test(slug)) continue;
+      this.repeated.add(at.getTime());
+      await again();
+    }
   }
 
   async #move(): Promise<void> {
@@ -129,30 +157,36 @@ function fateOf({ phone, atMs }: Entry): string {
 }
 
 /** Says what is wrong with the value of this edit, if anything. */
-function faultOf({ entries, phones }: Team, entry: Entry, value: string): string | undefined {
+function faultOf({ entries, phones, repeated }: Team, entry: Entry, value: string): string | undefined {
   const laterOnPhone = ({ phone, key, atMs }: Entry): Entry[] =>
     entries.filter((one) => one.phone === phone && one.key === key && one.atMs > atMs);
   const removals = entries.filter(({ removed }) => removed.includes(value));
   const taken = removals.filter((one) => fateOf(one) === "taken");
+  const isRepeated = ({ atMs }: Entry): boolean => repeated.has(Math.floor(atMs));
+  // Edits that are sent again act in their order, also on values that didn't show while they were refused.
+  const mayBeReplaced = isRepeated(entry) && laterOnPhone(entry).some(isRepeated);
   // An edit on top of a refused removal may take that one's values: its author has seen them.
-  const mustStay = fateOf(entry) === "taken" && removals.length === 0;
+  const mustStay = fateOf(entry) === "taken" && removals.length === 0 && !mayBeReplaced;
   const mustGo = taken.length > 0 || !/taken|unknown/.test(fateOf(entry));
   const [shows, ...others] = phones.map((phone) => valuesOf(phone, entry.key).all.includes(value));
   if (others.includes(!shows)) return "shows on some phones only";
   if (shows ? mustGo : mustStay) return shows ? "has stayed" : "is lost";
+  if ([entry, ...taken].some(isRepeated)) return undefined;
   if (mustStay && laterOnPhone(entry).some(({ shown }) => !shown.includes(value))) return "was hidden from its author";
   const wasBack = taken.flatMap(laterOnPhone).some(({ shown }) => shown.includes(value));
   return wasBack ? "was shown after its removal" : undefined;
 }
 
 function check(team: Team): void {
-  const { entries, log } = team;
+  const { entries, log, repeated } = team;
   expect(entries.filter((entry) => fateOf(entry) === "taken").length).toBeGreaterThan(entries.length / 2);
   for (const entry of entries) {
     const fault = entry.wrote && faultOf(team, entry, entry.wrote);
     if (!fault) continue;
     const story = log.filter((line) => line.includes(`${entry.key}:`) || !line.includes("dev-page"));
-    const fates = entries.filter(({ key }) => key === entry.key).map(fateOf);
+    const fates = entries
+      .filter(({ key }) => key === entry.key)
+      .map((one) => (repeated.has(Math.floor(one.atMs)) ? "again:" : "") + fateOf(one));
     expect.fail([`${entry.wrote} ${fault}, after`, ...story, `The edits were: ${fates}`].join("\n"));
   }
 }
@@ -174,6 +208,8 @@ it.each(Array.from({ length: LAST - FIRST + 1 }, (_, n) => FIRST + n))("seed %i"
       await team.happen();
     }
     team.repair();
+    await team.setSchema(false);
+    for (const phone of team.phones) await team.repeat(phone);
     for (const phone of team.phones) Object.assign(phone, { lostPercent: 0 }).connect();
     await c.until(() => team.phones.every(({ copy }) => copy.unsent.length === 0), 900_000, "the queues are empty");
     await c.kernel.sleep(60_000);
