@@ -25,6 +25,8 @@ export interface OfflineItem {
   readonly policy: Policy;
   readonly seen: Seen;
   readonly doubt: Doubt | null;
+  /** The writer's own values that are newer than its token. */
+  readonly untold: readonly Dot[];
   readonly mayHaveMoved: boolean;
   /** The writer has waited long enough for what this node lacks. */
   readonly isLate: boolean;

@@ -19,6 +19,8 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
   const read = await local.replica.read(request);
   if (revisionOf(local.recordViewOf(request, read)) !== revision)
     return { ...item, hasChanged: suffix !== undefined || seen.dots.every((dot) => seen.vector.covers(dot)) };
+  // Behind a cut, the record is as it was told because the writer's later values have not come here.
+  if (item.doubt === "not-here" && !suffix && item.untold.some((dot) => !read.row.cells.has(dotKey(dot)))) return item;
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
   return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null, hasChanged: suffix === CHANGED };

@@ -92,7 +92,7 @@ function offlineItems(
   local: LocalShard,
   { items, terms }: Batch,
   requests: readonly WriteRequest[],
-  { seen, doubts, mayHaveMoved }: ResolvedClaim,
+  { seen, doubts, untold, mayHaveMoved }: ResolvedClaim,
 ): Promise<(OfflineItem | null)[]> {
   const found = items.map((item, at) => {
     if (!("offline" in item) || !item.offline) return null;
@@ -103,6 +103,7 @@ function offlineItems(
       policy: local.policies.of(request.bucket, request.key),
       seen: present(seen[at], "each item has one"),
       doubt: doubts[at] ?? null,
+      untold: untold[at] ?? [],
       mayHaveMoved,
       isLate: terms?.late ?? false,
     });

@@ -82,6 +82,8 @@ export interface ResolvedClaim {
   /** One for each target. */
   readonly seen: readonly Seen[];
   readonly doubts: readonly (Doubt | null)[];
+  /** The dots of each target's context that no stream had told the writer, not even that of an earlier node. */
+  readonly untold: readonly (readonly Dot[])[];
   /** True if the node can't replace all that the writer saw. */
   readonly isLate: boolean;
   /** False if the token shows that the bucket has not moved since it was made. */
@@ -101,7 +103,7 @@ export async function meetClaim(
   const sight = token === "" ? null : openCoverage(local.tokens, token);
   const told: Told = sight ? await toldBy(local, sight, isLate) : { seen: [], doubt: null };
   const vectors = new Map(told.seen.map(({ partition, vector }) => [partition, vector]));
-  const ahead = new Set(told.ahead?.map(({ partition }) => partition));
+  const ahead = new Map(told.ahead?.map(({ partition, vector }) => [partition, vector]));
   const hasLeft = hasLeftSince(local, targets[0]?.bucket, told.endsMs ?? 0);
   const needed = [...after];
   let isNarrowed = false;
@@ -115,7 +117,7 @@ export async function meetClaim(
       const one = withContext(local, target, (wasTold && vectors.get(partition)) || new VersionVector());
       needed.push({ partition, vector: one.vector }, { partition, vector: vectorOf(one.dots) });
       const hasOwn = target.context !== undefined;
-      const needsToken = revision !== null || (hasOwn && !local.tokens.isOfThisHome(target.context));
+      const needsToken = revision !== null || (hasOwn && (hasLeft || !local.tokens.isOfThisHome(target.context)));
       const ofToken = told.doubt ?? (!wasTold || hasLeft || ahead.has(partition) ? "everywhere" : null);
       const doubt = (needsToken ? ofToken : null) ?? (sawMore ? "everywhere" : null);
       return { one, partition, doubt, sawNothing: !needsToken && !hasOwn && !sawMore };
@@ -135,6 +137,9 @@ export async function meetClaim(
   return {
     seen: found.map(({ one }) => one),
     doubts,
+    untold: found.map(({ one, partition }) =>
+      one.dots.filter((dot) => !one.vector.covers(dot) && !ahead.get(partition)?.covers(dot)),
+    ),
     isLate: isBehind || isNarrowed || told.doubt !== null,
     mayHaveMoved: !sight || hasLeft || told.doubt !== null,
   };

@@ -20,6 +20,7 @@ interface Entry {
   readonly phone: Phone;
   readonly key: Key;
   readonly atMs: number;
+  readonly kind: string;
   readonly wrote: string | undefined;
   readonly removed: readonly string[];
   readonly shown: readonly string[];
@@ -29,15 +30,26 @@ function valuesOf({ copy }: Phone, key: Key) {
   const { now, siblings } = copy.at(key);
   const notes = [now?.note, ...siblings.map(({ value }) => value)].filter(Boolean) as string[];
   const tags = [...(now?.tags ?? [])];
-  return { notes, tags, all: [...notes, ...tags].sort() };
+  // Each count is a power of two, so the sum says which ones it has.
+  const counts = [...(now?.e1 ?? 0).toString(2)]
+    .reverse()
+    .flatMap((digit, bit) => (digit === "0" ? [] : `${key}#${bit}`));
+  return { notes, tags, counts, all: [...notes, ...tags, ...counts].sort() };
 }
 
-async function randomEdit(phone: Phone, key: Key, value: string, rng: Rng) {
+async function randomEdit(phone: Phone, key: Key, earlier: readonly Entry[], rng: Rng) {
+  const value = `v${earlier.length}`;
+  const bit = 2 * earlier.filter((one) => one.key === key && one.kind === "count").length;
   const page = phone.copy.at(key);
-  const { notes, tags, all } = valuesOf(phone, key);
-  const kind = pick(["add", "add", "set", "set", "remove", "clear", "drop", "delete"], rng);
+  const { notes, tags, counts, all } = valuesOf(phone, key);
+  const kind = pick(
+    ["add", "add", "set", "set", "remove", "clear", "drop", "delete", "count", "count", "count", "reset"],
+    rng,
+  );
   const done = (wrote: string | undefined, removed: string[]) => () => ({ kind, wrote, removed });
   const tag = tags.at(-1);
+  if (kind === "count") return page.edit((it) => it.e1?.increment(2 ** bit)).then(done(`${key}#${bit}`, []));
+  if (kind === "reset" && counts[0]) return page.edit((it) => it.e1?.reset()).then(done(undefined, counts));
   if (kind === "set") return page.edit((it) => it.note.set(value)).then(done(value, notes));
   if (kind === "remove" && tag) return page.edit((it) => it.tags.remove(tag)).then(done(undefined, [tag]));
   if (kind === "clear" && tag) return page.edit((it) => it.tags.clear()).then(done(undefined, tags));
@@ -78,8 +90,8 @@ class Team {
       // Many edits build on one that still waits.
       const { phone, key } = pick([fresh, this.entries.at(-1) ?? fresh], rng);
       const shown = valuesOf(phone, key).all;
-      const { kind, wrote, removed } = await randomEdit(phone, key, `v${this.entries.length}`, rng);
-      this.entries.push({ phone, key, atMs, wrote, removed, shown });
+      const { kind, wrote, removed } = await randomEdit(phone, key, this.entries, rng);
+      this.entries.push({ phone, key, atMs, kind, wrote, removed, shown });
       this.#note(`${key}: phone ${this.phones.indexOf(phone)} ${kind} +${wrote ?? ""} -${removed} of ${shown}`);
     }
     await this.#c.kernel.sleep(pick([0, 2_000, 2_000, 50_000], rng));
@@ -161,7 +173,9 @@ function faultOf({ entries, phones, repeated }: Team, entry: Entry, value: strin
   const laterOnPhone = ({ phone, key, atMs }: Entry): Entry[] =>
     entries.filter((one) => one.phone === phone && one.key === key && one.atMs > atMs);
   const removals = entries.filter(({ removed }) => removed.includes(value));
-  const taken = removals.filter((one) => fateOf(one) === "taken");
+  // A delete leaves a sum in which others have counted.
+  const isExact = ({ kind }: Entry): boolean => entry.kind !== "count" || kind === "reset";
+  const taken = removals.filter((one) => fateOf(one) === "taken" && isExact(one));
   const isRepeated = ({ atMs }: Entry): boolean => repeated.has(Math.floor(atMs));
   // Edits that are sent again act in their order, also on values that didn't show while they were refused.
   const mayBeReplaced = isRepeated(entry) && laterOnPhone(entry).some(isRepeated);
@@ -192,9 +206,11 @@ function check(team: Team): void {
 }
 
 // TEAM_SEEDS=1..50 runs more.
-const [FIRST = 1, LAST = FIRST] = (process.env.TEAM_SEEDS ?? "4").split("..").map(Number);
+const [FIRST, LAST = FIRST] = process.env.TEAM_SEEDS?.split("..").map(Number) ?? [];
+// In these, a phone removes its own value behind a cut, and after a move away and back.
+const SEEDS = FIRST && LAST ? Array.from({ length: LAST - FIRST + 1 }, (_, n) => FIRST + n) : [1, 22];
 
-it.each(Array.from({ length: LAST - FIRST + 1 }, (_, n) => FIRST + n))("seed %i", (seed) => {
+it.each(SEEDS)("seed %i", (seed) => {
   const run = async (c: SimCluster): Promise<void> => {
     await founded(c);
     await setHome(c, "home", { buckets: ["h-"], regions: { eu: "all", us: "all" }, shards: 1 + (seed % 2) });
