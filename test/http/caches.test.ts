@@ -18,6 +18,17 @@ test("no cache may answer for a node: each call says so, also where there is not
   expect((await node.call("GET", "/v1/kv/b/k")).headers.get("cache-control")).toBe("no-cache");
 });
 
+test.each([
+  [{ authorization: "Basic eDp5", origin: "https://app.example.com" }, "no-store"],
+  [{ authorization: "Basic eDp5", "sec-fetch-site": "same-origin" }, "no-store"],
+  [{ authorization: "Basic eDp5" }, "no-cache"],
+  [{ "sec-fetch-site": "same-origin" }, "no-cache"],
+])("a browser keeps nothing that it has read with credentials: %j", async (headers, expected) => {
+  const node = makeNode();
+  await node.call("PUT", "/v1/kv/b/k", { body: "x" });
+  expect((await node.call("GET", "/v1/kv/b/k", { headers })).headers.get("cache-control")).toBe(expected);
+});
+
 test("what one session has seen is kept nowhere", async () => {
   const node = makeNode();
   const { headers } = await node.call("PUT", "/v1/kv/b/k", { body: "x" });

@@ -56,7 +56,7 @@ function headersOf({ type, name }: FileManifest): HeaderMap {
     "content-security-policy": "sandbox",
     "x-content-type-options": "nosniff",
     "accept-ranges": "bytes",
-    "cache-control": "private, no-cache",
+    "cache-control": "no-store",
   };
 }
 

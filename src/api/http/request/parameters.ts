@@ -187,7 +187,7 @@ export function parametersOf(names: readonly string[], described: Readonly<Recor
 /** The headers that answers may have, with their descriptions. */
 export const ANSWER_HEADERS = {
   "Cache-Control":
-    "no-cache: a cache may store the answer, but must check it before each use. no-store: the answer depends on one session, has a bound on its staleness, or has a secret.",
+    "no-cache: a cache may store the answer, but must check it before each use. no-store: the answer depends on one session, has a bound on its staleness, has a secret or a file, or goes to a browser that has sent a token.",
   ETag: "The tag of the record; it is equal on all nodes that have the same values. For the configuration: the number of the version.",
   Location: "The address where you can follow the operation, or the address of the leader.",
   "Preference-Applied": "return=minimal: the answer leaves out the new value.",
