@@ -143,7 +143,7 @@ describe("a file of SQLite", () => {
   });
 
   test("takes no write between the check of a removal and its deletion", async () => {
-    const storage = await openSqlite(connectionTo(":memory:"));
+    const storage = await openSqlite(connectionTo(newFile()));
     const [one, other] = [await storage.open("a"), await storage.open("a")];
     let late: Promise<unknown> | undefined;
     await one.remove(async () => {
@@ -156,7 +156,7 @@ describe("a file of SQLite", () => {
 });
 
 test("a JavaScript that lacks something is told all of it, before anything is stored", async () => {
-  const storage = await openSqlite(connectionTo(":memory:"));
+  const storage = await openSqlite(connectionTo(newFile()));
   const send = Object.assign(() => Promise.reject(new Error("asked")), { polyfill: true });
   const bucket = connect({ nodes: ["http://eu"], fetch: send }).bucket("shop");
   await expect(openOffline(bucket, { person: "ada" })).rejects.toThrow("needs a storage");
@@ -188,4 +188,10 @@ test("the entry of browsers has nothing of other storages", async () => {
   expect(output[0].moduleIds.filter((id) => /offline\/(?:sqlite|storage|test-kit|select|sign-out)/.test(id))).toEqual(
     [],
   );
+});
+
+test.each(["", ":memory:"])("a database without a file (%j) is refused", async (path) => {
+  const connection = connectionTo(path);
+  await expect(openSqlite(connection)).rejects.toMatchObject({ slug: "bad-storage" });
+  await connection.close();
 });

@@ -60,6 +60,13 @@ export async function openDatabase(driver: SqliteDriver): Promise<Database> {
     }
   };
   await sql(`PRAGMA busy_timeout = ${BUSY_MS}`);
+  // Drivers open a temporary database if they get no path, as from a variable that is not set.
+  if (!(await sql<{ file: string }>("SELECT file FROM pragma_database_list WHERE name = 'main'"))[0]?.file)
+    throw new StarlingError(
+      "bad-storage",
+      "this database has no file, so edits would end with the program: open it with a path",
+      0,
+    );
   // A lock doesn't keep out the same connection, which expo-sqlite gives to all who open one name. Only it sees its temporary tables.
   await sql("CREATE TEMP TABLE starling_in_use (n)");
   try {
