@@ -27,9 +27,10 @@ export function backupNowCommand(): Command {
         if (!run.backup) return;
         const tookMs = Date.parse(run.finished ?? run.started) - Date.parse(run.started);
         const what = run.backup.before === null ? "all data" : "what changed since the last backup";
+        const where = run.shards?.made.length ? " outside of homes" : "";
         out.line(`${run.backup.name} in ${run.to}`);
         out.line(
-          `${what}: ${formatBytes(run.storedBytes)} in ${formatSpan(tookMs)} (rows: ${formatCount(run.rows)}, changes: ${formatCount(run.entries)})`,
+          `${what}${where}: ${formatBytes(run.storedBytes)} in ${formatSpan(tookMs)} (rows: ${formatCount(run.rows)}, changes: ${formatCount(run.entries)})`,
         );
         for (const { node, since } of run.without)
           out.note(

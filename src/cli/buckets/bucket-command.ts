@@ -61,6 +61,7 @@ function listCommand(): Command {
       out.result({ buckets, ...(defaultKey && { defaultKey }) }, () =>
         out.table(["bucket", "key"], [...buckets.map((one) => [one.bucket, String(one.state)]), ...others]),
       );
+      if (!out.json) out.note("this lists the keys of buckets: `starling bucket list` has all buckets");
     });
   return withExamples(command, ["all of them", "bucket ls"], ["node by node", "bucket ls patients"]);
 }
