@@ -10,7 +10,7 @@ import type { Place } from "./routes.ts";
 import { newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { ChangesOptions, RecordOptions, WriteOptions } from "./types.ts";
 import { watch } from "./watch.ts";
-import { checkTtl, conditionOf, removesAny, WITHOUT_VALUE, write } from "./write.ts";
+import { checkTtl, conditionOf, WITHOUT_VALUE, write } from "./write.ts";
 
 // A handle for one bucket: atomic batches, reads of many keys, and scans that follow cursors. It is untyped here; types.ts has what callers
 // see.
@@ -84,7 +84,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
         body: toJson({ items }),
         headers: WITHOUT_VALUE,
         items,
-        needsSession: hasCondition || items.some(removesAny),
+        needsSession: transport.needs.note(items) || hasCondition,
       };
       // All keys of the batch share a shard. Conditions keep it at the first node, as they keep a single write there.
       const place = hasCondition ? undefined : items[0];

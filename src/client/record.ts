@@ -6,7 +6,7 @@ import { recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import { type FirstToken, newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { AttachedFile, DownloadOptions, EditOptions, Snapshot, WriteOptions } from "./types.ts";
-import { removesAny, WITHOUT_VALUE, type Write, write } from "./write.ts";
+import { WITHOUT_VALUE, type Write, write } from "./write.ts";
 
 // A handle for one record. A read keeps its causal context, so that a write based on it replaces only the siblings that it saw.
 
@@ -118,15 +118,15 @@ export class Record {
   }
 
   async delete(options?: WriteOptions): Promise<void> {
-    await this.#replace({ method: "DELETE", needsSession: true }, options);
+    await this.#replace({ method: "DELETE", needsSession: this.#transport.needs.note([this.#place]) }, options);
   }
 
   async edit(change: Change, { returnsValue = true, ...options }: EditOptions = {}): Promise<unknown> {
     const [ops, files] = recorded(change, newName);
     const headers = returnsValue ? {} : WITHOUT_VALUE;
-    const ask = { method: "POST", body: toJson({ ops }), headers, needsSession: removesAny({ ...options, ops }) };
-    const place = options.onlyIf === undefined ? this.#place : undefined;
     const items = [{ ...this.#place, ops, ttl: options.ttl }];
+    const ask = { method: "POST", body: toJson({ ops }), headers, needsSession: this.#transport.needs.note(items) };
+    const place = options.onlyIf === undefined ? this.#place : undefined;
     const response = await this.#transport.inTurn(items, (first) =>
       withUploads(this.#transport, items, files, { place, first }, () =>
         this.#write({ ...ask, first, items }, options, "ops"),

@@ -1,6 +1,5 @@
 import { utf8Header } from "./headers.ts";
 import { refused } from "./json.ts";
-import { type Op, onlyRemoves } from "./op.ts";
 import { checkWriteOptions } from "./options.ts";
 import type { Placed, Transport } from "./transport.ts";
 import type { Condition, WriteOptions } from "./types.ts";
@@ -10,13 +9,8 @@ export const WITHOUT_VALUE = { prefer: "return=minimal" };
 
 /** Its path must end so that a query parameter can follow. */
 export interface Write extends Placed {
-  /** True if it removes values, or has conditions. A node that lacks what the session has seen would confirm it wrongly. */
+  /** True if a node that lacks what the session has seen would confirm it wrongly. */
   readonly needsSession?: boolean;
-}
-
-/** True for a delete, and for an edit that removes values or their TTL. */
-export function removesAny({ ops, ttl }: { readonly ops?: readonly Op[]; readonly ttl?: string | undefined }): boolean {
-  return !ops || ttl === "none" || ops.some(onlyRemoves);
 }
 
 /** Sends a write with its options. */

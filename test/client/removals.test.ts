@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { connect, type MapOf, type Options, type Register, type SetOf } from "../../src/client/index.ts";
+import { type Counter, connect, type MapOf, type Options, type Register, type SetOf } from "../../src/client/index.ts";
 import { lasting } from "./recording.ts";
 import { served } from "./served.ts";
 
@@ -7,6 +7,7 @@ import { served } from "./served.ts";
 
 interface Teams {
   team: MapOf<{ name: Register<string>; members: SetOf<string> }>;
+  [key: `count/${number}`]: Counter;
 }
 
 /** A client whose first node lacks what each session has seen. */
@@ -36,9 +37,18 @@ test("removals and conditions need their session, and other writes don't", async
     () => teams.edit((at) => at("team").members.clear()),
     () => teams.edit((at) => at("team").delete()),
     () => team.edit((it) => it.members.add("eve"), { ttl: "none" }),
+    () => team.edit((it) => it.members.add("eve"), { ttl: "2s" }),
     () => teams.edit((at) => at("team", { ttl: "none" }).members.add("eve")),
   ])
     await expect(removal()).rejects.toMatchObject({ name: "StarlingError", slug: "session-not-met" });
+});
+
+test("a count needs its session in the last 1,000 records that this has deleted", async () => {
+  const teams = await behindACut();
+  for (let n = 0; n <= 1_000; n++) await expect(teams.at(`count/${n}`).delete()).rejects.toThrow();
+  const count = (n: number) => teams.at(`count/${n}`).edit((it) => it.increment(), { ttl: "1m" });
+  expect(await count(0)).toBe(1);
+  await expect(count(1)).rejects.toMatchObject({ slug: "session-not-met" });
 });
 
 test("a client that takes older answers removes what its node has", async () => {
