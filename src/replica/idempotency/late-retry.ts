@@ -1,4 +1,4 @@
-import { type Cell, meets, onlyRemoves, type Row, removalsOf } from "../../../crdt/index.ts";
+import { type Cell, meets, onlyRemoves, type Row, removalsOf, samePath } from "../../../crdt/index.ts";
 import type { Retry, WriteRequest } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
@@ -18,11 +18,15 @@ export function sparingNewer(shown: Row, request: WriteRequest, retry: Retry, ma
   const removals = removalsOf(request.ops);
   const cells = [...shown.cells.values()];
   const spared = new Set(cells.filter((cell) => isNewer(cell) && removals.some((op) => meets(op, cell))));
-  if (spared.size === 0) return request;
-  if (removals.some((op) => onlyRemoves(op) && [...spared].some((cell) => meets(op, cell))))
+  // A TTL is a delete that takes effect later. A field that the request writes itself is meant to end with it.
+  const isElsewhere = (cell: Cell): boolean => !request.ops.some(({ path }) => samePath(path, cell.path));
+  const endsNewer =
+    Boolean(request.life) && request.life !== "kept" && cells.some((cell) => isNewer(cell) && isElsewhere(cell));
+  if (spared.size === 0 && !endsNewer) return request;
+  if (endsNewer || removals.some((op) => onlyRemoves(op) && [...spared].some((cell) => meets(op, cell))))
     throw new Unavailable(
       "catching-up",
-      "this retry would remove a value that was written after its first attempt, which may have counted at a node that this one has not heard since: ask again later, or look at the record and send a new request",
+      "this retry would remove, or give its TTL to, a value that was written after its first attempt, which may have counted at a node that this one has not heard since: ask again later, or look at the record and send a new request",
     );
   return { ...request, seen: { dots: cells.filter((cell) => !spared.has(cell)).map(({ dot }) => dot) } };
 }

@@ -90,3 +90,22 @@ it("an age that is no number is refused", () =>
     },
     { nodes: nodesIn({ eu: 1 }) },
   ));
+
+it("a retry behind a cut gives its TTL to no newer field but its own", () =>
+  inCluster(
+    1,
+    async (c) => {
+      await founded(c);
+      c.cutRegion("eu");
+      await c.kernel.sleep(20_000);
+      const us = clientAt(c, "us1");
+      await us("POST /v1/ops/app/other", { ops: [title("later")] });
+      await us("POST /v1/ops/app/own", { ops: [COUNT] });
+      await c.kernel.sleep(1_000);
+      const retry = async (key: string) =>
+        (await us(`POST /v1/ops/app/${key}?ttl=1m`, { ops: [COUNT] }, { ...NAMED, prefer: "retry-age-ms=5000" }))
+          .status;
+      expect([await retry("other"), await retry("own")]).toEqual([503, 200]);
+    },
+    { nodes: nodesIn({ eu: 1, us: 1 }) },
+  ));
