@@ -87,7 +87,7 @@ function union(earlier: Assigned["changed"], later: Assigned["changed"]): Assign
   return all.size > CHANGED_MAX ? undefined : [...all.values()];
 }
 
-function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Reason | null {
+function whyInexact(row: Row, { request, terms, policy, seen, doubt }: OfflineItem): Reason | null {
   const removals = removalsOf(request.ops);
   if (removals.length === 0) return null;
   if (doubt === "not-here") return doubt;
@@ -103,6 +103,8 @@ function whyInexact(row: Row, { request, policy, seen, doubt }: OfflineItem): Re
     // In a region, too, a delete leaves a sum that has grown. But a reset there is exact, and the region's own counts lie apart.
     // To drop a field is meant as exactly as to reset it.
     const isReset = met.some((op) => ("slot" in op ? op.slot.op === "reset" : op.path.length > 0));
+    // A node folds the sums of its earlier runs. Those that a move has brought began with dots which no token of this home covers.
+    if (isReset && cell.content.kind === "past" && terms.revision !== null) return "counted";
     if (beginnings(cell).some((first) => (isReset && seen.vector.covers(first)) || namesSince(seen.dots, first)))
       return "counted";
   }

@@ -3,6 +3,7 @@ import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
+import { moved } from "../moves.ts";
 import { Phone } from "../phone.ts";
 import { del, get, ops } from "./kit.ts";
 
@@ -66,6 +67,29 @@ it("the terms of an offline edit reach the holder", () => {
     const items = [{ action: "delete", bucket: "b", key: KEY, offline: { revision: null, unmodifiedSinceMs: 1 } }];
     const answer = await sendJson(c, "ap1", "POST", "/v1/batch?atomic", { seen: "", items });
     expect(await answer.text()).toContain("a value that was written after it");
+  };
+  return inCluster(1, run, { nodes: nodesIn({ eu: 1, ap: 1 }) });
+});
+
+it("a reset is refused if a holder has restarted, and has folded the moved sum into a later count", () => {
+  const run = async (c: SimCluster): Promise<void> => {
+    await founded(c);
+    await setHome(c, "home", { buckets: ["h-"], regions: { eu: "all" }, shards: 1 });
+    await ops(c, "ap1", "dev-title", [{ op: "increment", by: 10 }], "?w=all");
+    await moved(c, "eu1", "home");
+    const phone = new Phone({ cluster: c, bucket: "b", nodes: ["ap1"], rng: seededRng(1) });
+    phone.connect();
+    await phone.load();
+    await c.until(() => phone.copy.isLoaded, 10_000, "the copy has loaded");
+    phone.disconnect();
+    await phone.copy.at("dev-title").edit((it) => it.reset());
+    await c.stop("eu1");
+    c.start("eu1");
+    await c.kernel.sleep(20_000);
+    await ops(c, "eu1", "dev-title", [{ op: "increment" }]);
+    phone.connect();
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
+    phone.kill();
   };
   return inCluster(1, run, { nodes: nodesIn({ eu: 1, ap: 1 }) });
 });
