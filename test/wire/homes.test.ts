@@ -92,7 +92,9 @@ function messageShape({ head, text = "", hex = "", isLast }: Recorded): unknown 
 
 /** A line of JSON, or of server-sent events. */
 function lineShape(line: string): unknown {
-  return line.startsWith("event:") ? line : shapeOf(parsed(line.replace(/^data: /, "")));
+  // A record of the feed has a session only until all holders have it, and the asking node passes its line on unread.
+  const json = line.replace(/^data: /, "").replace(/^(\{"kind":"record","id":"[^"]*"),"session":"[^"]*"/, "$1");
+  return line.startsWith("event:") ? line : shapeOf(parsed(json));
 }
 
 /** Texts and numbers are replaced by their types. Values travel as JSON inside texts, so such a text has a shape too. */
