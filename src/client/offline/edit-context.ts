@@ -2,7 +2,7 @@
 
 import { type Op, onlyRemoves, undoesTtl } from "../op.ts";
 import { areAlong, isObject, memberOf, placeOf, removes, undoes } from "../places.ts";
-import { plain } from "../typed-values.ts";
+import { plain, type Typed } from "../typed-values.ts";
 import { fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
 import type { Edit, OwnOp, Part, Path, Refusal, Saw } from "./device.ts";
@@ -107,7 +107,7 @@ function unmodifiedSinceOf(copy: Copy, { key, ops }: Part, old: Edit): number | 
   const isMeant =
     /seen-lost|own-edit-away/.test(slug) ||
     detail === IS_BACK.detail ||
-    workOn(copy, key).some((own) => own.n > old.n && ops.some((op) => undoes(op, own.op)));
+    workOn(copy, key).some((own) => own.n > old.n && ops.some((op) => undoes(op, own.op) || undoes(own.op, op)));
   return isMeant ? undefined : old.atMs - aheadMsOf(copy.sending.clock);
 }
 
@@ -128,13 +128,23 @@ function meets({ ops }: Pending, op: Op, isAll = false): boolean {
   return removes(op) && ops.some(isMet);
 }
 
-/** An edit that only removes what doesn't show is meant for values of which the program knows in another way. And whoever settles a
+/** An edit that only removes what doesn't show, or names such an element, is meant for values of which the program knows in another way. And whoever settles a
  *  conflict writes one of its values anew, which a removal of them all would miss. */
 function removesAll(copy: Copy, { key, ops }: Part): boolean {
   const hasConflict = (op: Op): unknown =>
     onlyRemoves(op) &&
     copy.records.get(key)?.siblings?.some(({ path = [] }) => placeOf(op)[1].every((field, at) => field === path[at]));
-  return ops.every((op) => onlyRemoves(op) && isIdleRemoval(copy.typed(key), op)) || ops.some(hasConflict);
+  const namesUnseen = (outer: Op): boolean => {
+    const [{ op, elements }, path] = placeOf(outer);
+    if (op !== "remove") return false;
+    const shown = [(path.reduce<unknown>(fieldOf, copy.typed(key)) as Typed | undefined)?.value].flat();
+    return (elements as unknown[]).some((one) => !shown.includes(one));
+  };
+  return (
+    ops.every((op) => onlyRemoves(op) && isIdleRemoval(copy.typed(key), op)) ||
+    ops.some(hasConflict) ||
+    ops.some(namesUnseen)
+  );
 }
 
 function newCountersOf(copy: Copy, { key, ops }: Part): Path[] {

@@ -263,7 +263,8 @@ export class Leader {
       const { gaps = [] } = copy.sending;
       const [from, to] = gaps.at(-1) ?? [];
       const isFilled = to === Infinity && marks.some((mark) => numberIn(mark) === from);
-      const isLoss = lost || (!copy.place.token && copy.records.size > 0);
+      const isLoss =
+        lost || (!copy.place.token && (copy.records.size > 0 || copy.queue.some(({ repeats }) => repeats)));
       const beforeLoss = copy.queue.findLast(({ n }) => isLoss && n < Infinity);
       return {
         ...(isFilled && {

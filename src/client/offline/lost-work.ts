@@ -168,18 +168,25 @@ function runsOf(own: readonly OwnOp[]): OwnOp[][] {
   return runs;
 }
 
-/** Offers the dormant removals for which the feed tells something to remove, unless this device has written that itself. */
+/** Offers the dormant and the watched removals for which the feed tells something to remove, unless this device has written that itself. */
 export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise<void> {
   for (const [key, record] of told) {
     const own = copy.lastTold(key)?.own ?? [];
-    const due = own.filter((one) => record.type && isDormant(one) && !isIdleRemoval(record, one.op));
+    const due = own.filter(
+      (one) => record.type && (isDormant(one) || (one.isWatched && !record.lacks)) && !isIdleRemoval(record, one.op),
+    );
     if (due.length === 0) continue;
-    told.set(key, { ...record, own: own.filter((one) => !due.includes(one)) });
+    const rest = own.filter((one) => !(due.includes(one) && isDormant(one)));
+    told.set(key, { ...record, own: rest.map((one) => (due.includes(one) ? unwatched(one) : one)) });
     // The queue has the removal itself if the tab has ended between an offer and its record.
     const queued = copy.queue.flatMap(({ parts }) => parts.flatMap((part) => (part.key === key ? part.ops : [])));
     const open = due.filter(({ op }) => !queued.some((other) => undoes(op, other)));
-    for (const run of runsOf(open)) await offer(copy, key, run, IS_BACK);
+    for (const run of runsOf(open.map(unwatched))) await offer(copy, key, run, IS_BACK);
   }
+}
+
+function unwatched(one: OwnOp): OwnOp {
+  return { ...one, isWatched: false };
 }
 
 /** Adds these operations on one record to the refused edits, if there are any.

@@ -65,15 +65,15 @@ export function noteOwn(
       const dot = dotOf(n, dots);
       // A removal that has left no record has given none a TTL.
       const ttl = record.type || !ops.every(onlyRemoves) ? given : undefined;
-      const hasMissed = (op: Op): boolean =>
-        firstN <= (copy.place.lastBeforeLoss ?? 0) && [before(key), record].every((one) => isIdleRemoval(one, op));
+      const isWatched = (op: Op): boolean => firstN <= (copy.place.lastBeforeLoss ?? 0) && isIdleRemoval(record, op);
       for (const [at, op] of ops.entries())
         own = [
           ...outlasting(own, op, ttl, record.lacks),
           {
             ...repeats?.[at],
             isExpired: undefined,
-            n: hasMissed(op) ? Infinity : n,
+            isWatched: (repeats?.[at]?.isWatched !== false && isWatched(op)) || undefined,
+            n: isWatched(op) && isIdleRemoval(before(key), op) ? Infinity : n,
             firstN,
             dot,
             atMs,

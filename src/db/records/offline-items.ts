@@ -1,5 +1,5 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
-import { dotKey, isCounted, meets, onlyRemoves, removalsOf } from "../../../crdt/index.ts";
+import { dotKey, isCounted, meets, onlyRemoves, removalsOf, samePath } from "../../../crdt/index.ts";
 import { type Assigned, CHANGED_MAX, type OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { isSettled } from "../../core/conflicts/settled.ts";
@@ -159,10 +159,14 @@ function mayBeRecovered({ cells }: Row, { terms: { unmodifiedSinceMs } }: Offlin
 
 function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem, ends: Ends): boolean {
   if (unmodifiedSinceMs === undefined) return false;
+  const outlivesReset = (cell: Cell): boolean =>
+    cell.content.kind === "reset" && request.ops.some(({ path }) => samePath(path, cell.path));
   const changesExpiry = request.life === null ? ends.expiresMs !== undefined : request.life !== undefined;
   const removals = removalsOf(request.ops);
   return [...row.cells.values()].some(
-    (cell) => cell.stamp.hlc.ms > unmodifiedSinceMs && (changesExpiry || removals.some((op) => meets(op, cell))),
+    (cell) =>
+      cell.stamp.hlc.ms > unmodifiedSinceMs &&
+      (changesExpiry || outlivesReset(cell) || removals.some((op) => meets(op, cell))),
   );
 }
 

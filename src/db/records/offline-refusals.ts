@@ -33,7 +33,7 @@ const DETAILS: Readonly<Record<Reason, string>> = {
   misplaced:
     "an upgrade has moved a value of this edit to a place that has another one, which its writer didn't mean to replace: look at the record, and decide again",
   overtaken:
-    "this edit would replace or remove a value that was written after it, or change its TTL: look at the record, and decide again",
+    "this edit would replace or remove a value that was written after it, change its TTL, or count after a later reset: look at the record, and decide again",
   changed:
     "others have changed this record since, and a delete with a condition takes only the record that its writer saw: look at the record, and decide again",
   missed:

@@ -255,7 +255,8 @@ test("a removal of what the device doesn't show is refused if the node has it", 
   await kit.goOffline(copy);
   for (const key of ["a", "b", "c"]) await kit.shop.at(`cart/${key}`).edit((it) => it.tags.add("zed"));
   await copy.at("cart/a").delete();
-  await copy.at("cart/b").edit((it) => it.tags.remove("zed"));
+  await copy.at("cart/b").edit((it) => it.tags.add("dan"));
+  await copy.at("cart/b").edit((it) => it.tags.remove("zed", "dan"));
   await copy.at("cart/c").edit((it) => it.tags.remove("nobody"));
   await copy.at("cart/d").delete();
   await kit.goOnline(copy);
