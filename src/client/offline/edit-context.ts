@@ -128,8 +128,8 @@ function meets({ ops }: Pending, op: Op, isAll = false): boolean {
   return removes(op) && ops.some(isMet);
 }
 
-/** An edit that only removes what doesn't show, or names such an element, is meant for values of which the program knows in another way. And whoever settles a
- *  conflict writes one of its values anew, which a removal of them all would miss. */
+/** An edit that only removes what doesn't show, or names such an element, is meant for values of which the program knows in another way.
+ *  And whoever settles a conflict writes one of its values anew, which a removal of them all would miss. */
 function removesAll(copy: Copy, { key, ops }: Part): boolean {
   const hasConflict = (op: Op): unknown =>
     onlyRemoves(op) &&
