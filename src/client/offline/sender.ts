@@ -391,10 +391,11 @@ export class Sender {
     };
     // Somebody else's record may have the key, and later edits were not meant for that one, nor for one that this edit deletes.
     // A stock that has run out, or a record that is gone, is no fault of the other records of the edit.
+    // An edit with a delete may publish a draft, and a later approval was not meant for the old text.
+    const hasDelete = parts.some(({ ops }) => ops[0]?.op === "delete");
     const unmade = parts.filter(
-      ({ key, ops }, at) =>
-        ops[0]?.op === "delete" ||
-        (!/bounds|precondition/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key)),
+      ({ key }, at) =>
+        hasDelete || (!/bounds|precondition/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key)),
     );
     const inherited = { slug, detail: `an earlier edit was refused: ${detail}` };
     // To give back what was never taken would raise the stock.

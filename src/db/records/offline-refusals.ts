@@ -35,7 +35,7 @@ const DETAILS: Readonly<Record<Reason, string>> = {
   overtaken:
     "this edit would replace or remove a value that was written after it, change its TTL, or count after a later reset: look at the record, and decide again",
   changed:
-    "others have changed this record since, and a delete with a condition takes only the record that its writer saw: look at the record, and decide again",
+    "this record has changed or expired since, or a lost answer hides whether it has, and a delete with a condition takes only the record that its writer saw: look at the record, and decide again",
   missed:
     "this removal would leave a value that its writer has not seen, as when it had not reached the device, or somebody has settled a conflict there: look at the record, and decide again",
   recovered:

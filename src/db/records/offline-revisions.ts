@@ -55,12 +55,13 @@ export function knownAfter(
   const named = new Set(own.map(dotKey));
   const isNamed = (cell: Cell): boolean =>
     cell.content.kind === "counter" && beginnings(cell).some((first) => named.has(dotKey(first)));
+  const hasLostDots = result.isRepeated && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
   // A move gives values new dots, so those of a repeated request may be among the unknown ones.
-  const isRenamed =
-    result.isRepeated && item.mayHaveMoved && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
+  const isRenamed = hasLostDots && item.mayHaveMoved;
   const knowsAll = unknown.length === 0 && doubt !== "not-here";
-  // A repeated request finds its own first attempt as a change, and can't tell it from that of others.
-  const suffix = item.hasChanged ? CHANGED : UNCHANGED;
+  // A repeated request finds its own first attempt as a change, and can't tell it from that of others. It finds none if others
+  // have removed just what it wrote.
+  const suffix = item.hasChanged || hasLostDots ? CHANGED : UNCHANGED;
   return {
     revision: knowsAll ? `${revisionOf(local.writtenFactsOf(request, result))}.${suffix}` : undefined,
     // If no node can tell what the writer saw, it may have seen any of them.

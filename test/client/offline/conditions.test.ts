@@ -312,3 +312,36 @@ test("a refused removal of the device's own value takes that when it is sent aga
   await kit.settled(copy);
   expect([copy.at("cart/a").now, copy.refused]).toEqual([{ tags: ["ada"] }, []]);
 });
+
+test.each([false, true])(
+  "a draft isn't published with a removed value whose answer was lost (new draft: %s)",
+  async (isNew) => {
+    const kit = await deviceKit();
+    if (!isNew) await kit.shop.at("cart/draft").edit((it) => it.note.set("draft"));
+    const copy = await kit.opened();
+    kit.fate = () => {
+      kit.cutStreams();
+      kit.fate = () => "down";
+      return "lost";
+    };
+    await copy.at("cart/draft").edit((it) => [it.tags.add("fit"), isNew && it.note.set("draft")]);
+    await kit.until(copy, () => copy.status === "offline");
+    expect((await kit.shop.at("cart/draft").get())?.tags).toEqual(["fit"]);
+    await kit.shop.at("cart/draft").edit((it) => it.tags.remove("fit"));
+    await copy.edit((at) => [at("cart/published").tags.add("fit"), at("cart/draft", PRESENT).delete()]);
+    await kit.goOnline(copy);
+    expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/draft" }]);
+  },
+);
+
+test("an approval is refused with the publication of a revision that it follows", async () => {
+  const kit = await deviceKit();
+  await kit.shop.edit((at) => [at("cart/report").note.set("old"), at("cart/draft").note.set("new")]);
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.edit((at) => [at("cart/report").note.set("new"), at("cart/draft", PRESENT).delete()]);
+  await copy.at("cart/report").edit((it) => it.tags.add("approved"));
+  await kit.shop.at("cart/draft").edit((it) => it.tags.add("unseen"));
+  await kit.goOnline(copy);
+  expect([copy.at("cart/report").now, copy.refused.length]).toEqual([{ note: "old" }, 2]);
+});
