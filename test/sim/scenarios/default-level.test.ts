@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
 import * as Y from "yjs";
+import { engineOf } from "../../../src/replica/documents/engines.ts";
 import { inCluster } from "../../control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
@@ -84,8 +85,10 @@ it("calls about many records refuse the headers that are about one", () =>
 
 it.each([false, true])(
   "an import meets the bucket's level, and its repetition waits again (in a home: %s)",
-  (isInHome) =>
-    withConflicts(isInHome, async (c) => {
+  async (isInHome) => {
+    // Virtual time would run on while the library is being loaded.
+    await engineOf("yjs");
+    await withConflicts(isInHome, async (c) => {
       const doc = new Y.Doc();
       doc.clientID = 1;
       doc.getText("text").insert(0, "hello");
@@ -113,5 +116,6 @@ it.each([false, true])(
       await c.kernel.sleep(20_000);
       for (const line of lines) expect(await send(line)).toMatchObject(done);
       expect(await everywhere(c, "count")).toEqual([3, 3]);
-    }),
+    });
+  },
 );
