@@ -3,7 +3,7 @@ import { StarlingError } from "./errors.ts";
 import { refused, toJson } from "./json.ts";
 import { withUploads } from "./online-files.ts";
 import type { Op } from "./op.ts";
-import { checkListOptions, checkNoMore, checkNoTerms, checkPlainOptions, checkPrefix } from "./options.ts";
+import { checkListOptions, checkNoMore, checkNoTerms, checkObject, checkPlainOptions, checkPrefix } from "./options.ts";
 import { Record } from "./record.ts";
 import { checkFunction, record } from "./recorder.ts";
 import type { Place } from "./routes.ts";
@@ -52,7 +52,8 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
       checkNoMore(more);
       return new Record(transport, bucket, key);
     },
-    edit: async (change: Change, { ttl, ...options }: WriteOptions = {}) => {
+    edit: async (change: Change, given: WriteOptions = {}) => {
+      const { ttl, ...options } = checkObject(given);
       if (options.onlyIf) throw refused("a condition is for one record: pass it to at(key, { onlyIf })", "bad-option");
       const drafts: Draft[] = [];
       const begun = new Map<string, { readonly draft: Draft; readonly edit: object }>();

@@ -84,11 +84,16 @@ export function checkPrefix(prefix: unknown): void {
   if (typeof prefix === "object") throw refused("a prefix must be a string", "bad-option");
 }
 
-function checkEach(options: object | undefined, isWrong: (name: string) => boolean): void {
+/** Call this before options are taken apart: nothing would be left of a second function of an edit. */
+export function checkObject<T>(options: T): T {
   // A number, as in `set("field", 1)`, or a text, also after it was spread.
   if ((options && typeof options !== "object") || "0" in Object(options))
     throw refused("options must be an object", "bad-option");
-  for (const [name, value] of Object.entries(options ?? {}))
+  return options;
+}
+
+function checkEach(options: object | undefined, isWrong: (name: string) => boolean): void {
+  for (const [name, value] of Object.entries(checkObject(options) ?? {}))
     if (value !== undefined && isWrong(name)) throw refused(`there is no option ${name}`, "bad-option");
 }
 

@@ -1,6 +1,7 @@
 import { checkValue, refused, toJson } from "./json.ts";
 import { merged } from "./merge.ts";
 import { download, withUploads } from "./online-files.ts";
+import { checkObject } from "./options.ts";
 import { pathOf } from "./record-path.ts";
 import { recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
@@ -121,7 +122,8 @@ export class Record {
     await this.#replace({ method: "DELETE", needsSession: this.#transport.needs.note([this.#place]) }, options);
   }
 
-  async edit(change: Change, { returnsValue = true, ...options }: EditOptions = {}): Promise<unknown> {
+  async edit(change: Change, given: EditOptions = {}): Promise<unknown> {
+    const { returnsValue = true, ...options } = checkObject(given);
     const [ops, files] = recorded(change, newName);
     const headers = returnsValue ? {} : WITHOUT_VALUE;
     const items = [{ ...this.#place, ops, ttl: options.ttl }];

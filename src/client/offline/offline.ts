@@ -3,7 +3,7 @@
 import { StarlingError } from "../errors.ts";
 import { refused, toJson } from "../json.ts";
 import { onlyRemoves } from "../op.ts";
-import { checkNames, checkNoMore, checkNoTerms, checkPlainOptions, checkPrefix } from "../options.ts";
+import { checkNames, checkNoMore, checkNoTerms, checkObject, checkPlainOptions, checkPrefix } from "../options.ts";
 import { checkFunction, type Files, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
@@ -133,7 +133,7 @@ class OfflineCopy {
     const edit = (
       change: (value: { set(value: unknown): void; delete(): void }) => unknown,
       options?: OfflineEditOptions,
-    ) => this.edit((at) => checkFunction(change)(at(key, options)));
+    ) => this.edit((at) => checkFunction(change)(at(key, checkObject(options))));
     return {
       get shown() {
         return copy.shown(key);

@@ -345,3 +345,15 @@ test("an approval is refused with the publication of a revision that it follows"
   await kit.goOnline(copy);
   expect([copy.at("cart/report").now, copy.refused.length]).toEqual([{ note: "old" }, 2]);
 });
+
+test("a second function of an edit is refused, online and offline", async () => {
+  const kit = await deviceKit();
+  const second = (() => {}) as never;
+  const copy = await kit.opened();
+  for (const edit of [
+    () => copy.at("count/a").edit((it) => it.increment(), second),
+    () => kit.shop.at("count/a").edit((it) => it.increment(), second),
+    () => kit.shop.edit((at) => at("count/a").increment(), second),
+  ])
+    await expect(edit()).rejects.toMatchObject({ slug: "bad-option" });
+});
