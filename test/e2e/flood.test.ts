@@ -12,6 +12,7 @@ import { Load } from "./load.ts";
 const FLOODER = join(fileURLToPath(new URL("../..", import.meta.url)), "dist/bench/flooder.js");
 const SECONDS = Number(process.env.E2E_FLOOD_SECONDS ?? 4);
 const PACKETS_PER_SECOND = 20_000;
+const STALL_MS = 250;
 const NAMES = ["eu", "us", "ap"];
 /** What strangers' packets make a member send (gossip/swim/context.ts). */
 const STRANGER_PACKETS_PER_SECOND = 256;
@@ -62,7 +63,7 @@ async function during<T>(doing: () => Promise<T>): Promise<[T, Growth]> {
 /** Shorter than a probe waits. What was due meanwhile waits until the sockets are drained, and in a flood they never are. */
 async function standStill(name: string): Promise<void> {
   cluster.signal(name, "SIGSTOP");
-  await pause(250);
+  await pause(STALL_MS);
   cluster.signal(name, "SIGCONT");
 }
 
@@ -86,8 +87,8 @@ it("20,000 junk packets a second on a gossip port get nobody suspected and no wr
   expect(grown("us", "probes")).toBeGreaterThan(0);
   expect(grown("eu", "probes")).toBeGreaterThanOrEqual(grown("us", "probes") / 2);
   expect(more("sent_packets")).toBeLessThanOrEqual(STRANGER_PACKETS_PER_SECOND * (seconds + 2));
-  // With the kernel's smallest buffer it is a twelfth; with ours nearly all on a quiet machine.
-  expect(more("received_packets")).toBeGreaterThanOrEqual(sent / 4);
+  // The share that a node reads depends on the machine's speed. But on any machine, its buffer holds what comes during a stall.
+  expect(more("received_packets")).toBeGreaterThanOrEqual((PACKETS_PER_SECOND * STALL_MS) / 1_000);
   const { rejects: counted } = await figuresAt("eu");
   for (const reason of ["foreign-label", "bad-crc", "unknown-type", "stranger"])
     expect([reason, counted.get(reason) ?? 0]).toEqual([reason, expect.toSatisfy((count: number) => count > 0)]);
