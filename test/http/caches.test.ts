@@ -19,14 +19,22 @@ test("no cache may answer for a node: each call says so, also where there is not
 });
 
 test.each([
-  [{ authorization: "Basic eDp5", origin: "https://app.example.com" }, "no-store"],
+  [{ authorization: "Basic eDp5", origin: "http://localhost" }, "no-store"],
   [{ authorization: "Basic eDp5", "sec-fetch-site": "same-origin" }, "no-store"],
   [{ authorization: "Basic eDp5" }, "no-cache"],
   [{ "sec-fetch-site": "same-origin" }, "no-cache"],
 ])("a browser keeps nothing that it has read with credentials: %j", async (headers, expected) => {
-  const node = makeNode();
-  await node.call("PUT", "/v1/kv/b/k", { body: "x" });
-  expect((await node.call("GET", "/v1/kv/b/k", { headers })).headers.get("cache-control")).toBe(expected);
+  for (const shards of [0, 4]) {
+    const node = makeNode(0, { shards });
+    await node.call("PUT", "/v1/kv/b/k", { body: "x" });
+    for (const path of ["/v1/kv/b/k", "/v1/kv/b", "/v1/conflicts"]) {
+      const answer = await node.call("GET", path, { headers });
+      expect([answer.status, answer.headers.get("cache-control")], `${path}, ${shards} shards`).toEqual([
+        200,
+        expected,
+      ]);
+    }
+  }
 });
 
 test("what one session has seen is kept nowhere", async () => {

@@ -15,6 +15,7 @@ import type {
 import { ANONYMOUS, callerFrom, GRANTS_HEADER, type Principal, STRANGER } from "../../security/auth/principal.ts";
 import { checksOf } from "../health/checks.ts";
 import { homeFigures } from "../health/shards.ts";
+import { answerForBrowser, responseForBrowser } from "../listener/browser-cache.ts";
 import { Origins } from "../listener/cors.ts";
 import { makeGuard } from "../listener/host-guard.ts";
 import { clientLimits } from "../listener/limits.ts";
@@ -96,7 +97,7 @@ export function makeApp(deps: HttpDeps): App {
     }
     call.span?.end({ "http.response.status_code": answer.status });
     count(isOps ? OPS_LABEL : kvLabel(call.path), call, answer.status, startedMs);
-    return origins.answer(call, answer);
+    return origins.answer(call, answerForBrowser(call, answer));
   }
 
   async function onOthers(call: HttpRequest, request: Request): Promise<Response> {
@@ -112,7 +113,7 @@ export function makeApp(deps: HttpDeps): App {
     }
     call.span?.end({ "http.response.status_code": response.status });
     count(bindings.route, call, response.status, startedMs);
-    return origins.response(call, response);
+    return origins.response(call, responseForBrowser(call, response));
   }
 
   async function fetch(request: Request, body?: Uint8Array, by?: Connection, caller?: Principal): Promise<Response> {

@@ -20,17 +20,12 @@ export function baseHeaders(responder: Responder, call: HttpRequest): HeaderMap 
   return {
     // Without this header caches choose by themselves how long to keep a 200 or a 404, but the next write can make any answer
     // old.
-    "cache-control": isSignedInPage(call) ? "no-store" : "no-cache",
+    "cache-control": "no-cache",
     "starling-node": responder.replica.node,
     "starling-region": responder.replica.region,
     "starling-request-id": call.id,
     "x-content-type-options": "nosniff",
   };
-}
-
-/** A browser's cache would keep the answer after the person has signed out, and give it to a request without her token. */
-function isSignedInPage({ headers }: HttpRequest): boolean {
-  return headers.get("authorization") !== null && (headers.get("origin") ?? headers.get("sec-fetch-site")) !== null;
 }
 
 export function problemAnswer(
