@@ -1,4 +1,4 @@
-import { readFileSync, statSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 import { build } from "rolldown";
@@ -188,6 +188,18 @@ test("the entry of browsers has nothing of other storages", async () => {
   expect(output[0].moduleIds.filter((id) => /offline\/(?:sqlite|storage|test-kit|select|sign-out)/.test(id))).toEqual(
     [],
   );
+});
+
+test("a write rejects once the file is deleted", async () => {
+  const file = newFile();
+  const storage = await openSqlite(connectionTo(file));
+  const device = await storage.open("copy");
+  await device.write([add("first")]);
+  rmSync(file);
+  for (const name of ["second", "third"])
+    await expect(device.write([add(name)])).rejects.toMatchObject({ slug: "bad-storage" });
+  expect(await device.queued(0)).toMatchObject([{ name: "first" }]);
+  await storage.close();
 });
 
 test.each(["", ":memory:"])("a database without a file (%j) is refused", async (path) => {

@@ -18,9 +18,11 @@ const TABLES = [
   "pieces (copy INTEGER NOT NULL, upload TEXT NOT NULL, n INTEGER NOT NULL, bytes BLOB NOT NULL, PRIMARY KEY (copy, upload, n))",
 ];
 
+// A write-ahead log, or a journal that stays, would keep records that the person may no longer read.
+const JOURNAL = "journal_mode = TRUNCATE";
+
 const SETTINGS = [
-  // A write-ahead log, or a journal that stays, would keep records that the person may no longer read.
-  "journal_mode = TRUNCATE",
+  JOURNAL,
   "secure_delete = ON",
   "synchronous = FULL",
   // Without this, a sync on iOS and macOS ends in the cache of the disk.
@@ -83,9 +85,15 @@ export async function openDatabase(driver: SqliteDriver): Promise<Database> {
   }
   return {
     sql: (text, ...params) => inTurn(() => sql(text, ...params)),
-    transaction: (work) => inTurn(() => transaction(work)),
+    transaction: (work) => inTurn(() => reopenJournal(sql).then(() => transaction(work))),
     close: () => inTurn(async () => void (await driver.close())),
   };
+}
+
+/** SQLite notices that its file was deleted or replaced only when it opens the journal, which stays open under an exclusive lock. */
+async function reopenJournal(sql: Sql): Promise<void> {
+  await sql("PRAGMA journal_mode = MEMORY");
+  await sql(`PRAGMA ${JOURNAL}`);
 }
 
 /** Throws unless the file is empty, or has copies that this version can read. */
@@ -119,6 +127,10 @@ function named(cause: unknown): unknown {
     );
   if (/not a database|malformed/.test(said))
     return because(new StarlingError("bad-storage", `SQLite can't read this file: ${said}`, 0));
+  if (/readonly database/.test(said))
+    return because(
+      new StarlingError("bad-storage", "the file of this database was deleted or moved, or is read-only", 0),
+    );
   // Applications know a full disk by the name that browsers give it.
   if (/disk is full/.test(said)) return Object.assign(because(new Error(said)), { name: "QuotaExceededError" });
   return cause;
