@@ -117,6 +117,7 @@ function whyUnmeant(row: Row, item: OfflineItem, ends: Ends): Reason | null {
   if (mayBeRecovered(row, item)) return "recovered";
   if (isOvertaken(row, item, ends)) return "overtaken";
   if (claimsChanged(row, item)) return "changed";
+  if (isReplaced(row, item)) return "replaced";
   return missesValues(row, item) ? "missed" : null;
 }
 
@@ -132,6 +133,14 @@ function claimsChanged(row: Row, { request, seen, hasChanged }: OfflineItem): bo
   if (!request.guard || !request.ops.some((op) => "removeAll" in op && op.path.length === 0)) return false;
   const isSeen = hasSeen(seen);
   return hasChanged || [...row.cells.values()].some(({ dot }) => !isSeen(dot));
+}
+
+/** An edit with a condition, such as an approval, is not meant for another map at the same key. A delete leaves no trace, so a map
+ *  of which the writer saw no value counts as another one. */
+function isReplaced({ cells }: Row, { request, seen, doubt }: OfflineItem): boolean {
+  if (!request.guard || doubt || cells.size === 0) return false;
+  const isSeen = hasSeen(seen);
+  return [...cells.values()].every((cell) => cell.path.length > 0 && ![cell.dot, ...beginnings(cell)].some(isSeen));
 }
 
 /** A sum that the writer's token covers, and that it doesn't see, was removed behind a cut. A node adds each count to its own sum, under a

@@ -9,7 +9,8 @@ import type { Doubt } from "./seen.ts";
  *  `misplaced`: a value that was written for another place would replace one that its writer didn't mean.
  *  `overtaken`: work that a restore has lost would replace a newer value. `changed`: a delete with a condition meets unseen changes.
  *  `revived`: a count would bring back a sum whose removal this node lacks. `recovered`: a restore of the bucket may have brought lost
- *  work back. `missed`: a removal that is meant for all values meets an unseen one. */
+ *  work back. `missed`: a removal that is meant for all values meets an unseen one.
+ *  `replaced`: an edit with a condition meets a map of which its writer saw nothing. */
 export type Reason =
   | Doubt
   | Rewrite
@@ -20,6 +21,7 @@ export type Reason =
   | "revived"
   | "recovered"
   | "missed"
+  | "replaced"
   | ExpiryReason;
 
 const DETAILS: Readonly<Record<Reason, string>> = {
@@ -38,6 +40,8 @@ const DETAILS: Readonly<Record<Reason, string>> = {
     "this record has changed or expired since, or a lost answer hides whether it has, and a delete with a condition takes only the record that its writer saw: look at the record, and decide again",
   missed:
     "this removal would leave a value that its writer has not seen, as when it had not reached the device, or somebody has settled a conflict there: look at the record, and decide again",
+  replaced:
+    "this record has none of the values that the writer saw, as when it was deleted and created anew: look at the record, and decide again",
   recovered:
     "a restore of the bucket has written this record since, and may have brought this work back, which would then count twice: look at the record, and decide again",
   revived:

@@ -21,6 +21,8 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
     return { ...item, hasChanged: suffix !== undefined || seen.dots.every((dot) => seen.vector.covers(dot)) };
   // Behind a cut, the record is as it was told because the writer's later values have not come here.
   if (item.doubt === "not-here" && !suffix && item.untold.some((dot) => !read.row.cells.has(dotKey(dot)))) return item;
+  // A removal of what doesn't show may be meant for a value that the writer saw on the other side.
+  if (item.doubt === "not-here" && terms.removesAll) return item;
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
   return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null, hasChanged: suffix === CHANGED };

@@ -357,3 +357,20 @@ test("a second function of an edit is refused, online and offline", async () => 
   ])
     await expect(edit()).rejects.toMatchObject({ slug: "bad-option" });
 });
+
+test("an edit that needs its record doesn't land on a new one at its key", async () => {
+  const kit = await deviceKit();
+  const keys = ["cart/anew", "cart/changed"] as const;
+  for (const key of keys) await kit.shop.at(key).edit((it) => [it.note.set("old"), it.milk.increment()]);
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  for (const key of keys) await copy.at(key).edit((it) => it.tags.add("approved"), PRESENT);
+  await kit.shop.at("cart/anew").delete();
+  for (const key of keys) await kit.shop.at(key).edit((it) => [it.note.set("new"), it.milk.increment()]);
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/anew" }]);
+  expect(keys.map((key) => copy.at(key).now?.tags)).toEqual([undefined, ["approved"]]);
+  await copy.refused[0]?.again();
+  await kit.settled(copy);
+  expect(await kit.shop.at("cart/anew").get()).toEqual({ note: "new", milk: 1, tags: ["approved"] });
+});

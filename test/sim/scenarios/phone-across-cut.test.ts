@@ -265,3 +265,19 @@ it("work that is lost with a disk keeps its TTL, although the other side of the 
     await loseDiskOfEu(c);
     expect(phone.copy.refused.map(({ parts }) => parts)).toMatchObject([[{ key: KEY, ttl: "1h" }]]);
   }));
+
+it("a removal of a member that only the first side has is refused, and works after the cut", () =>
+  story(false, async ({ c, phone, cross, writeAtUs }) => {
+    await cross(async () => void (await ops(c, "eu1", KEY, [tags("add", "eve")])));
+    await writeAtUs(count("e2"));
+    await phone.copy.at(KEY).edit((it) => it.tags.remove("eve"));
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-not-here" });
+    c.heal();
+    await c.kernel.sleep(20_000);
+    for (const slug of ["seen-not-here", "seen-lost"]) {
+      expect(phone.copy.refused).toMatchObject([{ slug }]);
+      await phone.copy.refused[0]?.again();
+      await c.kernel.sleep(2_000);
+    }
+    expect(await get(c, "eu1", KEY)).toMatchObject({ tags: ["ada", "bob"] });
+  }));
