@@ -6,7 +6,7 @@ import { plain, type Typed } from "../typed-values.ts";
 import { fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
 import type { Edit, OwnOp, Part, Path, Refusal, Saw } from "./device.ts";
-import { IS_BACK } from "./lost-work.ts";
+import { IS_BACK, whyHeld } from "./lost-work.ts";
 import { isIdleRemoval } from "./own-ops.ts";
 import { undoesLacked } from "./own-writes.ts";
 
@@ -32,6 +32,9 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     firstN,
     ...(isOvertaken && { refusal: OVERTAKEN }),
   };
+  const detail = old && whyHeld(copy, old);
+  if (detail)
+    return { ...made, seen: "", counted: 0, atMs: old.atMs, refusal: { ...(old.refusal as Refusal), detail } };
   // After these refusals, the person decides on what shows now.
   if (old && !old.repeats && !/seen-lost|restored|own-edit-away/.test(old.refusal?.slug ?? "")) {
     const { seen, counted, saw, atMs, clock } = old;
@@ -140,11 +143,7 @@ function removesAll(copy: Copy, { key, ops }: Part): boolean {
     const shown = [(path.reduce<unknown>(fieldOf, copy.typed(key)) as Typed | undefined)?.value].flat();
     return (elements as unknown[]).some((one) => !shown.includes(one));
   };
-  return (
-    ops.every((op) => onlyRemoves(op) && isIdleRemoval(copy.typed(key), op)) ||
-    ops.some(hasConflict) ||
-    ops.some(namesUnseen)
-  );
+  return ops.every((op) => isIdleRemoval(copy.typed(key), op)) || ops.some(hasConflict) || ops.some(namesUnseen);
 }
 
 function newCountersOf(copy: Copy, { key, ops }: Part): Path[] {

@@ -4,8 +4,8 @@
 import { placeOf, undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
-import type { BatchDot, DotRange, Edit, OwnOp, Refusal, Told } from "./device.ts";
-import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
+import type { BatchDot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
+import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdle, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
 import { isAmong } from "./own-writes.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
@@ -23,6 +23,10 @@ export const IS_BACK = {
   slug: "outcome-unknown",
   detail: "the cluster was restored from a backup that lacks this removal, and another device has written there",
 };
+
+// These end the detail of an entry.
+const WAS_REMOVED = "; others had removed what it adds";
+const NO_FILE = "; the device no longer has its file";
 
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
 
@@ -64,15 +68,13 @@ export async function offerLost(
   const listed = copy.refused;
   const offered = listed.filter(({ repeats }) => repeats) as Offered[];
   const spanned = new Set(
-    offered.flatMap(({ refusal, repeats }) => repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${refusal.key}`)),
+    offered.flatMap((edit) => edit.repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${keyOf(edit)}`)),
   );
   const offers: Promise<void>[] = [];
-  const behind = new Set(offered.map(({ refusal }) => refusal.key));
+  const behind = new Set(offered.map(keyOf));
   const asKept = (one: OwnOp): OwnOp => (isDormant(one) ? { ...one, n: counted + 1 } : one);
-  for (const { key, type, own: all, forgotten, revision, expires, until, lacks } of [
-    ...copy.records.values(),
-    ...departed,
-  ]) {
+  for (const known of [...copy.records.values(), ...departed]) {
+    const { key, type, own: all, forgotten, revision, expires, until, lacks } = known;
     if (!all) continue;
     const own = copy.hides(key) ? afterExpiry(all) : all;
     const now = told.get(key);
@@ -112,7 +114,8 @@ export async function offerLost(
     // A delete can't share an edit with other operations of its record.
     offers.push(offer(copy, key, lost.filter(isDelete), why));
     const detail = why.detail + (isCut ? `, and the device has only the last ${OWN_MAX} operations` : "");
-    for (const run of runsOf(rest)) offers.push(offer(copy, key, run, { ...why, detail }));
+    for (const run of runsOf(rest))
+      offers.push(offer(copy, key, run, { ...why, detail: detail + warningOf(known, run) }));
   }
   if (lastForgotten && !isKept({ n: lastForgotten }) && !copy.queue.some(isForgottenWork)) {
     const { prefix: key = "", version } = copy.options;
@@ -122,11 +125,34 @@ export async function offerLost(
   for (const old of offered) {
     const kept = old.repeats.filter(isKept);
     if (kept.length === 0) continue;
-    const [key, rest] = [old.refusal.key as string, old.repeats.filter((one) => !isKept(one))];
+    const [key, rest] = [keyOf(old), old.repeats.filter((one) => !isKept(one))];
     keep(key, kept.map(asKept));
     await offer(copy, key, rest, old.refusal, old);
   }
   return [...buildingOn(copy, behind, isKept), ...inDoubt(copy, listed, lastsAt())];
+}
+
+/** An entry that has returned to the list may have a refusal that names no record. */
+function keyOf({ refusal, parts }: Offered): string {
+  return refusal.key ?? (parts[0] as Part).key;
+}
+
+/** What others had removed is offered all the same, because their removal may be the accident for which the cluster was restored.
+ *  @param known the record as it was told before the restore */
+function warningOf(known: Told, run: readonly OwnOp[]): string {
+  if (run.some(uploadOf)) return NO_FILE;
+  const wasRemoved = ({ op }: OwnOp): boolean => /add|enable/.test(placeOf(op)[0].op) && !isIdle(known, op);
+  return known.type && !known.lacks && run.some(wasRemoved) ? WAS_REMOVED : "";
+}
+
+/** Says why an entry returns to the list instead of being sent. A delete waits for the other records of its edit: it may be that of
+ *  a published draft, which has the only copy of their values and files. */
+export function whyHeld(copy: Copy, { repeats = [], refusal }: Edit): string | undefined {
+  const deleted = repeats.find(isDelete)?.firstN;
+  const isOfSameEdit = (one: OwnOp): boolean => one.firstN === deleted && !isDelete(one);
+  if (deleted && [...copy.refused, ...copy.unsent].some((other) => other.repeats?.some(isOfSameEdit)))
+    return "the other records of this edit must arrive first, or be dismissed";
+  return refusal?.detail.endsWith(WAS_REMOVED) ? `${refusal.detail}: decide again` : undefined;
 }
 
 /** Returns the entries of an earlier restore that this backup may have. Its mark may name a batch whose answer the device never got.
@@ -142,7 +168,7 @@ function inDoubt(copy: Copy, listed: readonly Edit[], lasts: readonly number[]):
 
 /** Returns the waiting edits that must be refused together with lost work.
  *  @param behind the keys of that work */
-function buildingOn(copy: Copy, behind: Set<string | undefined>, isKept: (one: OwnOp) => boolean): Edit[] {
+function buildingOn(copy: Copy, behind: Set<string>, isKept: (one: OwnOp) => boolean): Edit[] {
   return copy.unsent.flatMap((edit) => {
     // It repeats work that an earlier restore had lost, and that this backup has.
     const isBack = edit.repeats?.some(isKept);
@@ -157,7 +183,6 @@ function buildingOn(copy: Copy, behind: Set<string | undefined>, isKept: (one: O
  *  attach may be refused, and must not take other work with it. Files come last, so that fields which a schema wants
  *  together stay in one edit. */
 function runsOf(own: readonly OwnOp[]): OwnOp[][] {
-  const uploadOf = ({ op }: OwnOp): unknown => placeOf(op)[0].upload;
   const kindOf = (one: OwnOp): unknown => uploadOf(one) ?? one.version;
   const runs: OwnOp[][] = [];
   for (const one of [...own.filter((one) => !uploadOf(one)), ...own.filter(uploadOf)]) {
@@ -183,6 +208,10 @@ export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise
     const open = due.filter(({ op }) => !queued.some((other) => undoes(op, other)));
     for (const run of runsOf(open.map(unwatched))) await offer(copy, key, run, IS_BACK);
   }
+}
+
+function uploadOf({ op }: OwnOp): unknown {
+  return placeOf(op)[0].upload;
 }
 
 function unwatched(one: OwnOp): OwnOp {

@@ -20,8 +20,12 @@ export const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
 
 /** True for a removal that finds nothing to remove in this record. */
 export function isIdleRemoval(record: Partial<Typed> | undefined, op: Op): boolean {
-  const after = appliedIfFits(record as Typed, op);
-  return onlyRemoves(op) && JSON.stringify(after?.value) === JSON.stringify(record?.value);
+  return onlyRemoves(op) && isIdle(record, op);
+}
+
+/** True if the operation leaves this record as it is. */
+export function isIdle(record: Partial<Typed> | undefined, op: Op): boolean {
+  return JSON.stringify(appliedIfFits(record as Typed, op)?.value) === JSON.stringify(record?.value);
 }
 
 /** What is left of a device's work on a record that has expired. The work must not bring the record back, nor end a new one at its key. But if the

@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow } from "../../homes/backups-kit.ts";
+import type { SimCluster } from "../cluster.ts";
 import { Phone } from "../phone.ts";
 import { withPhone } from "./phone-restore-kit.ts";
 
@@ -8,6 +9,11 @@ import { withPhone } from "./phone-restore-kit.ts";
 
 const pageOf = ({ copy }: Phone) => copy.at("dev-page-1");
 type Step = (page: ReturnType<typeof pageOf>) => Promise<void>;
+
+const toldIn = (c: SimCluster) => async (done: unknown) => {
+  await done;
+  await c.kernel.sleep(3_000);
+};
 
 const INVITE: Step = (page) => page.edit((it) => it.tags.add("eve"));
 
@@ -24,10 +30,7 @@ it.each<[string, Step, Step]>([
 ])("older work doesn't undo a %s unnoticed", (name, first, removal) =>
   withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
     const laptop = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(2), request });
-    const told = async (done: unknown): Promise<void> => {
-      await done;
-      await c.kernel.sleep(3_000);
-    };
+    const told = toldIn(c);
     for (const one of [phone, laptop]) {
       one.connect();
       await told(one.load());
@@ -35,6 +38,7 @@ it.each<[string, Step, Step]>([
     await told(pageOf(phone).edit((it) => [it.tags.add("ada", "dan"), it.note.set("old"), it.e1?.increment()]));
     await backUpNow(c, "eu1");
     await told(first(pageOf(phone)));
+    phone.disconnect();
     await told(removal(pageOf(laptop)));
     const meant = pageOf(laptop).now;
     laptop.disconnect();
@@ -48,3 +52,41 @@ it.each<[string, Step, Step]>([
     laptop.kill();
   }),
 );
+
+it("an invitation that the phone has seen removed returns once, also if no device has that removal", () =>
+  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
+    const laptop = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(2), request });
+    const told = toldIn(c);
+    for (const one of [phone, laptop]) {
+      one.connect();
+      await told(one.load());
+    }
+    await told(pageOf(phone).edit((it) => it.tags.add("ada")));
+    await backUpNow(c, "eu1");
+    await told(pageOf(phone).edit((it) => it.tags.add("eve", "fay")));
+    await told(pageOf(laptop).edit((it) => it.tags.remove("eve")));
+    laptop.kill();
+    await reconnectAfterRestore();
+    await told(phone.copy.refused[0]?.again());
+    expect(phone.copy.refused).toMatchObject([{ slug: "restored", detail: expect.stringContaining("had removed") }]);
+    expect(pageOf(phone).now).toEqual({ tags: ["ada"] });
+    await told(phone.copy.refused[0]?.again());
+    expect([pageOf(phone).now, phone.copy.refused]).toEqual([{ tags: ["ada", "eve", "fay"] }, []]);
+  }));
+
+it("the delete of a published draft waits until the publication has arrived", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    const told = toldIn(c);
+    phone.connect();
+    await told(phone.load());
+    const { copy } = phone;
+    const sendAgain = (key: string) => told(copy.refused.find((entry) => entry.key === key)?.again());
+    await told(pageOf(phone).edit((it) => it.note.set("text")));
+    await backUpNow(c, "eu1");
+    await told(copy.edit((at) => [at("dev-page-1").delete(), at("dev-page-2").note.set("text")]));
+    await reconnectAfterRestore();
+    for (let times = 0; times < 2; times++) await sendAgain("dev-page-1");
+    expect([copy.entries(), copy.refused.length]).toEqual([[["dev-page-1", { note: "text" }]], 2]);
+    for (const key of ["dev-page-2", "dev-page-1"]) await sendAgain(key);
+    expect([copy.entries(), copy.refused]).toEqual([[["dev-page-2", { note: "text" }]], []]);
+  }));
