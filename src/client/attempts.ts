@@ -1,5 +1,7 @@
 // Remembers when writes were first sent. A retry says its age, so that a node behind a cut spares what was written there since.
 
+import { evictOldest } from "./eviction.ts";
+
 // The keys of a program that are remembered. With an older one, a retry passes for a first attempt.
 const KEYS_MAX = 10_000;
 // After this time, nodes take a key for a new one.
@@ -20,8 +22,7 @@ export function attemptsOf(key: string, path: string): Attempts {
   const known = byKey.get(id);
   const attempts = known && !(Date.now() - (known.firstMs ?? Number.NaN) > KEY_LIFE_MS) ? known : {};
   byKey.delete(id);
-  byKey.set(id, attempts);
-  if (byKey.size > KEYS_MAX) byKey.delete(byKey.keys().next().value as string);
+  evictOldest(byKey.set(id, attempts), KEYS_MAX);
   return attempts;
 }
 

@@ -1,5 +1,6 @@
 // A write without an answer may never have arrived. If it is sent again, it then counts after the later writes of its session.
 
+import { evictOldest } from "./eviction.ts";
 import { type Op, undoesTtl } from "./op.ts";
 import { undoes } from "./places.ts";
 import type { Written } from "./write-order.ts";
@@ -25,7 +26,7 @@ export class WritesInDoubt {
   }
 
   doubt(call: Call): void {
-    if (this.#calls.add(call).size > WRITES_MAX) this.#calls.delete(this.#calls.values().next().value as Call);
+    evictOldest(this.#calls.add(call), WRITES_MAX);
   }
 
   confirm(call: Call): void {

@@ -1,5 +1,6 @@
 // Finds the writes that a node would confirm wrongly if it lacked what their session has seen. All others stay available behind a cut.
 
+import { evictOldest } from "./eviction.ts";
 import { onlyRemoves } from "./op.ts";
 import { placeOf } from "./places.ts";
 import type { Written } from "./write-order.ts";
@@ -21,7 +22,7 @@ export class SessionNeeds {
     const names = ops.map((op) => placeOf(op)[0].op).join();
     if (/delete|Field/.test(names)) {
       dropped.delete(id);
-      if (dropped.add(id).size > RECORDS_MAX) dropped.delete(dropped.values().next().value as string);
+      evictOldest(dropped.add(id), RECORDS_MAX);
     }
     // A TTL is a delete that takes effect later. Counters with one, as for rate limits, must go on counting.
     const endsValues = ttl === "none" || (Boolean(ttl) && !ops.every(({ op }) => op.endsWith("crement")));

@@ -1,3 +1,4 @@
+import { evictOldest } from "./eviction.ts";
 import type { Place } from "./routes.ts";
 
 // A stream is no part of its client's session, or each read would wait for all that it has told. But a removal is meant for the values on
@@ -23,7 +24,7 @@ export class StreamedSessions {
     if (key === undefined) byKey.clear();
     else byKey.delete(key);
     if (key && token) byKey.set(key, [token, this.#serial++]);
-    if (byKey.size > RECORDS_MAX) byKey.delete(byKey.keys().next().value as string);
+    evictOldest(byKey, RECORDS_MAX);
   }
 
   /** The newest come first, since a request has room for a few. */
