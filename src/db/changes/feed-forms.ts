@@ -11,8 +11,10 @@ export interface Form {
    *  @param token stands with the last event of a group; else null, or ANEW
    *  @param id names a change; it stays the same wherever and however often the change is sent. SSE has no place for it, because
    *  there the event's id is the token
-   *  @param session covers the values of a record that some owner may lack. SSE leaves it out */
+   *  @param session covers the values of a record that some owner may lack */
   readonly event: (kind: Kind, json: string, token: string | null, id?: string, session?: string | null) => string;
+  /** False if events have no place for a session token, which then need not be made. */
+  readonly hasSessions: boolean;
   /** A sign that the node is still there. */
   readonly heartbeat: string;
 }
@@ -26,6 +28,7 @@ export const EARLY = '{"early":true}';
 
 export const EVENTS: Form = {
   event: (kind, json, token) => `${token === null ? "" : `id: ${token}\n`}event: ${kind}\ndata: ${json}\n\n`,
+  hasSessions: false,
   heartbeat: ": still here\n\n",
 };
 
@@ -36,6 +39,7 @@ export const LINES: Form = {
     if (kind !== "token") return `{"kind":"${kind}"${named}${covered},"data":${json}}\n`;
     return `{"kind":"token","token":${JSON.stringify(token)}${json === EARLY ? `,"data":${json}` : ""}}\n`;
   },
+  hasSessions: true,
   heartbeat: "\n",
 };
 

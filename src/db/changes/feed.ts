@@ -228,7 +228,7 @@ export class Feed {
     const forDevice = scope.marks
       ? { revision: facts.revision, lacks: this.#lacked?.of(key), ...partialExpiry(this.#local, key, read) }
       : {};
-    const session = scope.marks ? null : sessionOfValues(this.#local, read);
+    const session = scope.marks || !form.hasSessions ? null : sessionOfValues(this.#local, read);
     return form.event("record", recordEvent(key, facts, forDevice), null, facts.changeId, session);
   }
 
