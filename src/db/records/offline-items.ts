@@ -32,6 +32,8 @@ export interface OfflineItem {
   readonly isLate: boolean;
   /** The record has changed since its writer saw it, and the writer's own writes don't explain that. */
   readonly hasChanged?: boolean;
+  /** Nobody else had changed the record when the writer's last write of it arrived. */
+  readonly wasUnchanged?: boolean;
 }
 
 /** The item's write. Its guard runs after the node has looked for the request's name, so a batch that has counted is never refused.
@@ -137,10 +139,15 @@ function claimsChanged(row: Row, { request, seen, hasChanged }: OfflineItem): bo
 
 /** An edit with a condition, such as an approval, is not meant for another map at the same key. A delete leaves no trace, so a map
  *  of which the writer saw no value counts as another one. */
-function isReplaced({ cells }: Row, { request, seen, doubt }: OfflineItem): boolean {
-  if (!request.guard || doubt || cells.size === 0) return false;
-  const isSeen = hasSeen(seen);
-  return [...cells.values()].every((cell) => cell.path.length > 0 && ![cell.dot, ...beginnings(cell)].some(isSeen));
+function isReplaced({ cells }: Row, { request, terms, seen, doubt, wasUnchanged }: OfflineItem): boolean {
+  if (!request.guard || doubt) return false;
+  const [all, isSeen] = [[...cells.values()], hasSeen(seen)];
+  // The writer's earlier edits without a condition may have gone to the new map.
+  const isOfMeantMap = terms.revision && !wasUnchanged ? (dot: Dot) => seen.vector.covers(dot) : isSeen;
+  return (
+    all.some(({ dot }) => !isSeen(dot)) &&
+    all.every((cell) => cell.path.length > 0 && ![cell.dot, ...beginnings(cell)].some(isOfMeantMap))
+  );
 }
 
 /** A sum that the writer's token covers, and that it doesn't see, was removed behind a cut. A node adds each count to its own sum, under a

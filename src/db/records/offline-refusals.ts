@@ -41,7 +41,7 @@ const DETAILS: Readonly<Record<Reason, string>> = {
   missed:
     "this removal would leave a value that its writer has not seen, as when it had not reached the device, or somebody has settled a conflict there: look at the record, and decide again",
   replaced:
-    "this record has none of the values that the writer saw, as when it was deleted and created anew: look at the record, and decide again",
+    "this record has none of the values that the writer saw, as when it was deleted and created anew, or restored: look at the record, and decide again",
   recovered:
     "a restore of the bucket has written this record since, and may have brought this work back, which would then count twice: look at the record, and decide again",
   revived:

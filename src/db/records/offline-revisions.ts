@@ -18,7 +18,11 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
   const [revision, suffix] = terms.revision.split(".");
   const read = await local.replica.read(request);
   if (revisionOf(local.recordViewOf(request, read)) !== revision)
-    return { ...item, hasChanged: suffix !== undefined || seen.dots.every((dot) => seen.vector.covers(dot)) };
+    return {
+      ...item,
+      wasUnchanged: suffix === UNCHANGED,
+      hasChanged: suffix !== undefined || seen.dots.every((dot) => seen.vector.covers(dot)),
+    };
   // Behind a cut, the record is as it was told because the writer's later values have not come here.
   if (item.doubt === "not-here" && !suffix && item.untold.some((dot) => !read.row.cells.has(dotKey(dot)))) return item;
   // A removal of what doesn't show may be meant for a value that the writer saw on the other side.

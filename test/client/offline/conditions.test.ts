@@ -374,3 +374,24 @@ test("an edit that needs its record doesn't land on a new one at its key", async
   await kit.settled(copy);
   expect(await kit.shop.at("cart/anew").get()).toEqual({ note: "new", milk: 1, tags: ["approved"] });
 });
+
+test.each(["tag", "count", "note"])("nor does it behind a %s without a condition", async (first) => {
+  const kit = await deviceKit();
+  const keys = ["cart/anew", "cart/changed"] as const;
+  for (const key of keys) await kit.shop.at(key).edit((it) => [it.note.set("old"), it.tags.add("old")]);
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  for (const key of keys) {
+    await copy.at(key).edit((it) => {
+      if (first === "tag") it.tags.add("read");
+      else if (first === "count") it.milk.increment();
+      else it.note.set("mine");
+    });
+    await copy.at(key).edit((it) => it.tags.add("approved"), PRESENT);
+  }
+  await kit.shop.at("cart/anew").delete();
+  for (const key of keys) await kit.shop.at(key).edit((it) => [it.note.set("new"), it.milk.increment()]);
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/anew" }]);
+  expect(keys.map((key) => copy.at(key).now?.tags?.includes("approved") ?? false)).toEqual([false, true]);
+});
