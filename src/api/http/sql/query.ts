@@ -17,6 +17,7 @@ import { eventStream, eventText, HEARTBEAT_MS } from "../handler/sse.ts";
 import { BOUND_PARAMETERS, contextOf } from "../request/context.ts";
 
 const BODY_BYTES = 2 ** 20;
+const NO_SCALAR = "a parameter is a text, a number, a boolean or null: give each element of a list its own ?";
 const PART_ROWS = 500;
 const NDJSON = "application/x-ndjson";
 
@@ -24,7 +25,7 @@ export const QUERY_PARAMETERS: readonly string[] = ["live", ...BOUND_PARAMETERS,
 
 export const queryRequest = z.strictObject({
   sql: z.string(),
-  params: z.array(z.union([z.string(), z.number(), z.boolean(), z.null()])).exactOptional(),
+  params: z.array(z.union([z.string(), z.number(), z.boolean(), z.null()], NO_SCALAR)).exactOptional(),
 });
 
 /** `POST /v1/query`: runs a SELECT over the rows that the caller may read. With `?live`, or if the client accepts an
