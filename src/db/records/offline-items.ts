@@ -119,7 +119,7 @@ function whyUnmeant(row: Row, item: OfflineItem, ends: Ends): Reason | null {
   if (mayBeRecovered(row, item)) return "recovered";
   if (isOvertaken(row, item, ends)) return "overtaken";
   if (claimsChanged(row, item)) return "changed";
-  if (isReplaced(row, item)) return "replaced";
+  if (isReplaced(row, item)) return item.doubt ?? "replaced";
   return missesValues(row, item) ? "missed" : null;
 }
 
@@ -140,7 +140,9 @@ function claimsChanged(row: Row, { request, seen, hasChanged }: OfflineItem): bo
 /** An edit with a condition, such as an approval, is not meant for another map at the same key. A delete leaves no trace, so a map
  *  of which the writer saw no value counts as another one. */
 function isReplaced({ cells }: Row, { request, terms, seen, doubt, wasUnchanged }: OfflineItem): boolean {
-  if (!request.guard || doubt) return false;
+  // In doubt, each record that others have changed looks like a new one. Counts and tags are too common to be refused for that.
+  const setsValue = request.ops.some((op) => "slot" in op && (op.slot.op === "assign" || op.slot.op === "enable"));
+  if (!request.guard || (doubt && !setsValue)) return false;
   const [all, isSeen] = [[...cells.values()], hasSeen(seen)];
   // The writer's earlier edits without a condition may have gone to the new map.
   const isOfMeantMap = terms.revision && !wasUnchanged ? (dot: Dot) => seen.vector.covers(dot) : isSeen;

@@ -90,3 +90,25 @@ it("the delete of a published draft waits until the publication has arrived", ()
     for (const key of ["dev-page-2", "dev-page-1"]) await sendAgain(key);
     expect([copy.entries(), copy.refused]).toEqual([[["dev-page-2", { note: "text" }]], []]);
   }));
+
+it("an approval that has waited through a restore doesn't land on a new record at its key", () =>
+  withPhone(async ({ c, phone, request, restoreCluster }) => {
+    const laptop = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(2), request });
+    const told = toldIn(c);
+    const keys = ["dev-page-1", "dev-page-2"] as const;
+    phone.connect();
+    await told(phone.load());
+    for (const key of keys) await told(phone.copy.at(key).edit((it) => it.tags.add("old")));
+    await backUpNow(c, "eu1");
+    phone.disconnect();
+    for (const key of keys) await phone.copy.at(key).edit((it) => it.note.set("approved"), { onlyIf: "present" });
+    await restoreCluster();
+    laptop.connect();
+    await told(laptop.load());
+    await told(pageOf(laptop).delete());
+    await told(INVITE(pageOf(laptop)));
+    await told(phone.connect());
+    expect(phone.copy.refused).toMatchObject([{ slug: "seen-lost", key: keys[0] }]);
+    expect(keys.map((key) => laptop.copy.at(key).now?.note)).toEqual([undefined, "approved"]);
+    laptop.kill();
+  }));
