@@ -96,6 +96,16 @@ export class Copy {
     return this.queue.filter(({ refusal }) => refusal);
   }
 
+  /** The number of the last edit that is known to have been sent. */
+  get sentTo(): number {
+    return Math.max(this.place.counted, this.sending.answered, this.sending.sent?.to ?? 0);
+  }
+
+  /** The number of the queue's last edit with which one of these batches ends, or 0. */
+  lastMarked(marks: readonly string[]): number {
+    return this.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)))?.n ?? 0;
+  }
+
   async load(): Promise<void> {
     const [stored, edits] = await this.device.read();
     this.lastInherited ??= edits.at(-1)?.n ?? 0;
@@ -265,12 +275,11 @@ export class Copy {
       this.#showAnew();
     this.sending = sending ?? this.sending;
     this.link = link ?? this.link;
-    const sentTo = Math.max(this.place.counted, this.sending.answered, this.sending.sent?.to ?? 0);
     for (const one of edits) {
       // The news of its author may come after that of its refusal.
       const edit = { ...this.#edits.get(one.name), version: undefined, ...one };
       // Edits show as they will be sent. The sender rewrites them on the disk, since only it knows which of them are under way.
-      this.#edits.set(edit.name, edit.refusal || edit.n > sentTo ? upgraded(edit, this.options) : edit);
+      this.#edits.set(edit.name, edit.refusal || edit.n > this.sentTo ? upgraded(edit, this.options) : edit);
     }
     for (const { name } of gone) this.#edits.delete(name);
   }

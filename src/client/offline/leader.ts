@@ -226,6 +226,7 @@ export class Leader {
           if (!lost) await this.#save(() => ({ edits }));
         } else await offerDormant(this.#copy, records);
         const isRolledBack = await this.#sender.noteRollback(marks);
+        await this.#sender.noteUnanswered(marks);
         await this.#keep(records, marks, isWhole, token, isRolledBack, dots, lost);
         // The stream tells the marks of the old name.
         if (isRolledBack) return;
@@ -249,8 +250,7 @@ export class Leader {
     const copy = this.#copy;
     return this.#save(() => {
       if (isWhole) for (const key of copy.records.keys()) if (!told.has(key)) told.set(key, { key });
-      const last = copy.queue.findLast(({ name }) => marks.some((mark) => mark.endsWith(name)));
-      const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : (last?.n ?? 0));
+      const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : copy.lastMarked(marks));
       // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token. After the loss of a node, other
       // shards may still report theirs.
       const notes = noteOwn(copy, told, counted, dots, isWhole && !lost && copy.place.token !== "");

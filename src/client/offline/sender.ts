@@ -96,6 +96,13 @@ export class Sender {
     else if (taken && (taken.sent?.to ?? 0) > place.counted) await this.#save(() => ({ sending: { ...taken, clock } }));
   }
 
+  /** A mark may name a batch that a full disk couldn't note before its tab ended. Later removals have no context for its values. */
+  async noteUnanswered(marks: readonly string[]): Promise<void> {
+    const copy = this.#copy;
+    const last = copy.lastMarked(marks);
+    if (last > copy.sentTo) await this.#skip(await this.waiting(), last);
+  }
+
   /** Ends the batch up to this number without its answer. */
   #skip(edits: readonly Edit[], to: number): Promise<boolean> {
     return this.#note({ ...this.#wrote(edits.filter(({ n }) => n <= to)), sent: undefined, answered: to });
@@ -178,6 +185,8 @@ export class Sender {
       edits = edits.slice(0, 1);
       await begin();
     }
+    // The next tab knows nothing of this batch, and an application's `fetch` may send it despite its aborted signal.
+    if (copy.isClosed) return false;
     try {
       const headers = { "content-type": "application/json", "idempotency-key": nameOf(edits) };
       const answer = ask("/v1/batch?atomic", { method: "POST", headers, body: this.#bodyOf(edits) }).then((response) =>

@@ -1,0 +1,37 @@
+import { expect, test } from "vitest";
+import { deviceKit } from "./kit.ts";
+
+// A copy notes each batch on its disk before it sends it. These are the cases in which that write fails.
+
+test("a copy that is closed before the note sends nothing, also through a fetch that ignores its signal", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  const { write } = copy.tab;
+  copy.tab.write = (changes, ifQueued) => {
+    if (changes.some((change) => change[0] === "copy" && change[2]?.sending?.sent)) copy.close();
+    return write(changes, ifQueued);
+  };
+  await copy.at("count/a").edit((it) => it.increment());
+  await kit.until(copy, () => copy.status === "closed");
+  await kit.settled(await kit.opened());
+  expect([kit.batches().length, await kit.shop.at("count/a").get()]).toEqual([1, 1]);
+});
+
+test("a delete doesn't miss a value that an earlier tab has sent from a full disk", async () => {
+  const kit = await deviceKit();
+  const first = await kit.opened();
+  await kit.goOffline(first);
+  for (const tag of ["one", "two"]) await first.at("cart/a").edit((it) => it.tags.add(tag));
+  await first.at("cart/a").delete();
+  kit.device.isFull = true;
+  kit.fate = ({ body }) => void (body && Promise.resolve().then(first.tab.kill));
+  await kit.until(first, () => first.status === "closed");
+  await expect.poll(() => kit.shop.at("cart/a").get()).toEqual({ tags: ["one"] });
+  kit.device.isFull = false;
+  const next = await kit.open();
+  await kit.goOnline(next);
+  expect(next.refused).toMatchObject([{ slug: "seen-lost", ops: [{ op: "delete" }] }]);
+  await next.refused[0]?.again();
+  await kit.settled(next);
+  expect(await kit.shop.at("cart/a").get()).toBeUndefined();
+});
