@@ -108,6 +108,17 @@ export class Sender {
     return this.#note({ ...this.#wrote(edits.filter(({ n }) => n <= to)), sent: undefined, answered: to });
   }
 
+  /** Ends a batch that the feed has told, and whose answer is lost for good. If it went to other nodes, this one may lack it, and
+   *  would confirm later removals that miss its values. */
+  #endCounted(edits: readonly Edit[], others: readonly string[]): Promise<boolean> {
+    return this.#end(edits, undefined, this.#wrote(edits), others.length > 0 ? this.#removalsAfter(edits) : []);
+  }
+
+  /** Refuses the later edits that may be meant for the values of this batch, which their author saw. */
+  #removalsAfter(edits: readonly Edit[]): Edit[] {
+    return this.#laterOn(joined(edits), (edits.at(-1) as Edit).n, removes, UNANSWERED);
+  }
+
   /** Returns the edits that have no answer. */
   async waiting(): Promise<readonly Edit[]> {
     const copy = this.#copy;
@@ -158,7 +169,8 @@ export class Sender {
     if (!before && edits.length === 0) return false;
     const others = before?.nodes.filter((one) => one !== node) ?? [];
     const isOld = before && Math.abs(nowMs - before.atMs) > NAME_LIFE_MS;
-    if (before && (edits.length === 0 || (isOld && before.to <= counted))) return this.#skip(edits, before.to);
+    if (before && edits.length === 0) return this.#skip(edits, before.to);
+    if (isOld && before.to <= counted) return this.#endCounted(edits, others);
     const [times = 0, brokeMs = 0] = this.#broken.get(node) ?? [];
     if (before && before.to > counted && times > 1) return this.#giveUp(node, edits, nowMs - brokeMs);
     // Nodes have forgotten the name, and this one has no such mark. Only those that were asked know whether it counted.
@@ -321,13 +333,16 @@ export class Sender {
   }
 
   /** Refuses the edits after `last` that have such an operation on one of these records, or on another record of an edit that is
-   *  refused by this. */
+   *  refused by this. Behind a refused delete, each edit of its records is refused: it was meant for a new record. */
   #laterOn(records: readonly Part[], last: number, isMeant: (op: Op) => boolean, refusal: Refusal): Edit[] {
     const keys = new Set(records.map(({ key }) => key));
+    const undeleted = new Set<string>();
     return this.#copy.unsent.flatMap((edit) => {
       const { n, parts } = edit;
-      if (n <= last || n === Infinity || !parts.some(({ key, ops }) => keys.has(key) && ops.some(isMeant))) return [];
-      for (const { key } of parts) keys.add(key);
+      const isBehind = parts.some(({ key }) => undeleted.has(key));
+      const isMet = isBehind || parts.some(({ key, ops }) => keys.has(key) && ops.some(isMeant));
+      if (n <= last || n === Infinity || !isMet) return [];
+      for (const { key } of parts) (isBehind || hasDelete(parts) ? undeleted : keys).add(key);
       return { ...edit, refusal };
     });
   }
@@ -378,7 +393,7 @@ export class Sender {
       const wrote = new Map([...(sending.wrote ?? [])].map(([key, one]) => [key, { ...one, sawMore: true }]));
       return this.#note({ own: new Map(), wrote, after: undefined });
     }
-    if ((edits.at(-1) as Edit).n <= place.counted) return this.#end(edits, undefined, this.#wrote(edits));
+    if ((edits.at(-1) as Edit).n <= place.counted) return this.#endCounted(edits, others);
     // The parts have expired, or went to another node.
     if (slug === "upload-incomplete" && files && this.#timesIncomplete++ < UPLOAD_TRIES) {
       this.#uploaded = "";
@@ -401,10 +416,10 @@ export class Sender {
     // Somebody else's record may have the key, and later edits were not meant for that one, nor for one that this edit deletes.
     // A stock that has run out, or a record that is gone, is no fault of the other records of the edit.
     // An edit with a delete may publish a draft, and a later approval was not meant for the old text.
-    const hasDelete = parts.some(({ ops }) => ops[0]?.op === "delete");
     const unmade = parts.filter(
       ({ key }, at) =>
-        hasDelete || (!/bounds|precondition/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key)),
+        hasDelete(parts) ||
+        (!/bounds|precondition/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key)),
     );
     const inherited = { slug, detail: `an earlier edit was refused: ${detail}` };
     // To give back what was never taken would raise the stock.
@@ -418,11 +433,8 @@ export class Sender {
 
   /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */
   async #doubt(edits: readonly Edit[], nodes: readonly string[]): Promise<boolean> {
-    if (this.#isOver("doubt")) {
-      // If the batch has counted, later edits would miss its values, which their author saw.
-      const later = this.#laterOn(joined(edits), (edits.at(-1) as Edit).n, removes, UNANSWERED);
-      return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, {}, later);
-    }
+    if (this.#isOver("doubt"))
+      return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, {}, this.#removalsAfter(edits));
     this.#sinceMs.doubt ??= this.#copy.device.nowMs();
     const { sent } = this.#copy.sending;
     await this.#note({ sent: sent && { ...sent, nodes } });
@@ -463,6 +475,10 @@ export class Sender {
 
 function isNamed(pattern: RegExp): (op: Op) => boolean {
   return (op) => pattern.test(placeOf(op)[0].op);
+}
+
+function hasDelete(parts: readonly Part[]): boolean {
+  return parts.some(({ ops }) => ops[0]?.op === "delete");
 }
 
 function charsOf(edits: readonly Edit[]): number {
