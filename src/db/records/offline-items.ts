@@ -102,9 +102,8 @@ function whyInexact(row: Row, { request, terms, policy, seen, doubt }: OfflineIt
     if (!last) continue;
     const reason = doubt ?? rewriteOf(cell, last, { isSeen, hasLostOwn }, policy);
     if (reason) return reason;
-    // In a region, too, a delete leaves a sum that has grown. But a reset there is exact, and the region's own counts lie apart.
-    // To drop a field is meant as exactly as to reset it.
-    const isReset = met.some((op) => ("slot" in op ? op.slot.op === "reset" : op.path.length > 0));
+    // A removal would leave all of a sum that has grown. To drop a field, or to delete the record, is meant as exactly as a reset.
+    const isReset = met.some((op) => !("slot" in op) || op.slot.op === "reset");
     // A node folds the sums of its earlier runs. Those that a move has brought began with dots which no token of this home covers.
     if (isReset && cell.content.kind === "past" && terms.revision !== null) return "counted";
     if (beginnings(cell).some((first) => (isReset && seen.vector.covers(first)) || namesSince(seen.dots, first)))

@@ -395,3 +395,18 @@ test.each(["tag", "count", "note"])("nor does it behind a %s without a condition
   expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/anew" }]);
   expect(keys.map((key) => copy.at(key).now?.tags?.includes("approved") ?? false)).toEqual([false, true]);
 });
+
+test("a delete that would leave the counts which the device saw is refused, with the edits behind it", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("count/a").edit((it) => it.increment(5));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("count/a").delete();
+  await copy.at("count/a").edit((it) => it.increment(100));
+  await kit.shop.at("count/a").edit((it) => it.increment());
+  await kit.goOnline(copy);
+  expect([copy.at("count/a").now, copy.refused.map(({ slug }) => slug)]).toEqual([6, ["seen-lost", "seen-lost"]]);
+  for (const { again } of copy.refused) await again();
+  await kit.settled(copy);
+  expect(await kit.shop.at("count/a").get()).toBe(100);
+});
