@@ -28,6 +28,8 @@ export const IS_BACK = {
 const WAS_REMOVED = "; others had removed what it adds";
 const NO_FILE = "; the device no longer has its file";
 
+const DELETE_WAITS = "the other records of this edit must arrive first, or be dismissed";
+
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
 
 /** What a snapshot says about the device's batches. */
@@ -146,12 +148,17 @@ function warningOf(known: Told, run: readonly OwnOp[]): string {
 }
 
 /** Says why an entry returns to the list instead of being sent. A delete waits for the other records of its edit: it may be that of
- *  a published draft, which has the only copy of their values and files. */
-export function whyHeld(copy: Copy, { repeats = [], refusal }: Edit): string | undefined {
+ *  a published draft, which has the only copy of their values and files. Later work at its key waits with it. */
+export function whyHeld(copy: Copy, { repeats = [], refusal, parts, atMs }: Edit): string | undefined {
   const deleted = repeats.find(isDelete)?.firstN;
   const isOfSameEdit = (one: OwnOp): boolean => one.firstN === deleted && !isDelete(one);
   if (deleted && [...copy.refused, ...copy.unsent].some((other) => other.repeats?.some(isOfSameEdit)))
-    return "the other records of this edit must arrive first, or be dismissed";
+    return DELETE_WAITS;
+  const isHeldDelete = (other: Edit): boolean =>
+    other.refusal?.detail === DELETE_WAITS &&
+    other.atMs <= atMs &&
+    parts.some(({ key }) => key === other.parts[0]?.key);
+  if (!deleted && refusal?.slug === "restored" && copy.refused.some(isHeldDelete)) return BUILDS_ON.detail;
   return refusal?.detail.endsWith(WAS_REMOVED) ? `${refusal.detail}: decide again` : undefined;
 }
 

@@ -112,3 +112,21 @@ it("an approval that has waited through a restore doesn't land on a new record a
     expect(keys.map((key) => laptop.copy.at(key).now?.note)).toEqual([undefined, "approved"]);
     laptop.kill();
   }));
+
+it("a new draft at the same key waits with that delete", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    const told = toldIn(c);
+    phone.connect();
+    await told(phone.load());
+    const { copy } = phone;
+    await told(pageOf(phone).edit((it) => it.e1?.increment(5)));
+    await backUpNow(c, "eu1");
+    await told(copy.edit((at) => [at("dev-page-1").delete(), at("dev-page-2").note.set("five")]));
+    await told(pageOf(phone).edit((it) => it.e1?.increment(100)));
+    await reconnectAfterRestore();
+    for (const shown of [5, 100]) {
+      await told(Promise.all(copy.refused.map(({ again }) => again())));
+      expect(pageOf(phone).now).toEqual({ e1: shown });
+    }
+    expect(copy.refused).toEqual([]);
+  }));
