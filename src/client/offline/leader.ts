@@ -3,7 +3,7 @@ import { numberIn } from "./batch.ts";
 import { type Ask, type Link, RECONNECT } from "./connection.ts";
 import { type Copy, UNTRIED } from "./copy.ts";
 import type { BatchDot, News, Status, Told } from "./device.ts";
-import { offerDormant, offerLost } from "./lost-work.ts";
+import { newlyRemoved, offerDormant, offerLost } from "./lost-work.ts";
 import { noteOwn } from "./own-ops.ts";
 import { exists } from "./own-writes.ts";
 import { makeSave, type Save } from "./persistence.ts";
@@ -249,6 +249,8 @@ export class Leader {
   ): Promise<boolean> {
     const copy = this.#copy;
     return this.#save(() => {
+      // An entry that a full disk has refused has no number under which it could be stored.
+      const edits = copy.place.token && !lost ? newlyRemoved(copy, told).filter(({ n }) => n < Infinity) : [];
       if (isWhole) for (const key of copy.records.keys()) if (!told.has(key)) told.set(key, { key });
       const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : copy.lastMarked(marks));
       // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token. After the loss of a node, other
@@ -272,6 +274,7 @@ export class Leader {
         }),
         records,
         isWhole,
+        edits,
         gone,
         place: {
           token,

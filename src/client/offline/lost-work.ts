@@ -1,11 +1,12 @@
 // After a restore, or the loss of a node, the device may have the only copy of work that nodes had confirmed.
 // It offers that work among the refused edits.
 
+import { onlyRemoves } from "../op.ts";
 import { placeOf, undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
-import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdle, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
+import { afterExpiry, countAbsent, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
 import { isAmong } from "./own-writes.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
@@ -25,7 +26,7 @@ export const IS_BACK = {
 };
 
 // These end the detail of an entry.
-const WAS_REMOVED = "; others had removed what it adds";
+const WAS_REMOVED = "; others had removed what it writes";
 const NO_FILE = "; the device no longer has its file";
 
 const DELETE_WAITS = "the other records of this edit must arrive first, or be dismissed";
@@ -143,8 +144,19 @@ function keyOf({ refusal, parts }: Offered): string {
  *  @param known the record as it was told before the restore */
 function warningOf(known: Told, run: readonly OwnOp[]): string {
   if (run.some(uploadOf)) return NO_FILE;
-  const wasRemoved = ({ op }: OwnOp): boolean => /add|enable/.test(placeOf(op)[0].op) && !isIdle(known, op);
-  return known.type && !known.lacks && run.some(wasRemoved) ? WAS_REMOVED : "";
+  return !known.lacks && run.some(({ op, isExpired }) => !isExpired && countAbsent(known, op)) ? WAS_REMOVED : "";
+}
+
+/** Returns, with that warning, the listed entries that would bring back what others have just removed. */
+export function newlyRemoved(copy: Copy, told: ReadonlyMap<string, Told>): Edit[] {
+  const isRemoved = ({ key, ops }: Part): boolean =>
+    told.has(key) &&
+    // `again()` has a check of its own for the removals of this device.
+    !copy.pending.get(key)?.some((own) => own.ops.some(onlyRemoves)) &&
+    ops.some((op) => countAbsent(told.get(key), op) > countAbsent(copy.records.get(key), op));
+  return (copy.refused as Offered[])
+    .filter(({ repeats, parts, refusal }) => repeats && !refusal.detail.endsWith(WAS_REMOVED) && parts.some(isRemoved))
+    .map((edit) => ({ ...edit, refusal: { ...edit.refusal, detail: edit.refusal.detail + WAS_REMOVED } }));
 }
 
 /** Says why an entry returns to the list instead of being sent. A delete waits for the other records of its edit: it may be that of

@@ -45,6 +45,11 @@ it.each<[string, Step, Step]>([
     await reconnectAfterRestore();
     await told(laptop.connect());
     for (const { copy } of [laptop, phone]) await told(copy.refused[0]?.again());
+    // The phone has seen these removals take effect, so only its second decision undoes them.
+    if (name === "drop" || name === "delete") {
+      expect(pageOf(phone).now).toEqual(meant);
+      await told(phone.copy.refused[0]?.again());
+    }
     const slugs = [laptop, phone].map(({ copy }) => copy.refused.map(({ slug }) => slug));
     expect(slugs).toEqual(name === "reset" ? [[], ["seen-lost"]] : [["outcome-unknown"], []]);
     await told(laptop.copy.refused[0]?.again());
@@ -130,3 +135,41 @@ it("a new draft at the same key waits with that delete", () =>
     }
     expect(copy.refused).toEqual([]);
   }));
+
+const APPROVE: Step = (page) => page.edit((it) => it.note.set("approved"));
+const WITHDRAW: Step = (page) => page.edit((it) => it.note.drop());
+
+it.each<[string, "before" | "after", Step, Step]>([
+  ["drop", "before", APPROVE, WITHDRAW],
+  ["delete", "before", APPROVE, (page) => page.delete()],
+  ["drop", "after", APPROVE, WITHDRAW],
+  ["delete", "after", APPROVE, (page) => page.delete()],
+  ["remove", "after", INVITE, (page) => page.edit((it) => it.tags.remove("eve"))],
+])("lost work returns once for a %s that its device has seen %s the restore", (_, when, work, removal) =>
+  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
+    const told = toldIn(c);
+    const onLaptop = async (...steps: Step[]): Promise<void> => {
+      const laptop = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(2), request });
+      laptop.connect();
+      await told(laptop.load());
+      for (const step of steps) await told(step(pageOf(laptop)));
+      laptop.kill();
+    };
+    phone.connect();
+    await told(phone.load());
+    await told(pageOf(phone).edit((it) => it.tags.add("ada")));
+    await backUpNow(c, "eu1");
+    await told(work(pageOf(phone)));
+    await told(pageOf(phone).edit((it) => it.e1?.increment()));
+    if (when === "before") await onLaptop(removal);
+    await reconnectAfterRestore();
+    const [entry] = phone.copy.refused;
+    if (when === "after") await onLaptop(work, removal);
+    const shown = pageOf(phone).now;
+    await told(entry?.again());
+    expect(phone.copy.refused).toMatchObject([{ detail: expect.stringContaining("had removed") }]);
+    expect(pageOf(phone).now).toEqual(shown);
+    await told(phone.copy.refused[0]?.again());
+    expect([pageOf(phone).now?.e1, phone.copy.refused]).toEqual([1, []]);
+  }),
+);
