@@ -2,7 +2,7 @@
 
 import { refused } from "../json.ts";
 import type { Op } from "../op.ts";
-import { memberOf } from "../places.ts";
+import { memberOf, placeOf } from "../places.ts";
 import { isTyped, type Typed } from "../typed-values.ts";
 import type { TypeName } from "../types.ts";
 
@@ -83,6 +83,16 @@ export function checkSizes(ops: readonly Op[], bytesMax: number = VALUE_BYTES_MA
 /** Returns a field of a map as it stands there. */
 export function fieldOf(map: unknown, field: string): unknown {
   return memberOf((map as Typed | undefined)?.value, field);
+}
+
+/** Counts what the operation names and this record lacks: its elements, or else its field. */
+export function countAbsent(record: Partial<Typed> | undefined, op: Op): number {
+  const [{ elements }, path] = placeOf(op);
+  const shown = path.reduce<unknown>(fieldOf, record) as Typed | undefined;
+  const members = [shown?.value].flat();
+  return (
+    (elements as unknown[] | undefined)?.filter((one) => !members.includes(one)).length ?? Number(shown === undefined)
+  );
 }
 
 /** Registers stand in a map without their type. */

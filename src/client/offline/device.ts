@@ -133,6 +133,9 @@ export interface Place {
   readonly forgotten?: number | undefined;
   /** The number of the last edit whose author may have seen values that a restore, or the loss of a node, has taken. */
   readonly lastBeforeLoss?: number | undefined;
+  /** The names of refused edits whose values the feed has told as removed. They stand here, since any tab may end such an edit, and a write of
+   *  the leading tab would then bring it back. */
+  readonly reviving?: readonly string[] | undefined;
 }
 
 /** How far the queue was sent. */
@@ -249,6 +252,10 @@ export interface Refusal {
   readonly key?: string | undefined;
   /** The name of a batch that may have counted. If the feed tells it, the edit is no longer refused. */
   readonly batch?: string;
+  /** The edit would bring back what the device has seen removed, and `again()` has not said so yet. */
+  readonly revives?: boolean | undefined;
+  /** The edit is a delete that `again()` has held back. */
+  readonly holdsKey?: true;
 }
 
 /** `live`: a node tells changes and takes edits. `offline`: no node does. `sign-in`: the copy needs a valid token of its person.

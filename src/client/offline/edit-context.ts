@@ -2,11 +2,12 @@
 
 import { type Op, onlyRemoves, undoesTtl } from "../op.ts";
 import { areAlong, isObject, memberOf, placeOf, removes, undoes } from "../places.ts";
-import { plain, type Typed } from "../typed-values.ts";
-import { fieldOf } from "./apply.ts";
+import { plain } from "../typed-values.ts";
+import { countAbsent, fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
 import type { Edit, OwnOp, Part, Path, Refusal, Saw } from "./device.ts";
-import { IS_BACK, whyHeld } from "./lost-work.ts";
+import { whyHeld } from "./held-work.ts";
+import { IS_BACK } from "./lost-work.ts";
 import { isIdleRemoval } from "./own-ops.ts";
 import { undoesLacked } from "./own-writes.ts";
 
@@ -32,18 +33,16 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     firstN,
     ...(isOvertaken && { refusal: OVERTAKEN }),
   };
-  const detail = old && whyHeld(copy, old);
-  if (detail)
-    return { ...made, seen: "", counted: 0, atMs: old.atMs, refusal: { ...(old.refusal as Refusal), detail } };
+  const held = old && whyHeld(copy, old);
+  if (held) return { ...made, ...firstSightOf(old), refusal: held };
   // After these refusals, the person decides on what shows now.
   if (old && !old.repeats && !/seen-lost|restored|own-edit-away/.test(old.refusal?.slug ?? "")) {
-    const { seen, counted, saw, atMs, clock } = old;
     // Such as a person who had no rights then: the removal would succeed, and leave all that shows.
     const isUnseen = parts.some(({ key, ops }, at) => {
       const told = copy.records.get(key);
-      return told && !told.own && saw?.[at]?.revision === null && ops.some(onlyRemoves);
+      return told && !told.own && old.saw?.[at]?.revision === null && ops.some(onlyRemoves);
     });
-    return { ...(isUnseen && { refusal: UNSEEN }), ...made, seen, counted, saw, atMs, clock };
+    return { ...(isUnseen && { refusal: UNSEEN }), ...made, ...firstSightOf(old) };
   }
   // An edit that waits may hide what the feed has told since. An edit of the same place has seen no more than that one.
   const hidden = parts.map(({ key, ops }) => {
@@ -92,6 +91,10 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
   };
 }
 
+function firstSightOf({ seen, counted, saw, atMs, clock }: Edit): Omit<Edit, "n" | "name" | "parts"> {
+  return { seen, counted, saw, atMs, clock };
+}
+
 /** True if the part would undo what the device has done after the edit with this number: remove its values, or bring back what it has
  *  removed. Nodes take all of a device's own values for seen by its next edit. */
 function undoesLater(copy: Copy, { key, ops, ttl }: Part, number: number): boolean {
@@ -137,12 +140,7 @@ function removesAll(copy: Copy, { key, ops }: Part): boolean {
   const hasConflict = (op: Op): unknown =>
     onlyRemoves(op) &&
     copy.records.get(key)?.siblings?.some(({ path = [] }) => placeOf(op)[1].every((field, at) => field === path[at]));
-  const namesUnseen = (outer: Op): boolean => {
-    const [{ op, elements }, path] = placeOf(outer);
-    if (op !== "remove") return false;
-    const shown = [(path.reduce<unknown>(fieldOf, copy.typed(key)) as Typed | undefined)?.value].flat();
-    return (elements as unknown[]).some((one) => !shown.includes(one));
-  };
+  const namesUnseen = (op: Op): unknown => placeOf(op)[0].op === "remove" && countAbsent(copy.typed(key), op);
   return ops.every((op) => isIdleRemoval(copy.typed(key), op)) || ops.some(hasConflict) || ops.some(namesUnseen);
 }
 

@@ -3,7 +3,8 @@ import { numberIn } from "./batch.ts";
 import { type Ask, type Link, RECONNECT } from "./connection.ts";
 import { type Copy, UNTRIED } from "./copy.ts";
 import type { BatchDot, News, Status, Told } from "./device.ts";
-import { newlyRemoved, offerDormant, offerLost } from "./lost-work.ts";
+import { revivingAfter } from "./held-work.ts";
+import { offerDormant, offerLost } from "./lost-work.ts";
 import { noteOwn } from "./own-ops.ts";
 import { exists } from "./own-writes.ts";
 import { makeSave, type Save } from "./persistence.ts";
@@ -249,8 +250,6 @@ export class Leader {
   ): Promise<boolean> {
     const copy = this.#copy;
     return this.#save(() => {
-      // An entry that a full disk has refused has no number under which it could be stored.
-      const edits = copy.place.token && !lost ? newlyRemoved(copy, told).filter(({ n }) => n < Infinity) : [];
       if (isWhole) for (const key of copy.records.keys()) if (!told.has(key)) told.set(key, { key });
       const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : copy.lastMarked(marks));
       // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token. After the loss of a node, other
@@ -274,7 +273,6 @@ export class Leader {
         }),
         records,
         isWhole,
-        edits,
         gone,
         place: {
           token,
@@ -283,6 +281,8 @@ export class Leader {
           needsAnswer: this.#needsAnswer ?? copy.place.needsAnswer,
           valueBytesMax: this.#valueBytesMax,
           lastBeforeLoss: beforeLoss?.n ?? copy.place.lastBeforeLoss,
+          // Nobody has removed what goes with a restore, with a node, or with all rights.
+          reviving: copy.place.token && token && !lost ? revivingAfter(copy, told) : copy.place.reviving,
           ...notes,
         },
       };

@@ -1,12 +1,12 @@
 // After a restore, or the loss of a node, the device may have the only copy of work that nodes had confirmed.
 // It offers that work among the refused edits.
 
-import { onlyRemoves } from "../op.ts";
 import { placeOf, undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
-import { afterExpiry, countAbsent, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
+import { revivalOf } from "./held-work.ts";
+import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
 import { isAmong } from "./own-writes.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
@@ -25,11 +25,7 @@ export const IS_BACK = {
   detail: "the cluster was restored from a backup that lacks this removal, and another device has written there",
 };
 
-// These end the detail of an entry.
-const WAS_REMOVED = "; others had removed what it writes";
 const NO_FILE = "; the device no longer has its file";
-
-const DELETE_WAITS = "the other records of this edit must arrive first, or be dismissed";
 
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
 
@@ -117,8 +113,10 @@ export async function offerLost(
     // A delete can't share an edit with other operations of its record.
     offers.push(offer(copy, key, lost.filter(isDelete), why));
     const detail = why.detail + (isCut ? `, and the device has only the last ${OWN_MAX} operations` : "");
-    for (const run of runsOf(rest))
-      offers.push(offer(copy, key, run, { ...why, detail: detail + warningOf(known, run) }));
+    for (const run of runsOf(rest)) {
+      const warning = run.some(uploadOf) ? { detail: detail + NO_FILE } : revivalOf(known, run, detail);
+      offers.push(offer(copy, key, run, { ...why, ...warning }));
+    }
   }
   if (lastForgotten && !isKept({ n: lastForgotten }) && !copy.queue.some(isForgottenWork)) {
     const { prefix: key = "", version } = copy.options;
@@ -138,40 +136,6 @@ export async function offerLost(
 /** An entry that has returned to the list may have a refusal that names no record. */
 function keyOf({ refusal, parts }: Offered): string {
   return refusal.key ?? (parts[0] as Part).key;
-}
-
-/** What others had removed is offered all the same, because their removal may be the accident for which the cluster was restored.
- *  @param known the record as it was told before the restore */
-function warningOf(known: Told, run: readonly OwnOp[]): string {
-  if (run.some(uploadOf)) return NO_FILE;
-  return !known.lacks && run.some(({ op, isExpired }) => !isExpired && countAbsent(known, op)) ? WAS_REMOVED : "";
-}
-
-/** Returns, with that warning, the listed entries that would bring back what others have just removed. */
-export function newlyRemoved(copy: Copy, told: ReadonlyMap<string, Told>): Edit[] {
-  const isRemoved = ({ key, ops }: Part): boolean =>
-    told.has(key) &&
-    // `again()` has a check of its own for the removals of this device.
-    !copy.pending.get(key)?.some((own) => own.ops.some(onlyRemoves)) &&
-    ops.some((op) => countAbsent(told.get(key), op) > countAbsent(copy.records.get(key), op));
-  return (copy.refused as Offered[])
-    .filter(({ repeats, parts, refusal }) => repeats && !refusal.detail.endsWith(WAS_REMOVED) && parts.some(isRemoved))
-    .map((edit) => ({ ...edit, refusal: { ...edit.refusal, detail: edit.refusal.detail + WAS_REMOVED } }));
-}
-
-/** Says why an entry returns to the list instead of being sent. A delete waits for the other records of its edit: it may be that of
- *  a published draft, which has the only copy of their values and files. Later work at its key waits with it. */
-export function whyHeld(copy: Copy, { repeats = [], refusal, parts, atMs }: Edit): string | undefined {
-  const deleted = repeats.find(isDelete)?.firstN;
-  const isOfSameEdit = (one: OwnOp): boolean => one.firstN === deleted && !isDelete(one);
-  if (deleted && [...copy.refused, ...copy.unsent].some((other) => other.repeats?.some(isOfSameEdit)))
-    return DELETE_WAITS;
-  const isHeldDelete = (other: Edit): boolean =>
-    other.refusal?.detail === DELETE_WAITS &&
-    other.atMs <= atMs &&
-    parts.some(({ key }) => key === other.parts[0]?.key);
-  if (!deleted && refusal?.slug === "restored" && copy.refused.some(isHeldDelete)) return BUILDS_ON.detail;
-  return refusal?.detail.endsWith(WAS_REMOVED) ? `${refusal.detail}: decide again` : undefined;
 }
 
 /** Returns the entries of an earlier restore that this backup may have. Its mark may name a batch whose answer the device never got.

@@ -4,7 +4,7 @@
 import { type Op, onlyRemoves } from "../op.ts";
 import { placeOf, removes } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
-import { appliedIfFits, fieldOf } from "./apply.ts";
+import { appliedIfFits } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, Edit, OwnOp, Place, Told } from "./device.ts";
 import { dotOf, exists, isAmong, withoutRepeated } from "./own-writes.ts";
@@ -22,18 +22,6 @@ export const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
 export function isIdleRemoval(record: Partial<Typed> | undefined, op: Op): boolean {
   const after = appliedIfFits(record as Typed, op);
   return onlyRemoves(op) && JSON.stringify(after?.value) === JSON.stringify(record?.value);
-}
-
-/** Counts the fields and elements that the operation writes, and that this record lacks. Infinity if there is no record. */
-export function countAbsent(record: Partial<Typed> | undefined, op: Op): number {
-  if (onlyRemoves(op)) return 0;
-  if (!record?.type) return Infinity;
-  const [{ elements }, path] = placeOf(op);
-  const shown = path.reduce<unknown>(fieldOf, record) as Typed | undefined;
-  const members = [shown?.value].flat();
-  return (
-    (elements as unknown[] | undefined)?.filter((one) => !members.includes(one)).length ?? Number(shown === undefined)
-  );
 }
 
 /** What is left of a device's work on a record that has expired. The work must not bring the record back, nor end a new one at its key. But if the

@@ -173,3 +173,25 @@ it.each<[string, "before" | "after", Step, Step]>([
     expect([pageOf(phone).now?.e1, phone.copy.refused]).toEqual([1, []]);
   }),
 );
+
+it("work that has waited with a delete still returns once for a removal", () =>
+  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
+    const laptop = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(2), request });
+    const told = toldIn(c);
+    for (const one of [phone, laptop]) {
+      one.connect();
+      await told(one.load());
+    }
+    const { copy } = phone;
+    await told(pageOf(phone).edit((it) => it.note.set("draft")));
+    await backUpNow(c, "eu1");
+    await told(copy.edit((at) => [at("dev-page-1").delete(), at("dev-page-2").note.set("draft")]));
+    await told(pageOf(phone).edit((it) => it.tags.add("ada", "eve")));
+    await told(pageOf(laptop).edit((it) => it.tags.remove("eve")));
+    laptop.kill();
+    await reconnectAfterRestore();
+    for (const shown of [{ note: "draft" }, undefined, { tags: ["ada", "eve"] }]) {
+      await told(Promise.all(copy.refused.map(({ again }) => again())));
+      expect(pageOf(phone).now).toEqual(shown);
+    }
+  }));
