@@ -57,7 +57,7 @@ export class Phone {
   /** How far the phone's clock is ahead. */
   aheadMs = 0;
   readonly #o: PhoneOptions;
-  readonly #disk: MemoryDevice;
+  readonly disk: MemoryDevice;
   /** Break the connections that are open. */
   readonly #breaks = new Set<() => void>();
   #isOnline = false;
@@ -74,7 +74,7 @@ export class Phone {
         isDue = false;
       };
     };
-    this.#disk = new MemoryDevice({
+    this.disk = new MemoryDevice({
       nowMs: () => kernel.nowMs + this.aheadMs,
       monotonicMs: () => kernel.nowMs,
       after,
@@ -93,7 +93,7 @@ export class Phone {
     const { bucket, nodes, person = "", token, onChange } = this.#o;
     const options = { nodes: nodes.map((node) => `http://${node}`), fetch: this.#fetch, token };
     const named = { source: () => ({ bucket, options }) } as unknown as NamedBucket<Records>;
-    const tab = this.#disk.tab();
+    const tab = this.disk.tab();
     const copy = await openOn(tab, named, { person, prefix: DEVICE_KEYS });
     copy.onChange(() => onChange?.(copy));
     onChange?.(copy);

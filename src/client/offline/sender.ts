@@ -1,6 +1,5 @@
 import { StarlingError } from "../errors.ts";
 import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
-import type { Op } from "../op.ts";
 import { placeOf, removes } from "../places.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
@@ -100,7 +99,9 @@ export class Sender {
   async noteUnanswered(marks: readonly string[]): Promise<void> {
     const copy = this.#copy;
     const last = copy.lastMarked(marks);
-    if (last > copy.sentTo) await this.#skip(await this.waiting(), last);
+    if (last <= copy.sentTo) return;
+    const edits = (await this.waiting()).filter(({ n }) => n <= last);
+    await this.#endCounted(edits, true);
   }
 
   /** Ends the batch up to this number without its answer. */
@@ -108,15 +109,15 @@ export class Sender {
     return this.#note({ ...this.#wrote(edits.filter(({ n }) => n <= to)), sent: undefined, answered: to });
   }
 
-  /** Ends a batch that the feed has told, and whose answer is lost for good. If it went to other nodes, this one may lack it, and
-   *  would confirm later removals that miss its values. */
-  #endCounted(edits: readonly Edit[], others: readonly string[]): Promise<boolean> {
-    return this.#end(edits, undefined, this.#wrote(edits), others.length > 0 ? this.#removalsAfter(edits) : []);
+  /** Ends a batch that the feed has told, and whose answer is lost for good.
+   *  @param mayBeLacked the node of the next batch may lack this one, and would confirm removals that miss its values */
+  #endCounted(edits: readonly Edit[], mayBeLacked: boolean): Promise<boolean> {
+    return this.#end(edits, undefined, this.#wrote(edits), mayBeLacked ? this.#removalsAfter(edits) : []);
   }
 
-  /** Refuses the later edits that may be meant for the values of this batch, which their author saw. */
+  /** Refuses the later edits that may be meant for the values of this batch, which their author saw. A TTL removes them later. */
   #removalsAfter(edits: readonly Edit[]): Edit[] {
-    return this.#laterOn(joined(edits), (edits.at(-1) as Edit).n, removes, UNANSWERED);
+    return this.#laterOn(joined(edits), edits.at(-1)?.n ?? 0, ({ ops, ttl }) => ttl || ops.some(removes), UNANSWERED);
   }
 
   /** Returns the edits that have no answer. */
@@ -170,7 +171,7 @@ export class Sender {
     const others = before?.nodes.filter((one) => one !== node) ?? [];
     const isOld = before && Math.abs(nowMs - before.atMs) > NAME_LIFE_MS;
     if (before && edits.length === 0) return this.#skip(edits, before.to);
-    if (isOld && before.to <= counted) return this.#endCounted(edits, others);
+    if (isOld && before.to <= counted) return this.#endCounted(edits, others.length > 0);
     const [times = 0, brokeMs = 0] = this.#broken.get(node) ?? [];
     if (before && before.to > counted && times > 1) return this.#giveUp(node, edits, nowMs - brokeMs);
     // Nodes have forgotten the name, and this one has no such mark. Only those that were asked know whether it counted.
@@ -324,23 +325,23 @@ export class Sender {
     // A node of an earlier release says only afterwards that removals may have missed. The other operations have counted.
     const missed = late ? this.#mayMiss(edits).map(asMissed) : [];
     // The other node has added the counts to its own sum. A delete that misses this sum would bring all of it back.
-    const counting = joined(wasElsewhere ? edits : []).filter(({ ops }) => ops.some(isNamed(/crement/)));
-    const doomed = this.#laterOn(counting, last, isNamed(/delete|Field/), UNANSWERED);
+    const counting = joined(wasElsewhere ? edits : []).filter(hasOp(/crement/));
+    const doomed = this.#laterOn(counting, last, hasOp(/delete|Field/), UNANSWERED);
     return this.#end(edits, undefined, { ...more, taken: missed.length > 0 ? undefined : sending }, [
       ...missed,
       ...doomed,
     ]);
   }
 
-  /** Refuses the edits after `last` that have such an operation on one of these records, or on another record of an edit that is
+  /** Refuses the edits after `last` that have such a part on one of these records, or on another record of an edit that is
    *  refused by this. Behind a refused delete, each edit of its records is refused: it was meant for a new record. */
-  #laterOn(records: readonly Part[], last: number, isMeant: (op: Op) => boolean, refusal: Refusal): Edit[] {
+  #laterOn(records: readonly Part[], last: number, isMeant: (part: Part) => unknown, refusal: Refusal): Edit[] {
     const keys = new Set(records.map(({ key }) => key));
     const undeleted = new Set<string>();
     return this.#copy.unsent.flatMap((edit) => {
       const { n, parts } = edit;
       const isBehind = parts.some(({ key }) => undeleted.has(key));
-      const isMet = isBehind || parts.some(({ key, ops }) => keys.has(key) && ops.some(isMeant));
+      const isMet = isBehind || parts.some((part) => keys.has(part.key) && isMeant(part));
       if (n <= last || n === Infinity || !isMet) return [];
       for (const { key } of parts) (isBehind || hasDelete(parts) ? undeleted : keys).add(key);
       return { ...edit, refusal };
@@ -393,7 +394,7 @@ export class Sender {
       const wrote = new Map([...(sending.wrote ?? [])].map(([key, one]) => [key, { ...one, sawMore: true }]));
       return this.#note({ own: new Map(), wrote, after: undefined });
     }
-    if ((edits.at(-1) as Edit).n <= place.counted) return this.#endCounted(edits, others);
+    if ((edits.at(-1) as Edit).n <= place.counted) return this.#endCounted(edits, others.length > 0);
     // The parts have expired, or went to another node.
     if (slug === "upload-incomplete" && files && this.#timesIncomplete++ < UPLOAD_TRIES) {
       this.#uploaded = "";
@@ -423,9 +424,9 @@ export class Sender {
     );
     const inherited = { slug, detail: `an earlier edit was refused: ${detail}` };
     // To give back what was never taken would raise the stock.
-    const taking = parts.filter((part) => !unmade.includes(part) && part.ops.some(isNamed(/take|dec/)));
+    const taking = parts.filter((part) => !unmade.includes(part)).filter(hasOp(/take|dec/));
     const later = [
-      ...this.#laterOn(taking, n, isNamed(/give/), inherited),
+      ...this.#laterOn(taking, n, hasOp(/give/), inherited),
       ...this.#laterOn(unmade, n, () => true, inherited),
     ];
     return this.#end(edits, refusal, {}, later);
@@ -473,8 +474,8 @@ export class Sender {
   }
 }
 
-function isNamed(pattern: RegExp): (op: Op) => boolean {
-  return (op) => pattern.test(placeOf(op)[0].op);
+function hasOp(name: RegExp): (part: Part) => boolean {
+  return ({ ops }) => ops.some((op) => name.test(placeOf(op)[0].op));
 }
 
 function hasDelete(parts: readonly Part[]): boolean {

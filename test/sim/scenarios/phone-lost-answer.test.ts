@@ -45,3 +45,43 @@ it("a delete doesn't miss a batch that only the feed has confirmed, and that the
   };
   return inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 2 }) });
 });
+
+it("a delete behind a cut doesn't miss a batch that an earlier tab has sent from a full disk", () => {
+  const run = async (c: SimCluster): Promise<void> => {
+    await founded(c);
+    let eu: "answers" | "ends the tab" | "tells its feed" | "is away" = "answers";
+    const request: SimCluster["request"] = async (node, asked, ...rest) => {
+      if (eu === "tells its feed" && asked.method === "POST") eu = "is away";
+      if (node === "eu1" && eu === "is away") throw new TypeError("no route");
+      const answer = c.request(node, asked, ...rest);
+      if (eu === "ends the tab" && asked.method === "POST") phone.kill();
+      return answer;
+    };
+    const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1", "us1"], rng: seededRng(1), request });
+    phone.connect();
+    await phone.load();
+    const page = phone.copy.at("dev-page-1");
+    await page.edit((it) => it.tags.add("old"));
+    await c.kernel.sleep(3_000);
+    c.cutRegion("eu");
+    phone.disconnect();
+    await page.edit((it) => it.tags.add("new"));
+    await page.delete();
+    await c.kernel.sleep(3_000);
+    [phone.disk.isFull, eu] = [true, "ends the tab"];
+    phone.connect();
+    await c.kernel.sleep(3_000);
+    expect(await get(c, "eu1", "dev-page-1")).toEqual({ tags: ["new", "old"] });
+    [phone.disk.isFull, eu] = [false, "tells its feed"];
+    await phone.load();
+    await c.kernel.sleep(120_000);
+    c.heal();
+    await c.kernel.sleep(20_000);
+    expect(phone.copy.refused).toMatchObject([{ slug: "seen-lost" }]);
+    await phone.copy.refused[0]?.again();
+    await c.kernel.sleep(10_000);
+    expect([phone.copy.entries(), phone.copy.refused]).toEqual([[], []]);
+    phone.kill();
+  };
+  return inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 2 }) });
+});
