@@ -15,6 +15,10 @@ export interface Call {
   readonly items: ReadonlyMap<string, Written>;
   /** A later write that this one would undo is confirmed. */
   isOvertaken?: boolean;
+  /** An earlier write that would undo this one was confirmed while this one was in doubt. */
+  mayBeUndone?: boolean;
+  /** How often `again()` has sent it. */
+  repetitions: number;
 }
 
 export class WritesInDoubt {
@@ -22,20 +26,28 @@ export class WritesInDoubt {
   #serial = 0;
 
   begin(items: readonly Written[] = []): Call {
-    return { serial: this.#serial++, items: new Map(items.map((item) => [`${item.bucket}/${item.key}`, item])) };
+    return {
+      serial: this.#serial++,
+      repetitions: 0,
+      items: new Map(items.map((item) => [`${item.bucket}/${item.key}`, item])),
+    };
   }
 
   doubt(call: Call): void {
     evictOldest(this.#calls.add(call), WRITES_MAX);
   }
 
-  confirm(call: Call): void {
+  /** @param isInOrder the write has counted in its first call, and so before all later ones */
+  confirm(call: Call, isInOrder?: boolean): void {
     this.#calls.delete(call);
-    for (const earlier of this.#calls)
-      earlier.isOvertaken ||=
-        earlier.serial < call.serial &&
-        [...call.items].some(([key, later]) => couldUndo(earlier.items.get(key), later));
+    for (const other of this.#calls)
+      if (other.serial < call.serial) other.isOvertaken ||= conflict(other, call);
+      else other.mayBeUndone ||= !isInOrder && conflict(call, other);
   }
+}
+
+function conflict(earlier: Call, later: Call): boolean {
+  return [...later.items].some(([key, item]) => couldUndo(earlier.items.get(key), item));
 }
 
 function couldUndo(earlier: Written | undefined, { ops, ttl }: Written): boolean {

@@ -101,6 +101,8 @@ const NO_NAMES = ["level-not-final", "idempotency-not-offered"];
 
 const TOO_OLD =
   "it was first sent more than 23 hours ago and might count twice, so it is not sent again: read the record to find out";
+const REPLAYED = "idempotent-replayed";
+const UNDONE = "this write has counted, but again() of an earlier write may have undone it: read the record";
 const OVERTAKEN =
   "it could undo a later write of this session, so it is not sent again: read the record, or call the same again() once more";
 
@@ -179,7 +181,7 @@ export class Transport {
     const named = { ...ask, firstMs, first, attempts, headers: given ? headers : { ...headers, [NAME]: name } };
     try {
       const answer = await this.#send(named, { isRepeatable: name !== undefined, maybeAt, isWhole: true });
-      this.#inDoubt.confirm(call);
+      this.#inDoubt.confirm(call, call.repetitions < 2 && answer.headers.has(REPLAYED));
       return answer;
     } catch (error) {
       if (error instanceof NotYetDurableError) this.#inDoubt.confirm(call);
@@ -202,7 +204,12 @@ export class Transport {
     // A caller who was told of the later write, and asks once more, has decided against it.
     call.isOvertaken = false;
     if (isOvertaken) throw new OutcomeUnknownError(OVERTAKEN);
-    await this.write(named, maybeAt, call);
+    call.repetitions++;
+    const { headers } = await this.write(named, maybeAt, call);
+    // The answer to a batch doesn't say whether it had counted before.
+    if (call.mayBeUndone && (headers.has(REPLAYED) || named.path.startsWith("/v1/batch")))
+      throw new StarlingError("out-of-order", UNDONE, 0);
+    call.mayBeUndone = false;
   }
 
   /** Runs a write after this session's earlier ones that it doesn't commute with, for the person who is signed in now. */

@@ -6,19 +6,21 @@ import { served } from "./served.ts";
 
 async function lossyCart() {
   const { node } = await served();
-  let isLost = false;
+  let lost: string | undefined;
   const send: NonNullable<Options["fetch"]> = async (url, init) => {
-    if (isLost) throw new TypeError("fetch failed");
-    return node.call(init?.method ?? "GET", String(url).slice("http://eu".length), init);
+    if (lost === "request") throw new TypeError("fetch failed");
+    const answer = await node.call(init?.method ?? "GET", String(url).slice("http://eu".length), init);
+    if (lost) throw new TypeError("fetch failed");
+    return answer;
   };
   const cart = connect({ nodes: ["http://eu"], fetch: send })
     .bucket<Shop>("shop")
     .at("cart/a");
-  /** Returns the `again` of an edit that never arrives. */
-  const lose = async (change: Parameters<typeof cart.edit>[0], options = {}) => {
-    isLost = true;
+  /** Returns the `again` of an edit whose request or answer is lost. */
+  const lose = async (change: Parameters<typeof cart.edit>[0], options = {}, what = "request") => {
+    lost = what;
     const error = await cart.edit(change, options).catch((error: unknown) => error);
-    isLost = false;
+    lost = undefined;
     return (error as Required<OutcomeUnknownError>).again;
   };
   return { cart, lose };
@@ -45,6 +47,20 @@ test("again() passes writes that commute with it, and earlier ones", async () =>
   await second();
   expect(await cart.get()).toEqual({ note: "last", tags: ["zed"], milk: 2 });
 });
+
+test.each([
+  ["request", "out-of-order", "600"],
+  ["answer", undefined, "60"],
+])(
+  "again() of a write that had arrived tells whether an earlier one has undone it (lost %s)",
+  async (what, slug, note) => {
+    const { cart, lose } = await lossyCart();
+    const first = await lose((it) => it.note.set("600"), {}, what);
+    const second = await lose((it) => it.note.set("60"), {}, "answer");
+    await first();
+    expect([await second().catch((error) => error.slug), await cart.get()]).toEqual([slug, { note }]);
+  },
+);
 
 test("the last 1,000 writes in doubt are tracked", () => {
   const writes = new WritesInDoubt();

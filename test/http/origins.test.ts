@@ -35,6 +35,13 @@ test.each([
   expect(headers.get("vary")).toBe("origin");
 });
 
+test("a listed page may read that its write had counted before", async () => {
+  const node = nodeFor([APP]);
+  const put = () => node.call("PUT", "/v1/kv/b/k", { ...from(APP, { "idempotency-key": "once" }), body: "x" });
+  await put();
+  expect((await put()).headers.get("access-control-expose-headers")).toContain("idempotent-replayed");
+});
+
 test("a listed page may read answers and errors, and the headers that clients need", async () => {
   const node = nodeFor([APP]);
   await node.call("PUT", "/v1/kv/b/k", { ...from(APP), body: "x" });

@@ -12,7 +12,7 @@ const METHODS = "GET, HEAD, PUT, POST, PATCH, DELETE";
 
 /** Headers that pages of other origins may read, besides the few that browsers always show. */
 const EXPOSED =
-  /^(?:starling-.*|accept-ranges|content-disposition|content-range|etag|location|preference-applied|retry-after)$/i;
+  /^(?:starling-.*|accept-ranges|content-disposition|content-range|etag|idempotent-replayed|location|preference-applied|retry-after)$/i;
 
 /** The pages of other origins that may talk to this node: those in `client.allowed_origins`, and in dev mode all that this
  *  machine serves. Browsers ask for permission by the rules of CORS. */
