@@ -39,7 +39,11 @@ test("one write invites a member, and one removes the member with a reason", asy
   await change("red", removing("bob"));
   expect(await (await put(bob, "team/red/x")).json()).toMatchObject({
     status: 403,
-    detail: expect.stringMatching(/"bob" is not in the set members\/NAME.*; otherwise, an administrator/),
+    detail: expect.stringMatching(/"bob" is in no set under members\/; otherwise, an administrator/),
+  });
+  for (const team of "abcde") await change(team, adding("bob"));
+  expect(await (await put(bob, "team/red/x")).json()).toMatchObject({
+    detail: expect.stringContaining('no set under members/ but "a", "b", "c" and 2 more;'),
   });
   await shop.admin("DELETE", "/v1/kv/shop/members/red");
   expect(await may(ada, "team/red/x")).toBe(false);
@@ -52,7 +56,7 @@ test("a member has one element, so one removal ends the right, also where the cl
   expect(await may(token, "team/red/x")).toBe(true);
   await change("red", removing("42"));
   const refusal = await put(token, "team/red/x");
-  expect([refusal.status, await refusal.text()]).toEqual([403, expect.stringContaining("only texts")]);
+  expect([refusal.status, await refusal.text()]).toEqual([403, expect.stringMatching(/the text .*42.* is in no set/)]);
 });
 
 test("under the manual's role anybody founds a team, only its owners invite, and the last one can't leave", async () => {

@@ -18,9 +18,15 @@ const TYPES: Readonly<Record<Exclude<TypeName, "counter">, RegExp>> = {
 
 /** Returns undefined if no record is left. Throws what every node would refuse as well. Values that the operations don't touch stay
  *  the same objects.
- *  @param begun the counters that this request began: a node keeps nothing of such a counter after a reset */
-export function applied(before: Typed | undefined, ops: readonly Op[], begun = new Set<unknown>()): Typed | undefined {
-  return ops.reduce((now, op) => applyOne(now, op, begun), before);
+ *  @param begun the counters that this request began: a node keeps nothing of such a counter after a reset
+ *  @param place names the value in errors */
+export function applied(
+  before: Typed | undefined,
+  ops: readonly Op[],
+  begun = new Set<unknown>(),
+  place = "this",
+): Typed | undefined {
+  return ops.reduce((now, op) => applyOne(now, op, begun, place), before);
 }
 
 /** Leaves a value of another type as it is. */
@@ -32,16 +38,16 @@ export function appliedIfFits(before: Typed | undefined, op: Op): Typed | undefi
   }
 }
 
-function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknown>): Typed | undefined {
+function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknown>, place: string): Typed | undefined {
   if (op === "delete") return undefined;
   const type = Object.entries(TYPES).find(([, names]) => names.test(op))?.[0] ?? "counter";
   const hasBounds = (now?.min ?? now?.max) !== undefined;
-  if (now && now.type !== type) throw refused(`this is a ${now.type}, not a ${type}`, "wrong-type");
+  if (now && now.type !== type) throw refused(`${place} is a ${now.type}, not a ${type}`, "wrong-type");
   if (hasBounds && op === "reset") throw refused("this counter has bounds, so it has no reset", "wrong-type");
   if (now && op === "bound") throw refused("only a new counter can get bounds", "wrong-type");
   if (type === "map") {
     const field = args.field as string;
-    const after = op === "update" ? applied(typed(fieldOf(now, field)), args.ops as Op[], begun) : undefined;
+    const after = op === "update" ? applied(typed(fieldOf(now, field)), args.ops as Op[], begun, field) : undefined;
     const fields = Object.entries({ ...(now?.value as Fields), [field]: after }).filter(([, one]) => one !== undefined);
     return fields.length > 0 ? { type, value: Object.fromEntries(fields) } : undefined;
   }

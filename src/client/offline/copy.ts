@@ -56,7 +56,8 @@ export class Copy {
   /** All edits in order, refused ones too. */
   queue: Edit[] = [];
   link: LinkState = UNTRIED;
-  isFull = false;
+  /** Why the disk has refused the last write. */
+  diskError: string | undefined;
   /** The number of the last edit that the disk had when this tab opened it. */
   lastInherited: number | undefined;
   /** When this tab has last got a token of the feed. */
@@ -205,11 +206,11 @@ export class Copy {
     if (!isQuiet) this.take({ edits: early, gone });
     try {
       const n = await written;
-      this.isFull = false;
+      this.diskError = undefined;
       if (n === null) this.take({ gone: early });
       else this.share({ edits: added[0]?.files ? await this.#withStoredFiles(numbered(n)) : numbered(n), gone });
     } catch (error) {
-      this.isFull = true;
+      this.diskError = `${error}`;
       this.take({ edits: gone, gone: early });
       throw error;
     }

@@ -90,12 +90,12 @@ class OfflineCopy {
   }
 
   get status(): Status {
-    const { isFull, link } = this.#copy;
-    return isFull && /live|offline/.test(link[0]) ? "full" : link[0];
+    const { diskError, link } = this.#copy;
+    return diskError && /live|offline/.test(link[0]) ? "full" : link[0];
   }
 
   get why(): string | undefined {
-    return this.#copy.link[1];
+    return this.status === "full" ? this.#copy.diskError : this.#copy.link[1];
   }
 
   get isLoaded(): boolean {

@@ -41,10 +41,10 @@ export function makeSave(copy: Copy): Save {
     try {
       await copy.device.write([...owed, ["copy", "state", { place, sending }]]);
       owed = [];
-      copy.isFull = false;
+      copy.diskError = undefined;
       return true;
-    } catch {
-      copy.isFull = true;
+    } catch (error) {
+      copy.diskError = `${error}`;
       // A full disk still deletes, which makes room.
       await copy.device.write(deletions).catch(() => {});
       return false;

@@ -17,6 +17,7 @@ export const RULES_OF_PATTERN_MAX = 100;
 const VALUE_CHARS_MAX = 255;
 /** No setting allows a longer key, so a longer rule covers nothing. */
 const RULE_CHARS_MAX = 1_024;
+const SETS_SHOWN = 3;
 
 /** Why a right gives a caller less than its claims suggest. */
 export interface Shortfall {
@@ -118,12 +119,21 @@ function namesOf(claims: Claims, bucket: string, { claim, prefix }: SetSegment, 
   const { segments: elements, problem } = valuesOf(claims, claim);
   if (elements.length === 0) return { segments: [], problem };
   const names = setsWith(bucket, prefix, elements);
-  const who = elements.length === 1 ? JSON.stringify(elements[0]) : `the claim ${claim}`;
+  // Only texts count as members, which surprises those whose claim is a number.
+  const kind = elements.every((one) => /^\d+$/.test(one)) ? "the text " : "";
+  const who = elements.length === 1 ? kind + JSON.stringify(elements[0]) : `the claim ${claim}`;
   const why =
     names.length > RULES_OF_PATTERN_MAX
       ? `${who} is in more than ${RULES_OF_PATTERN_MAX} sets under ${prefix}, and only ${RULES_OF_PATTERN_MAX} give a right`
-      : `{${claim} in ${prefix}} gives no right to a NAME if ${who} is not in the set ${prefix}NAME (only texts that were added to a set count)`;
+      : membershipText(who, prefix, names);
   return { segments: names.slice(0, RULES_OF_PATTERN_MAX), problem: problem ? `${why}; ${problem}` : why };
+}
+
+/** A refusal is the same for all keys, so it names the sets that the caller is in, and not the one that it would need. */
+function membershipText(who: string, prefix: string, names: readonly string[]): string {
+  const shown = names.slice(0, SETS_SHOWN).map((name) => JSON.stringify(name));
+  const more = names.length > SETS_SHOWN ? ` and ${names.length - SETS_SHOWN} more` : "";
+  return `${who} is in no set under ${prefix}${names.length > 0 ? ` but ${shown.join(", ")}${more}` : ""}`;
 }
 
 /** The usable values of a claim, as they are. */

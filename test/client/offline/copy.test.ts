@@ -50,6 +50,8 @@ test("an edit that no node would take is refused at once, and nothing of it stay
   for (const edited of [box, copy, kit.shop])
     await expect(edited.edit({ name: "x" } as never)).rejects.toThrow("an edit takes a function");
   await expect(copy.at("count/box" as "note/").set("text")).rejects.toThrow("this is a counter, not a register");
+  const mixed = copy.at("count/mixed" as "cart/").edit((it) => [it.milk.increment(), it["milk" as "note"].set("text")]);
+  await expect(mixed).rejects.toThrow("milk is a counter, not a register");
   await expect(box.edit((it) => it.reset())).rejects.toThrow("this counter has bounds");
   await expect(box.edit((it) => it.keepWithin({ value: 1, min: 0 }))).rejects.toThrow("only a new counter");
   expect([copy.unsent, kit.device.queue.size]).toEqual([[], 0]);

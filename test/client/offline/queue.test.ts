@@ -271,6 +271,7 @@ test("a full disk stops new edits, and never the sending", async () => {
   kit.device.isFull = true;
   await expect(count(first, 8)).rejects.toMatchObject({ name: "QuotaExceededError" });
   expect([first.status, first.at("count/a").now]).toEqual(["full", 7]);
+  expect(first.why).toContain("QuotaExceededError");
   kit.fate = ({ body }) => (body ? "lost" : undefined);
   await kit.until(first, () => kit.batches().length > 0);
   first.tab.kill();

@@ -101,7 +101,7 @@ it.each([
       await c.until(() => away.copy.unsent.length === 0, 5_000, "the queue is empty");
       expect(keys()).toEqual([...after, [blue]]);
       expect(away.copy.refused).toMatchObject([
-        { slug: "forbidden", detail: expect.stringContaining('"bob" is not in the set members/') },
+        { slug: "forbidden", detail: expect.stringContaining('"bob" is in no set under members/') },
       ]);
       expect((await clientAt(c, "us1")(`GET /v1/kv/app/${blue}`)).json.tags).toEqual(["late"]);
       expect((await clientAt(c, "us1")(`GET /v1/kv/app/${red}`)).json).toEqual({ e1: 1 });
