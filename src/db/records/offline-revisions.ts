@@ -3,6 +3,7 @@ import { hasSeen, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { beginnings, type OfflineItem } from "./offline-items.ts";
+import { ownDots } from "./seen.ts";
 
 // The revisions that offline edits carry, and that their answers give to the next edit of the record.
 
@@ -64,7 +65,8 @@ export function knownAfter(
   const hasLostDots = result.isRepeated && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
   // A move gives values new dots, so those of a repeated request may be among the unknown ones.
   const isRenamed = hasLostDots && item.mayHaveMoved;
-  const knowsAll = unknown.length === 0 && doubt !== "not-here";
+  const wasShown = hasSeen({ dots: ownDots(result, seen), vector: seen.vector });
+  const knowsAll = unknown.every(({ dot }) => wasShown(dot)) && doubt !== "not-here";
   // A repeated request finds its own first attempt as a change, and can't tell it from that of others. It finds none if others
   // have removed just what it wrote.
   const suffix = item.hasChanged || hasLostDots ? CHANGED : UNCHANGED;

@@ -77,8 +77,10 @@ export async function runSeenBatch(
   const { results, last } = await write(local, context, asked, { requests, mark, marks: marks ?? "" });
   const waits = await untilDurable(local, awaited, items, results);
   const views = results.map((result, at): View => {
-    const values = result.dots.length === 0 ? [] : ownDots(result, seenAt(at));
-    const own = offline[at] && result.dots.length > 0 ? [...values, ...sharedSums(result, seenAt(at), values)] : values;
+    // Without what only the revision has shown: a later edit gets this context even if a waiting one has hidden those values from its author.
+    const claimed = present(met.seen[at], "each item has one");
+    const values = result.dots.length === 0 ? [] : ownDots(result, claimed);
+    const own = offline[at] && result.dots.length > 0 ? [...values, ...sharedSums(result, claimed, values)] : values;
     const token = own.length === 0 ? null : local.tokens.contextOfDots(present(items[at], "it has a result"), own);
     const known = offline[at] && knownAfter(local, offline[at], result, token === null ? [] : own);
     return { status: 204, context: token ?? undefined, ...known, durable: durableText(local, [wroteOf(result)]) };

@@ -65,6 +65,8 @@ class Team {
   /** The times of the edits that were refused, and sent again. */
   readonly repeated = new Set<number>();
   readonly phones: Phone[];
+  /** The first phone hears changes, and gets no edit through. */
+  isUplinkDown = false;
   readonly #c: SimCluster;
   readonly #rng: Rng;
   readonly #reached = ["eu1", "us1"];
@@ -75,8 +77,12 @@ class Team {
     this.#c = c;
     this.#rng = rng;
     this.phones = this.#reached.map((_, at) => {
-      const request: SimCluster["request"] = (node, ...rest) =>
-        node === this.#reached[at] ? c.request(node, ...rest) : Promise.reject(new TypeError("no route"));
+      const request: SimCluster["request"] = async (node, asked, ...rest) => {
+        const isStalled = (): boolean => at === 0 && this.isUplinkDown && asked.method === "POST";
+        if (node === this.#reached[at] && !isStalled()) return c.request(node, asked, ...rest);
+        while (isStalled()) await c.kernel.sleep(1_000);
+        throw new TypeError("no route");
+      };
       return new Phone({ cluster: c, bucket: "b", nodes: NODES, rng: rng.fork(), request });
     });
   }
@@ -85,16 +91,29 @@ class Team {
     const rng = this.#rng;
     for (let edits = 10 + rng.below(50); edits > 0; edits--) {
       await this.#c.kernel.sleep(pick([2, 2, 2, 20, 200], rng));
-      const atMs = this.#c.kernel.nowMs;
       const fresh = { phone: pick(this.phones, rng), key: `dev-page-${rng.below(RECORDS)}` as Key };
       // Many edits build on one that still waits.
       const { phone, key } = pick([fresh, this.entries.at(-1) ?? fresh], rng);
-      const shown = valuesOf(phone, key).all;
-      const { kind, wrote, removed } = await randomEdit(phone, key, this.entries, rng);
-      this.entries.push({ phone, key, atMs, kind, wrote, removed, shown });
-      this.#note(`${key}: phone ${this.phones.indexOf(phone)} ${kind} +${wrote ?? ""} -${removed} of ${shown}`);
+      await this.#edit(phone, key);
     }
     await this.#c.kernel.sleep(pick([0, 2_000, 2_000, 50_000], rng));
+  }
+
+  /** One phone edits each record once, and the other one hears of that. */
+  async workOnAll(at: number): Promise<void> {
+    for (let record = 0; record < 3 * RECORDS; record++) {
+      await this.#c.kernel.sleep(2);
+      await this.#edit(this.phones[at] as Phone, `dev-page-${record}`);
+    }
+    await this.#c.kernel.sleep(3_000);
+  }
+
+  async #edit(phone: Phone, key: Key): Promise<void> {
+    const atMs = this.#c.kernel.nowMs;
+    const shown = valuesOf(phone, key).all;
+    const { kind, wrote, removed } = await randomEdit(phone, key, this.entries, this.#rng);
+    this.entries.push({ phone, key, atMs, kind, wrote, removed, shown });
+    this.#note(`${key}: phone ${this.phones.indexOf(phone)} ${kind} +${wrote ?? ""} -${removed} of ${shown}`);
   }
 
   async happen(): Promise<void> {
@@ -117,7 +136,7 @@ class Team {
       ["cut", () => setApart(c, node)],
       ["crash", () => c.isAlive(node) && c.crash(node)],
       ["repair", () => this.repair()],
-      ["move", () => this.#move()],
+      ["move", () => this.move()],
       ["schema", () => this.setSchema(!this.#hasSchema)],
       ["schema", () => this.setSchema(!this.#hasSchema)],
       ["again", () => this.repeat(phone)],
@@ -152,7 +171,7 @@ class Team {
     }
   }
 
-  async #move(): Promise<void> {
+  async move(): Promise<void> {
     this.repair();
     await this.#c.kernel.sleep(20_000);
     this.#isAtHome = !this.#isAtHome;
@@ -210,7 +229,7 @@ const [FIRST, LAST = FIRST] = process.env.TEAM_SEEDS?.split("..").map(Number) ??
 // In these, a phone removes its own value behind a cut, and after a move away and back.
 const SEEDS = FIRST && LAST ? Array.from({ length: LAST - FIRST + 1 }, (_, n) => FIRST + n) : [1, 22];
 
-it.each(SEEDS)("seed %i", (seed) => {
+function play(seed: number, script: (team: Team) => Promise<void>): Promise<void> {
   const run = async (c: SimCluster): Promise<void> => {
     await founded(c);
     await setHome(c, "home", { buckets: ["h-"], regions: { eu: "all", us: "all" }, shards: 1 + (seed % 2) });
@@ -218,11 +237,7 @@ it.each(SEEDS)("seed %i", (seed) => {
     for (const phone of team.phones) phone.connect();
     for (const phone of team.phones) await phone.load();
     await c.kernel.sleep(5_000);
-    for (let round = 0; round < ROUNDS; round++) {
-      await team.work();
-      await team.happen();
-      await team.happen();
-    }
+    await script(team);
     team.repair();
     await team.setSchema(false);
     for (const phone of team.phones) await team.repeat(phone);
@@ -233,4 +248,26 @@ it.each(SEEDS)("seed %i", (seed) => {
     for (const phone of team.phones) phone.kill();
   };
   return inCluster(seed, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });
-});
+}
+
+it.each(SEEDS)("seed %i", (seed) =>
+  play(seed, async (team) => {
+    for (let round = 0; round < ROUNDS; round++) {
+      await team.work();
+      await team.happen();
+      await team.happen();
+    }
+  }),
+);
+
+// Waiting edits hide what the feed tells, so a queue has edits that saw less behind edits that saw more.
+it.each(SEEDS)("seed %i, with a stalled uplink", (seed) =>
+  play(seed, async (team) => {
+    team.isUplinkDown = true;
+    for (const phone of [1, 1, 0, 1, 0, 0, 0]) await team.workOnAll(phone);
+    await (seed % 3 === 0 ? team.happen() : team.move());
+    await team.happen();
+    team.isUplinkDown = false;
+    await team.work();
+  }),
+);
