@@ -92,6 +92,8 @@ test("an edit can't both delete and change a record, but a field may be called d
     await expect(both).rejects.toMatchObject({ slug: "bad-edit" });
     await expect(edit((at) => at("note/a", { ttl: "1h" }).delete())).rejects.toMatchObject({ slug: "bad-edit" });
   }
+  const inside = kit.shop.at("note/a").edit((it) => (it as unknown as { delete(): void }).delete());
+  await expect(inside).rejects.toThrow("call at(key).delete()");
   const apart = copy.edit((at) => [at("note/a").delete(), at("note/a").set(2)]);
   await expect(apart).rejects.toMatchObject({ slug: "bad-edit" });
   const field = (it: unknown): void => (it as { delete: { increment(): void } }).delete.increment();
