@@ -17,6 +17,11 @@ export function removes(op: Op): boolean {
   return onlyRemoves(op) || placeOf(op)[0].op === "assign";
 }
 
+/** True if the first place lies at or inside the second. */
+export function isInside(path: Path, above: Path): boolean {
+  return above.every((field, at) => field === path[at]);
+}
+
 /** True if the place of one operation lies at or inside that of the other. */
 export function areAlong(a: Op, b: Op): boolean {
   const other = placeOf(b)[1];

@@ -102,6 +102,6 @@ export function countAbsent(record: Partial<Typed> | undefined, op: Op): number 
 }
 
 /** Registers stand in a map without their type. */
-function typed(field: unknown): Typed | undefined {
+export function typed(field: unknown): Typed | undefined {
   return field === undefined || isTyped(field) ? field : { type: "register", value: field };
 }

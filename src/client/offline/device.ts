@@ -252,10 +252,10 @@ export interface Refusal {
   readonly key?: string | undefined;
   /** The name of a batch that may have counted. If the feed tells it, the edit is no longer refused. */
   readonly batch?: string;
-  /** The edit would bring back what the device has seen removed, and `again()` has not said so yet. */
-  readonly revives?: boolean | undefined;
+  /** Why the next `again()` returns the edit to the list. */
+  readonly warning?: string | undefined;
   /** The edit is a delete that `again()` has held back. */
-  readonly holdsKey?: true;
+  readonly holdsKey?: boolean;
 }
 
 /** `live`: a node tells changes and takes edits. `offline`: no node does. `sign-in`: the copy needs a valid token of its person.

@@ -1,7 +1,7 @@
 // What the author of an edit saw. A node needs this to merge the edit as if a region had written it at that time.
 
 import { type Op, onlyRemoves, undoesTtl } from "../op.ts";
-import { areAlong, isObject, memberOf, placeOf, removes, undoes } from "../places.ts";
+import { areAlong, isInside, isObject, memberOf, placeOf, removes, undoes } from "../places.ts";
 import { plain } from "../typed-values.ts";
 import { countAbsent, fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
@@ -138,8 +138,7 @@ function meets({ ops }: Pending, op: Op, isAll = false): boolean {
  *  And whoever settles a conflict writes one of its values anew, which a removal of them all would miss. */
 function removesAll(copy: Copy, { key, ops }: Part): boolean {
   const hasConflict = (op: Op): unknown =>
-    onlyRemoves(op) &&
-    copy.records.get(key)?.siblings?.some(({ path = [] }) => placeOf(op)[1].every((field, at) => field === path[at]));
+    onlyRemoves(op) && copy.records.get(key)?.siblings?.some(({ path = [] }) => isInside(path, placeOf(op)[1]));
   const namesUnseen = (op: Op): unknown => placeOf(op)[0].op === "remove" && countAbsent(copy.typed(key), op);
   return ops.every((op) => isIdleRemoval(copy.typed(key), op)) || ops.some(hasConflict) || ops.some(namesUnseen);
 }

@@ -1,20 +1,48 @@
 // Decides which entries of lost work `again()` returns to the list, because sending them would destroy or bring back something.
 
+import { toJson } from "../json.ts";
 import { type Op, onlyRemoves } from "../op.ts";
-import { countAbsent } from "./apply.ts";
+import { isInside, type Path, placeOf, removes } from "../places.ts";
+import type { Typed } from "../typed-values.ts";
+import { appliedIfFits, countAbsent, typed } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
 import { isDelete } from "./own-ops.ts";
 
 const WAS_REMOVED = "others had removed what it writes";
+const WAS_SPARED = "it would remove a value that had outlasted it";
 const DELETE_WAITS = "the other records of this edit must arrive first, or be dismissed";
 const BEHIND_DELETE = "the delete before this edit must arrive first, or be dismissed";
 
-/** What others had removed is offered all the same, because their removal may be the accident for which the cluster was restored.
- *  @param known the record as it was told before the restore. Behind a cut, it lacks values that nobody has removed */
-export function revivalOf(known: Told, run: readonly OwnOp[], detail: string): Pick<Refusal, "detail" | "revives"> {
-  const revives = !known.lacks && run.some(({ op, isExpired }) => !isExpired && countRevived(known, op));
-  return revives ? { detail: `${detail}; ${WAS_REMOVED}`, revives } : { detail };
+/** Returns the refusal of a new entry, with a warning if it would undo what others had done. It is offered all the same, because that may be the
+ *  accident for which the cluster was restored.
+ *  @param known the record as it was told before the restore. Behind a cut, it lacks values that nobody has removed
+ *  @param spared see `sparedPlaces` */
+export function withWarning(why: Refusal, run: readonly OwnOp[], known: Told, spared: readonly Path[]): Refusal {
+  const revives = ({ op, isExpired }: OwnOp): unknown => !isExpired && countRevived(known, op);
+  const destroys = ({ op }: OwnOp): boolean => removes(op) && spared.some((path) => isInside(path, placeOf(op)[1]));
+  const warning = !known.lacks && (run.some(revives) ? WAS_REMOVED : run.some(destroys) && WAS_SPARED);
+  return warning ? { ...why, detail: `${why.detail}; ${warning}`, warning } : why;
+}
+
+/** The places of the backup's values that had outlasted the lost operations, as concurrent ones do, and that wouldn't show after their repetition. */
+export function sparedPlaces(known: Told, backup: Told | undefined, lost: readonly OwnOp[]): Path[] {
+  const after = lost.reduce<Typed | undefined>((now, { op }) => appliedIfFits(now, op), backup as Typed);
+  const textsOf = (record: unknown): Set<string> => new Set(valuesOf(record).map(toJson));
+  const [stood, stays] = [textsOf(known), textsOf(after)];
+  return valuesOf(backup)
+    .filter((one) => stood.has(toJson(one)) && !stays.has(toJson(one)))
+    .map(([path]) => path);
+}
+
+/** Each value, sibling and element, with its place. */
+function valuesOf(node: unknown, path: Path = []): (readonly [Path, unknown])[] {
+  const { type, value, siblings = [] } = (path.length > 0 ? typed(node) : (node ?? {})) as Told;
+  const shown =
+    type === "map"
+      ? Object.entries(value as object).flatMap(([field, one]) => valuesOf(one, [...path, field]))
+      : (type === "set" ? (value as unknown[]) : type ? [value] : []).map((one) => [path, one] as const);
+  return [...shown, ...siblings.map((one) => [one.path ?? [], one.value] as const)];
 }
 
 /** Returns the names of the listed entries that would bring back what others have removed, in these records or in earlier ones. */
@@ -33,7 +61,7 @@ export function revivingAfter(copy: Copy, told: ReadonlyMap<string, Told>): stri
 /** Returns the refusal with which an entry returns to the list, if it does. A delete waits for the other records of its edit: it may be
  *  that of a published draft, which has the only copy of their values and files. Later work at its key waits with it. */
 export function whyHeld(copy: Copy, { name, repeats, refusal, parts, atMs }: Edit): Refusal | undefined {
-  const why = { ...(refusal as Refusal), revives: refusal?.revives || copy.place.reviving?.includes(name) };
+  const why = { ...(refusal as Refusal), ...(copy.place.reviving?.includes(name) && { warning: WAS_REMOVED }) };
   const deleted = repeats?.find(isDelete)?.firstN;
   const isOfSameEdit = (one: OwnOp): boolean => one.firstN === deleted && !isDelete(one);
   if (deleted && [...copy.refused, ...copy.unsent].some((other) => other.repeats?.some(isOfSameEdit)))
@@ -41,7 +69,9 @@ export function whyHeld(copy: Copy, { name, repeats, refusal, parts, atMs }: Edi
   const holdsThis = (other: Edit): unknown =>
     other.refusal?.holdsKey && other.atMs <= atMs && parts.some(({ key }) => key === other.parts[0]?.key);
   if (!deleted && copy.refused.some(holdsThis)) return { ...why, detail: BEHIND_DELETE };
-  return why.revives ? { ...why, detail: `${WAS_REMOVED}: decide again`, revives: false } : undefined;
+  return why.warning
+    ? { ...why, detail: `${why.warning}: decide again`, warning: undefined, holdsKey: Boolean(deleted) }
+    : undefined;
 }
 
 /** Counts the fields and elements that the operation would bring into this record. Infinity if there is no record. */

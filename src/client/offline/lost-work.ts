@@ -5,7 +5,7 @@ import { placeOf, undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
-import { revivalOf } from "./held-work.ts";
+import { sparedPlaces, withWarning } from "./held-work.ts";
 import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
 import { isAmong } from "./own-writes.ts";
 
@@ -103,20 +103,15 @@ export async function offerLost(
       ttl: one.ttl && type && !expires && !until && !lacks ? "none" : one.ttl,
       spans: [...(one.spans ?? []), [one.n, counted]],
     }));
-    const rest = lost.filter((one) => !isDelete(one));
-    if (isSame || (!now?.type && rest.length === 0)) {
+    if (isSame || (!now?.type && lost.every(isDelete))) {
       keep(key, lost);
       continue;
     }
-    if (lost.length > 0) behind.add(key);
+    if (lost.length === 0) continue;
+    behind.add(key);
     const isCut = forgotten && !isKept({ n: forgotten });
-    // A delete can't share an edit with other operations of its record.
-    offers.push(offer(copy, key, lost.filter(isDelete), why));
     const detail = why.detail + (isCut ? `, and the device has only the last ${OWN_MAX} operations` : "");
-    for (const run of runsOf(rest)) {
-      const warning = run.some(uploadOf) ? { detail: detail + NO_FILE } : revivalOf(known, run, detail);
-      offers.push(offer(copy, key, run, { ...why, ...warning }));
-    }
+    offers.push(...offerWorkOn(copy, known, now, lost, { ...why, detail }));
   }
   if (lastForgotten && !isKept({ n: lastForgotten }) && !copy.queue.some(isForgottenWork)) {
     const { prefix: key = "", version } = copy.options;
@@ -131,6 +126,23 @@ export async function offerLost(
     await offer(copy, key, rest, old.refusal, old);
   }
   return [...buildingOn(copy, behind, isKept), ...inDoubt(copy, listed, lastsAt())];
+}
+
+/** Offers the lost operations on one record. A delete can't share an edit with the others. */
+function offerWorkOn(
+  copy: Copy,
+  known: Told,
+  backup: Told | undefined,
+  lost: readonly OwnOp[],
+  why: Refusal,
+): Promise<void>[] {
+  const spared = sparedPlaces(known, backup, lost);
+  return [lost.filter(isDelete), ...runsOf(lost.filter((one) => !isDelete(one)))].map((run) => {
+    const refusal = run.some(uploadOf)
+      ? { ...why, detail: why.detail + NO_FILE }
+      : withWarning(why, run, known, spared);
+    return offer(copy, known.key, run, refusal);
+  });
 }
 
 /** An entry that has returned to the list may have a refusal that names no record. */

@@ -2,7 +2,7 @@
 // (lost-work.ts).
 
 import { type Op, onlyRemoves } from "../op.ts";
-import { placeOf, removes } from "../places.ts";
+import { isInside, placeOf, removes } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import { appliedIfFits } from "./apply.ts";
 import type { Copy } from "./copy.ts";
@@ -125,8 +125,7 @@ function outlasting(own: readonly OwnOp[], later: Op, ttl: string | undefined, l
   return own.flatMap((one) => {
     if (isAmong(lacks, one.dot) && !removes(one.op) && !removes(later)) return one;
     const [, path] = placeOf(one.op);
-    if ((one.ttl && !ttl && !/assign|delete/.test(later.op)) || !above.every((field, at) => field === path[at]))
-      return one;
+    if ((one.ttl && !ttl && !/assign|delete/.test(later.op)) || !isInside(path, above)) return one;
     if (elements) return rest(one.op).map((op) => ({ ...one, op }));
     return /assign|Field|clear|able|reset|delete/.test(name) ? [] : one;
   });

@@ -93,3 +93,31 @@ it.each([0, 3_600_000, -3_600_000])("lost work asks before it replaces newer val
     expect([shown(), copy.refused]).toEqual([[{ tags: ["ada", "cy"], note: "waited" }, "waited", 1], []]);
   }),
 );
+
+const pageOf = ({ phone }: Scene) => phone.copy.at("dev-page-1");
+type Page = ReturnType<typeof pageOf>;
+
+it.each<[string, object, (page: Page) => Promise<void>]>([
+  ["set", note("unseen"), (page) => page.edit((it) => it.note.set("own"))],
+  ["clear", add("unseen"), (page) => page.edit((it) => [it.tags.clear(), it.tags.add("own")])],
+  ["delete", add("unseen"), (page) => page.delete()],
+])("a lost %s asks before it takes a value that it had left the first time", (_, unseen, work) =>
+  withBackup(async (scene) => {
+    const { c, phone } = scene;
+    const page = pageOf(scene);
+    phone.disconnect();
+    await otherWrites(scene, "dev-page-1", unseen);
+    await backUpNow(c, "eu1");
+    await work(page);
+    phone.connect();
+    await c.kernel.sleep(3_000);
+    await scene.reconnectAfterRestore();
+    for (const entries of [1, 0]) {
+      await repeatAll(scene);
+      expect([phone.copy.refused.length, JSON.stringify(page.shown).includes("unseen")]).toEqual([
+        entries,
+        entries > 0,
+      ]);
+    }
+  }),
+);
