@@ -144,5 +144,6 @@ export interface ReplicaApi {
   subscribe(listener: (event: ReplicaEvent) => void, withMarks?: boolean): () => void;
 }
 
+export { hasUnseenCount } from "./escrow/moved-shares.ts";
 export { type JournalEntry, readJournalRecord } from "./write/conflict-journal.ts";
 export type { Cell };

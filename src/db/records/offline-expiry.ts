@@ -117,7 +117,7 @@ function endsUnseenCounts({ request, seen }: Edit, row: Row, ends: Ends, actor: 
 
 /** A TTL holds only for what its writer saw. True if this value would miss the edit's TTL, should it count as unseen. A later end holds
  *  for it all the same, since the latest of concurrent ends counts. */
-function wouldMissTtl({ life }: WriteRequest, cell: Cell, ends: Ends, nowMs: number): boolean {
+export function wouldMissTtl({ life }: WriteRequest, cell: Cell, ends: Ends, nowMs: number): boolean {
   if (life === null) return endOf(cell, ends) !== NEVER;
   return typeof life === "object" && "ttlMs" in life && endOf(cell, ends) > nowMs + life.ttlMs;
 }

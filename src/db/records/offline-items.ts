@@ -6,10 +6,10 @@ import { isSettled } from "../../core/conflicts/settled.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
 import { fnv1a } from "../../core/kernel/hashing.ts";
 import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
-import { hasSeen, type WriteRequest, type WriteResult } from "../../replica/api.ts";
+import { hasSeen, hasUnseenCount, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import { hearsAllOwners } from "../consistency/staleness.ts";
 import type { LocalShard } from "../local-shard.ts";
-import { type Ends, whyExpiryDiffers } from "./offline-expiry.ts";
+import { type Ends, whyExpiryDiffers, wouldMissTtl } from "./offline-expiry.ts";
 import { type Reason, refusalFor } from "./offline-refusals.ts";
 import { isRestored, rewriteOf } from "./rewritten-values.ts";
 import { type Doubt, notHere, type OfflineTerms, type Seen } from "./seen.ts";
@@ -46,7 +46,7 @@ export function offlineRequest(
 ): WriteRequest {
   const { request, terms } = item;
   const assigned = assignedBy(terms, arrivalMs);
-  const guard: WriteRequest["guard"] = (row, alike, ends = {}) => {
+  const guard: WriteRequest["guard"] = (row, alike, ends = {}, seenCounts) => {
     request.guard?.(row, alike);
     const node = {
       nowMs: replica.ends.nowMs(),
@@ -55,6 +55,7 @@ export function offlineRequest(
     };
     const reason =
       whyInexact(row, item) ??
+      (splitsStock(row, request, ends, node.nowMs, seenCounts) ? "counted" : null) ??
       whyUnmeant(row, item, ends) ??
       (!hearsAllOwners({ replica }) && revivesSum(row, item, node.actor) ? "revived" : null) ??
       whyExpiryDiffers(item, row, ends, node);
@@ -110,6 +111,23 @@ function whyInexact(row: Row, { request, terms, policy, seen, doubt }: OfflineIt
       return "counted";
   }
   return null;
+}
+
+/** A removal or a TTL takes only the shares of a counter with bounds whose last count it saw. The rest would be a stock that nobody has counted. */
+function splitsStock(
+  { cells }: Row,
+  request: WriteRequest,
+  ends: Ends,
+  nowMs: number,
+  seenCounts: WriteRequest["seenCounts"],
+): boolean {
+  if (!seenCounts) return false;
+  const removals = removalsOf(request.ops).filter((op) => "removeAll" in op);
+  return [...cells.values()].some(
+    (cell) =>
+      hasUnseenCount(cell, seenCounts) &&
+      (removals.some((op) => meets(op, cell)) || wouldMissTtl(request, cell, ends, nowMs)),
+  );
 }
 
 /** Why the item would not have its meant effect, although it removes exactly what it covers. */

@@ -1,4 +1,4 @@
-import type { Dot, Row } from "../../../crdt/index.ts";
+import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { dotKey, hasKind } from "../../../crdt/index.ts";
 import type { Log } from "../read/log-entry.ts";
 import { hasSeen, type WriteRequest } from "../types/records.ts";
@@ -54,11 +54,16 @@ async function sawLastCount(
   return false;
 }
 
+/** True for a share in which a client has counted since the writer saw it. */
+export function hasUnseenCount(cell: Cell, seenCounts: WriteRequest["seenCounts"]): boolean {
+  return isShare(cell) && cell.content.counted > (seenCounts?.get(dotKey(nameOf(cell))) ?? 0);
+}
+
 /** The present dots of the shares in which no client has counted since the writer saw them. Shares that only nodes wrote go with the last
  *  of the others. */
 export function dotsOfSeenShares({ cells }: Row, seenCounts: ReadonlyMap<string, number>): Dot[] {
   const shares = [...cells.values()].filter(isShare);
-  const isUnseen = (share: ShareCell): boolean => share.content.counted > (seenCounts.get(dotKey(nameOf(share))) ?? 0);
+  const isUnseen = (share: ShareCell): boolean => hasUnseenCount(share, seenCounts);
   const staying = new Set(shares.filter(isUnseen).map(({ path }) => JSON.stringify(path)));
   const goes = (share: ShareCell): boolean =>
     share.content.counted > 0 ? !isUnseen(share) : !staying.has(JSON.stringify(share.path));

@@ -38,8 +38,13 @@ export interface WriteRequest extends RowKey {
   /** The write settles a conflict, so it is accepted even if the disk has little room left. */
   readonly settles?: boolean;
   /** Checks the row inside the transaction, before anything is planned. It throws InputError to refuse the write (If-Match).
-   *  `alike` has other rows in which clients had written the same, and `ends` says when the values expire. */
-  readonly guard?: (row: Row, alike?: Iterable<Row>, ends?: Pick<ReadResult, "expiresMs" | "phases">) => void;
+   *  `alike` has other rows in which clients had written the same, and `ends` says when the values expire. The replica adds `seenCounts`. */
+  readonly guard?: (
+    row: Row,
+    alike?: Iterable<Row>,
+    ends?: Pick<ReadResult, "expiresMs" | "phases">,
+    seenCounts?: WriteRequest["seenCounts"],
+  ) => void;
   /** Checks what the write would do, inside the transaction. A request that has counted is not judged again. */
   readonly judge?: Judge;
   /** Names the request, so that it counts once even if it is repeated, here or at another node. */

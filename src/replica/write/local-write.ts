@@ -95,7 +95,7 @@ export function write(
   const wish = expiryFilter.wishOf(request, nowMs);
   if (request.guard) {
     const shown = expiryFilter.show(working.row, wish.nowMs);
-    request.guard(shown.row, expiryFilter.showBeforeCopies(working.row, wish.nowMs), shown);
+    request.guard(shown.row, expiryFilter.showBeforeCopies(working.row, wish.nowMs), shown, request.seenCounts);
   }
   // After the receipt: a request that counts already must not be told that it was refused.
   const { rules } = batch.context.owners;
