@@ -61,7 +61,7 @@ export function bucketOf(transport: Transport, bucket: string): unknown {
         (begin) =>
           checkFunction(change)((key, { onlyIf, ttl: own, ...others } = {}) => {
             checkNoTerms(others, "belongs to the whole edit");
-            const terms = { ...(own !== undefined && { ttl: own }), ...conditionOf(onlyIf) };
+            const terms = { ...(own !== undefined && { ttl: own }), ...conditionOf(onlyIf, { bucket, key }) };
             const earlier = begun.get(key);
             if (earlier && onlyIf !== undefined) checkOneCondition(earlier.draft, terms);
             // Nodes check each item against the schema and its condition, after the items before it. So the changes of one record travel in one.

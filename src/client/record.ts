@@ -7,7 +7,7 @@ import { recorded, takenBy } from "./recorder.ts";
 import type { Place } from "./routes.ts";
 import { type FirstToken, newName, type ReadOptions, type Transport } from "./transport.ts";
 import type { AttachedFile, DownloadOptions, EditOptions, Snapshot, WriteOptions } from "./types.ts";
-import { WITHOUT_VALUE, type Write, write } from "./write.ts";
+import { conditionOf, placeOfRead, WITHOUT_VALUE, type Write, write } from "./write.ts";
 
 // A handle for one record. A read keeps its causal context, so that a write based on it replaces only the siblings that it saw.
 
@@ -91,7 +91,7 @@ export class Record {
     const isThere = response.status !== 404;
     const seen = isThere ? ((await response.json()) as Partial<Seen>) : {};
     const context = seen.context ?? response.headers.get("starling-context") ?? undefined;
-    return {
+    const snapshot: Snapshot<unknown> = {
       value: seen.shown,
       siblings: (seen.siblings ?? []).map(({ value }) => value),
       conflict: seen.conflict ?? null,
@@ -99,6 +99,8 @@ export class Record {
       tag: isThere ? (response.headers.get("etag")?.replace(/^W\//, "") ?? null) : null,
       set: (value, more) => this.set(value, more, context, first),
     };
+    placeOfRead.set(snapshot, this.#place);
+    return snapshot;
   }
 
   async set(value: unknown, options?: WriteOptions, context?: string, first?: FirstToken): Promise<void> {
@@ -126,7 +128,7 @@ export class Record {
     const { returnsValue = true, ...options } = checkObject(given);
     const [ops, files] = recorded(change, newName);
     const headers = returnsValue ? {} : WITHOUT_VALUE;
-    const items = [{ ...this.#place, ops, ttl: options.ttl }];
+    const items = [{ ...this.#place, ops, ttl: options.ttl, ...conditionOf(options.onlyIf, this.#place) }];
     const ask = { method: "POST", body: toJson({ ops }), headers, needsSession: this.#transport.needs.note(items) };
     const place = options.onlyIf === undefined ? this.#place : undefined;
     const response = await this.#transport.inTurn(items, (first) =>

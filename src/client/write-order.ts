@@ -1,5 +1,5 @@
 // Keeps a session's overlapping writes in the order of their calls. An upload, a retry or another connection may hold one up, and it would
-// then replace the value of a later call. Each record, and each of its fields, has a readers-writer lock: writes that commute share it.
+// then replace the value of a later call. Each record, and each of its fields, has a lock, which writes that commute share.
 
 import type { Op } from "./op.ts";
 import type { Place } from "./routes.ts";
@@ -8,11 +8,17 @@ import type { Place } from "./routes.ts";
 export interface Written extends Place {
   readonly ops?: readonly Op[];
   readonly ttl?: string | undefined;
+  readonly ifMatch?: string;
+  readonly ifNoneMatch?: string;
 }
 
-/** When the writes that have asked for a lock will have ended: the exclusive ones, and all. */
+/** Successive writes with the same mode share a lock. Null shares it with none. */
+type Mode = string | null;
+
+/** When the writes that have asked for a lock will have ended: those before the last mode, and all. */
 interface Lock {
-  readonly exclusive: Promise<void> | undefined;
+  readonly mode: Mode;
+  readonly before: Promise<void> | undefined;
   readonly all: Promise<void>;
 }
 
@@ -25,28 +31,32 @@ export class WriteOrder {
     const ended = new Promise<void>((resolve) => {
       end = resolve;
     });
-    const earlier = [...locksOf(items)].flatMap(([name, isExclusive]) => {
+    const earlier = [...locksOf(items)].flatMap(([name, mode]) => {
       const last = this.#locks.get(name);
       const all: Promise<void> = Promise.all([last?.all, ended]).then(() => {
         if (this.#locks.get(name)?.all === all) this.#locks.delete(name);
       });
-      this.#locks.set(name, { exclusive: isExclusive ? all : last?.exclusive, all });
-      return (isExclusive ? last?.all : last?.exclusive) ?? [];
+      const before = mode !== null && mode === last?.mode ? last.before : last?.all;
+      this.#locks.set(name, { mode, before, all });
+      return before ?? [];
     });
     return await write(earlier).finally(end);
   }
 }
 
-/** Returns by name whether each lock is needed exclusively. */
-function locksOf(items: readonly Written[]): Map<string, boolean> {
-  const locks = new Map<string, boolean>();
-  const note = (op: Op, above: string): void => {
+/** Returns the mode of each lock, by name. */
+function locksOf(items: readonly Written[]): Map<string, Mode> {
+  const locks = new Map<string, Mode>();
+  const note = (op: Op, above: string, mode: Mode = ""): void => {
     const name = op.field === undefined ? above : above + JSON.stringify(op.field);
-    locks.set(above, locks.get(above) ?? false);
+    if (!locks.has(above)) locks.set(above, mode);
     if (op.op === "update") for (const inside of op.ops as Op[]) note(inside, name);
-    else if (!/crement|take|give|add|enable/.test(op.op)) locks.set(name, true);
+    else if (!/crement|take|give|add|enable/.test(op.op)) locks.set(name, null);
   };
-  for (const { bucket, key, ops = [{ op: "delete" }] } of items)
-    for (const op of ops) note(op, JSON.stringify([bucket, key]));
+  for (const { bucket, key, ops = [{ op: "delete" }], ttl, ifMatch, ifNoneMatch } of items) {
+    // A TTL and a condition concern the whole record. Only the first of two writes can meet a tag, or find no record.
+    const mode = ifNoneMatch || (ifMatch ?? "*") !== "*" ? null : `${ttl} ${ifMatch}`;
+    for (const op of ops) note(op, JSON.stringify([bucket, key]), mode);
+  }
   return locks;
 }

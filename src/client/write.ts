@@ -1,6 +1,7 @@
 import { utf8Header } from "./headers.ts";
 import { refused } from "./json.ts";
 import { checkWriteOptions } from "./options.ts";
+import type { Place } from "./routes.ts";
 import type { Placed, Transport } from "./transport.ts";
 import type { Condition, WriteOptions } from "./types.ts";
 
@@ -18,7 +19,7 @@ export function write(transport: Transport, ask: Write, options: WriteOptions = 
   checkWriteOptions(options);
   const { reason, durable, w = durable, ttl, idempotencyKey, onlyIf } = options;
   checkTtl(ttl);
-  const { ifMatch, ifNoneMatch } = conditionOf(onlyIf);
+  const { ifMatch, ifNoneMatch } = conditionOf(onlyIf, ask.place);
   const needsSession = (ask.needsSession || onlyIf !== undefined) && !transport.options.evenIfOlder;
   const headers = {
     "content-type": "application/json",
@@ -51,14 +52,23 @@ export function headerOfKey(key: unknown): string | undefined {
   return utf8Header(String(key));
 }
 
+/** All absent records have the same tag, so a node can't tell that a condition was read from another one. */
+export const placeOfRead = new WeakMap<object, Place>();
+
 /** Converts `onlyIf` to the names that batches and headers use. */
-export function conditionOf(onlyIf: Condition | undefined): {
+export function conditionOf(
+  onlyIf: Condition | undefined,
+  place: Place | undefined,
+): {
   readonly ifMatch?: string;
   readonly ifNoneMatch?: string;
 } {
   if (onlyIf === undefined) return {};
   const tag = onlyIf === "present" || onlyIf === "absent" ? null : onlyIf?.tag;
   if (tag === undefined) throw refused('onlyIf is "present", "absent" or what read() has returned', "bad-option");
+  const read = placeOfRead.get(onlyIf as object);
+  if (read && (read.key !== place?.key || read.bucket !== place.bucket))
+    throw refused(`onlyIf needs a read of the record that is written, and not of ${read.key}`, "bad-option");
   if (tag) return { ifMatch: tag };
   return onlyIf === "present" ? { ifMatch: "*" } : { ifNoneMatch: "*" };
 }

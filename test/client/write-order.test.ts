@@ -67,6 +67,23 @@ test("a write waits for the earlier ones that it would replace, also if they fai
   ]);
 });
 
+test("a write waits for the earlier ones of its record that have another TTL or condition", async () => {
+  const { cases, rounds } = slowNode();
+  const terms = [
+    { ttl: "3s" },
+    { ttl: "3s" },
+    { ttl: "none" },
+    {},
+    { onlyIf: "present" },
+    { onlyIf: "present" },
+  ] as const;
+  const calls = terms.map((one, at) =>
+    cases.at("case/1").edit((it) => it.fed.increment(), { ...one, reason: `${at}` }),
+  );
+  const last = cases.edit((at) => at("case/1", { onlyIf: "absent" }).note.set("new"), { reason: "6" });
+  expect(await rounds([...calls, last])).toEqual([["0", "1"], ["2"], ["3"], ["4", "5"], ["6"]]);
+});
+
 test("a delete doesn't overtake an upload", async () => {
   const { cases, rounds } = slowNode();
   const one = cases.at("case/1");

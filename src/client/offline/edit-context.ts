@@ -134,12 +134,12 @@ function meets({ ops }: Pending, op: Op, isAll = false): boolean {
   return removes(op) && ops.some(isMet);
 }
 
-/** An edit that only removes what doesn't show, or names such an element, is meant for values of which the program knows in another way.
+/** An edit that only removes what doesn't show, or names such an element or field, is meant for values of which the program knows in another way.
  *  And whoever settles a conflict writes one of its values anew, which a removal of them all would miss. */
 function removesAll(copy: Copy, { key, ops }: Part): boolean {
   const hasConflict = (op: Op): unknown =>
     onlyRemoves(op) && copy.records.get(key)?.siblings?.some(({ path = [] }) => isInside(path, placeOf(op)[1]));
-  const namesUnseen = (op: Op): unknown => placeOf(op)[0].op === "remove" && countAbsent(copy.typed(key), op);
+  const namesUnseen = (op: Op): unknown => placeOf(op)[0].op.startsWith("remove") && countAbsent(copy.typed(key), op);
   return ops.every((op) => isIdleRemoval(copy.typed(key), op)) || ops.some(hasConflict) || ops.some(namesUnseen);
 }
 

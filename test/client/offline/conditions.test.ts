@@ -412,3 +412,22 @@ test("a delete that would leave the counts which the device saw is refused, with
   await kit.settled(copy);
   expect(await kit.shop.at("count/a").get()).toBe(100);
 });
+
+test("a drop of a field that doesn't show is refused if the node has it, also beside other changes", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await kit.shop.at("cart/a").edit((it) => it.note.set("approved"));
+  for (const key of ["a", "b"]) await copy.at(`cart/${key}`).edit((it) => [it.note.drop(), it.tags.add("withdrawn")]);
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/a" }]);
+});
+
+test("the online client refuses the read of another record as a condition", async () => {
+  const { shop } = await deviceKit();
+  const onlyIf = await shop.at("note/closed").read();
+  const refusal = { slug: "bad-option", message: expect.stringContaining("not of note/closed") };
+  await expect(shop.at("note/a").set(1, { onlyIf })).rejects.toMatchObject(refusal);
+  await expect(shop.edit((at) => at("note/a", { onlyIf }).set(1))).rejects.toMatchObject(refusal);
+  await shop.at("note/closed").set(1, { onlyIf });
+});
