@@ -200,8 +200,9 @@ class OfflineCopy {
     // As a handler of clicks, it gets an event.
     if (options) checkPlainOptions(Object(options), "");
     const copy = this.#copy;
-    // A refusal may come before the call, and must not pass for an arrival.
-    const names = new Set([...copy.unsent, ...copy.refused].map(({ name }) => name));
+    // A refusal may come before the call, and must not pass for an arrival. An edit that only an answer has confirmed is unsent again
+    // after a restore.
+    const names = new Set(copy.queue.map(({ name }) => name));
     const reported = new Set(this.#reported.map(({ name }) => name));
     const isMine = ({ name, repeats }: Edit): unknown => (names.has(name) || repeats) && !reported.has(name);
     this.#reported = this.#rejected = copy.refused;
@@ -232,7 +233,7 @@ class OfflineCopy {
           reject(new StarlingError(refusal.slug, refusal.detail, 0));
         } else if (copy.isClosed) reject(closed());
         // Only a node can tell a copy whether a restore has lost its work.
-        else if (copy.link[2] && copy.place.counted > 0) return;
+        else if (copy.link[2] && copy.sentTo > 0) return;
         else if (isAsking && copy.link[0] === "live" && (copy.place.serial === serial || !copy.place.token)) return;
         // A node of an earlier release tells no clock. Only its answer, and not its feed, says that removals have missed.
         else if ((copy.sending.sent && !copy.sending.clock ? copy.queue : copy.unsent).some(isMine)) return;

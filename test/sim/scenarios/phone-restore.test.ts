@@ -716,3 +716,25 @@ it.each([
     }
   }),
 );
+
+it.each([0, 1])("arrived() waits for a lost edit that the feed had not told, after %i earlier ones", (earlier) =>
+  withPhone(async ({ c, phone, request, restoreCluster }) => {
+    const count = () => phone.copy.at("dev-title").edit((it) => it.increment());
+    phone.connect();
+    await phone.load();
+    if (earlier) await count();
+    await c.kernel.sleep(3_000);
+    await backUpNow(c, "eu1");
+    phone.isDeaf = true;
+    await count();
+    await phone.copy.arrived();
+    phone.kill();
+    await restoreCluster();
+    phone.isDeaf = false;
+    await phone.load();
+    await phone.copy.arrived();
+    expect([phone.copy.status, phone.copy.unsent]).toEqual(["live", []]);
+    const stored = await request("eu1", { method: "GET", path: "/v1/kv/b/dev-title" });
+    expect(await stored.text()).toBe(`${earlier + 1}`);
+  }),
+);
