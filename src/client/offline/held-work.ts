@@ -1,6 +1,5 @@
 // Decides which entries of lost work `again()` returns to the list, because sending them would destroy or bring back something.
 
-import { toJson } from "../json.ts";
 import { type Op, onlyRemoves } from "../op.ts";
 import { isInside, type Path, placeOf, removes } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
@@ -28,10 +27,12 @@ export function withWarning(why: Refusal, run: readonly OwnOp[], known: Told, sp
 /** The places of the backup's values that had outlasted the lost operations, as concurrent ones do, and that wouldn't show after their repetition. */
 export function sparedPlaces(known: Told, backup: Told | undefined, lost: readonly OwnOp[]): Path[] {
   const after = lost.reduce<Typed | undefined>((now, { op }) => appliedIfFits(now, op), backup as Typed);
-  const textsOf = (record: unknown): Set<string> => new Set(valuesOf(record).map(toJson));
+  // Not `toJson`, which throws for a stored number beyond the range of a double.
+  const textOf = (one: unknown): string => JSON.stringify(one);
+  const textsOf = (record: unknown): Set<string> => new Set(valuesOf(record).map(textOf));
   const [stood, stays] = [textsOf(known), textsOf(after)];
   return valuesOf(backup)
-    .filter((one) => stood.has(toJson(one)) && !stays.has(toJson(one)))
+    .filter((one) => stood.has(textOf(one)) && !stays.has(textOf(one)))
     .map(([path]) => path);
 }
 
