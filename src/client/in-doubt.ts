@@ -41,12 +41,12 @@ export class WritesInDoubt {
   confirm(call: Call, isInOrder?: boolean): void {
     this.#calls.delete(call);
     for (const other of this.#calls)
-      if (other.serial < call.serial) other.isOvertaken ||= conflict(other, call);
-      else other.mayBeUndone ||= !isInOrder && conflict(call, other);
+      if (other.serial < call.serial) other.isOvertaken ||= couldUndoCall(other, call);
+      else other.mayBeUndone ||= !isInOrder && couldUndoCall(call, other);
   }
 }
 
-function conflict(earlier: Call, later: Call): boolean {
+function couldUndoCall(earlier: Call, later: Call): boolean {
   return [...later.items].some(([key, item]) => couldUndo(earlier.items.get(key), item));
 }
 

@@ -55,7 +55,7 @@ export function offlineRequest(
     };
     const reason =
       whyInexact(row, item) ??
-      (splitsStock(row, request, ends, node.nowMs, seenCounts) ? "counted" : null) ??
+      (leavesShares(row, request, ends, node.nowMs, seenCounts) ? "counted" : null) ??
       whyUnmeant(row, item, ends) ??
       (!hearsAllOwners({ replica }) && revivesSum(row, item, node.actor) ? "revived" : null) ??
       whyExpiryDiffers(item, row, ends, node);
@@ -114,7 +114,7 @@ function whyInexact(row: Row, { request, terms, policy, seen, doubt }: OfflineIt
 }
 
 /** A removal or a TTL takes only the shares of a counter with bounds whose last count it saw. The rest would be a stock that nobody has counted. */
-function splitsStock(
+function leavesShares(
   { cells }: Row,
   request: WriteRequest,
   ends: Ends,

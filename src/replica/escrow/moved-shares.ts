@@ -55,8 +55,8 @@ async function sawLastCount(
 }
 
 /** True for a share in which a client has counted since the writer saw it. */
-export function hasUnseenCount(cell: Cell, seenCounts: WriteRequest["seenCounts"]): boolean {
-  return isShare(cell) && cell.content.counted > (seenCounts?.get(dotKey(nameOf(cell))) ?? 0);
+export function hasUnseenCount(cell: Cell, seenCounts: ReadonlyMap<string, number>): boolean {
+  return isShare(cell) && cell.content.counted > (seenCounts.get(dotKey(nameOf(cell))) ?? 0);
 }
 
 /** The present dots of the shares in which no client has counted since the writer saw them. Shares that only nodes wrote go with the last
