@@ -1,6 +1,6 @@
 import { type Attempts, attemptsOf, noteAttempt, withRetryAge } from "./attempts.ts";
 import { isSlug, NotYetDurableError, OutcomeUnknownError, StarlingError, StrangerError } from "./errors.ts";
-import { type Call, WritesInDoubt } from "./in-doubt.ts";
+import { type Call, repeat, WritesInDoubt } from "./in-doubt.ts";
 import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
@@ -102,9 +102,6 @@ const NO_NAMES = ["level-not-final", "idempotency-not-offered"];
 const TOO_OLD =
   "it was first sent more than 23 hours ago and might count twice, so it is not sent again: read the record to find out";
 const REPLAYED = "idempotent-replayed";
-const UNDONE = "this write has counted, but again() of an earlier write may have undone it: read the record";
-const OVERTAKEN =
-  "it could undo a later write of this session, so it is not sent again: read the record, or call the same again() once more";
 
 // After these errors, the write may be stored.
 const UNSURE = ["internal", "outcome-unknown", "storage-failed", "import-stopped"];
@@ -199,17 +196,12 @@ export class Transport {
     }
   }
 
-  async #again(named: Named, maybeAt: Set<string>, call: Call): Promise<void> {
-    const { isOvertaken } = call;
-    // A caller who was told of the later write, and asks once more, has decided against it.
-    call.isOvertaken = false;
-    if (isOvertaken) throw new OutcomeUnknownError(OVERTAKEN);
-    call.repetitions++;
-    const { headers } = await this.write(named, maybeAt, call);
-    // The answer to a batch doesn't say whether it had counted before.
-    if (call.mayBeUndone && (headers.has(REPLAYED) || named.path.startsWith("/v1/batch")))
-      throw new StarlingError("out-of-order", UNDONE, 0);
-    call.mayBeUndone = false;
+  #again(named: Named, maybeAt: Set<string>, call: Call): Promise<void> {
+    return repeat(call, async () => {
+      const { headers } = await this.write(named, maybeAt, call);
+      // The answer to a batch doesn't say whether it had counted before.
+      return headers.has(REPLAYED) || named.path.startsWith("/v1/batch");
+    });
   }
 
   /** Runs a write after this session's earlier ones that it doesn't commute with, for the person who is signed in now. */
