@@ -99,7 +99,7 @@ export class Record {
       tag: isThere ? (response.headers.get("etag")?.replace(/^W\//, "") ?? null) : null,
       set: (value, more) => this.set(value, more, context, first),
     };
-    placeOfRead.set(snapshot, this.#place);
+    placeOfRead.set(snapshot.set, this.#place);
     return snapshot;
   }
 

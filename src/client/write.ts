@@ -3,7 +3,7 @@ import { refused } from "./json.ts";
 import { checkWriteOptions } from "./options.ts";
 import type { Place } from "./routes.ts";
 import type { Placed, Transport } from "./transport.ts";
-import type { Condition, WriteOptions } from "./types.ts";
+import type { Condition, Snapshot, WriteOptions } from "./types.ts";
 
 /** Tells nodes to leave the new value out of their answer. */
 export const WITHOUT_VALUE = { prefer: "return=minimal" };
@@ -52,7 +52,8 @@ export function headerOfKey(key: unknown): string | undefined {
   return utf8Header(String(key));
 }
 
-/** All absent records have the same tag, so a node can't tell that a condition was read from another one. */
+/** All absent records have the same tag, so a node can't tell that a condition was read from another one.
+ *  The key is the `set` of a read, which its copies have, too. */
 export const placeOfRead = new WeakMap<object, Place>();
 
 /** Converts `onlyIf` to the names that batches and headers use. */
@@ -66,7 +67,7 @@ export function conditionOf(
   if (onlyIf === undefined) return {};
   const tag = onlyIf === "present" || onlyIf === "absent" ? null : onlyIf?.tag;
   if (tag === undefined) throw refused('onlyIf is "present", "absent" or what read() has returned', "bad-option");
-  const read = placeOfRead.get(onlyIf as object);
+  const read = placeOfRead.get((onlyIf as Snapshot<unknown>).set);
   if (read && (read.key !== place?.key || read.bucket !== place.bucket))
     throw refused(`onlyIf needs a read of the record that is written, and not of ${read.key}`, "bad-option");
   if (tag) return { ifMatch: tag };

@@ -34,6 +34,8 @@ export interface OfflineItem {
   readonly hasChanged?: boolean;
   /** Nobody else had changed the record when the writer's last write of it arrived. */
   readonly wasUnchanged?: boolean;
+  /** The record that the writer saw is gone. If there is one, the writer's earlier edits have created it. */
+  readonly wasDeleted?: boolean;
 }
 
 /** The item's write. Its guard runs after the node has looked for the request's name, so a batch that has counted is never refused.
@@ -156,7 +158,7 @@ function claimsChanged(row: Row, { request, seen, hasChanged }: OfflineItem): bo
 
 /** An edit with a condition, such as an approval, is not meant for another map at the same key. A delete leaves no trace, so a map
  *  of which the writer saw no value counts as another one. */
-function isReplaced({ cells }: Row, { request, terms, seen, doubt, wasUnchanged }: OfflineItem): boolean {
+function isReplaced({ cells }: Row, { request, terms, seen, doubt, wasUnchanged, wasDeleted }: OfflineItem): boolean {
   // In doubt, each record that others have changed looks like a new one. Counts and tags are too common to be refused for that.
   const setsValue = request.ops.some((op) => "slot" in op && (op.slot.op === "assign" || op.slot.op === "enable"));
   if (!request.guard || (doubt && !setsValue)) return false;
@@ -164,7 +166,7 @@ function isReplaced({ cells }: Row, { request, terms, seen, doubt, wasUnchanged 
   // The writer's earlier edits without a condition may have gone to the new map.
   const isOfMeantMap = terms.revision && !wasUnchanged ? (dot: Dot) => seen.vector.covers(dot) : isSeen;
   return (
-    all.some(({ dot }) => !isSeen(dot)) &&
+    (wasDeleted || all.some(({ dot }) => !isSeen(dot))) &&
     all.every((cell) => cell.path.length > 0 && ![cell.dot, ...beginnings(cell)].some(isOfMeantMap))
   );
 }

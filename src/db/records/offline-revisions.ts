@@ -8,9 +8,12 @@ import { ownDots } from "./seen.ts";
 // The revisions that offline edits carry, and that their answers give to the next edit of the record.
 
 // An answer's revision includes the writer's own writes, and has one of these suffixes. With `changed`, others had changed the record
-// before those writes: what they have removed leaves no other trace.
+// before those writes: what they have removed leaves no other trace. With `revived`, they had deleted it.
 const UNCHANGED = "own";
 const CHANGED = "changed";
+const REVIVED = "revived";
+// A writer that has emptied a record knows all of it, too.
+const EMPTY = "empty";
 
 /** What the writer saw. If the record still has the revision that was on the screen, that is all of it, whatever the token is worth. */
 export async function byRevision(local: LocalShard, item: OfflineItem): Promise<OfflineItem> {
@@ -18,9 +21,12 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
   if (!terms.revision) return item;
   const [revision, suffix] = terms.revision.split(".");
   const read = await local.replica.read(request);
-  if (revisionOf(local.recordViewOf(request, read)) !== revision)
+  const current = revisionOf(local.recordViewOf(request, read));
+  const wasDeleted = revision !== EMPTY && (current === EMPTY || suffix === REVIVED);
+  if (current !== revision)
     return {
       ...item,
+      wasDeleted,
       wasUnchanged: suffix === UNCHANGED,
       hasChanged: suffix !== undefined || seen.dots.every((dot) => seen.vector.covers(dot)),
     };
@@ -30,12 +36,12 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
   if (item.doubt === "not-here" && terms.removesAll) return item;
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
-  return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null, hasChanged: suffix === CHANGED };
+  const hasChanged = suffix === CHANGED || suffix === REVIVED;
+  return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null, hasChanged, wasDeleted };
 }
 
-/** A writer that has emptied a record knows all of it, too. */
 function revisionOf(facts: RecordView | null): string {
-  return facts?.revision ?? "empty";
+  return facts?.revision ?? EMPTY;
 }
 
 /** What a writer sends with its next edit of the record, until the stream has told this one. */
@@ -69,7 +75,7 @@ export function knownAfter(
   const knowsAll = unknown.every(({ dot }) => wasShown(dot)) && doubt !== "not-here";
   // A repeated request finds its own first attempt as a change, and can't tell it from that of others. It finds none if others
   // have removed just what it wrote.
-  const suffix = item.hasChanged || hasLostDots ? CHANGED : UNCHANGED;
+  const suffix = item.wasDeleted ? REVIVED : item.hasChanged || hasLostDots ? CHANGED : UNCHANGED;
   return {
     revision: knowsAll ? `${revisionOf(local.writtenFactsOf(request, result))}.${suffix}` : undefined,
     // If no node can tell what the writer saw, it may have seen any of them.

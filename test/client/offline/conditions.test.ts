@@ -429,5 +429,27 @@ test("the online client refuses the read of another record as a condition", asyn
   const refusal = { slug: "bad-option", message: expect.stringContaining("not of note/closed") };
   await expect(shop.at("note/a").set(1, { onlyIf })).rejects.toMatchObject(refusal);
   await expect(shop.edit((at) => at("note/a", { onlyIf }).set(1))).rejects.toMatchObject(refusal);
+  await expect(shop.at("note/a").set(1, { onlyIf: { ...onlyIf } })).rejects.toMatchObject(refusal);
   await shop.at("note/closed").set(1, { onlyIf });
+});
+
+test("an edit that needs its record is refused behind an own edit that has brought a deleted one back", async () => {
+  const kit = await deviceKit();
+  const keys = ["cart/revived", "cart/kept", "cart/meant"] as const;
+  for (const key of keys) await kit.shop.at(key).edit((it) => it.note.set("old"));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/meant").delete();
+  for (const key of keys) {
+    // Edits with different TTLs travel apart.
+    for (const ttl of ["1h", "2h"]) await copy.at(key).edit((it) => it.note.set("read"), { ttl });
+    await copy.at(key).edit((it) => it.tags.add("approved"), PRESENT);
+  }
+  for (const key of ["cart/revived", "cart/meant"] as const) await kit.shop.at(key).delete();
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/revived" }]);
+  expect(keys.map((key) => copy.at(key).now?.tags)).toEqual([undefined, ["approved"], ["approved"]]);
+  await copy.refused[0]?.again();
+  await kit.settled(copy);
+  expect(copy.refused).toEqual([]);
 });
