@@ -10,30 +10,50 @@ import { isDelete } from "./own-ops.ts";
 
 const WAS_REMOVED = "others had removed what it writes";
 const WAS_SPARED = "it would remove a value that had outlasted it";
+const IS_OLDER = "the backup has an older state of its record";
 const DELETE_WAITS = "the other records of this edit must arrive first, or be dismissed";
 const BEHIND_DELETE = "the delete before this edit must arrive first, or be dismissed";
 
 /** Returns the refusal of a new entry, with a warning if it would undo what others had done. It is offered all the same, because that may be the
  *  accident for which the cluster was restored.
- *  @param known the record as it was told before the restore. Behind a cut, it lacks values that nobody has removed
- *  @param spared see `sparedPlaces` */
-export function withWarning(why: Refusal, run: readonly OwnOp[], known: Told, spared: readonly Path[]): Refusal {
+ *  @param known the record as it was told before the restore. Behind a cut, it lacks values that nobody has removed */
+export function withWarning(
+  why: Refusal,
+  run: readonly OwnOp[],
+  known: Told,
+  { spared, isOlder }: BackupDiff,
+): Refusal {
   const revives = ({ op, isExpired }: OwnOp): unknown => !isExpired && countRevived(known, op);
   const destroys = ({ op }: OwnOp): boolean => removes(op) && spared.some((path) => isInside(path, placeOf(op)[1]));
-  const warning = !known.lacks && (run.some(revives) ? WAS_REMOVED : run.some(destroys) && WAS_SPARED);
+  // Such as an approval. Nodes refuse the same waiting edits after a restore.
+  const mayMisjudge = ({ op, onlyIf }: OwnOp): unknown => isOlder && onlyIf && /assign|enable/.test(placeOf(op)[0].op);
+  const warning =
+    (!known.lacks && run.some(revives) && WAS_REMOVED) ||
+    (run.some(destroys) && WAS_SPARED) ||
+    (run.some(mayMisjudge) && IS_OLDER);
   return warning ? { ...why, detail: `${why.detail}; ${warning}`, warning } : why;
 }
 
-/** The places of the backup's values that had outlasted the lost operations, as concurrent ones do, and that wouldn't show after their repetition. */
-export function sparedPlaces(known: Told, backup: Told | undefined, lost: readonly OwnOp[]): Path[] {
+/** How the backup's record, with the lost operations on top, differs from the record that the device knew. */
+interface BackupDiff {
+  /** The places of values that had outlasted the lost operations, as concurrent ones do, and that wouldn't show after their repetition. */
+  readonly spared: readonly Path[];
+  /** It has values that others had replaced or removed. */
+  readonly isOlder: boolean;
+}
+
+export function diffBackup(known: Told, backup: Told | undefined, lost: readonly OwnOp[]): BackupDiff {
   const after = lost.reduce<Typed | undefined>((now, { op }) => appliedIfFits(now, op), backup as Typed);
   // Not `toJson`, which throws for a stored number beyond the range of a double.
   const textOf = (one: unknown): string => JSON.stringify(one);
   const textsOf = (record: unknown): Set<string> => new Set(valuesOf(record).map(textOf));
   const [stood, stays] = [textsOf(known), textsOf(after)];
-  return valuesOf(backup)
-    .filter((one) => stood.has(textOf(one)) && !stays.has(textOf(one)))
-    .map(([path]) => path);
+  const onlyIn = (these: Set<string>, others: Set<string>): Path[] =>
+    valuesOf(backup)
+      .filter((one) => these.has(textOf(one)) && !others.has(textOf(one)))
+      .map(([path]) => path);
+  // A record from behind a cut may still have values that the lost operations have removed.
+  return { spared: known.lacks ? [] : onlyIn(stood, stays), isOlder: onlyIn(stays, stood).length > 0 };
 }
 
 /** Each value, sibling and element, with its place. */

@@ -5,7 +5,7 @@ import { placeOf, undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
-import { sparedPlaces, withWarning } from "./held-work.ts";
+import { diffBackup, withWarning } from "./held-work.ts";
 import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
 import { isAmong } from "./own-writes.ts";
 
@@ -136,11 +136,9 @@ function offerWorkOn(
   lost: readonly OwnOp[],
   why: Refusal,
 ): Promise<void>[] {
-  const spared = sparedPlaces(known, backup, lost);
+  const diff = diffBackup(known, backup, lost);
   return [lost.filter(isDelete), ...runsOf(lost.filter((one) => !isDelete(one)))].map((run) => {
-    const refusal = run.some(uploadOf)
-      ? { ...why, detail: why.detail + NO_FILE }
-      : withWarning(why, run, known, spared);
+    const refusal = run.some(uploadOf) ? { ...why, detail: why.detail + NO_FILE } : withWarning(why, run, known, diff);
     return offer(copy, known.key, run, refusal);
   });
 }

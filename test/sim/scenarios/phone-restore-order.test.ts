@@ -3,7 +3,7 @@ import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow } from "../../homes/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { Phone } from "../phone.ts";
-import { withPhone } from "./phone-restore-kit.ts";
+import { type Scene, withPhone } from "./phone-restore-kit.ts";
 
 // A restore loses a phone's edit, and a laptop's later removal. They send their work again in the other order.
 
@@ -14,6 +14,19 @@ const toldIn = (c: SimCluster) => async (done: unknown) => {
   await done;
   await c.kernel.sleep(3_000);
 };
+
+/** Runs with a phone and a laptop that have loaded. */
+const withLaptop = (run: (scene: Scene & { laptop: Phone; told: ReturnType<typeof toldIn> }) => Promise<void>) =>
+  withPhone(async (scene) => {
+    const { c, phone, request } = scene;
+    const laptop = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(2), request });
+    const told = toldIn(c);
+    for (const one of [phone, laptop]) {
+      one.connect();
+      await told(one.load());
+    }
+    await run({ ...scene, laptop, told });
+  });
 
 const INVITE: Step = (page) => page.edit((it) => it.tags.add("eve"));
 
@@ -28,13 +41,7 @@ it.each<[string, Step, Step]>([
     (page) => page.edit((it) => [it.e1?.reset(), it.e1?.increment(12)]),
   ],
 ])("older work doesn't undo a %s unnoticed", (name, first, removal) =>
-  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
-    const laptop = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(2), request });
-    const told = toldIn(c);
-    for (const one of [phone, laptop]) {
-      one.connect();
-      await told(one.load());
-    }
+  withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
     await told(pageOf(phone).edit((it) => [it.tags.add("ada", "dan"), it.note.set("old"), it.e1?.increment()]));
     await backUpNow(c, "eu1");
     await told(first(pageOf(phone)));
@@ -59,13 +66,7 @@ it.each<[string, Step, Step]>([
 );
 
 it("an invitation that the phone has seen removed returns once, also if no device has that removal", () =>
-  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
-    const laptop = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(2), request });
-    const told = toldIn(c);
-    for (const one of [phone, laptop]) {
-      one.connect();
-      await told(one.load());
-    }
+  withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
     await told(pageOf(phone).edit((it) => it.tags.add("ada")));
     await backUpNow(c, "eu1");
     await told(pageOf(phone).edit((it) => it.tags.add("eve", "fay")));
@@ -175,13 +176,7 @@ it.each<[string, "before" | "after", Step, Step]>([
 );
 
 it("work that has waited with a delete still returns once for a removal", () =>
-  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
-    const laptop = new Phone({ cluster: c, bucket: "b", nodes: ["eu1"], rng: seededRng(2), request });
-    const told = toldIn(c);
-    for (const one of [phone, laptop]) {
-      one.connect();
-      await told(one.load());
-    }
+  withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
     const { copy } = phone;
     await told(pageOf(phone).edit((it) => it.note.set("draft")));
     await backUpNow(c, "eu1");
@@ -195,3 +190,20 @@ it("work that has waited with a delete still returns once for a removal", () =>
       expect(pageOf(phone).now).toEqual(shown);
     }
   }));
+
+it.each([true, false])("a lost approval returns once if the backup has another record (%s)", (isRecreated) =>
+  withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
+    await told(pageOf(laptop).edit((it) => it.tags.add("ada")));
+    await backUpNow(c, "eu1");
+    if (isRecreated) await told(pageOf(laptop).delete());
+    await told(INVITE(pageOf(laptop)));
+    await told(pageOf(phone).edit((it) => it.note.set("approved"), { onlyIf: "present" }));
+    laptop.kill();
+    await reconnectAfterRestore();
+    for (const note of isRecreated ? [undefined, "approved"] : ["approved"]) {
+      await told(phone.copy.refused[0]?.again());
+      expect(pageOf(phone).now).toEqual({ tags: ["ada"], note });
+    }
+    expect(phone.copy.refused).toEqual([]);
+  }),
+);
