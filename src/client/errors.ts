@@ -27,7 +27,7 @@ export class OutcomeUnknownError extends StarlingError {
   again?: () => Promise<void>;
 
   constructor(cause: unknown) {
-    super("outcome-unknown", `no node said whether the write was stored, so it may have been: ${cause}`, 0);
+    super("outcome-unknown", `the write may be stored, but no node has said so: ${cause}`, 0);
     this.cause = cause;
   }
 }

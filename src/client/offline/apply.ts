@@ -2,7 +2,7 @@
 
 import { refused } from "../json.ts";
 import type { Op } from "../op.ts";
-import { memberOf, placeOf } from "../places.ts";
+import { memberOf, type Path, placeOf } from "../places.ts";
 import { isTyped, type Typed } from "../typed-values.ts";
 import type { TypeName } from "../types.ts";
 
@@ -99,6 +99,12 @@ export function countAbsent(record: Partial<Typed> | undefined, op: Op): number 
   return (
     (elements as unknown[] | undefined)?.filter((one) => !members.includes(one)).length ?? Number(shown === undefined)
   );
+}
+
+/** Returns the value of the counter at this place, and 0 if there is none. */
+export function countAt(record: unknown, path: Path): number {
+  const found = path.reduce(fieldOf, record) as Typed | undefined;
+  return found?.type === "counter" ? Number(found.value) : 0;
 }
 
 /** Registers stand in a map without their type. */

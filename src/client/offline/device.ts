@@ -99,6 +99,8 @@ export interface OwnOp {
   readonly spans?: readonly (readonly [from: number, to: number])[];
   /** Its record has expired since, by somebody else's TTL. It is offered only if a backup has the record. */
   readonly isExpired?: true | undefined;
+  /** The feed has told its record without its value. */
+  readonly wasRemoved?: true | undefined;
   /** A removal from before a restore that has counted after it. Other devices may still send again what it was meant for.
    *  False once it was offered for that. */
   readonly isWatched?: boolean | undefined;

@@ -5,9 +5,9 @@ import { placeOf, undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
-import { diffBackup, withWarning } from "./held-work.ts";
 import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
 import { isAmong } from "./own-writes.ts";
+import { warningsFor } from "./replay-warnings.ts";
 
 const LACKS = { slug: "restored", detail: "the cluster was restored from a backup that lacks this work" };
 const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster was restored from a backup that may lack this work" };
@@ -25,7 +25,7 @@ export const IS_BACK = {
   detail: "the cluster was restored from a backup that lacks this removal, and another device has written there",
 };
 
-const NO_FILE = "; the device no longer has its file";
+const NO_FILE = "the device no longer has its file";
 
 type Offered = Edit & { readonly refusal: Refusal; readonly repeats: readonly OwnOp[] };
 
@@ -136,10 +136,12 @@ function offerWorkOn(
   lost: readonly OwnOp[],
   why: Refusal,
 ): Promise<void>[] {
-  const diff = diffBackup(known, backup, lost);
+  const warningOf = warningsFor(known, backup, lost);
   return [lost.filter(isDelete), ...runsOf(lost.filter((one) => !isDelete(one)))].map((run) => {
-    const refusal = run.some(uploadOf) ? { ...why, detail: why.detail + NO_FILE } : withWarning(why, run, known, diff);
-    return offer(copy, known.key, run, refusal);
+    const isFile = run.some(uploadOf);
+    const warning = isFile ? undefined : run.map(warningOf).find(Boolean);
+    const note = isFile ? NO_FILE : warning;
+    return offer(copy, known.key, run, note ? { ...why, detail: `${why.detail}; ${note}`, warning } : why);
   });
 }
 

@@ -4,7 +4,7 @@
 import { type Op, onlyRemoves } from "../op.ts";
 import { isInside, placeOf, removes } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
-import { appliedIfFits } from "./apply.ts";
+import { appliedIfFits, countAbsent } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, Edit, OwnOp, Place, Told } from "./device.ts";
 import { dotOf, exists, isAmong, withoutRepeated } from "./own-writes.ts";
@@ -22,6 +22,19 @@ export const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
 export function isIdleRemoval(record: Partial<Typed> | undefined, op: Op): boolean {
   const after = appliedIfFits(record as Typed, op);
   return onlyRemoves(op) && JSON.stringify(after?.value) === JSON.stringify(record?.value);
+}
+
+/** Counts the fields and elements that the operation would bring into this record. Infinity if there is no record. */
+export function countRevived(record: Told | undefined, op: Op): number {
+  if (onlyRemoves(op)) return 0;
+  return record?.type ? countAbsent(record, op) : Infinity;
+}
+
+/** Marks the operations whose values this record lacks: a later write at their place would hide that they were removed. */
+function withRemovals(record: Told): Told {
+  const { own, lacks } = record;
+  if (!own || lacks) return record;
+  return { ...record, own: own.map((one) => (countRevived(record, one.op) ? { ...one, wasRemoved: true } : one)) };
 }
 
 /** What is left of a device's work on a record that has expired. The work must not bring the record back, nor end a new one at its key. But if the
@@ -72,6 +85,7 @@ export function noteOwn(
           {
             ...repeats?.[at],
             isExpired: undefined,
+            wasRemoved: undefined,
             isWatched: (repeats?.[at]?.isWatched !== false && isWatched(op)) || undefined,
             n: isWatched(op) && isIdleRemoval(before(key), op) ? Infinity : n,
             firstN,
@@ -88,8 +102,9 @@ export function noteOwn(
       const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
       told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });
     }
-  for (const record of told.values()) {
+  for (const record of [...told.values()].map(withRemovals)) {
     const { key, own } = record;
+    told.set(key, record);
     departed.delete(key);
     if (!exists(record) && own?.length) departed.set(key, { key, own });
   }

@@ -191,19 +191,54 @@ it("work that has waited with a delete still returns once for a removal", () =>
     }
   }));
 
-it.each([true, false])("a lost approval returns once if the backup has another record (%s)", (isRecreated) =>
+const APPROVE_PRESENT: Step = (page) => page.edit((it) => it.note.set("approved"), { onlyIf: "present" });
+const DELETE: Step = (page) => page.delete();
+const count =
+  (by: number): Step =>
+  (page) =>
+    page.edit((it) => it.e1?.increment(by));
+
+// The steps are the phone's first ones, the laptop's, and the phone's last ones.
+it.each<[string, string | null, Step[], Step[], Step[]]>([
+  ["an approval of a record that nobody has changed", null, [count(1)], [], [APPROVE_PRESENT]],
+  ["a count beside those of others", null, [count(10)], [count(3), INVITE], [APPROVE]],
+  [
+    "an add that the device has taken back in part",
+    null,
+    [(page) => page.edit((it) => it.tags.add("eve", "dan"))],
+    [],
+    [(page) => page.edit((it) => it.tags.remove("dan"))],
+  ],
+  ["an approval of a record that was created anew", "had changed", [], [DELETE, INVITE], [APPROVE_PRESENT]],
+  ["an approval behind a count without a condition", "had changed", [count(1)], [count(4)], [APPROVE_PRESENT]],
+  ["a value that others had replaced", "had replaced", [APPROVE], [(page) => page.edit((it) => it.note.set("no"))], []],
+  [
+    "a count that others had reset",
+    "or undone",
+    [count(10)],
+    [(page) => page.edit((it) => it.e1?.reset())],
+    [count(1)],
+  ],
+  ["a count whose record was created anew", "had removed", [count(10)], [DELETE, count(100)], []],
+])("%s returns once, or never (%s)", (_, warning, first, others, last) =>
   withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
-    await told(pageOf(laptop).edit((it) => it.tags.add("ada")));
+    await told(count(5)(pageOf(laptop)));
     await backUpNow(c, "eu1");
-    if (isRecreated) await told(pageOf(laptop).delete());
-    await told(INVITE(pageOf(laptop)));
-    await told(pageOf(phone).edit((it) => it.note.set("approved"), { onlyIf: "present" }));
+    for (const [device, steps] of [
+      [phone, first],
+      [laptop, others],
+      [phone, last],
+    ] as const)
+      for (const step of steps) await told(step(pageOf(device)));
     laptop.kill();
     await reconnectAfterRestore();
-    for (const note of isRecreated ? [undefined, "approved"] : ["approved"]) {
+    if (warning) {
       await told(phone.copy.refused[0]?.again());
-      expect(pageOf(phone).now).toEqual({ tags: ["ada"], note });
+      expect(phone.copy.refused).toMatchObject([{ detail: expect.stringContaining(warning) }]);
     }
+    expect(pageOf(phone).now).toEqual({ e1: 5 });
+    await told(phone.copy.refused[0]?.again());
     expect(phone.copy.refused).toEqual([]);
+    expect(pageOf(phone).now).not.toEqual({ e1: 5 });
   }),
 );
