@@ -453,3 +453,11 @@ test("an edit that needs its record is refused behind an own edit that has broug
   await kit.settled(copy);
   expect(copy.refused).toEqual([]);
 });
+
+test("an edit inside an edit is refused by name, but a field may be called edit", async () => {
+  // biome-ignore lint/suspicious/noExplicitAny: this is a mistake of programs without types
+  const shop: any = (await deviceKit()).shop;
+  await expect(shop.edit((at: typeof shop) => at("a").edit(() => {}))).rejects.toMatchObject({ slug: "bad-edit" });
+  await shop.edit((at: typeof shop) => at("a").edit.set(1));
+  expect(await shop.at("a").get()).toEqual({ edit: 1 });
+});
