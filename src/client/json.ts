@@ -50,6 +50,7 @@ export function refused(message: string, slug = "bad-value"): StarlingError {
 }
 
 function nameOf(value: unknown): string {
+  if (value instanceof Date) return `an ${value}`;
   if (typeof value === "bigint") return `${value}n`;
   return typeof value === "number" || !value ? `${value}` : `a ${(value as object).constructor?.name}`;
 }
