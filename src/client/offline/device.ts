@@ -181,6 +181,8 @@ export interface Wrote {
   readonly seen: string;
   /** The record's revision after the batch, if the device knows all of it. */
   readonly revision?: string | undefined;
+  /** Revisions from which the device's own batches have led to that one. An edit that saw one of them knows all of the record, whatever its token. */
+  readonly bases?: readonly Saw["revision"][];
   /** No context names all that the device has written there. */
   readonly sawMore?: boolean | undefined;
 }

@@ -3,6 +3,7 @@
 import { placeOf } from "../places.ts";
 import { aheadMsOf } from "./copy.ts";
 import type { Clock, Device, Edit, Path, Sending } from "./device.ts";
+import { revisionFor } from "./own-revisions.ts";
 
 // Nodes compare no more members.
 const CHANGED_MAX = 256;
@@ -44,7 +45,7 @@ export function termsOf(edits: readonly Edit[], { wrote, clock }: Sending, devic
       const last = wrote?.get(key);
       // The device's last write of the record is part of what the author saw, unless the feed had told it.
       const own = last && edit.counted < last.n ? last : undefined;
-      const revision = (own?.seen === edit.seen && own.revision) || (edit.seen || saw ? saw?.revision : null);
+      const revision = revisionFor(edit, saw, last);
       const item = terms.get(key) ?? { revision, expires: saw?.expires, sentMs, assigned: [] };
       if (saw?.sawMore || own?.sawMore) item.sawMore = true;
       if (saw?.removesAll) item.removesAll = true;

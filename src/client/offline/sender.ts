@@ -4,8 +4,9 @@ import { placeOf, removes } from "../places.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
-import type { Edit, Part, Refusal, Sending, Wrote } from "./device.ts";
+import type { Edit, Part, Refusal, Sending } from "./device.ts";
 import { termsOf } from "./items.ts";
+import { type ItemResult, wroteBy } from "./own-revisions.ts";
 import type { Save } from "./persistence.ts";
 import { upgradedQueue } from "./upgrade.ts";
 
@@ -32,7 +33,7 @@ const ROLLED_BACK = {
 const RENAMED = { ...UNKNOWN, detail: "a node may have taken this edit under another name of the person" };
 
 interface Answer {
-  readonly results: readonly (Pick<Wrote, "revision" | "sawMore"> & { readonly context?: string })[];
+  readonly results: readonly ItemResult[];
   readonly after?: string;
   readonly late?: boolean;
 }
@@ -106,13 +107,20 @@ export class Sender {
 
   /** Ends the batch up to this number without its answer. */
   #skip(edits: readonly Edit[], to: number): Promise<boolean> {
-    return this.#note({ ...this.#wrote(edits.filter(({ n }) => n <= to)), sent: undefined, answered: to });
+    return this.#note({
+      ...wroteBy(
+        this.#copy,
+        edits.filter(({ n }) => n <= to),
+      ),
+      sent: undefined,
+      answered: to,
+    });
   }
 
   /** Ends a batch that the feed has told, and whose answer is lost for good.
    *  @param mayBeLacked the node of the next batch may lack this one, and would confirm removals that miss its values */
   #endCounted(edits: readonly Edit[], mayBeLacked: boolean): Promise<boolean> {
-    return this.#end(edits, undefined, this.#wrote(edits), mayBeLacked ? this.#removalsAfter(edits) : []);
+    return this.#end(edits, undefined, wroteBy(this.#copy, edits), mayBeLacked ? this.#removalsAfter(edits) : []);
   }
 
   /** Refuses the later edits that may be meant for the values of this batch, which their author saw. A TTL removes them later. */
@@ -147,7 +155,13 @@ export class Sender {
     const caller = this.#caller ?? sending.caller;
     if (numbers.length === 0 && caller === sending.caller) return false;
     const edits = (await this.waiting()).filter(({ n }) => n <= Math.max(...numbers, sending.sent?.to ?? 0));
-    const more = { ...this.#wrote(edits), caller, device: device.newName(), after: undefined, taken: undefined };
+    const more = {
+      ...wroteBy(this.#copy, edits),
+      caller,
+      device: device.newName(),
+      after: undefined,
+      taken: undefined,
+    };
     return this.#end(edits, numbers.length > 0 ? ROLLED_BACK : RENAMED, more);
   }
 
@@ -317,7 +331,7 @@ export class Sender {
     // As long as the node lacks something, the next batch would only wait again. The edits behind this batch have waited, too.
     if (!late && !(this.#isOver("lack") && queue.some(({ n }) => n > last))) delete this.#sinceMs.lack;
     const more = {
-      ...this.#wrote(edits, results),
+      ...wroteBy(this.#copy, edits, results),
       after,
       takenTo: last,
       gaps: isGap ? [...gaps, [takenTo, Infinity] as const].slice(-GAPS_MAX) : gaps,
@@ -346,26 +360,6 @@ export class Sender {
       for (const { key } of parts) (isBehind || hasDelete(parts) ? undeleted : keys).add(key);
       return { ...edit, refusal };
     });
-  }
-
-  /** Returns what later edits need to know of the records that these have written.
-   *  @param results absent if the batch has counted, and its answer is lost for good */
-  #wrote(edits: readonly Edit[], results?: Answer["results"]): Pick<Sending, "own" | "wrote"> {
-    const { sending, queue, refused } = this.#copy;
-    // A context is needed while an edit in the queue has a token that doesn't cover it: the next edit may take over that token.
-    const least = queue.reduce((least, edit) => (edit.refusal ? least : Math.min(least, edit.counted)), Infinity);
-    // A refused edit keeps its token when it is sent again, but may stay for long. So it holds only the contexts of its own records.
-    const held = new Set(joined(refused).map(({ key }) => key));
-    const own = new Map([...(sending.own ?? [])].filter(([key, [, n]]) => least < n || held.has(key)));
-    const wrote = new Map([...(sending.wrote ?? [])].filter(([key, { n }]) => least < n || held.has(key)));
-    for (const [at, { key }] of joined(edits).entries()) {
-      const { n, seen, counted } = edits.at(-1) as Edit;
-      const { revision, sawMore, context } = results?.[at] ?? { sawMore: true };
-      const last = wrote.get(key);
-      if (context) own.set(key, [context, n]);
-      wrote.set(key, { n, seen, revision, sawMore: sawMore || (last && counted < last.n && last.sawMore) });
-    }
-    return { own, wrote };
   }
 
   async #notTaken(

@@ -30,9 +30,9 @@ export interface OfflineItem {
   readonly mayHaveMoved: boolean;
   /** The writer has waited long enough for what this node lacks. */
   readonly isLate: boolean;
-  /** The record has changed since its writer saw it, and the writer's own writes don't explain that. */
+  /** Others have changed the record since its writer saw it, or may have. */
   readonly hasChanged?: boolean;
-  /** Nobody else had changed the record when the writer's last write of it arrived. */
+  /** Nobody else had changed the record when this write arrived, or the writer's last one. */
   readonly wasUnchanged?: boolean;
   /** The record that the writer saw is gone. If there is one, the writer's earlier edits have created it. */
   readonly wasDeleted?: boolean;

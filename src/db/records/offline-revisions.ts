@@ -28,7 +28,7 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
       ...item,
       wasDeleted,
       wasUnchanged: suffix === UNCHANGED,
-      hasChanged: suffix !== undefined || seen.dots.every((dot) => seen.vector.covers(dot)),
+      hasChanged: true,
     };
   // Behind a cut, the record is as it was told because the writer's later values have not come here.
   if (item.doubt === "not-here" && !suffix && item.untold.some((dot) => !read.row.cells.has(dotKey(dot)))) return item;
@@ -37,7 +37,14 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
   const hasChanged = suffix === CHANGED || suffix === REVIVED;
-  return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null, hasChanged, wasDeleted };
+  return {
+    ...item,
+    seen: { ...seen, dots: [...seen.dots, ...more] },
+    doubt: null,
+    hasChanged,
+    wasUnchanged: !hasChanged,
+    wasDeleted,
+  };
 }
 
 function revisionOf(facts: RecordView | null): string {
