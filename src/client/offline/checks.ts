@@ -13,7 +13,7 @@ export function checkKey(key: string, prefix = ""): void {
 /** Throws if a batch can't do what these parts say. */
 export function checkParts(parts: readonly Part[], prefix = ""): void {
   for (const { key, onlyIf, ttl } of parts) {
-    if (ttl && typeof ttl !== "string") throw refused('a ttl is a text, such as "60s"', "bad-option");
+    if (typeof (ttl ?? "") !== "string") throw refused('a ttl is a text, such as "60s"', "bad-option");
     // The feed's token covers more than the prefix, but the author saw nothing else.
     checkKey(key, prefix);
     if (onlyIf !== undefined && onlyIf !== "present")
