@@ -60,6 +60,8 @@ export class Copy {
   diskError: string | undefined;
   /** The number of the last edit that the disk had when this tab opened it. */
   lastInherited: number | undefined;
+  /** The name of this tab in its edits. */
+  tab: string | undefined;
   /** When this tab has last got a token of the feed. */
   toldMs = 0;
   /** Counts the changes. */
@@ -160,9 +162,10 @@ export class Copy {
     const isInOrder = (queue[at - 1]?.n ?? 0) <= edit.n && edit.n <= (queue[at + 1]?.n ?? edit.n);
     if (!isInOrder || (old && old.refusal !== edit.refusal)) return false;
     if (edit.n <= Math.max(this.place.counted, this.sending.answered)) return false;
-    queue[at] = { ...old, ...edit };
+    // In place, so that `pending` has the number, too.
+    queue[at] = Object.assign(old ?? {}, edit);
     this.#edits.set(edit.name, queue[at]);
-    if (!old) this.#index(edit);
+    if (!old) this.#index(queue[at]);
     return true;
   }
 

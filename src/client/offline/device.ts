@@ -95,6 +95,7 @@ export interface OwnOp {
   readonly n: number;
   /** As in its edit. */
   readonly firstN?: number | undefined;
+  readonly tab?: string | undefined;
   /** Or one in these ranges: the cluster had the operation then, until a restore lost it. */
   readonly spans?: readonly (readonly [from: number, to: number])[];
   /** Its record has expired since, by somebody else's TTL. It is offered only if a backup has the record. */
@@ -229,6 +230,10 @@ export interface Edit {
   /** Random: a profile that was restored from a backup would give a number twice. */
   readonly name: string;
   readonly parts: readonly Part[];
+  /** The tab that has made it. The edits of earlier releases name none. */
+  readonly tab?: string;
+  /** That tab had heard of the other tabs' edits of its records up to this number. */
+  readonly heardTo?: number;
   /** The feed's token of what its author saw. */
   readonly seen: string;
   /** The number of the last edit whose effect that token covers. */

@@ -5,10 +5,11 @@ import { areAlong, isInside, isObject, memberOf, placeOf, removes, undoes } from
 import { plain } from "../typed-values.ts";
 import { countAbsent, fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
-import type { Edit, OwnOp, Part, Path, Refusal, Saw } from "./device.ts";
+import type { Edit, Part, Path, Refusal, Saw } from "./device.ts";
 import { whyHeld } from "./held-work.ts";
 import { IS_BACK } from "./lost-work.ts";
-import { isIdleRemoval } from "./own-ops.ts";
+import { tabOf } from "./other-tabs.ts";
+import { isIdleRemoval, workOn } from "./own-ops.ts";
 import { undoesLacked } from "./own-writes.ts";
 
 // Maps nest so deep, and nodes compare no deeper.
@@ -25,8 +26,10 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
   // A person who was told of the later work, and repeats the edit once more, has decided against it.
   const isOvertaken =
     firstN && old?.refusal?.detail !== OVERTAKEN.detail && parts.some((part) => undoesLater(copy, part, firstN));
+  const name = device.newName();
   const made = {
-    name: device.newName(),
+    name,
+    ...tabOf(copy, parts, name),
     atMs: device.nowMs(),
     clock: sending.clock,
     repeats: old?.repeats,
@@ -115,12 +118,6 @@ function unmodifiedSinceOf(copy: Copy, { key, ops }: Part, old: Edit): number | 
     detail === IS_BACK.detail ||
     workOn(copy, key).some((own) => own.n > old.n && ops.some((op) => undoes(op, own.op) || undoes(own.op, op)));
   return isMeant ? undefined : old.atMs - aheadMsOf(copy.sending.clock);
-}
-
-/** The confirmed and the waiting operations of this device on a record. */
-function workOn(copy: Copy, key: string): Pick<OwnOp, "n" | "firstN" | "op" | "ttl">[] {
-  const waiting = copy.pending.get(key)?.flatMap(({ edit, ops, ttl }) => ops.map((op) => ({ ...edit, op, ttl }))) ?? [];
-  return [...(copy.lastTold(key)?.own ?? []), ...waiting];
 }
 
 /** True if the part removes values at a place where this operation does.

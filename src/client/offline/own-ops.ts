@@ -67,7 +67,7 @@ export function noteOwn(
         forgotten,
       });
   }
-  for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version } of copy.queue)
+  for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version, tab } of copy.queue)
     for (const { key, ops, ttl: given, onlyIf } of saw && !refusal && n > copy.place.counted && n <= counted
       ? parts
       : []) {
@@ -96,6 +96,7 @@ export function noteOwn(
             onlyIf,
             unconditionalN,
             version,
+            tab,
           },
         ];
       // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
@@ -120,6 +121,14 @@ export function noteOwn(
     return false;
   });
   return { departed: kept.reverse(), forgotten };
+}
+
+export type Work = Pick<OwnOp, "n" | "firstN" | "op" | "ttl" | "tab">;
+
+/** The confirmed and the waiting operations of this device on a record. */
+export function workOn(copy: Copy, key: string): Work[] {
+  const waiting = copy.pending.get(key)?.flatMap(({ edit, ops, ttl }) => ops.map((op) => ({ ...edit, op, ttl }))) ?? [];
+  return [...(copy.lastTold(key)?.own ?? []), ...waiting];
 }
 
 /** True for the refused edit that stands for lost work whose operations the device no longer has. */

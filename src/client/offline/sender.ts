@@ -6,6 +6,7 @@ import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Refusal, Sending } from "./device.ts";
 import { termsOf } from "./items.ts";
+import { beforeTabConflict } from "./other-tabs.ts";
 import { type ItemResult, wroteBy } from "./own-revisions.ts";
 import type { Save } from "./persistence.ts";
 import { upgradedQueue } from "./upgrade.ts";
@@ -24,6 +25,7 @@ const UNDER_WAY_MS = 10_000;
 const GAPS_MAX = 8;
 const LOST = { slug: "seen-lost", detail: "this node can't tell what the author saw" };
 const UNANSWERED = { ...LOST, detail: "another node may have taken an earlier edit of this record" };
+const OTHER_TAB = "another tab had changed this record, and this one didn't show that yet";
 const NOT_HERE = { slug: "seen-not-here", detail: "the node that has what the author saw is away" };
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
 const ROLLED_BACK = {
@@ -180,8 +182,11 @@ export class Sender {
     const { counted } = copy.place;
     let edits = before
       ? waiting.filter(({ n }) => n <= before.to)
-      : firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax, copy.lastInherited);
-    if (!before && edits.length === 0) return false;
+      : beforeTabConflict(copy, firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax, copy.lastInherited));
+    if (!before && edits.length === 0)
+      return (
+        waiting.length > 0 && this.#notTaken(waiting.slice(0, 1), [], new StarlingError(LOST.slug, OTHER_TAB, 409))
+      );
     const others = before?.nodes.filter((one) => one !== node) ?? [];
     const isOld = before && Math.abs(nowMs - before.atMs) > NAME_LIFE_MS;
     if (before && edits.length === 0) return this.#skip(edits, before.to);
