@@ -42,45 +42,56 @@ it("batches whose answers were lost count once after a month, by the feed's word
     { nodes: nodesIn({ eu: 1 }) },
   ));
 
-it("a delete is not confirmed in vain if the bucket has moved between the earlier edits of its record", () =>
-  inCluster(
-    1,
-    async (cluster) => {
-      await founded(cluster);
-      await setHome(cluster, "home", { buckets: ["other"], regions: { eu: 2 }, shards: 1 });
-      let batchesLeft = 0;
-      const request: SimCluster["request"] = async (node, asked, ...rest) => {
-        if (asked.method === "POST") {
-          while (batchesLeft === 0) await cluster.kernel.sleep(100);
-          batchesLeft -= 1;
+it.each([false, true])(
+  "a delete is not confirmed in vain after a move between earlier edits (others wrote: %s)",
+  (isChanged) =>
+    inCluster(
+      1,
+      async (cluster) => {
+        await founded(cluster);
+        await setHome(cluster, "home", { buckets: ["other"], regions: { eu: 2 }, shards: 1 });
+        let batchesLeft = 0;
+        const request: SimCluster["request"] = async (node, asked, ...rest) => {
+          if (asked.method === "POST") {
+            while (batchesLeft === 0) await cluster.kernel.sleep(100);
+            batchesLeft -= 1;
+          }
+          return cluster.request(node, asked, ...rest);
+        };
+        const phone = new Phone({ cluster, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request });
+        phone.connect();
+        await phone.load();
+        const page = phone.copy.at("dev-page-1");
+        const edits = [
+          () => page.edit((it) => it.tags.add("a")),
+          () => page.edit((it) => it.tags.add("b")),
+          () => page.delete(),
+        ];
+        // With news in between, each edit has another token, and travels alone.
+        for (const [at, edit] of edits.entries()) {
+          await put(cluster, "eu1", "dev-status", at);
+          await cluster.kernel.sleep(1_000);
+          await edit();
         }
-        return cluster.request(node, asked, ...rest);
-      };
-      const phone = new Phone({ cluster, bucket: "b", nodes: ["eu1"], rng: seededRng(1), request });
-      phone.connect();
-      await phone.load();
-      const page = phone.copy.at("dev-page-1");
-      const edits = [
-        () => page.edit((it) => it.tags.add("a")),
-        () => page.edit((it) => it.tags.add("b")),
-        () => page.delete(),
-      ];
-      // With news in between, each edit has another token, and travels alone.
-      for (const [at, edit] of edits.entries()) {
-        await put(cluster, "eu1", "dev-status", at);
+        batchesLeft = 1;
         await cluster.kernel.sleep(1_000);
-        await edit();
-      }
-      batchesLeft = 1;
-      await cluster.kernel.sleep(1_000);
-      await moved(cluster, "eu1", "home");
-      batchesLeft = Infinity;
-      await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
-      await cluster.kernel.sleep(2_000);
-      await phone.copy.refused[0]?.again();
-      await phone.copy.arrived();
-      expect(await get(cluster, "eu1", "dev-page-1")).toBe(404);
-      phone.kill();
-    },
-    { nodes: nodesIn({ eu: 2 }) },
-  ));
+        if (isChanged) {
+          const laptop = new Phone({ cluster, bucket: "b", nodes: ["eu1"], rng: seededRng(2) });
+          laptop.connect();
+          await laptop.load();
+          await laptop.copy.at("dev-page-1").edit((it) => it.tags.add("c"));
+          await laptop.copy.arrived();
+          laptop.kill();
+        }
+        await moved(cluster, "eu1", "home");
+        batchesLeft = Infinity;
+        expect(await phone.copy.arrived().catch(({ slug }) => slug)).toBe(isChanged ? "seen-lost" : undefined);
+        await cluster.kernel.sleep(2_000);
+        await phone.copy.refused[0]?.again();
+        await phone.copy.arrived();
+        expect(await get(cluster, "eu1", "dev-page-1")).toBe(404);
+        phone.kill();
+      },
+      { nodes: nodesIn({ eu: 2 }) },
+    ),
+);
