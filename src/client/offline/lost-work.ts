@@ -82,7 +82,7 @@ export async function offerLost(
     const isThere = (one: OwnOp): unknown =>
       lostDots
         ? !isAmong(lostDots, one.dot)
-        : (isSame && !isIdleRemoval(now, one.op)) ||
+        : (isSame && !isIdleRemoval(now, one.op) && !isUndone(one)) ||
           (isKept(one) && (now?.type || !type || !shards || shardOf(one.dot)));
     keep(key, own.filter(isThere).map(asKept));
     // The tab may have ended between an offer and its snapshot.
@@ -103,7 +103,7 @@ export async function offerLost(
       ttl: one.ttl && type && !expires && !until && !lacks ? "none" : one.ttl,
       spans: [...(one.spans ?? []), [one.n, counted]],
     }));
-    if (isSame || (!now?.type && lost.every(isDelete))) {
+    if ((isSame && !lost.some(isUndone)) || (!now?.type && lost.every(isDelete))) {
       keep(key, lost);
       continue;
     }
@@ -126,6 +126,11 @@ export async function offerLost(
     await offer(copy, key, rest, old.refusal, old);
   }
   return [...buildingOn(copy, behind, isKept), ...inDoubt(copy, listed, lastsAt())];
+}
+
+/** Others have removed this work, so its record may equal the backup's. That may be the accident for which the cluster was restored. */
+function isUndone({ wasRemoved, isExpired }: OwnOp): unknown {
+  return wasRemoved && !isExpired;
 }
 
 /** Offers the lost operations on one record. A delete can't share an edit with the others. */

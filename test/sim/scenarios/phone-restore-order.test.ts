@@ -219,6 +219,7 @@ it.each<[string, string | null, Step[], Step[], Step[]]>([
     [(page) => page.edit((it) => it.e1?.reset())],
     [count(1)],
   ],
+  ["a field that others had dropped, which left the record as in the backup", "had removed", [APPROVE], [WITHDRAW], []],
   ["a count whose record was created anew", "had removed", [count(10)], [DELETE, count(100)], []],
 ])("%s returns once, or never (%s)", (_, warning, first, others, last) =>
   withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
