@@ -50,6 +50,7 @@ function basesAfter(
   needed: ReadonlySet<Saw["revision"]>,
 ): Saw["revision"][] {
   if (!buildsOn(edit, saw, last)) return [saw?.revision];
+  // An answer adds a suffix to the revision that the feed tells, and has a word for a record that the feed tells as absent.
   const [revision] = last.revision.split(".");
   return [
     ...(last.bases ?? []).filter((one) => needed.has(one) && one !== revision),
