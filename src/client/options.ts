@@ -70,7 +70,9 @@ export function checkNoMore([first, second]: readonly unknown[]): void {
 /** The same as `checkWriteOptions`, where the terms of a request have no effect. */
 export function checkNoTerms(options: object, advice: string): void {
   checkWriteOptions(options);
-  const name = ["durable", "w", "idempotencyKey", "reason"].find((one) => Reflect.get(options, one));
+  const name = ["durable", "w", "idempotencyKey", "reason"].find(
+    (one) => Reflect.get(options, one) || Reflect.get(options, one) === 0,
+  );
   if (name) throw refused(`${name} ${advice}`, "bad-option");
 }
 

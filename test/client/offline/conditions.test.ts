@@ -462,10 +462,11 @@ test("an edit inside an edit is refused by name, but a field may be called edit"
   expect(await shop.at("a").get()).toEqual({ edit: 1 });
 });
 
-test("a second file of attach is refused at once, and so is a TTL of 0", async () => {
+test("a second file of attach is refused at once, and so is an option of 0", async () => {
   // biome-ignore lint/suspicious/noExplicitAny: these are the mistakes of programs without types
   const note: any = (await (await deviceKit()).opened()).at("note/a");
   const files = ["before", "after"].map((name) => new File([name], name));
   await expect(note.edit((it: typeof note) => it.attach(...files))).rejects.toThrow("one file");
+  await expect(note.set(1, { idempotencyKey: 0 })).rejects.toThrow("needs the online client");
   await expect(note.set(1, { ttl: 0 })).rejects.toThrow("a ttl is a text");
 });
