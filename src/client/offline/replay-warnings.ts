@@ -34,6 +34,7 @@ export function warningsFor(
     if (wasRemoved) return WAS_REMOVED;
     // Behind a cut, the record may lack the lost operations themselves.
     if (!known.lacks) {
+      // The operations that earlier releases have stored lack `wasRemoved`.
       if (countRevived(known, op)) return WAS_REMOVED;
       if (overshoots || (sets && back.some(isHere))) return WAS_REPLACED;
       if (removes(op) && spared.some(isHere)) return WAS_SPARED;

@@ -109,14 +109,8 @@ export class Sender {
 
   /** Ends the batch up to this number without its answer. */
   #skip(edits: readonly Edit[], to: number): Promise<boolean> {
-    return this.#note({
-      ...wroteBy(
-        this.#copy,
-        edits.filter(({ n }) => n <= to),
-      ),
-      sent: undefined,
-      answered: to,
-    });
+    const batch = edits.filter(({ n }) => n <= to);
+    return this.#note({ ...wroteBy(this.#copy, batch), sent: undefined, answered: to });
   }
 
   /** Ends a batch that the feed has told, and whose answer is lost for good.
@@ -183,10 +177,9 @@ export class Sender {
     let edits = before
       ? waiting.filter(({ n }) => n <= before.to)
       : beforeTabConflict(copy, firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax, copy.lastInherited));
+    if (!before && waiting.length === 0) return false;
     if (!before && edits.length === 0)
-      return (
-        waiting.length > 0 && this.#notTaken(waiting.slice(0, 1), [], new StarlingError(LOST.slug, OTHER_TAB, 409))
-      );
+      return this.#notTaken(waiting.slice(0, 1), [], new StarlingError(LOST.slug, OTHER_TAB, 409));
     const others = before?.nodes.filter((one) => one !== node) ?? [];
     const isOld = before && Math.abs(nowMs - before.atMs) > NAME_LIFE_MS;
     if (before && edits.length === 0) return this.#skip(edits, before.to);
