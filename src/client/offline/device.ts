@@ -57,12 +57,21 @@ export interface Told extends Partial<Typed> {
   readonly rest?: Told;
   /** Names what clients wrote in the record, also after a move or a restore. Earlier releases don't tell it. */
   readonly revision?: string;
-  /** Present if the node that told the record lacked dots that this device had seen elsewhere. */
+  /** Present if the node that told the record lacked batches of this device. */
   readonly lacks?: readonly DotRange[];
+  /** The last dots of the values that the device has shown here, as far as some node may lack them. */
+  readonly recent?: readonly Dot[];
+  /** The dots that this device was told elsewhere, and that the node lacked. They may be of other records. */
+  readonly missing?: readonly DotRange[];
   /** What this device has done to the record, in case that a restore loses it, or the next node lacks it. */
   readonly own?: readonly OwnOp[];
   /** The number of the last edit for which `own` had no more room. */
   readonly forgotten?: number | undefined;
+}
+
+export interface Dot {
+  readonly writer: string;
+  readonly seq: number;
 }
 
 /** The dots of a writer after `from`, up to `to`. */
@@ -82,11 +91,9 @@ export interface ToldSibling {
 }
 
 /** The dot with which a node has written the mark of a batch. Earlier releases don't tell it. */
-export interface BatchDot {
+export interface BatchDot extends Dot {
   /** The number of the batch's last edit. */
   readonly n: number;
-  readonly writer: string;
-  readonly seq: number;
 }
 
 /** An operation that nodes have confirmed, with the time and the TTL of its edit. */

@@ -8,6 +8,7 @@ import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
 import type { Edit, Part, Path, Refusal, Saw } from "./device.ts";
 import { whyHeld } from "./held-work.ts";
 import { IS_BACK } from "./lost-work.ts";
+import { missingDots } from "./missing-values.ts";
 import { tabOf } from "./other-tabs.ts";
 import { isIdleRemoval, workOn } from "./own-ops.ts";
 import { undoesLacked } from "./own-writes.ts";
@@ -133,7 +134,8 @@ function meets({ ops }: Pending, op: Op, isAll = false): boolean {
 
 /** An edit that only removes what doesn't show, or names such an element or field, is meant for values of which the program knows in another way.
  *  And whoever settles a conflict writes one of its values anew, which a removal of them all would miss. */
-function removesAll(copy: Copy, { key, ops }: Part): boolean {
+function removesAll(copy: Copy, { key, ops, ttl }: Part): boolean {
+  if (missingDots(copy.records.get(key)).length > 0 && (ttl || ops.some(onlyRemoves))) return true;
   const hasConflict = (op: Op): unknown =>
     onlyRemoves(op) && copy.records.get(key)?.siblings?.some(({ path = [] }) => isInside(path, placeOf(op)[1]));
   const namesUnseen = (op: Op): unknown => placeOf(op)[0].op.startsWith("remove") && countAbsent(copy.typed(key), op);

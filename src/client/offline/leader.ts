@@ -5,6 +5,7 @@ import { type Copy, UNTRIED } from "./copy.ts";
 import type { BatchDot, News, Status, Told } from "./device.ts";
 import { revivingAfter } from "./held-work.ts";
 import { offerDormant, offerLost } from "./lost-work.ts";
+import { withMissingDots } from "./missing-values.ts";
 import { noteOwn } from "./own-ops.ts";
 import { exists } from "./own-writes.ts";
 import { makeSave, type Save } from "./persistence.ts";
@@ -219,7 +220,8 @@ export class Leader {
           this.#needsAnswer = data.level !== undefined;
           for (const { name, ...dot } of data.dots ?? []) dots.push({ ...dot, n: numberIn(name) });
         }
-        if (kind === "record" || kind === "deleted") records.set(data.key, data);
+        if (kind === "record" || kind === "deleted")
+          records.set(data.key, withMissingDots(data, this.#copy.records.get(data.key)));
         if (kind !== "token") continue;
         if (isWhole && (lost || !this.#copy.place.token)) {
           const edits = await offerLost(this.#copy, records, { marks, dots, shards, lostDots: lost });

@@ -4,7 +4,7 @@ import type { Op } from "../op.ts";
 import { undoes } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import { appliedIfFits } from "./apply.ts";
-import type { BatchDot, DotRange, OwnOp, Told } from "./device.ts";
+import type { BatchDot, Dot, DotRange, OwnOp, Told } from "./device.ts";
 
 /** Returns the dot of the batch that has the edit with this number. */
 export function dotOf(n: number, dots: readonly BatchDot[]): BatchDot | undefined {
@@ -21,7 +21,7 @@ function unlessRepeated(dot: BatchDot | undefined, dots: readonly BatchDot[]): B
   return dots.some(({ n, writer }) => n === dot?.n && writer !== dot.writer) ? undefined : dot;
 }
 
-export function isAmong(ranges: readonly DotRange[] | undefined, dot: BatchDot | undefined): unknown {
+export function isAmong(ranges: readonly DotRange[] | undefined, dot: Dot | undefined): unknown {
   return ranges?.some(({ writer, from, to }) => writer === dot?.writer && from < dot.seq && dot.seq <= to);
 }
 

@@ -1,7 +1,7 @@
 import { leafOf, partitionOf, type Row, slotOf } from "../../../crdt/index.ts";
 import { markKey } from "../../core/kernel/device-mark-keys.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
-import type { ChangedKeys, ReadResult } from "../../replica/api.ts";
+import type { ChangedKeys, PartitionSeen, ReadResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
 import { hashOf, type LocalShard } from "../local-shard.ts";
@@ -37,6 +37,11 @@ export function partialExpiry(
   return laterEvents(factsOfPhases(local.writtenFactsOf, key, found, phases.slice(0, LATER_PHASES_MAX + 1)));
 }
 
+/** The last dot of each writer. With these, a device finds out that the next node tells a record without values that it has shown. */
+export function lastDots(local: LocalShard, { vector }: PartitionSeen): View {
+  return vector.entries().map(([actor, seq]) => ({ writer: writerOf(local, actor), seq }));
+}
+
 /** Tells one device which of its batches this node lacks. */
 export class LackedBatches {
   readonly #local: LocalShard;
@@ -56,6 +61,11 @@ export class LackedBatches {
     const behind = new Set(this.#lacking(record).map(({ actor }) => actor));
     const ranges = behind.size > 0 ? this.#lacking(this.#mark).filter(({ actor }) => behind.has(actor)) : [];
     return this.#viewOf(ranges);
+  }
+
+  /** The dots of this record's partition that the device was told elsewhere, whoever wrote them. */
+  missingFrom(record: RowKey): View | undefined {
+    return this.#viewOf(this.#lacking(record));
   }
 
   /** The dots of all marks that this node lacks. */

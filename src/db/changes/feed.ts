@@ -1,7 +1,7 @@
 import { compareDots, type Dot, dotKey } from "../../../crdt/index.ts";
 import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
-import type { ChangedKeys, FeedPosition, ReadResult } from "../../replica/api.ts";
+import type { ChangedKeys, FeedPosition, PartitionSeen, ReadResult } from "../../replica/api.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { covers, scanning } from "../../security/auth/covered-keys.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
@@ -12,7 +12,7 @@ import { isServedBy } from "../router/bucket-home.ts";
 import { toJson } from "../values/json.ts";
 import type { Found } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
-import { LackedBatches, markEvent, partialExpiry } from "./device-events.ts";
+import { LackedBatches, lastDots, markEvent, partialExpiry } from "./device-events.ts";
 import type { Form } from "./feed-forms.ts";
 import { type FeedCheckpoint, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
@@ -225,10 +225,17 @@ export class Feed {
     const facts = this.#local.recordViewOf(key, read);
     if (!facts) return "";
     const { scope, form } = this.#o;
+    const recent = scope.marks || form.hasSessions ? recentValues(this.#local, read) : undefined;
     const forDevice = scope.marks
-      ? { revision: facts.revision, lacks: this.#lacked?.of(key), ...partialExpiry(this.#local, key, read) }
+      ? {
+          revision: facts.revision,
+          lacks: this.#lacked?.of(key),
+          recent: recent && lastDots(this.#local, recent),
+          missing: this.#lacked?.missingFrom(key),
+          ...partialExpiry(this.#local, key, read),
+        }
       : {};
-    const session = scope.marks || !form.hasSessions ? null : sessionOfValues(this.#local, read);
+    const session = recent && !scope.marks ? this.#local.tokens.firstSession(recent) : null;
     return form.event("record", recordEvent(key, facts, forDevice), null, facts.changeId, session);
   }
 
@@ -319,14 +326,13 @@ export class Feed {
   }
 }
 
-/** With this token, a removal goes only to a node that has the values which its writer was shown. Null if every owner has them. */
-function sessionOfValues(
-  { replica, tokens }: LocalShard,
+/** The values that some owner may lack. A removal must go to a node that has those which its writer was shown. */
+function recentValues(
+  { replica }: LocalShard,
   { row, partition }: Pick<ReadResult, "row" | "partition">,
-): string | null {
+): PartitionSeen | undefined {
   const vector = vectorOf(Array.from(row.cells.values(), ({ dot }) => dot));
-  const [unsettled] = replica.notEverywhere([{ partition, vector }]);
-  return unsettled ? tokens.firstSession(unsettled) : null;
+  return replica.notEverywhere([{ partition, vector }])[0];
 }
 
 export function isEmpty({ isSnapshot, before, text, after }: FeedChunk<unknown>): boolean {

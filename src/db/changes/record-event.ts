@@ -17,6 +17,8 @@ import { exactValue } from "../values/values.ts";
 export interface DeviceFacts {
   readonly revision?: string | undefined;
   readonly lacks?: View | undefined;
+  readonly recent?: View | undefined;
+  readonly missing?: View | undefined;
   readonly until?: string;
   readonly rest?: View;
 }

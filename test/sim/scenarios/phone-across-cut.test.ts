@@ -80,15 +80,15 @@ it.each([false, true])("a phone that crosses a cut keeps showing its confirmed e
     expect(shownOn(phone)).toEqual({ e1: 2, e2: 1, note: "mine", tags: ["ada", "bob", "fay", "zed"] });
 
     await phone.copy.at(KEY).edit((it) => {
-      it.tags.remove("bob");
+      it.tags.add("gus");
       it.e1?.increment();
     });
     await phone.copy.arrived();
     await phone.load();
     await c.kernel.sleep(2_000);
-    const all = { e1: 3, e2: 1, note: "mine", tags: ["ada", "fay", "zed"] };
+    const all = { e1: 3, e2: 1, note: "mine", tags: ["ada", "bob", "fay", "gus", "zed"] };
     expect(shownOn(phone)).toEqual(all);
-    expect(await get(c, "us1", KEY)).toEqual({ e1: 2, e2: 1, tags: ["ada", "fay"] });
+    expect(await get(c, "us1", KEY)).toEqual({ e1: 2, e2: 1, tags: ["ada", "bob", "fay", "gus"] });
 
     await phone.copy.at(KEY).edit((it) => it.tags.remove("zed"));
     await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "own-edit-away" });
@@ -101,7 +101,7 @@ it.each([false, true])("a phone that crosses a cut keeps showing its confirmed e
     await phone.copy.refused[0]?.again();
     await phone.copy.arrived();
     await c.kernel.sleep(2_000);
-    expect(await get(c, "eu1", KEY)).toEqual({ ...all, tags: ["ada", "fay"] });
+    expect(await get(c, "eu1", KEY)).toEqual({ ...all, tags: ["ada", "bob", "fay", "gus"] });
   }),
 );
 
@@ -280,4 +280,43 @@ it("a removal of a member that only the first side has is refused, and works aft
       await c.kernel.sleep(2_000);
     }
     expect(await get(c, "eu1", KEY)).toMatchObject({ tags: ["ada", "bob"] });
+  }));
+
+it.each([false, true])("a member who was invited on both sides is not removed on one (in a home: %s)", (isInHome) =>
+  story(isInHome, async ({ c, phone, cross, writeAtUs }) => {
+    await cross(async () => void (await ops(c, "eu1", KEY, [tags("add", "eve")])));
+    await writeAtUs(tags("add", "eve"));
+    await phone.load();
+    await writeAtUs(count("e2"));
+    await phone.copy.at(KEY).edit((it) => it.tags.remove("eve"));
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-not-here" });
+    c.heal();
+    await c.kernel.sleep(20_000);
+    for (const _ of [1, 2]) {
+      await phone.copy.refused[0]?.again();
+      await c.kernel.sleep(2_000);
+    }
+    expect(await get(c, "eu1", KEY)).toMatchObject({ tags: ["ada", "bob"] });
+  }),
+);
+
+it.each(["delete", "ttl"])("a %s that would leave what the first side has shown is refused", (removal) =>
+  story(false, async ({ c, phone, cross, writeAtUs }) => {
+    await cross(async () => void (await ops(c, "eu1", KEY, [tags("add", "eve")])));
+    await writeAtUs(count("e2"));
+    const page = phone.copy.at(KEY);
+    await (removal === "delete" ? page.delete() : page.edit((it) => it.tags.add("old"), { ttl: "1h" }));
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-not-here" });
+  }),
+);
+
+it("a member is removed behind the cut if the first side has only changed other records", () =>
+  story(false, async ({ c, phone, cross, writeAtUs }) => {
+    await cross(async () => {
+      for (let n = 2; n < 200; n++) await ops(c, "eu1", `dev-page-${n}`, [tags("add", "eve")]);
+    });
+    await writeAtUs(tags("add", "eve"));
+    await phone.copy.at(KEY).edit((it) => it.tags.remove("eve"));
+    await phone.copy.arrived();
+    expect(await get(c, "us1", KEY)).toMatchObject({ tags: ["ada", "bob"] });
   }));
