@@ -70,8 +70,9 @@ export function checkNoMore([first, second]: readonly unknown[]): void {
 /** The same as `checkWriteOptions`, where the terms of a request have no effect. */
 export function checkNoTerms(options: object, advice: string): void {
   checkWriteOptions(options);
+  // The number of an order may be 0.
   const name = ["durable", "w", "idempotencyKey", "reason"].find(
-    (one) => Reflect.get(options, one) || Reflect.get(options, one) === 0,
+    (one) => Reflect.get(options, one) || (one === "idempotencyKey" && Reflect.get(options, one) === 0),
   );
   if (name) throw refused(`${name} ${advice}`, "bad-option");
 }
