@@ -1,38 +1,47 @@
 import { evictOldest } from "./eviction.ts";
 import type { Place } from "./routes.ts";
 
-// A stream is no part of its client's session, or each read would wait for all that it has told. But a removal is meant for the values on
-// the screen, so it carries the session token with which a stream has told its record.
+// A stream is no part of its client's session, or each read would wait for all that it has told. But a removal is meant for the values that
+// were on the screen, so it carries the session tokens with which streams have told its record.
 
-// A stream keeps the tokens of so many records. Those that changed earlier have most likely reached all nodes.
+// A client keeps the tokens of so many records. Those that changed earlier have most likely reached all nodes.
 const RECORDS_MAX = 10_000;
 
-/** The tokens of one open stream. */
+/** One connection of a stream. */
+export interface Source {
+  readonly node: string | null;
+  isOpen: boolean;
+}
+
 export class StreamedSessions {
-  readonly #bucket: string;
-  readonly #byKey = new Map<string, readonly [token: string, serial: number]>();
+  readonly #byRecord = new Map<string, (readonly [token: string, serial: number, source: Source])[]>();
   #serial = 0;
 
-  constructor(bucket: string) {
-    this.#bucket = bucket;
+  /** A token replaces only those of its own node: another one may have told values that this one lacks.
+   *  @param token undefined if the record is gone, or if all nodes have it */
+  note(place: Place, token: string | undefined, source: Source): void {
+    const [id, byRecord] = [idOf(place), this.#byRecord];
+    // Another open stream may be ahead of this one.
+    const isKept = (other: Source): boolean => other !== source && (other.isOpen || other.node !== source.node);
+    const tokens = byRecord.get(id)?.filter(([, , other]) => isKept(other)) ?? [];
+    if (token) tokens.push([token, this.#serial++, source]);
+    byRecord.delete(id);
+    if (tokens.length > 0) evictOldest(byRecord.set(id, tokens), RECORDS_MAX);
   }
 
-  /** @param key undefined when a snapshot begins
-   *  @param token undefined if the record is gone, or if all nodes have it */
-  note(key: string | undefined, token: string | undefined): void {
-    const byKey = this.#byKey;
-    if (key === undefined) byKey.clear();
-    else byKey.delete(key);
-    if (key && token) byKey.set(key, [token, this.#serial++]);
-    evictOldest(byKey, RECORDS_MAX);
+  clear(): void {
+    this.#byRecord.clear();
   }
 
   /** The newest come first, since a request has room for a few. */
   of(places: readonly Place[]): string[] {
     return places
-      .map(({ bucket, key }) => (bucket === this.#bucket ? this.#byKey.get(key) : undefined))
-      .filter((one) => one !== undefined)
+      .flatMap((place) => this.#byRecord.get(idOf(place)) ?? [])
       .sort((a, b) => b[1] - a[1])
       .map(([token]) => token);
   }
+}
+
+function idOf({ bucket, key }: Place): string {
+  return `${bucket}/${key}`;
 }

@@ -5,7 +5,7 @@ import { checkReadOptions } from "./options.ts";
 import { fetchStream } from "./page-streams.ts";
 import { type Place, Routes } from "./routes.ts";
 import { SessionNeeds } from "./session-needs.ts";
-import type { StreamedSessions } from "./streamed-sessions.ts";
+import { StreamedSessions } from "./streamed-sessions.ts";
 import { areOfOnePerson, haveSameRights } from "./token.ts";
 import { WriteOrder, type Written } from "./write-order.ts";
 
@@ -121,8 +121,7 @@ interface Sending {
 export class Transport {
   readonly options: Options;
   readonly routes: Routes;
-  /** One for each open stream of changes. */
-  readonly streamed = new Set<StreamedSessions>();
+  readonly streamed = new StreamedSessions();
   readonly needs = new SessionNeeds();
   readonly #awayUntilMs: Map<string, number>;
   // One for each request that no later answer covers: those that run at once know nothing of each other.

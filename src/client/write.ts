@@ -31,7 +31,7 @@ export function write(transport: Transport, ask: Write, options: WriteOptions = 
     ...(needsSession && { prefer: ["session", ask.headers?.prefer ?? []].flat().join() }),
   };
   const path = `${ask.path}${ttl ? `ttl=${ttl}&` : ""}${w ? `w=${w}` : ""}`;
-  const shown = needsSession ? [...transport.streamed].flatMap((one) => one.of(ask.items ?? [])) : [];
+  const shown = needsSession ? transport.streamed.of(ask.items ?? []) : [];
   // A holder checks a condition against its own data, so clients with and without a shard map must ask the same node.
   return transport.write({ ...ask, headers, path, shown, place: onlyIf === undefined ? ask.place : undefined });
 }

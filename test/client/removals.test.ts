@@ -1,5 +1,6 @@
 import { expect, test } from "vitest";
 import { type Counter, connect, type MapOf, type Options, type Register, type SetOf } from "../../src/client/index.ts";
+import { preload } from "../../src/client/preload.ts";
 import { lasting } from "./recording.ts";
 import { served } from "./served.ts";
 
@@ -92,4 +93,22 @@ test("a removal carries the session of the record that a watch shows, and no oth
   await starling.bucket<Teams>("other").at("team").delete();
   watched.stop();
   expect(sessions).toEqual(["told", "told", null, null]);
+});
+
+test("a removal carries the last session with which each node has told its record, also to a stream that has ended", async () => {
+  const told = [["eu", "eu-1"], ["us", "us-1"], ["us", "us-2"], ["ap"]];
+  let sent: string | null = null;
+  const send: NonNullable<Options["fetch"]> = async (_, init) => {
+    const [node = "us", session] = told.shift() ?? [];
+    const record = { kind: "record", session, data: { key: "team", type: "map", value: {} } };
+    const lines = [{ kind: "snapshot" }, record, { kind: "token", token: "t" }];
+    sent = new Headers(init?.headers).get("starling-session");
+    return new Response(lines.map((line) => `${JSON.stringify(line)}\n`).join(""), {
+      headers: { "starling-node": node },
+    });
+  };
+  const teams = connect({ nodes: ["http://any"], fetch: send }).bucket<Teams>("b");
+  while (told.length > 0) await preload(teams);
+  await teams.at("team").delete();
+  expect(sent).toBe("us-2, eu-1");
 });

@@ -8,7 +8,7 @@ import { isPlaceholder, type PartitionSeen, placeholderOf, randomOfActor } from 
 // How tokens hold the version vectors of partitions.
 
 export const BAD_SESSION =
-  "Starling-Session is not one that this cluster made, as happens after a restore: send the one of your last request, or begin a new session";
+  "Starling-Session is not one that this cluster made, as happens after a restore: send the one of your last request, or begin a new session, in the client with withSession()";
 
 /** In sessions and receipts, each shard has this many numbers for its partitions. The data that every node holds has the first ones. */
 export const SHARD_PARTITIONS: number = 2 ** 16;
