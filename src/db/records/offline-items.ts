@@ -30,13 +30,13 @@ export interface OfflineItem {
   readonly mayHaveMoved: boolean;
   /** The writer has waited long enough for what this node lacks. */
   readonly isLate: boolean;
-  /** Others have changed the record since its writer saw it, or may have. */
-  readonly hasChanged?: boolean;
-  /** Nobody else had changed the record when this write arrived, or the writer's last one. */
-  readonly wasUnchanged?: boolean;
-  /** The record that the writer saw is gone. If there is one, the writer's earlier edits have created it. */
-  readonly wasDeleted?: boolean;
+  /** What others had done to the record when this write arrived. Absent if the item names no revision. */
+  readonly change?: Change;
 }
+
+/** `changed`: others have written since the writer saw the record, or may have. `after-own`: they have, but only after the writer's last
+ *  write. `deleted`: the record that the writer saw is gone. If there is one, the writer's earlier edits have created it. */
+export type Change = "none" | "after-own" | "changed" | "deleted";
 
 /** The item's write. Its guard runs after the node has looked for the request's name, so a batch that has counted is never refused.
  *  @param arrivalMs when the request arrived (wall ms) */
@@ -150,23 +150,24 @@ function missesValues({ cells }: Row, { request, terms, seen }: OfflineItem): bo
 
 /** A delete with a condition claims its record, as when a draft is published. If a part stayed, the next claim would succeed, too.
  *  And what others have removed from the draft would be published. */
-function claimsChanged(row: Row, { request, seen, hasChanged }: OfflineItem): boolean {
+function claimsChanged(row: Row, { request, seen, change = "none" }: OfflineItem): boolean {
   if (!request.guard || !request.ops.some((op) => "removeAll" in op && op.path.length === 0)) return false;
   const isSeen = hasSeen(seen);
-  return hasChanged || [...row.cells.values()].some(({ dot }) => !isSeen(dot));
+  return change !== "none" || [...row.cells.values()].some(({ dot }) => !isSeen(dot));
 }
 
 /** An edit with a condition, such as an approval, is not meant for another map at the same key. A delete leaves no trace, so a map
  *  of which the writer saw no value counts as another one. */
-function isReplaced({ cells }: Row, { request, terms, seen, doubt, wasUnchanged, wasDeleted }: OfflineItem): boolean {
+function isReplaced({ cells }: Row, { request, terms, seen, doubt, change }: OfflineItem): boolean {
   // In doubt, each record that others have changed looks like a new one. Counts and tags are too common to be refused for that.
   const setsValue = request.ops.some((op) => "slot" in op && (op.slot.op === "assign" || op.slot.op === "enable"));
   if (!request.guard || (doubt && !setsValue)) return false;
   const [all, isSeen] = [[...cells.values()], hasSeen(seen)];
   // The writer's earlier edits without a condition may have gone to the new map.
+  const wasUnchanged = change === "none" || change === "after-own";
   const isOfMeantMap = terms.revision && !wasUnchanged ? (dot: Dot) => seen.vector.covers(dot) : isSeen;
   return (
-    (wasDeleted || all.some(({ dot }) => !isSeen(dot))) &&
+    (change === "deleted" || all.some(({ dot }) => !isSeen(dot))) &&
     all.every((cell) => cell.path.length > 0 && ![cell.dot, ...beginnings(cell)].some(isOfMeantMap))
   );
 }

@@ -2,7 +2,7 @@ import { type Cell, type Dot, dotKey } from "../../../crdt/index.ts";
 import { hasSeen, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { beginnings, type OfflineItem } from "./offline-items.ts";
+import { beginnings, type Change, type OfflineItem } from "./offline-items.ts";
 import { ownDots } from "./seen.ts";
 
 // The revisions that offline edits carry, and that their answers give to the next edit of the record.
@@ -22,29 +22,21 @@ export async function byRevision(local: LocalShard, item: OfflineItem): Promise<
   const [revision, suffix] = terms.revision.split(".");
   const read = await local.replica.read(request);
   const current = revisionOf(local.recordViewOf(request, read));
-  const wasDeleted = revision !== EMPTY && (current === EMPTY || suffix === REVIVED);
-  if (current !== revision)
-    return {
-      ...item,
-      wasDeleted,
-      wasUnchanged: suffix === UNCHANGED,
-      hasChanged: true,
-    };
+  const change = changeSince(revision, suffix, current);
+  if (current !== revision) return { ...item, change };
   // Behind a cut, the record is as it was told because the writer's later values have not come here.
   if (item.doubt === "not-here" && !suffix && item.untold.some((dot) => !read.row.cells.has(dotKey(dot)))) return item;
   // A removal of what doesn't show may be meant for a value that the writer saw on the other side.
   if (item.doubt === "not-here" && terms.removesAll) return item;
   const isSeen = hasSeen(seen);
   const more = [...read.row.cells.values()].map(({ dot }) => dot).filter((dot) => !isSeen(dot));
-  const hasChanged = suffix === CHANGED || suffix === REVIVED;
-  return {
-    ...item,
-    seen: { ...seen, dots: [...seen.dots, ...more] },
-    doubt: null,
-    hasChanged,
-    wasUnchanged: !hasChanged,
-    wasDeleted,
-  };
+  return { ...item, seen: { ...seen, dots: [...seen.dots, ...more] }, doubt: null, change };
+}
+
+function changeSince(revision: string | undefined, suffix: string | undefined, current: string): Change {
+  if (revision !== EMPTY && (current === EMPTY || suffix === REVIVED)) return "deleted";
+  if (current !== revision) return suffix === UNCHANGED ? "after-own" : "changed";
+  return suffix === CHANGED || suffix === REVIVED ? "changed" : "none";
 }
 
 function revisionOf(facts: RecordView | null): string {
@@ -66,7 +58,7 @@ export function knownAfter(
   result: WriteResult,
   own: readonly Dot[],
 ): KnownRevision {
-  const { request, seen, doubt } = item;
+  const { request, seen, doubt, change = "none" } = item;
   // Only the mark remembers such a batch.
   if (result.isRepeated && result.dots.length === 0) return { revision: undefined, sawMore: true };
   const isKnown = hasSeen({ dots: own, vector: seen.vector });
@@ -82,7 +74,7 @@ export function knownAfter(
   const knowsAll = unknown.every(({ dot }) => wasShown(dot)) && doubt !== "not-here";
   // A repeated request finds its own first attempt as a change, and can't tell it from that of others. It finds none if others
   // have removed just what it wrote.
-  const suffix = item.wasDeleted ? REVIVED : item.hasChanged || hasLostDots ? CHANGED : UNCHANGED;
+  const suffix = change === "deleted" ? REVIVED : change !== "none" || hasLostDots ? CHANGED : UNCHANGED;
   return {
     revision: knowsAll ? `${revisionOf(local.writtenFactsOf(request, result))}.${suffix}` : undefined,
     // If no node can tell what the writer saw, it may have seen any of them.
