@@ -369,7 +369,8 @@ export class Transport {
     const isLate = type === "level-not-met" && !isRead(ask);
     const Kind = isLate ? NotYetDurableError : StarlingError;
     const error = new Kind(String(type), String(detail), status, problem);
-    if (!isLate && [421, 500, 503, 504].includes(status)) return error;
+    // A node ends an idle connection with a 408, which a request may cross.
+    if (!isLate && [408, 421, 500, 503, 504].includes(status)) return error;
     throw error;
   }
 

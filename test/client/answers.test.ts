@@ -147,3 +147,9 @@ describe("after a node was lost, a record", () => {
     expect(all.asked.at(-1)).toBe("GET /v1/kv/b/k?&r=session&timeoutMs=200");
   });
 });
+
+test("a write that meets the 408 of an idle connection goes to the next node", async () => {
+  const { asked, shop } = recording(({ node }, n) => (node === "eu" ? problem("request-timeout", 408) : done(n)));
+  await shop.at("notice").set("a");
+  expect(asked.map(({ node }) => node)).toEqual(["eu", "us"]);
+});
