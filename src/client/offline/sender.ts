@@ -223,6 +223,9 @@ export class Sender {
         others.length > 0 && (before?.to ?? 0) > counted,
       );
     } catch (error) {
+      // Nothing was written, so this attempt must not put the refusal of a later one in doubt.
+      if (!before && (error as StarlingError | undefined)?.slug === "session-not-met")
+        await this.#note({ sent: undefined });
       // In a home, this node may have passed an earlier attempt to a holder that is away now.
       if (error instanceof StarlingError)
         return this.#notTaken(edits, before && error.problem.holdersAway ? [...others, node] : others, error);

@@ -93,3 +93,27 @@ it("a reset is refused if a holder has restarted, and has folded the moved sum i
   };
   return inCluster(1, run, { nodes: nodesIn({ eu: 1, ap: 1 }) });
 });
+
+it("a removal that only had to wait for an absent holder is refused without doubt", () => {
+  const run = async (c: SimCluster): Promise<void> => {
+    await founded(c);
+    await setHome(c, "home", { buckets: ["b"], regions: { eu: "all", us: "all" }, shards: 1 });
+    const add = (tag: string) => [{ op: "update", field: "tags", ops: [{ op: "add", elements: [tag] }] }];
+    await ops(c, "eu1", KEY, add("ada"), "?w=all");
+    const phone = new Phone({ cluster: c, bucket: "b", nodes: ["eu1", "ap1"], rng: seededRng(1) });
+    phone.connect();
+    await phone.load();
+    await c.until(() => phone.copy.isLoaded, 10_000, "the copy has loaded");
+    c.cutRegion("eu");
+    await ops(c, "eu1", KEY, add("eve"));
+    await c.kernel.sleep(2_000);
+    phone.disconnect();
+    c.crash("eu1");
+    await c.kernel.sleep(30_000);
+    phone.connect();
+    await phone.copy.at(KEY).edit((it) => it.tags.remove("eve"));
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-not-here" });
+    phone.kill();
+  };
+  return inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });
+});
