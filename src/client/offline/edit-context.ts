@@ -71,10 +71,7 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     const isCovered = !earlier || part.ops.every((op) => !removes(op) || meets(earlier, op, true));
     const sawMore =
       (earlier?.edit.seen ?? place.token) !== seen || then?.sawMore || (!isCovered && then?.revision !== now);
-    // An edit that needs its record is meant to end with it. And a TTL is meant for values whose earlier end the author saw.
-    const mayEnd = (part.ttl ? told?.until : part.onlyIf) || copy.pending.get(part.key)?.some(({ ttl }) => ttl);
-    // But one that extends it must not begin it anew.
-    const expires = mayEnd ? part.ttl && told?.expires : (told?.expires ?? null);
+    const expires = expiresOf(copy, part);
     const unmodifiedSinceMs = old && unmodifiedSinceOf(copy, part, old);
     const newCounters = newCountersOf(copy, part);
     const revision = earlier ? then?.revision : now;
@@ -93,6 +90,17 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     saw,
     ...(missing && { refusal: { ...AWAY, key: missing.key } }),
   };
+}
+
+/** Returns the expiry time that a node must compare with that of its record. Undefined if the edit is meant for any. */
+function expiresOf(copy: Copy, { key, ops, ttl, onlyIf }: Part): Saw["expires"] {
+  const [told, waiting] = [copy.records.get(key), copy.pending.get(key)];
+  // An edit that needs its record is meant to end with it. And a TTL is meant for values whose earlier end the author saw.
+  const mayEnd = (ttl ? told?.until : onlyIf) || waiting?.some((part) => part.ttl);
+  if (!mayEnd) return told?.expires ?? null;
+  // But one that extends it must not begin it anew, and a delete with a condition must not take what others have extended.
+  const isClaim = ops[0]?.op === "delete" && !waiting?.some((part) => part.ttl || part.ops.some(removes));
+  return ttl || isClaim ? told?.expires : undefined;
 }
 
 function firstSightOf({ seen, counted, saw, atMs, clock }: Edit): Omit<Edit, "n" | "name" | "parts"> {

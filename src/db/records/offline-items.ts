@@ -137,7 +137,7 @@ function whyUnmeant(row: Row, item: OfflineItem, ends: Ends): Reason | null {
   if (isMisplaced(row, item)) return "misplaced";
   if (mayBeRecovered(row, item)) return "recovered";
   if (isOvertaken(row, item, ends)) return "overtaken";
-  if (claimsChanged(row, item)) return "changed";
+  if (claimsChanged(row, item, ends)) return "changed";
   if (isReplaced(row, item)) return item.doubt ?? "replaced";
   return missesValues(row, item) ? "missed" : null;
 }
@@ -150,8 +150,10 @@ function missesValues({ cells }: Row, { request, terms, seen }: OfflineItem): bo
 
 /** A delete with a condition claims its record, as when a draft is published. If a part stayed, the next claim would succeed, too.
  *  And what others have removed from the draft would be published. */
-function claimsChanged(row: Row, { request, seen, change = "none" }: OfflineItem): boolean {
+function claimsChanged(row: Row, { request, terms, seen, change = "none" }: OfflineItem, ends: Ends): boolean {
   if (!request.guard || !request.ops.some((op) => "removeAll" in op && op.path.length === 0)) return false;
+  // A revision doesn't show that somebody has decided to keep the record longer.
+  if (terms.expires && (ends.expiresMs ?? Number.POSITIVE_INFINITY) > Date.parse(terms.expires)) return true;
   const isSeen = hasSeen(seen);
   return change !== "none" || [...row.cells.values()].some(({ dot }) => !isSeen(dot));
 }

@@ -470,3 +470,16 @@ test("a second file of attach is refused at once, and so is an option of 0", asy
   await expect(note.set(1, { idempotencyKey: 0 })).rejects.toThrow("needs the online client");
   await expect(note.set(1, { ttl: 0 })).rejects.toThrow("a ttl is a text");
 });
+
+test("a delete with a condition is refused if others have removed the record's TTL", async () => {
+  const kit = await deviceKit();
+  const keys = ["cart/kept", "cart/left"] as const;
+  for (const key of keys) await kit.shop.at(key).edit((it) => it.note.set("old"), { ttl: "1h" });
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  for (const key of keys) await copy.at(key).delete(PRESENT);
+  await kit.shop.at("cart/kept").edit((it) => it.tags.remove("absent"), { ttl: "none" });
+  await kit.goOnline(copy);
+  expect(copy.refused).toMatchObject([{ slug: "seen-lost", key: "cart/kept" }]);
+  expect(copy.entries()).toEqual([["cart/kept", { note: "old" }]]);
+});
