@@ -11,6 +11,7 @@ const RECORDS_MAX = 10_000;
 export interface Source {
   readonly node: string | null;
   isOpen: boolean;
+  hasTold?: true;
 }
 
 export class StreamedSessions {
@@ -29,8 +30,9 @@ export class StreamedSessions {
     if (tokens.length > 0) evictOldest(byRecord.set(id, tokens), RECORDS_MAX);
   }
 
-  clear(): void {
-    this.#byRecord.clear();
+  /** Forgets the records whose keys begin like this one, or else all. */
+  forget(start?: Place): void {
+    for (const id of this.#byRecord.keys()) if (!start || id.startsWith(idOf(start))) this.#byRecord.delete(id);
   }
 
   /** The newest come first, since a request has room for a few. */

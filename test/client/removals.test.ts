@@ -103,12 +103,36 @@ test("a removal carries the last session with which each node has told its recor
     const record = { kind: "record", session, data: { key: "team", type: "map", value: {} } };
     const lines = [{ kind: "snapshot" }, record, { kind: "token", token: "t" }];
     sent = new Headers(init?.headers).get("starling-session");
-    return new Response(lines.map((line) => `${JSON.stringify(line)}\n`).join(""), {
-      headers: { "starling-node": node },
-    });
+    return streamOf(node, lines);
   };
   const teams = connect({ nodes: ["http://any"], fetch: send }).bucket<Teams>("b");
   while (told.length > 0) await preload(teams);
   await teams.at("team").delete();
   expect(sent).toBe("us-2, eu-1");
 });
+
+test("a snapshot within a connection ends the sessions of all nodes, whose writes may be lost", async () => {
+  const record = { kind: "record", data: { key: "team", type: "map", value: {} } };
+  const token = { kind: "token", token: "t" };
+  const streams = new Map<string, object[]>([
+    ["eu", [{ ...record, session: "lost" }, token]],
+    ["us", [{ ...token, data: {} }, { kind: "snapshot" }, record, token]],
+  ]).entries();
+  let sent: string | null = "";
+  const send: NonNullable<Options["fetch"]> = async (_, init) => {
+    const [node = "us", lines = []] = streams.next().value ?? [];
+    sent = new Headers(init?.headers).get("starling-session");
+    return streamOf(node, lines);
+  };
+  const teams = connect({ nodes: ["http://any"], fetch: send }).bucket<Teams>("b");
+  await preload(teams);
+  await preload(teams);
+  await teams.at("team").delete();
+  expect(sent).toBeNull();
+});
+
+function streamOf(node: string, lines: readonly object[]): Response {
+  return new Response(lines.map((line) => `${JSON.stringify(line)}\n`).join(""), {
+    headers: { "starling-node": node },
+  });
+}
