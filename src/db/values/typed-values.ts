@@ -174,10 +174,10 @@ function looksTyped(value: View): boolean {
 
 // ---- one dot
 
-/** The sum of what earlier runs of a node have counted. */
+/** The sum of what earlier runs of a node have counted. A move keeps resets and duplicates only as what is cancelled of them. */
 function sumsView(runs: readonly RunSums[]): { readonly [name: string]: View } {
-  const plus = runs.reduce((sum, run) => sum + run.plus, 0n);
-  const minus = runs.reduce((sum, run) => sum + run.minus, 0n);
+  const plus = runs.reduce((sum, run) => sum + run.plus - run.cancelled.plus, 0n);
+  const minus = runs.reduce((sum, run) => sum + run.minus - run.cancelled.minus, 0n);
   return { value: plus - minus, plus, minus, runs: runs.length };
 }
 
