@@ -21,9 +21,11 @@ function each(join: (a: bigint, b: bigint) => bigint, a: Sums, b: Sums): Sums {
 export function splitAtCopies(content: Content, path: readonly string[], copies: Copies | undefined): Content {
   if (content.kind !== "past" || !copies) return content;
   const ends = new Map<string, Sums>();
-  for (const stretch of copies.counts.flatMap((count) => (samePath(count.path, path) ? count.stretches : [])))
+  const stretches = copies.counts.flatMap((count) => (samePath(count.path, path) ? count.stretches : []));
+  // A run that is split already is split anew as a whole. Otherwise its part would inherit what is cancelled under the old base.
+  for (const stretch of [...stretches, ...partsIn(content.runs)])
     ends.set(sumsKey(stretch), each(most, stretch, ends.get(sumsKey(stretch)) ?? stretch));
-  const runs = content.runs.flatMap((run): RunSums[] => {
+  const runs = wholeRuns(content.runs).flatMap((run): RunSums[] => {
     const end = ends.get(sumsKey(run));
     if (!end || !isLeft(run)) return [run];
     const first = each(least, end, run);
@@ -40,9 +42,17 @@ export function splitAtCopies(content: Content, path: readonly string[], copies:
 /** Returns the sums as they were before `splitAtCopies`, so that a record keeps its revision when it moves. */
 export function rejoined(content: Content): Content {
   if (content.kind !== "past" || content.runs.every(({ base }) => base < SPLIT_BASE)) return content;
-  const runs = new Map(content.runs.filter(({ base }) => base < SPLIT_BASE).map((run) => [sumsKey(run), run]));
-  for (const part of content.runs.filter(({ base }) => base >= SPLIT_BASE)) {
-    const first = { ...part, base: part.base - SPLIT_BASE };
+  return { kind: "past", runs: wholeRuns(content.runs) };
+}
+
+/** The sums that are split off, under the bases of their runs. */
+function partsIn(all: readonly RunSums[]): RunSums[] {
+  return all.filter(({ base }) => base >= SPLIT_BASE).map((part) => ({ ...part, base: part.base - SPLIT_BASE }));
+}
+
+function wholeRuns(all: readonly RunSums[]): RunSums[] {
+  const runs = new Map(all.filter(({ base }) => base < SPLIT_BASE).map((run) => [sumsKey(run), run]));
+  for (const first of partsIn(all)) {
     const rest = runs.get(sumsKey(first));
     const left = each((a, b) => a - b, first, first.cancelled);
     runs.set(
@@ -50,7 +60,7 @@ export function rejoined(content: Content): Content {
       rest ? { ...rest, cancelled: each((a, b) => most(0n, a - b), rest.cancelled, left) } : first,
     );
   }
-  return { kind: "past", runs: [...runs.values()].sort(inOrder) };
+  return [...runs.values()].sort(inOrder);
 }
 
 /** The same as `splitAtCopies`, for a cell that a write removes.

@@ -44,7 +44,7 @@ async function handOver(c: SimCluster): Promise<void> {
 
 const by = (amount: number) => ({ op: "increment", by: amount });
 
-it("counters keep their values and revisions when their bucket moves away and back, and then gets a new holder", () =>
+it("counters keep their values and revisions when their bucket moves away and back, gets a new holder, and moves again", () =>
   inCluster(
     1,
     async (c) => {
@@ -72,9 +72,13 @@ it("counters keep their values and revisions when their bucket moves away and ba
       expect(Object.values(before).map(([value]) => value)).toEqual(Object.values(wanted));
       for (const home of ["other", "first"]) await moved(c, "eu1", home);
       expect(await read()).toEqual(before);
+      expect(await c.getJson("eu1", "/v1/explain/b/busy")).toMatchObject({ dots: [{ value: wanted.busy }] });
       await duringCut(c, () => atBoth(c, "stock", by(1), "after the moves"));
       await handOver(c);
-      expect(await read()).toEqual({ ...before, stock: [94, expect.any(String)] });
+      const after = { ...before, stock: [94, expect.any(String)] };
+      expect(await read()).toEqual(after);
+      await moved(c, "eu1", "other");
+      expect(await read()).toEqual(after);
     },
     NODES,
   ));

@@ -30,5 +30,7 @@ test.each([
   for (const contents of [[split], [split, split], [split, whole], [...movedAgain, past(plus)]])
     expect(counter.show(cellsOf(...contents) as never)).toBe(plus - cancelled);
   expect(counter.show(cellsOf(...movedAgain, past(plus + 1n)) as never)).toBe(plus - cancelled + 1n);
+  expect(splitAtCopies(split, [], COPIES)).toEqual(split);
+  expect(splitAtCopies(split, ["other"], COPIES)).toEqual(split);
   expect(rejoined(split)).toEqual(whole);
 });
