@@ -1,5 +1,5 @@
 import { openOn } from "../../src/client/offline/offline.ts";
-import type { Offline } from "../../src/client/offline/types.ts";
+import type { Offline, OfflineOptions } from "../../src/client/offline/types.ts";
 import type { Counter, NamedBucket, Register, SetOf } from "../../src/client/types.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { MemoryDevice, type MemoryTab } from "../client/offline/memory-device.ts";
@@ -88,13 +88,13 @@ export class Phone {
   }
 
   /** Opens a tab. An earlier one dies wherever it is. */
-  async load(): Promise<void> {
+  async load(release: Pick<OfflineOptions, "version" | "upgrade"> = {}): Promise<void> {
     this.kill();
     const { bucket, nodes, person = "", token, onChange } = this.#o;
     const options = { nodes: nodes.map((node) => `http://${node}`), fetch: this.#fetch, token };
     const named = { source: () => ({ bucket, options }) } as unknown as NamedBucket<Records>;
     const tab = this.disk.tab();
-    const copy = await openOn(tab, named, { person, prefix: DEVICE_KEYS });
+    const copy = await openOn(tab, named, { person, prefix: DEVICE_KEYS, ...release });
     copy.onChange(() => onChange?.(copy));
     onChange?.(copy);
     this.#open = { tab, copy };

@@ -6,7 +6,7 @@ import { plain } from "../typed-values.ts";
 import { countAbsent, fieldOf } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
 import type { Edit, Part, Path, Refusal, Saw } from "./device.ts";
-import { whyHeld } from "./held-work.ts";
+import { actsOnShown, whyHeld } from "./held-work.ts";
 import { IS_BACK } from "./lost-work.ts";
 import { missingDots } from "./missing-values.ts";
 import { tabOf } from "./other-tabs.ts";
@@ -39,8 +39,7 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
   };
   const held = old && whyHeld(copy, old);
   if (held) return { ...made, ...firstSightOf(old), refusal: held };
-  // After these refusals, the person decides on what shows now.
-  if (old && !old.repeats && !/seen-lost|restored|own-edit-away/.test(old.refusal?.slug ?? "")) {
+  if (old && !actsOnShown(old)) {
     // Such as a person who had no rights then: the removal would succeed, and leave all that shows.
     const isUnseen = parts.some(({ key, ops }, at) => {
       const told = copy.records.get(key);

@@ -1,13 +1,16 @@
 // Decides which entries of lost work `again()` returns to the list, because sending them would destroy or bring back something.
 
 import { onlyRemoves } from "../op.ts";
+import { removes } from "../places.ts";
+import { appliedIfFits, countAbsent } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
-import { countRevived, isDelete } from "./own-ops.ts";
+import { countRevived, isDelete, isIdleRemoval } from "./own-ops.ts";
 import { WAS_REMOVED } from "./replay-warnings.ts";
 
 const DELETE_WAITS = "the other records of this edit must arrive first, or be dismissed";
 const BEHIND_DELETE = "the delete before this edit must arrive first, or be dismissed";
+const WAS_MOVED = "upgrade has moved this edit to other values: decide again";
 
 /** Returns the names of the listed entries that would bring back what others have removed, in these records or in earlier ones. */
 export function revivingAfter(copy: Copy, told: ReadonlyMap<string, Told>): string[] {
@@ -22,9 +25,15 @@ export function revivingAfter(copy: Copy, told: ReadonlyMap<string, Told>): stri
     .map(({ name }) => name);
 }
 
+/** After these refusals, the person decides on what shows now. */
+export function actsOnShown({ repeats, refusal }: Edit): boolean {
+  return Boolean(repeats) || /seen-lost|restored|own-edit-away/.test(refusal?.slug ?? "");
+}
+
 /** Returns the refusal with which an entry returns to the list, if it does. A delete waits for the other records of its edit: it may be
  *  that of a published draft, which has the only copy of their values and files. Later work at its key waits with it. */
-export function whyHeld(copy: Copy, { name, repeats, refusal, parts, atMs }: Edit): Refusal | undefined {
+export function whyHeld(copy: Copy, edit: Edit): Refusal | undefined {
+  const { name, repeats, refusal, parts, atMs } = edit;
   const why = { ...(refusal as Refusal), ...(copy.place.reviving?.includes(name) && { warning: WAS_REMOVED }) };
   const deleted = repeats?.find(isDelete)?.firstN;
   const isOfSameEdit = (one: OwnOp): boolean => one.firstN === deleted && !isDelete(one);
@@ -33,7 +42,20 @@ export function whyHeld(copy: Copy, { name, repeats, refusal, parts, atMs }: Edi
   const holdsThis = (other: Edit): unknown =>
     other.refusal?.holdsKey && other.atMs <= atMs && parts.some(({ key }) => key === other.parts[0]?.key);
   if (!deleted && copy.refused.some(holdsThis)) return { ...why, detail: BEHIND_DELETE };
-  return why.warning
-    ? { ...why, detail: `${why.warning}: decide again`, warning: undefined, holdsKey: Boolean(deleted) }
-    : undefined;
+  // No node checks where such an edit was meant to go. A person who was told of the upgrade has decided.
+  const isMoved = actsOnShown(edit) && !why.detail.includes("upgrade has moved") && meetsOtherValues(copy, edit);
+  const detail = why.warning ? `${why.warning}: decide again` : isMoved && WAS_MOVED;
+  return detail ? { ...why, detail, warning: undefined, holdsKey: Boolean(deleted) } : undefined;
+}
+
+/** True if `upgrade` has moved an operation of this edit to a value that shows, and that it would remove or replace. */
+function meetsOtherValues(copy: Copy, { parts, saw }: Edit): boolean {
+  return parts.some(({ key, ops }, at) => {
+    let record = copy.typed(key);
+    return ops.some((op, i) => {
+      const isMet = onlyRemoves(op) ? !isIdleRemoval(record, op) : removes(op) && !countAbsent(record, op);
+      record = appliedIfFits(record, op);
+      return isMet && saw?.[at]?.changed[i] === null;
+    });
+  });
 }

@@ -34,7 +34,9 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
       // The members that a value changes are known only for the operations that have stayed as they were. Null keeps a node from
       // replacing what the author saw at a place that she didn't mean.
       const changed = ops.map((op) =>
-        old.some((one) => areAlong(one, op)) ? saw?.[at]?.changed[texts.indexOf(toJson(op))] : null,
+        old.some((one) => (onlyRemoves(op) ? toJson(one) === toJson(op) : areAlong(one, op)))
+          ? saw?.[at]?.changed[texts.indexOf(toJson(op))]
+          : null,
       );
       return { ...saw?.[at], changed };
     });
@@ -42,7 +44,13 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
     const isMoved = before.length > 0 && removalsOf(parts).some((place) => !before.includes(place));
     // These refusals say that the edit may have counted, or have it act on what shows anyway.
     const isDecided = /unknown|restored/.test(refusal?.slug ?? "");
-    return { ...edit, parts, version, saw: saw && sights, ...(isMoved && !isDecided && { refusal: MOVED }) };
+    return {
+      ...edit,
+      parts,
+      version,
+      saw: (saw ?? edit.repeats) && sights,
+      ...(isMoved && !isDecided && { refusal: MOVED }),
+    };
   } catch (cause) {
     const detail = `an edit of version ${from} can't be upgraded: ${cause}`;
     // An earlier refusal may say that the edit has counted.

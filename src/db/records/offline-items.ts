@@ -58,6 +58,7 @@ export function offlineRequest(
     const reason =
       whyInexact(row, item) ??
       (leavesShares(row, request, ends, node.nowMs, seenCounts) ? "counted" : null) ??
+      (isMisplaced(row, item, assigned) ? "misplaced" : null) ??
       whyUnmeant(row, item, ends) ??
       (!hearsAllOwners({ replica }) && revivesSum(row, item, node.actor) ? "revived" : null) ??
       whyExpiryDiffers(item, row, ends, node);
@@ -134,7 +135,6 @@ function leavesShares(
 
 /** Why the item would not have its meant effect, although it removes exactly what it covers. */
 function whyUnmeant(row: Row, item: OfflineItem, ends: Ends): Reason | null {
-  if (isMisplaced(row, item)) return "misplaced";
   if (mayBeRecovered(row, item)) return "recovered";
   if (isOvertaken(row, item, ends)) return "overtaken";
   if (claimsChanged(row, item, ends)) return "changed";
@@ -210,17 +210,23 @@ function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: Offlin
   );
 }
 
-/** The writer's earlier values that its token doesn't cover were moved there, too. */
-function isMisplaced(row: Row, { request, terms, seen }: OfflineItem): boolean {
+/** The writer's own values that have arrived since the edit was made were moved there, too. */
+function isMisplaced(
+  row: Row,
+  { request, terms, seen, untold }: OfflineItem,
+  assigned: OfflineWrite["assigned"],
+): boolean {
   const moved = new Set(terms.assigned?.flatMap(({ path, changed }) => (changed === null ? JSON.stringify(path) : [])));
   if (moved.size === 0) return false;
   const isSeen = hasSeen(seen);
-  return [...row.cells.values()].some(
-    ({ dot, path, content, stamp }) =>
-      content.kind === "register" &&
-      moved.has(JSON.stringify(path)) &&
-      (seen.vector.covers(dot) || (isSeen(dot) && stamp.author !== request.author)),
-  );
+  const answered = new Set(untold.map(dotKey));
+  return [...row.cells.values()].some(({ dot, path, content, stamp }) => {
+    const place = JSON.stringify(path);
+    if (content.kind !== "register" || !moved.has(place) || !isSeen(dot)) return false;
+    // After a move of the bucket no token covers the older values, and the answer to an earlier batch names them, too.
+    const isOlder = stamp.hlc.ms < (assigned.get(place)?.earliestMs ?? 0);
+    return isOlder || !answered.has(dotKey(dot)) || stamp.author !== request.author;
+  });
 }
 
 /** The dots with which the sums in a cell began. */
