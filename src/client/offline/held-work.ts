@@ -10,7 +10,8 @@ import { WAS_REMOVED } from "./replay-warnings.ts";
 
 const DELETE_WAITS = "the other records of this edit must arrive first, or be dismissed";
 const BEHIND_DELETE = "the delete before this edit must arrive first, or be dismissed";
-const WAS_MOVED = "upgrade has moved this edit to other values: decide again";
+const WAS_MOVED = "upgrade has moved this edit to other values";
+const WAS_CLAIMED = "a record that its edit deletes is gone already, as when a draft was published or discarded";
 
 /** Returns the names of the listed entries that would bring back what others have removed, in these records or in earlier ones. */
 export function revivingAfter(copy: Copy, told: ReadonlyMap<string, Told>): string[] {
@@ -42,10 +43,24 @@ export function whyHeld(copy: Copy, edit: Edit): Refusal | undefined {
   const holdsThis = (other: Edit): unknown =>
     other.refusal?.holdsKey && other.atMs <= atMs && parts.some(({ key }) => key === other.parts[0]?.key);
   if (!deleted && copy.refused.some(holdsThis)) return { ...why, detail: BEHIND_DELETE };
-  // No node checks where such an edit was meant to go. A person who was told of the upgrade has decided.
-  const isMoved = actsOnShown(edit) && !why.detail.includes("upgrade has moved") && meetsOtherValues(copy, edit);
-  const detail = why.warning ? `${why.warning}: decide again` : isMoved && WAS_MOVED;
-  return detail ? { ...why, detail, warning: undefined, holdsKey: Boolean(deleted) } : undefined;
+  // No node checks where such an edit was meant to go. A person who was told of a reason has decided.
+  const isMoved = actsOnShown(edit) && meetsOtherValues(copy, edit);
+  const isClaimed = !deleted && hasLostClaim(copy, edit);
+  const isNews =
+    why.warning ||
+    (isMoved && !why.detail.includes("upgrade has moved")) ||
+    (isClaimed && !why.detail.includes(WAS_CLAIMED));
+  const reasons = [why.warning, isMoved && WAS_MOVED, isClaimed && WAS_CLAIMED].filter(Boolean).join("; ");
+  return isNews
+    ? { ...why, detail: `${reasons}: decide again`, warning: undefined, holdsKey: Boolean(deleted) }
+    : undefined;
+}
+
+/** True if this work came with the delete of a record which the backup had, and which somebody has deleted since. */
+function hasLostClaim(copy: Copy, { repeats = [] }: Edit): boolean {
+  const isOfThis = (one: OwnOp): boolean =>
+    isDelete(one) && repeats.some(({ firstN }) => firstN && firstN === one.firstN);
+  return copy.refused.some((other) => other.repeats?.some(isOfThis) && !copy.typed((other.parts[0] as Part).key));
 }
 
 /** True if `upgrade` has moved an operation of this edit to a value that shows, and that it would remove or replace. */

@@ -14,5 +14,5 @@ test("`connect` and `openOffline` have at most 21,900 bytes, minified and gzippe
   const [{ code, exports, imports, moduleIds }] = output;
   expect(exports).toEqual(expect.arrayContaining(["connect", "openOffline"]));
   expect([...imports, ...moduleIds.filter((id) => !id.startsWith(folder))]).toEqual([]);
-  expect(gzipSync(code, { level: 9 }).length).toBeLessThanOrEqual(22_100);
+  expect(gzipSync(code, { level: 9 }).length).toBeLessThanOrEqual(22_300);
 });

@@ -243,3 +243,22 @@ it.each<[string, string | null, Step[], Step[], Step[]]>([
     expect(pageOf(phone).now).not.toEqual({ e1: 5 });
   }),
 );
+
+it("a lost publication returns once if another device has published its draft since", () =>
+  withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
+    const publish = ({ copy }: Phone, key: "dev-page-2" | "dev-page-3") =>
+      told(copy.edit((at) => [at(key).note.set("text"), at("dev-page-1", { onlyIf: "present" }).delete()]));
+    await told(pageOf(phone).edit((it) => it.note.set("text")));
+    await backUpNow(c, "eu1");
+    await publish(phone, "dev-page-2");
+    laptop.disconnect();
+    await reconnectAfterRestore();
+    laptop.connect();
+    await c.until(() => pageOf(laptop).now !== undefined, 60_000, "the draft is back");
+    await publish(laptop, "dev-page-3");
+    const entry = () => phone.copy.refused.find(({ key }) => key === "dev-page-2");
+    await told(entry()?.again());
+    expect([entry()?.detail, laptop.copy.entries().length]).toEqual([expect.stringContaining("gone already"), 1]);
+    await told(entry()?.again());
+    expect(laptop.copy.entries()).toHaveLength(2);
+  }));
