@@ -208,7 +208,7 @@ function wholeOf(reference: FileReference, usable: ReadonlyMap<number, Part>): P
   const listed = missing.slice(0, LISTED_PARTS);
   throw new ProblemError(
     "upload-incomplete",
-    `this node lacks ${missing.length} of the ${numbers.length} parts of upload ${$file}, beginning with ${listed.join(", ")}: send them as the same caller for the same key, and attach again`,
+    `this node lacks ${missing.length} of the ${numbers.length} parts of upload ${$file}, beginning with ${listed.join(", ")}: send them as the same caller for the same key, and attach again. A device keeps no bytes of a file that a restore has lost: attach that file anew`,
     { members: { upload: $file, missing: listed } },
   );
 }
