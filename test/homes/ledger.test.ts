@@ -11,7 +11,8 @@ import { shardOf } from "./records-kit.ts";
 // Records equal a ledger of their requests after any sequence of duplicates, moves, restarts and new holders. Each of these events writes
 // anew what the one before has left, so some faults show only after several. `LEDGER_SEEDS=50` tries more sequences.
 
-const SEEDS = Array.from({ length: Number(process.env.LEDGER_SEEDS ?? 2) }, (_, at) => at + 1);
+// The first seed moves a duplicate twice, with a new holder in between.
+const SEEDS = Array.from({ length: Number(process.env.LEDGER_SEEDS ?? 1) }, (_, at) => at + 4);
 const STEPS = 24;
 const NODES = {
   nodes: nodesIn({ eu: 1, us: 1, ap: 1 }),
@@ -72,6 +73,8 @@ class Ledger {
       ];
       const send = async (node: string): Promise<void> => {
         const answer = await ops(this.#c, node, key, list, "", { "idempotency-key": name });
+        // A bucket that moves is closed for some seconds.
+        if (answer.status === 503) return this.#c.kernel.sleep(500).then(() => send(node));
         expect(answer.status, await answer.text()).toBe(200);
       };
       for (const node of nodes ?? [this.pick(WRITERS)]) await send(node);
@@ -104,6 +107,34 @@ class Ledger {
     await moved(this.#c, "eu1", this.#home);
   }
 
+  async writeInMove(): Promise<void> {
+    const move = this.move();
+    for (let n = 0; n < 3; n++) {
+      await this.#c.kernel.sleep(2_000 + this.#rng.below(1_000));
+      await this.write(WRITERS);
+    }
+    await move;
+  }
+
+  async reshard(): Promise<void> {
+    const [c, home] = [this.#c, this.#home];
+    if (home === "everywhere") return;
+    await setHome(c, home, { shards: this.pick([1, 2, 4]) });
+    await c.kernel.sleep(60_000);
+  }
+
+  /** A reset behind a cut takes only the counts that it saw. */
+  async resetInCut(): Promise<void> {
+    this.#c.cutRegion("eu");
+    for (const [key, entry] of [...this.entries].slice(0, 2)) {
+      await ops(this.#c, "eu1", key, [update("count", { op: "reset" })]);
+      this.entries.set(key, { ...entry, count: 0 });
+    }
+    await this.write(this.pick([WRITERS, ["us1"]]));
+    this.#c.heal();
+    await this.#c.kernel.sleep(25_000);
+  }
+
   async restart(): Promise<void> {
     const node = this.pick(WRITERS);
     await this.#c.stop(node);
@@ -124,7 +155,18 @@ class Ledger {
   }
 }
 
-const EVENTS = ["write", "duplicate", "repeat", "remove", "move", "move", "restart", "handOver"] as const;
+const EVENTS = [
+  "write",
+  "duplicate",
+  "repeat",
+  "remove",
+  "resetInCut",
+  "move",
+  "writeInMove",
+  "reshard",
+  "restart",
+  "handOver",
+] as const;
 
 it.each(SEEDS)("records equal their ledger after each event (seed %i)", (seed) => {
   const run = async (c: SimCluster): Promise<void> => {
