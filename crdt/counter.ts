@@ -10,10 +10,12 @@ import type { Dot, DotKey } from "./dot.ts";
 /** The limit of one increment: its amount lies between -MAX_STEP and MAX_STEP. */
 export const MAX_STEP: bigint = 2n ** 63n;
 
-/** An increment. The fields after `by` are for counters with bounds (escrow-counter.ts). */
+/** An increment. The fields after `apart` are for counters with bounds (escrow-counter.ts). */
 export interface CountOp {
   readonly op: "increment";
   readonly by: bigint;
+  /** Writes no sums of earlier runs anew, so that a concurrent delete still takes them. `begin` spares those of this run, too. */
+  readonly apart?: "begin" | "continue";
   readonly runs?: Runs;
   readonly unheard?: Unheard;
   /** Counts whatever the bounds say. The node's shares owe what they lack, until other shares give it. */
@@ -43,7 +45,7 @@ export const PAST_LEVEL = 2;
  *  known here (a disk that went back). */
 export const counter: CrdtType<CounterOp, bigint> = {
   name: "counter",
-  plan: (op, slot) => (op.op === "increment" ? planIncrement(op.by, slot) : planReset(slot)),
+  plan: (op, slot) => (op.op === "increment" ? planIncrement(op, slot) : planReset(slot)),
   show: (cells) => {
     let value = 0n;
     for (const { plus, minus, cancelled } of runsOf(cells, null))
@@ -115,9 +117,11 @@ function cancelledSums(cells: readonly SeenCell[]): Map<string, Sums> {
 
 /** An increment replaces its own run's dot, whatever the client's context: the sums are this node's own. Where repair gave back
  *  older sums of this run beside newer ones, the newer go on. */
-function planIncrement(by: bigint, slot: SlotView): Plan {
+function planIncrement({ by, apart }: CountOp, slot: SlotView): Plan {
   const { live, actor } = slot;
-  const own = live.filter(({ dot, content }) => content.kind === "counter" && (dot === null || dot.actor === actor));
+  const own = live.filter(
+    ({ dot, content }) => content.kind === "counter" && (dot === null || (dot.actor === actor && apart !== "begin")),
+  );
   const [before] = runsOf(own, actor, live).sort((a, b) => b.base - a.base);
   const content: CounterContent = {
     kind: "counter",
@@ -127,6 +131,7 @@ function planIncrement(by: bigint, slot: SlotView): Plan {
     cancelled: before?.cancelled ?? ZERO,
   };
   const gone = own.filter((cell) => before && sumsIn(cell, actor)[0]?.base === before.base);
+  if (apart) return { adds: [content], removes: gone };
   const past = planPast(slot);
   return { adds: [...past.adds, content], removes: [...past.removes, ...gone] };
 }

@@ -21,6 +21,7 @@ import {
 } from "./batch.ts";
 import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
 import { withMarks } from "./idempotency.ts";
+import { countingApart } from "./offline-counts.ts";
 import { type OfflineItem, offlineRequest, sharedSums } from "./offline-items.ts";
 import { byRevision, knownAfter } from "./offline-revisions.ts";
 import { meetClaim, ownDots, type ResolvedClaim, type Seen, vectorOf, withoutUndone } from "./seen.ts";
@@ -71,7 +72,7 @@ export async function runSeenBatch(
   const seenAt = (at: number): Seen => offline[at]?.seen ?? present(met.seen[at], "each item has one");
   const requests = blind.map((request, at) => ({
     ...(offline[at] ? offlineRequest(local, offline[at], marks ?? context.caller.name, arrivalMs) : request),
-    ops: withoutUndone(request.ops, seenAt(at)),
+    ops: withoutUndone((offline[at]?.request ?? request).ops, seenAt(at)),
     seen: seenAt(at),
   }));
   const { results, last } = await write(local, context, asked, { requests, mark, marks: marks ?? "" });
@@ -96,11 +97,11 @@ function offlineItems(
   requests: readonly WriteRequest[],
   { seen, doubts, untold, mayHaveMoved }: ResolvedClaim,
 ): Promise<(OfflineItem | null)[]> {
-  const found = items.map((item, at) => {
+  const found = items.map(async (item, at) => {
     if (!("offline" in item) || !item.offline) return null;
     const request = present(requests[at], "each item has one");
     return byRevision(local, {
-      request,
+      request: doubts[at] === "not-here" ? { ...request, ops: await countingApart(local, request) } : request,
       terms: item.offline,
       policy: local.policies.of(request.bucket, request.key),
       seen: present(seen[at], "each item has one"),

@@ -320,3 +320,32 @@ it("a member is removed behind the cut if the first side has only changed other 
     await phone.copy.arrived();
     expect(await get(c, "us1", KEY)).toMatchObject({ tags: ["ada", "bob"] });
   }));
+
+it.each([
+  ["counted anew", false],
+  ["counted anew", true],
+  ["told again", false],
+  ["of an earlier run", false],
+])("counts bring back no sum that the first side has dropped: %s (in a home: %s)", (how, isInHome) =>
+  story(isInHome, async ({ c, phone, cross, writeAtUs }) => {
+    await writeAtUs({ op: "update", field: "e2", ops: [{ op: "increment", by: 100 }] });
+    if (how === "of an earlier run") {
+      await c.stop("us1");
+      c.start("us1");
+      await c.kernel.sleep(20_000);
+    }
+    await cross(async () => void (await ops(c, "eu1", KEY, [{ op: "removeField", field: "e2" }, count("e2")])));
+    if (how === "told again") await writeAtUs(tags("add", "fay"));
+    for (let n = 0; n < 10; n++) {
+      phone.lostPercent = n === 0 ? 100 : 0;
+      await phone.copy.at(KEY).edit((it) => it.e2?.increment());
+      await c.kernel.sleep(n === 1 ? 90_000 : 2_000);
+    }
+    expect([phone.copy.unsent, phone.copy.refused]).toEqual([[], []]);
+    c.heal();
+    await c.kernel.sleep(20_000);
+    expect(await get(c, "eu1", KEY)).toMatchObject({ e2: 11 });
+    const { dots } = (await c.getJson("eu1", `/v1/explain/b/${KEY}`)) as { dots: { path: string[] }[] };
+    expect(dots.filter(({ path }) => path[0] === "e2").length).toBeLessThanOrEqual(3);
+  }),
+);
