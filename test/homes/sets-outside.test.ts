@@ -23,9 +23,9 @@ async function teamOfAdaAndBob(c: SimCluster) {
   await eu("POST /v1/ops/b/members/red?w=all", adding("ada", "bob"));
   await eu("PUT /v1/kv/b/team/red/plan?w=all", 1);
   const outside = clientAt(c, "ap1");
-  const reads = async (): Promise<number[]> => {
+  const reads = async (ask = outside): Promise<number[]> => {
     const asked = ["ada", "bob"].map((name) =>
-      outside("GET /v1/kv/b/team/red/plan", undefined, bearer(issuer.token(name))),
+      ask("GET /v1/kv/b/team/red/plan", undefined, bearer(issuer.token(name))),
     );
     return (await Promise.all(asked)).map(({ status }) => status);
   };
@@ -148,4 +148,17 @@ it("rows that can't be decoded leave one line in the log, and fail the health ch
     expect(await reads()).toEqual([200, 403]);
   };
   return inCluster(3, run, { ...OPTIONS, onLog: ({ event }) => void warnings.push(event) });
+});
+
+it("a holder that has restarted goes by its own sets as soon as a cut begins", () => {
+  const run = async (c: SimCluster): Promise<void> => {
+    const { us, reads } = await teamOfAdaAndBob(c);
+    await c.stop("us1");
+    await startOne(c, "us1");
+    await c.kernel.sleep(10_000);
+    c.cutRegion("eu");
+    await us("POST /v1/ops/b/members/red", removing("bob"));
+    expect(await reads(us)).toEqual([200, 403]);
+  };
+  return inCluster(1, run, OPTIONS);
 });

@@ -1,5 +1,6 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
+import type { Timer } from "../../runtime/env/env.ts";
 import { Unavailable } from "../records/rows.ts";
 import { asRefusal, type Refusal } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
@@ -9,10 +10,15 @@ import type { Mirrored, Pass, Sink } from "./source.ts";
 
 /** A feed is opened at most this often. */
 const REOPEN_MS = 500;
+/** How often the reader of another node's feed looks whether this node can serve it. */
+const OWN_REPLICA_MS = 1_000;
 
 interface Reading extends Pass {
   readonly feed: RowFeed;
   isWhole: boolean;
+  timer?: Timer;
+  /** The calls of `atHolder` that the end of this feed would fail. */
+  asking: number;
   /** Who waits for each barrier, in their order. */
   readonly waiting: Map<number, () => void>;
 }
@@ -57,8 +63,13 @@ export class ShardReader {
    *  if the feed ends before. */
   async atHolder(ask: (node: string) => Promise<unknown>): Promise<void> {
     const reading = this.#reading;
-    // A write that misses its level has an effect, too.
-    if (reading) await ask(reading.feed.node).finally(() => this.#barrier(reading));
+    if (reading) {
+      reading.asking++;
+      // A write that misses its level has an effect, too.
+      await ask(reading.feed.node)
+        .finally(() => this.#barrier(reading))
+        .finally(() => reading.asking--);
+    }
     if (!reading || reading.isOver)
       throw new Unavailable("no-holder", `the holder of shard ${this.shard.name} has changed: try again`);
   }
@@ -84,7 +95,7 @@ export class ShardReader {
       this.#notOpened = feed instanceof Error && !(feed instanceof Moved) ? feed : null;
       if (feed instanceof Error) onSettled();
       else if (this.#isStopped) feed.end();
-      else await this.#read({ feed, reader: this, isOver: false, isWhole: false, waiting: new Map() });
+      else await this.#read({ feed, reader: this, isOver: false, isWhole: false, asking: 0, waiting: new Map() });
       await pause;
     }
   }
@@ -93,6 +104,7 @@ export class ShardReader {
     const { feed } = reading;
     const { sink, router } = this.#o;
     this.#reading = reading;
+    if (feed.node !== router.everywhere.replica.node) this.#awaitOwnReplica(reading);
     const next = (): Promise<RowBatch | null> => feed.next().catch((error: unknown) => this.#giveUp(asRefusal(error)));
     for (let batch = await next(); batch && !reading.isOver; batch = await next()) {
       for (const { key, row } of batch.rows) sink.take(key, row, reading);
@@ -101,6 +113,15 @@ export class ShardReader {
       else await new Promise<void>((resume) => router.everywhere.env.timers.soon(resume));
     }
     this.#endReading();
+  }
+
+  /** A node that starts, or that becomes a holder, reads at another one first. In a cut, that feed would lack what this node has itself. */
+  #awaitOwnReplica(reading: Reading): void {
+    const { everywhere, placement } = this.#o.router;
+    reading.timer = everywhere.env.timers.after(OWN_REPLICA_MS, () => {
+      if (reading.asking === 0 && placement.shards.find(this.shard.number)?.isReady) this.#endReading();
+      else this.#awaitOwnReplica(reading);
+    });
   }
 
   #giveUp(refusal: Refusal): null {
@@ -132,6 +153,7 @@ export class ShardReader {
     this.#reading = null;
     this.#hasReadBefore = true;
     reading.isOver = true;
+    reading.timer?.cancel();
     reading.feed.end();
     for (const resume of reading.waiting.values()) resume();
   }
