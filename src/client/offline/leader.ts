@@ -80,6 +80,8 @@ export class Leader {
       const isFirst = !wasRefused;
       wasRefused = said === error && said?.status === 401;
       if (wasRefused && isFirst) continue;
+      // A removed member must not go on at a node that has not heard of the removal.
+      if (said?.slug === "forbidden") this.#failures += nodes.length - 1 - (this.#failures % nodes.length);
       const rounds = ++this.#failures / nodes.length;
       if (rounds % 1 > 0) continue;
       if (rounds > 0) await this.#failed(said).catch(() => {}); // the next round reads the disk again

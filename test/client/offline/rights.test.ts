@@ -325,3 +325,15 @@ test("a batch without an answer is not repeated under another name of the person
   expect([await kit.shop.at("cart/ada/1").get(), copy.at("cart/ada/1").now]).toEqual([{ milk: 11 }, { milk: 11 }]);
   expect(copy.refused).toMatchObject([{ slug: "outcome-unknown", ops: [{ ops: [{ by: 10 }] }] }]);
 });
+
+test("a copy that its node forbids asks the next one only when that node is away", async () => {
+  const kit = await deviceKit({ nodes: ["http://eu", "http://us"] });
+  await kit.shop.at("note/a").set("of the team");
+  const copy = await kit.opened();
+  kit.fate = ({ node }) => (node === "eu" ? problem(403, "forbidden") : undefined);
+  kit.cutStreams();
+  await kit.until(copy, () => kit.asked.length > 5 || kit.asked.some(({ node }) => node === "us"));
+  expect([copy.status, copy.entries()]).toEqual(["forbidden", []]);
+  kit.fate = ({ node }) => (node === "eu" ? "down" : undefined);
+  await kit.until(copy, () => copy.status === "live");
+});
