@@ -151,6 +151,10 @@ function outlasting(own: readonly OwnOp[], later: Op, ttl: string | undefined, l
     const [, path] = placeOf(one.op);
     if ((one.ttl && !ttl && !/assign|delete/.test(later.op)) || !isInside(path, above)) return one;
     if (elements) return rest(one.op).map((op) => ({ ...one, op }));
-    return /assign|Field|clear|able|reset|delete/.test(name) ? [] : one;
+    // A drop or a delete has also taken the values of other types, which only another one does.
+    const replacing = /Field|delete/.test(placeOf(one.op)[0].op)
+      ? /Field|delete/
+      : /assign|Field|clear|able|reset|delete/;
+    return replacing.test(name) ? [] : one;
   });
 }

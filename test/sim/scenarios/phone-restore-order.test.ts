@@ -262,3 +262,28 @@ it("a lost publication returns once if another device has published its draft si
     await told(entry()?.again());
     expect(laptop.copy.entries()).toHaveLength(2);
   }));
+
+it.each<[string, Step, Step, unknown]>([
+  [
+    "drop, reset",
+    (page) => page.edit((it) => it.e1?.drop()),
+    (page) => page.edit((it) => it.e1?.reset()),
+    { note: "stays" },
+  ],
+  [
+    "drop, set",
+    (page) => page.edit((it) => it.e1?.drop()),
+    (page) => page.edit((it) => Reflect.get(Object(it), "e1").set("text")),
+    { note: "stays", e1: "text" },
+  ],
+  ["delete, set", (page) => page.delete(), (page) => page.edit((it) => Object(it).set("text")), "text"],
+])("lost work keeps the removal before a write of the same place: %s", (_, remove, write, confirmed) =>
+  withLaptop(async ({ c, phone, told, reconnectAfterRestore }) => {
+    await told(pageOf(phone).edit((it) => [it.note.set("stays"), it.e1?.increment(5)]));
+    await backUpNow(c, "eu1");
+    for (const step of [remove, write]) await told(step(pageOf(phone)));
+    await reconnectAfterRestore();
+    for (const entry of phone.copy.refused) await told(entry.again());
+    expect([phone.copy.refused, pageOf(phone).now]).toEqual([[], confirmed]);
+  }),
+);
