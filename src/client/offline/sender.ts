@@ -1,6 +1,6 @@
 import { StarlingError } from "../errors.ts";
 import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
-import { placeOf, removes } from "../places.ts";
+import { areAlong, placeOf, removes } from "../places.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
@@ -420,7 +420,10 @@ export class Sender {
     const inherited = { slug, detail: `an earlier edit was refused: ${detail}` };
     // To give back what was never taken would raise the stock.
     const taking = parts.filter((part) => !unmade.includes(part)).filter(hasOp(/take|dec/));
+    // An approval was meant for the record with this correction. An edit of the same place may be the next try.
+    const corrected = status === 422 ? parts.filter((part) => !unmade.includes(part)) : [];
     const later = [
+      ...this.#laterOn(corrected, n, (part) => approves(part, parts), inherited),
       ...this.#laterOn(taking, n, hasOp(/give/), inherited),
       ...this.#laterOn(unmade, n, () => true, inherited),
     ];
@@ -471,6 +474,12 @@ export class Sender {
 
 function hasOp(name: RegExp): (part: Part) => boolean {
   return ({ ops }) => ops.some((op) => name.test(placeOf(op)[0].op));
+}
+
+/** True if the part sets a value under a condition, and writes no place of these refused parts. */
+function approves(part: Part, refused: readonly Part[]): unknown {
+  const tried = refused.flatMap(({ key, ops }) => (key === part.key ? ops : []));
+  return part.onlyIf && hasOp(/assign|enable/)(part) && !part.ops.some((op) => tried.some((one) => areAlong(op, one)));
 }
 
 function hasDelete(parts: readonly Part[]): boolean {
