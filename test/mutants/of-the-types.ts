@@ -145,7 +145,7 @@ export const ofTheTypes: readonly Mutant[] = [
   ]),
   counters("increment-keeps-old-dot", BY_WRITE, ["removes: [...past.removes, ...gone]", "removes: past.removes"]),
   counters("increment-takes-others", BY_COUNTER, [
-    'content.kind === "counter" && (dot === null || dot.actor === actor)',
+    'content.kind === "counter" && (dot === null || (dot.actor === actor && apart !== "begin"))',
     'content.kind === "counter"',
   ]),
   counters("increment-forgets-cancelled", BY_COUNTER, ["cancelled: before?.cancelled ?? ZERO", "cancelled: ZERO"]),
