@@ -159,13 +159,15 @@ export function claimHttpClose(claim: Claim): void {
   });
 
   claim("close waits for an answer in progress", async (envs) => {
+    let hasArrived = false;
     const handler: HttpHandler = async () => {
+      hasArrived = true;
       await wait(envs.right, 30);
       return new Response("finished");
     };
     const listener = await envs.right.network.serveHttp({ host: envs.rightHost, port: 0 }, handler, LIMITS);
     const answer = envs.fetch(new Request(urlOf(envs.rightHost, listener.local)));
-    await wait(envs.right, 10);
+    while (!hasArrived) await wait(envs.right, 1);
     await listener.close();
     expect(await (await answer).text()).toBe("finished");
   });
