@@ -118,6 +118,7 @@ function bundleProgram() {
       { name: "replaced modules", load: (id) => REPLACED.find(([file]) => id.endsWith(file))?.[1] ?? null },
       { name: "compressed files", transform: unpackWhenRead },
       { name: "required packages", transform: bundleWhatIsRequired },
+      { name: "unused parts of zod", transform: extendOnlyZodType },
     ],
     output: {
       dir: out,
@@ -144,6 +145,14 @@ function bundleWhatIsRequired(code, id) {
   const made = 'import { requireAjv as require } from "../../package.ts";';
   if (!code.includes(made)) throw new Error(`${id} no longer has the line ${made}`);
   return code.replace(made, "");
+}
+
+/** A namespace that is passed to a function keeps all its exports in the bundle. This function reads only one of zod's. */
+function extendOnlyZodType(code, id) {
+  if (!id.endsWith(join("@hono", "zod-openapi", "dist", "index.mjs"))) return null;
+  const call = "extendZodWithOpenApi(z);";
+  if (!code.includes(call)) throw new Error(`${id} no longer has the line ${call}`);
+  return code.replace(call, "extendZodWithOpenApi({ ZodType: z.ZodType });");
 }
 
 /** WebAssembly without the names of its functions. Only stack traces of a trap show them, and they take 70 kB of the package. */
