@@ -1,6 +1,6 @@
 // Replays lost work on the backup's record, and compares the result with the record that the device knew before the restore.
 
-import { isInside, type Path, placeOf, removes } from "../places.ts";
+import { isInside, type Path, placeOf, removes, setsValue } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import { appliedIfFits, countAt, typed } from "./apply.ts";
 import type { OwnOp, Told } from "./device.ts";
@@ -26,7 +26,7 @@ export function warningsFor(
   return ({ op, isExpired, wasRemoved, onlyIf, unconditionalN }) => {
     const [{ op: name }, place] = placeOf(op);
     const isHere = ([path]: Value): boolean => isInside(path, place);
-    const sets = /assign|enable/.test(name);
+    const sets = setsValue(op);
     const gapTo = (record: unknown): number => countAt(after, place) - countAt(record, place);
     // The counts would take their counter beyond where it stood, as when others have reset it.
     const overshoots = /crement|take|give/.test(name) && gapTo(known) * gapTo(backup) > 0;

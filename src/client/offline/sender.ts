@@ -1,10 +1,11 @@
 import { StarlingError } from "../errors.ts";
 import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
-import { areAlong, placeOf, removes } from "../places.ts";
+import { removes } from "../places.ts";
 import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
-import type { Edit, Part, Refusal, Sending } from "./device.ts";
+import { behindDuplicated, behindRefused, behindUnanswered } from "./dependent-edits.ts";
+import type { Edit, Refusal, Sending } from "./device.ts";
 import { termsOf } from "./items.ts";
 import { beforeTabConflict } from "./other-tabs.ts";
 import { type ItemResult, wroteBy } from "./own-revisions.ts";
@@ -24,7 +25,6 @@ const CHARS_MIN = 50_000;
 const UNDER_WAY_MS = 10_000;
 const GAPS_MAX = 8;
 const LOST = { slug: "seen-lost", detail: "this node can't tell what the author saw" };
-const UNANSWERED = { ...LOST, detail: "another node may have taken an earlier edit of this record" };
 const OTHER_TAB = "another tab had changed this record, and this one didn't show that yet";
 const NOT_HERE = { slug: "seen-not-here", detail: "the node that has what the author saw is away" };
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
@@ -116,12 +116,12 @@ export class Sender {
   /** Ends a batch that the feed has told, and whose answer is lost for good.
    *  @param mayBeLacked the node of the next batch may lack this one, and would confirm removals that miss its values */
   #endCounted(edits: readonly Edit[], mayBeLacked: boolean): Promise<boolean> {
-    return this.#end(edits, undefined, wroteBy(this.#copy, edits), mayBeLacked ? this.#removalsAfter(edits) : []);
-  }
-
-  /** Refuses the later edits that may be meant for the values of this batch, which their author saw. A TTL removes them later. */
-  #removalsAfter(edits: readonly Edit[]): Edit[] {
-    return this.#laterOn(joined(edits), edits.at(-1)?.n ?? 0, ({ ops, ttl }) => ttl || ops.some(removes), UNANSWERED);
+    return this.#end(
+      edits,
+      undefined,
+      wroteBy(this.#copy, edits),
+      mayBeLacked ? behindUnanswered(this.#copy, edits) : [],
+    );
   }
 
   /** Returns the edits that have no answer. */
@@ -339,28 +339,11 @@ export class Sender {
     };
     // A node of an earlier release says only afterwards that removals may have missed. The other operations have counted.
     const missed = late ? this.#mayMiss(edits).map(asMissed) : [];
-    // The other node has added the counts to its own sum. A delete that misses this sum would bring all of it back.
-    const counting = joined(wasElsewhere ? edits : []).filter(hasOp(/crement/));
-    const doomed = this.#laterOn(counting, last, hasOp(/delete|Field/), UNANSWERED);
+    const doomed = wasElsewhere ? behindDuplicated(this.#copy, edits) : [];
     return this.#end(edits, undefined, { ...more, taken: missed.length > 0 ? undefined : sending }, [
       ...missed,
       ...doomed,
     ]);
-  }
-
-  /** Refuses the edits after `last` that have such a part on one of these records, or on another record of an edit that is
-   *  refused by this. Behind a refused delete, each edit of its records is refused: it was meant for a new record. */
-  #laterOn(records: readonly Part[], last: number, isMeant: (part: Part) => unknown, refusal: Refusal): Edit[] {
-    const keys = new Set(records.map(({ key }) => key));
-    const undeleted = new Set<string>();
-    return this.#copy.unsent.flatMap((edit) => {
-      const { n, parts } = edit;
-      const isBehind = parts.some(({ key }) => undeleted.has(key));
-      const isMet = isBehind || parts.some((part) => keys.has(part.key) && isMeant(part));
-      if (n <= last || n === Infinity || !isMet) return [];
-      for (const { key } of parts) (isBehind || hasDelete(parts) ? undeleted : keys).add(key);
-      return { ...edit, refusal };
-    });
   }
 
   async #notTaken(
@@ -371,7 +354,7 @@ export class Sender {
   ): Promise<boolean> {
     const { slug, status, message: detail, problem } = error;
     const { sending, place } = this.#copy;
-    const { n, parts, saw, seen, files } = edits[0] as Edit;
+    const { seen, files } = edits[0] as Edit;
     if (slug === "session-not-met") this.#sinceMs.lack ??= this.#copy.device.nowMs();
     const isRefusal = (status >= 400 && status < 500) || /quota/.test(slug);
     const mayPass = !isRefusal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug);
@@ -409,31 +392,13 @@ export class Sender {
       field: problem.field as string | undefined,
       key: joined(edits)[problem.item as number]?.key,
     };
-    // Somebody else's record may have the key, and later edits were not meant for that one, nor for one that this edit deletes.
-    // A stock that has run out, or a record that is gone, is no fault of the other records of the edit.
-    // An edit with a delete may publish a draft, and a later approval was not meant for the old text.
-    const unmade = parts.filter(
-      ({ key }, at) =>
-        hasDelete(parts) ||
-        (!/bounds|precondition/.test(slug) && saw?.[at]?.revision === null && !sending.wrote?.has(key)),
-    );
-    const inherited = { slug, detail: `an earlier edit was refused: ${detail}` };
-    // To give back what was never taken would raise the stock.
-    const taking = parts.filter((part) => !unmade.includes(part)).filter(hasOp(/take|dec/));
-    // An approval was meant for the record with this correction. An edit of the same place may be the next try.
-    const corrected = status === 422 ? parts.filter((part) => !unmade.includes(part)) : [];
-    const later = [
-      ...this.#laterOn(corrected, n, (part) => approves(part, parts), inherited),
-      ...this.#laterOn(taking, n, hasOp(/give/), inherited),
-      ...this.#laterOn(unmade, n, () => true, inherited),
-    ];
-    return this.#end(edits, refusal, {}, later);
+    return this.#end(edits, refusal, {}, behindRefused(this.#copy, edits[0] as Edit, error));
   }
 
   /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */
   async #doubt(edits: readonly Edit[], nodes: readonly string[]): Promise<boolean> {
     if (this.#isOver("doubt"))
-      return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, {}, this.#removalsAfter(edits));
+      return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, {}, behindUnanswered(this.#copy, edits));
     this.#sinceMs.doubt ??= this.#copy.device.nowMs();
     const { sent } = this.#copy.sending;
     await this.#note({ sent: sent && { ...sent, nodes } });
@@ -470,20 +435,6 @@ export class Sender {
     await this.#save(() => ({ sending: { ...this.#copy.sending, ...change } }));
     return true;
   }
-}
-
-function hasOp(name: RegExp): (part: Part) => boolean {
-  return ({ ops }) => ops.some((op) => name.test(placeOf(op)[0].op));
-}
-
-/** True if the part sets a value under a condition, and writes no place of these refused parts. */
-function approves(part: Part, refused: readonly Part[]): unknown {
-  const tried = refused.flatMap(({ key, ops }) => (key === part.key ? ops : []));
-  return part.onlyIf && hasOp(/assign|enable/)(part) && !part.ops.some((op) => tried.some((one) => areAlong(op, one)));
-}
-
-function hasDelete(parts: readonly Part[]): boolean {
-  return parts.some(({ ops }) => ops[0]?.op === "delete");
 }
 
 function charsOf(edits: readonly Edit[]): number {
