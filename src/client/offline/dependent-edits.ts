@@ -1,6 +1,5 @@
 // Decides which waiting edits are refused because of what became of an earlier batch: they were made for a record that had it.
 
-import type { StarlingError } from "../errors.ts";
 import { areAlong, placeOf, removes, setsValue } from "../places.ts";
 import { joined } from "./batch.ts";
 import type { Copy } from "./copy.ts";
@@ -11,7 +10,7 @@ type Queue = Pick<Copy, "unsent" | "sending">;
 const UNANSWERED = { slug: "seen-lost", detail: "another node may have taken an earlier edit of this record" };
 
 /** Returns the edits that are refused together with this one. */
-export function behindRefused(queue: Queue, edit: Edit, { slug, status, message }: StarlingError): Edit[] {
+export function behindRefused(queue: Queue, edit: Edit, { slug, detail }: Refusal): Edit[] {
   const { parts, saw } = edit;
   // Somebody else's record may have the key, and later edits were not meant for that one, nor for one that this edit deletes.
   // A stock that has run out, or a record that is gone, is no fault of the other records of the edit.
@@ -22,10 +21,10 @@ export function behindRefused(queue: Queue, edit: Edit, { slug, status, message 
       (!/bounds|precondition/.test(slug) && saw?.[at]?.revision === null && !queue.sending.wrote?.has(key)),
   );
   const others = parts.filter((part) => !unmade.includes(part));
-  const inherited = { slug, detail: `an earlier edit was refused: ${message}` };
+  const inherited = { slug, detail: `an earlier edit was refused: ${detail}` };
   return [
     // An approval was meant for the record with this correction. An edit of the same place may be the next try.
-    ...laterOn(queue, [edit], status === 422 ? others : [], (part) => approves(part, parts), inherited),
+    ...laterOn(queue, [edit], others, (part) => approves(part, parts), inherited),
     // To give back what was never taken would raise the stock.
     ...laterOn(queue, [edit], others.filter(hasOp(/take|dec/)), hasOp(/give/), inherited),
     ...laterOn(queue, [edit], unmade, () => true, inherited),

@@ -392,7 +392,7 @@ export class Sender {
       field: problem.field as string | undefined,
       key: joined(edits)[problem.item as number]?.key,
     };
-    return this.#end(edits, refusal, {}, behindRefused(this.#copy, edits[0] as Edit, error));
+    return this.#end(edits, refusal, {}, behindRefused(this.#copy, edits[0] as Edit, refusal));
   }
 
   /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */

@@ -484,18 +484,25 @@ test("a delete with a condition is refused if others have removed the record's T
   expect(copy.entries()).toEqual([["cart/kept", { note: "old" }]]);
 });
 
-test("an approval is refused with the correction before it, but a count and a second try are not", async () => {
-  const kit = await deviceKit();
-  await kit.shop.at("cart/a").edit((it) => it.note.set("old"));
-  const copy = await kit.opened();
-  await kit.goOffline(copy);
-  const cart = copy.at("cart/a");
-  await cart.edit((it) => it.note.set("invalid"), PRESENT);
-  await cart.edit((it) => Object(it).approved.enable(), PRESENT);
-  await cart.edit((it) => it.milk.increment(), PRESENT);
-  await cart.edit((it) => it.note.set("valid"), PRESENT);
-  kit.fate = ({ body }) => (JSON.stringify(body)?.includes("invalid") ? problem(422, "forbidden-field") : undefined);
-  await kit.settled(copy);
-  expect(copy.refused.map(({ ops }) => ops[0]?.field)).toEqual(["note", "approved"]);
-  expect(await kit.shop.at("cart/a").get()).toEqual({ note: "valid", milk: 1 });
-});
+test.for([
+  [422, "forbidden-field"],
+  [409, "wrong-type"],
+  [413, "value-too-large"],
+] as const)(
+  "an approval is refused with the correction before it (%i), but a count and a second try are not",
+  async ([status, slug]) => {
+    const kit = await deviceKit();
+    await kit.shop.at("cart/a").edit((it) => it.note.set("old"));
+    const copy = await kit.opened();
+    await kit.goOffline(copy);
+    const cart = copy.at("cart/a");
+    await cart.edit((it) => it.note.set("invalid"), PRESENT);
+    await cart.edit((it) => Object(it).approved.enable(), PRESENT);
+    await cart.edit((it) => it.milk.increment(), PRESENT);
+    await cart.edit((it) => it.note.set("valid"), PRESENT);
+    kit.fate = ({ body }) => (JSON.stringify(body)?.includes("invalid") ? problem(status, slug) : undefined);
+    await kit.settled(copy);
+    expect(copy.refused.map(({ ops }) => ops[0]?.field)).toEqual(["note", "approved"]);
+    expect(await kit.shop.at("cart/a").get()).toEqual({ note: "valid", milk: 1 });
+  },
+);

@@ -3,7 +3,7 @@ import { gzipSync } from "node:zlib";
 import { build } from "rolldown";
 import { expect, test } from "vitest";
 
-test("`connect` and `openOffline` have at most 21,900 bytes, minified and gzipped, and no dependency", async () => {
+test("`connect` and `openOffline` have at most 22,300 bytes, minified and gzipped, and no dependency", async () => {
   const folder = fileURLToPath(new URL("../../../src/client/", import.meta.url));
   const { output } = await build({
     input: `${folder}offline/index.ts`,
