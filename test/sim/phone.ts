@@ -111,6 +111,16 @@ export class Phone {
     if (isNoticed) for (const breakOff of [...this.#breaks]) breakOff();
   }
 
+  /** Lets the first batch of these edits reach its node. The line then breaks before an answer or a change has come back. */
+  async unanswered(edits: () => Promise<void>): Promise<void> {
+    const { isDeaf, lostPercent } = this;
+    Object.assign(this, { isDeaf: true, lostPercent: 100 });
+    await edits();
+    await this.#o.cluster.kernel.sleep(500);
+    this.disconnect();
+    Object.assign(this, { isDeaf, lostPercent });
+  }
+
   connect(): void {
     this.#isOnline = true;
     this.#open?.copy.retry();

@@ -75,7 +75,8 @@ export async function runSeenBatch(
     ops: withoutUndone((offline[at]?.request ?? request).ops, seenAt(at)),
     seen: seenAt(at),
   }));
-  const { results, last } = await write(local, context, asked, { requests, mark, marks: marks ?? "" });
+  const asSent = blind.map((request, at) => ({ ...request, ops: withoutUndone(request.ops, seenAt(at)) }));
+  const { results, last } = await write(local, context, asked, { requests, asSent, mark, marks: marks ?? "" });
   const waits = await untilDurable(local, awaited, items, results);
   const views = results.map((result, at): View => {
     // Without what only the revision has shown: a later edit gets this context even if a waiting one has hidden those values from its author.
@@ -126,6 +127,8 @@ function requestsOf(local: LocalShard, context: Context, { items }: Batch): Writ
 
 interface Writes {
   readonly requests: readonly WriteRequest[];
+  /** The same without what this node has added to their operations. Each node that takes the batch must get the same hash of it. */
+  readonly asSent: readonly WriteRequest[];
   readonly mark: WriteRequest | null;
   /** The first part of the mark's key. */
   readonly marks: string;
@@ -142,7 +145,7 @@ async function write(
   local: LocalShard,
   context: Context,
   { items }: Batch,
-  { requests, mark, marks }: Writes,
+  { requests, asSent, mark, marks }: Writes,
 ): Promise<Written> {
   // The mark comes first: a batch that has counted must not be told that one of its items is refused.
   const all = mark ? [mark, ...requests] : requests;
@@ -157,7 +160,7 @@ async function write(
   const names = local.idempotency.marksOf(
     context,
     context.caller.name,
-    mark ? [{ ...mark, key: marks }, ...requests] : all,
+    mark ? [{ ...mark, key: marks }, ...asSent] : asSent,
   );
   const named = withMarks(all, names);
   const outcomes = await writeAllWithFiles(local, context, named, true);

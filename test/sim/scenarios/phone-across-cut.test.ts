@@ -13,8 +13,8 @@ const count = (field: string) => ({ op: "update", field, ops: [{ op: "increment"
 interface Story {
   readonly c: SimCluster;
   readonly phone: Phone;
-  /** Cuts eu off, lets it confirm the phone's edit, and then takes it from the phone. */
-  readonly cross: (edit: () => Promise<void>) => Promise<void>;
+  /** Cuts eu off, lets it confirm the phone's edit, and then takes it from the phone. Of `unanswered`, the phone hears nothing. */
+  readonly cross: (edit: () => Promise<void>, unanswered?: () => Promise<void>) => Promise<void>;
   readonly writeAtUs: (...list: object[]) => Promise<void>;
 }
 
@@ -33,11 +33,12 @@ async function story(isInHome: boolean, body: (story: Story) => Promise<void>): 
     await c.until(() => phone.copy.isLoaded, 10_000, "the copy has loaded");
     await phone.copy.at(KEY).edit((it) => it.e1?.increment());
     await c.kernel.sleep(2_000);
-    const cross = async (edit: () => Promise<void>): Promise<void> => {
+    const cross: Story["cross"] = async (edit, unanswered) => {
       c.cutRegion("eu");
       await edit();
       await phone.copy.arrived();
       await c.kernel.sleep(20_000);
+      if (unanswered) await phone.unanswered(unanswered);
       reachesEu = false;
       phone.disconnect();
       phone.connect();
@@ -348,4 +349,23 @@ it.each([
     const { dots } = (await c.getJson("eu1", `/v1/explain/b/${KEY}`)) as { dots: { path: string[] }[] };
     expect(dots.filter(({ path }) => path[0] === "e2").length).toBeLessThanOrEqual(3);
   }),
+);
+
+it.each([false, true])(
+  "a count whose answer was lost counts once when the phone repeats it behind the cut (in a home: %s)",
+  (isInHome) =>
+    story(isInHome, async ({ c, phone, cross, writeAtUs }) => {
+      const add = (by: number): Promise<void> => phone.copy.at(KEY).edit((it) => it.e1?.increment(by));
+      await writeAtUs(count("e1"));
+      await cross(
+        () => add(10),
+        () => add(100),
+      );
+      expect(await get(c, "eu1", KEY)).toMatchObject({ e1: 112 });
+      await add(1_000);
+      await phone.copy.arrived();
+      c.heal();
+      await c.kernel.sleep(20_000);
+      for (const node of ["eu1", "us1", "us2"]) expect(await get(c, node, KEY)).toMatchObject({ e1: 1_112 });
+    }),
 );
