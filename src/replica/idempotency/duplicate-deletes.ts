@@ -65,8 +65,8 @@ export function outlivedDeletes(
       const count = copy.counted.find((one) => samePath(one.path, path));
       return count !== undefined && isDeletedDuplicate(row, path, { ...count, actor: copy.actor });
     }
-    const isGone = ({ actor }: TakenCopy): boolean =>
-      ![...row.cells.values()].some((cell) => samePath(cell.path, path) && isOfNode(cell.dot, actor));
+    const isGone = (other: TakenCopy): boolean =>
+      ![...row.cells.values()].some((cell) => samePath(cell.path, path) && mayCarry(cell, other));
     return others.some((other) => isGone(other) && dotsOf(other).some((dot) => wasSeen(dot, path)));
   };
   const found = cells.filter((cell) => bringsNoNews(cell, receipts, { wasSeen, wasRemoved }));
@@ -144,8 +144,16 @@ function copiesOf(dot: Dot, receipts: readonly Receipt[]): { copy: TakenCopy; ot
 }
 
 /** True if the entry may have removed this dot only to carry on what it held. */
-function goesOnFrom({ actor, counted, changed }: TakenCopy, dot: Dot): boolean {
-  return (counted.length > 0 && dot.actor === actor) || (changed.length > 0 && isOfNode(dot, actor));
+function goesOnFrom(copy: TakenCopy, dot: Dot): boolean {
+  const { actor, counted, changed } = copy;
+  if (counted.length > 0 && dot.actor === actor) return true;
+  return changed.some(({ share }) => !wrote(copy, share)) && isOfNode(dot, actor);
+}
+
+/** True if the cell may hold what this entry has counted. A counter with bounds that was created anew has other shares. */
+function mayCarry({ dot, content }: Cell, { actor, changed }: TakenCopy): boolean {
+  if (content.kind !== "share") return isOfNode(dot, actor);
+  return changed.some(({ share }) => dotKey(share) === dotKey(content.name ?? dot));
 }
 
 function isOfNode(dot: Dot, actor: Dot["actor"]): boolean {

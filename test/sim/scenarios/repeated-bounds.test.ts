@@ -111,3 +111,32 @@ it("a sale that was opened by a named request is sold from at once, at any node"
     }
   });
 });
+
+it.each(["us", "eu", "ap"])(
+  "a stock that %s counts anew after a duplicated take has nothing of the old one",
+  async (node) => {
+    const c = new SimCluster({ seed: 22 });
+    const stock = (op: object) => ({ op: "update", field: "stock", ops: [op] });
+    const drop = { op: "removeField", field: "stock" };
+    const recounts = { together: [[drop, stock(bound(3))]], apart: [[drop], [stock(bound(3))]] };
+    await c.kernel.run(async () => {
+      await allReady(c);
+      for (const key of Object.keys(recounts)) await ops(c, "eu", key, [stock(bound(30))], "?w=all");
+      await c.kernel.sleep(5_000);
+      c.cutRegion("eu");
+      for (const [key, edits] of Object.entries(recounts)) {
+        for (const taker of ["eu", "us"])
+          expect(
+            (await ops(c, taker, key, [stock({ op: "take", by: 2 })], "", { "idempotency-key": key })).status,
+          ).toBe(200);
+        await c.kernel.sleep(1_000);
+        for (const [n, edit] of edits.entries()) await ops(c, node, key, edit, "", { "idempotency-key": key + n });
+      }
+      await c.kernel.sleep(5_000);
+      c.heal();
+      await c.kernel.sleep(30_000);
+      for (const key of Object.keys(recounts))
+        expect(await everywhere(c, key), key).toEqual(Array(3).fill({ stock: 3 }));
+    });
+  },
+);
