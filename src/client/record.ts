@@ -66,8 +66,8 @@ export class Record {
   }
 
   /** Replaces or deletes the whole record. */
-  #replace(ask: Omit<Write, "path">, options?: WriteOptions): Promise<Response> {
-    return this.#transport.inTurn([this.#place], (first) => this.#write({ ...ask, first }, options), ask.first);
+  #replace(ask: Omit<Write, "path">, options?: WriteOptions, family?: string): Promise<Response> {
+    return this.#transport.inTurn([this.#place], (first) => this.#write({ ...ask, first }, options, family), ask.first);
   }
 
   async get(options?: ReadOptions): Promise<unknown> {
@@ -146,20 +146,22 @@ export class Record {
   }
 
   async hold(from: Record, change: Change, options: WriteOptions): Promise<unknown> {
-    const { path, by } = takenBy(recorded(change, newName)[0]);
-    return this.#post("holds", { op: "take", counter: { ...from.#place, path }, by }, options);
+    const [ops] = recorded(change, newName);
+    const { path, by } = takenBy(ops);
+    const needsSession = this.#transport.needs.note([{ ...from.#place, ops }]);
+    return this.#changeHold({ op: "take", counter: { ...from.#place, path }, by }, options, needsSession);
   }
 
   keep(options?: WriteOptions): Promise<unknown> {
-    return this.#post("holds", { op: "keep" }, options);
+    return this.#changeHold({ op: "keep" }, options, false);
   }
 
   giveBack(options?: WriteOptions): Promise<unknown> {
-    return this.#post("holds", { op: "giveBack" }, options);
+    return this.#changeHold({ op: "giveBack" }, options, true);
   }
 
-  async #post(family: string, body: object, options?: WriteOptions): Promise<unknown> {
-    const response = await this.#write({ method: "POST", body: toJson(body), items: [] }, options, family);
+  async #changeHold(body: object, options: WriteOptions | undefined, needsSession: boolean): Promise<unknown> {
+    const response = await this.#replace({ method: "POST", body: toJson(body), needsSession }, options, "holds");
     return response.status === 204 ? undefined : response.json();
   }
 }

@@ -26,7 +26,7 @@ export class SessionNeeds {
     }
     // A TTL is a delete that takes effect later. Counters with one, as for rate limits, must go on counting.
     const endsValues = ttl === "none" || (Boolean(ttl) && !ops.every(({ op }) => op.endsWith("crement")));
-    // A count would bring back the sum whose removal its node lacks.
-    return endsValues || ops.some(onlyRemoves) || (names.includes("crement") && dropped.has(id));
+    // A count would bring back the sum or the share whose removal its node lacks.
+    return endsValues || ops.some(onlyRemoves) || (/crement|take|give/.test(names) && dropped.has(id));
   }
 }

@@ -141,3 +141,26 @@ test("types know what may be done with a hold, and programs that name their own 
   };
   expect(check).toBeTypeOf("function");
 });
+
+test("giveBack waits for the hold that its session is still taking", async () => {
+  const { theatre, free } = await opened();
+  const cart = theatre.at("cart/ann");
+  await Promise.all([cart.hold(theatre.at("evening/1"), (it) => it.free.take(2), { ttl: "10m" }), cart.giveBack()]);
+  expect([await free(), await cart.get()]).toEqual([5, undefined]);
+});
+
+test("again() of a hold is not sent after the session has given it back", async () => {
+  let isDown = true;
+  const { starling, asked } = recording(() => {
+    if (isDown) throw new TypeError("fetch failed");
+    return new Response(null, { status: 204 });
+  });
+  const theatre = starling.bucket<Theatre>("theatre");
+  const cart = theatre.at("cart/ann");
+  const error = await cart.hold(theatre.at("door"), (it) => it.take(), { ttl: "10m" }).catch((thrown) => thrown);
+  isDown = false;
+  await cart.giveBack();
+  const before = asked.length;
+  await expect(error.again()).rejects.toThrow("could undo a later write");
+  expect(asked).toHaveLength(before);
+});

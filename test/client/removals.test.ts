@@ -1,5 +1,13 @@
 import { expect, test } from "vitest";
-import { type Counter, connect, type MapOf, type Options, type Register, type SetOf } from "../../src/client/index.ts";
+import {
+  type Counter,
+  connect,
+  type Hold,
+  type MapOf,
+  type Options,
+  type Register,
+  type SetOf,
+} from "../../src/client/index.ts";
 import { preload } from "../../src/client/preload.ts";
 import { lasting } from "./recording.ts";
 import { served } from "./served.ts";
@@ -9,6 +17,7 @@ import { served } from "./served.ts";
 interface Teams {
   team: MapOf<{ name: Register<string>; members: SetOf<string> }>;
   [key: `count/${number}`]: Counter;
+  cart: Hold;
 }
 
 /** A client whose first node lacks what each session has seen. */
@@ -136,3 +145,16 @@ function streamOf(node: string, lines: readonly object[]): Response {
     headers: { "starling-node": node },
   });
 }
+
+test("the cancellation of a hold needs its session, and so does each count in a stock that the session has deleted", async () => {
+  const teams = await behindACut();
+  const [stock, cart] = [teams.at("count/1"), teams.at("cart")];
+  for (const write of [
+    () => cart.giveBack(),
+    () => stock.delete(),
+    () => stock.edit((it) => it.take()),
+    () => stock.edit((it) => it.giveBack()),
+    () => cart.hold(stock, (it) => it.take(), { ttl: "1m" }),
+  ])
+    await expect(write()).rejects.toMatchObject({ slug: "session-not-met" });
+});

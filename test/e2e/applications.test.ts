@@ -98,5 +98,5 @@ test("the client is as small as the page says", async () => {
   });
   const sizeBytes = gzipSync(output[0].code).length;
   expect(PAGE).toContain(`\`starlingdb/client\` (${Math.round(sizeBytes / 1_000)} kB)`);
-  expect(sizeBytes).toBeLessThanOrEqual(19_100);
+  expect(sizeBytes).toBeLessThanOrEqual(19_150);
 });

@@ -47,7 +47,8 @@ class NotYet extends InputError {
   }
 }
 
-async function countedBefore(
+/** Returns the result of a named request if this node has its receipt. Writes nothing. */
+export async function countedBefore(
   local: LocalShard,
   request: Omit<WriteRequest, "ops" | "guard">,
 ): Promise<WriteResult | null> {

@@ -3,10 +3,18 @@ import { COPIES_LEVEL, dotKey, hasCounterOf } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
-import { type ReadResult, RefusedItem, Unavailable, type WriteRequest, type WriteResult } from "../../replica/api.ts";
+import {
+  type ReadResult,
+  RefusedItem,
+  Unavailable,
+  WATERMARKS_LEVEL,
+  type WriteRequest,
+  type WriteResult,
+} from "../../replica/api.ts";
 import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
+import { BOUND_MS } from "../consistency/staleness.ts";
 import { followSession } from "../consistency/write-order.ts";
 import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
@@ -16,6 +24,7 @@ import { judgedBy, judgeOf } from "../rules/judge.ts";
 import { integerFrom } from "../values/values.ts";
 import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "./ack.ts";
 import { mustBeTogether } from "./colocation.ts";
+import { countedBefore } from "./derived-write.ts";
 import type { Outcome } from "./idempotency.ts";
 import { termsOf, type WriteOptions, type WriteTerms } from "./write-terms.ts";
 
@@ -56,7 +65,7 @@ export async function changeHold<T>(
   if (following) await following;
   const outcome = await (action.op === "take"
     ? take(local, context, { bucket, key }, { asked: action, terms })
-    : end(local, { bucket, key }, { how: action.op === "keep" ? "kept" : "given back", terms }));
+    : end(local, context, { bucket, key }, { how: action.op === "keep" ? "kept" : "given back", terms }));
   return acknowledge(local, terms.awaited, outcome, render);
 }
 
@@ -115,16 +124,29 @@ interface End {
 /** Attempts to end a hold. Other requests may end it at the same time. */
 const TRIES = 8;
 
-async function end(local: LocalShard, place: RowKey, { how, terms }: End): Promise<Outcome<Ack>> {
+/** Programs may give one name to a take and to its end. The writes of a take are the parts 0 and 1 of that name. */
+const PARTS = { kept: 2, "given back": 3 };
+
+async function end(local: LocalShard, context: Context, place: RowKey, { how, terms }: End): Promise<Outcome<Ack>> {
+  // The key may have a newer hold when the request is repeated.
+  const mark = local.idempotency.markOf(context, terms.author, { ...place, ops: how }, PARTS[how]);
+  const named = mark && { mark, hasOwnValues: true };
+  const idle = { ...place, ...said(terms), ...named, ops: [], seen: { dots: [] } };
   for (let attempt = 0; attempt < TRIES; attempt++) {
-    const read = await local.replica.read(place);
+    const read = await (how === "kept" ? local.replica.read(place) : readAfterArrival(local, place));
+    const counted = mark && (await countedBefore(local, idle));
+    if (counted) return ended(local, place, terms, [counted]);
     const live = holdsIn(read.row).filter(({ isOver }) => !isOver);
     if (live.length === 0 && !isReadable(local)) {
       // This node may lack the hold, or hide it by a clock that it has not compared yet.
       await mustBeReadable(local);
       continue;
     }
-    if (live.length === 0) return endedBefore(local, place, { how, terms }, read);
+    if (live.length === 0) {
+      mustHaveEnded(read, how);
+      const unwritten = { ...read, vector: read.sessionVector, dots: [], isRepeated: true, stamp: null };
+      return ended(local, place, terms, [mark ? await local.replica.write(idle) : unwritten]);
+    }
     if (how === "given back") await mustHaveCounter(local, live);
     const guard = ({ cells }: Row): void => {
       if (!live.every(({ dots }) => dots.some((dot) => cells.has(dotKey(dot))))) throw new HoldChanged();
@@ -132,7 +154,7 @@ async function end(local: LocalShard, place: RowKey, { how, terms }: End): Promi
     try {
       const writes = ending(place, live, how, { ...said(terms), sha256: local.env.sha256, guard });
       // What goes back to the counter is not judged: the hold's end by its TTL does the same.
-      const judged = writes.map((write, at) => (at === 0 ? { ...write, ...judgedBy(terms.judge) } : write));
+      const judged = writes.map((write, at) => (at === 0 ? { ...write, ...named, ...judgedBy(terms.judge) } : write));
       const [record, ...released] = await together(local, judged);
       return ended(local, place, terms, [record, ...released]);
     } catch (error) {
@@ -140,6 +162,20 @@ async function end(local: LocalShard, place: RowKey, { how, terms }: End): Promi
     }
   }
   throw new Unavailable("contended", "this hold changes faster than it can be ended: try again");
+}
+
+/** A key without a record looks like a hold that has ended, so this waits for what other owners have taken. If one of them is away,
+ *  it throws, unless this node has seen a record end at that key. */
+async function readAfterArrival({ replica }: LocalShard, place: RowKey): Promise<ReadResult> {
+  const first = await replica.read(place);
+  if (first.row.cells.size > 0 || replica.owners.featureLevel < WATERMARKS_LEVEL) return first;
+  const late = await replica.watermarks.reach({ maxMs: 0, without: 0 }, BOUND_MS);
+  const read = await replica.read(place);
+  if (late.length === 0 || read.row.cells.size > 0 || read.ended || (await replica.deletion(place))) return read;
+  throw new Unavailable(
+    "catching-up",
+    "this node knows no such hold, and a node that it can't reach may have taken it. Nothing was given back: ask again later, or at another node",
+  );
 }
 
 /** Throws if none of these holds has a counter to give back to. */
@@ -160,8 +196,8 @@ class HoldChanged extends InputError {
   }
 }
 
-/** Answers a request for a hold that has ended. A repetition gets the same answer again; any other request is refused. */
-function endedBefore(local: LocalShard, place: RowKey, { how, terms }: End, read: ReadResult): Outcome<Ack> {
+/** Throws unless the hold has ended in the way that is asked for. */
+function mustHaveEnded(read: ReadResult, how: End["how"]): void {
   const wasKept = isKept(read.row);
   if (how === "kept" && !wasKept) throw hasEnded();
   if (!wasKept && read.row.cells.size > 0 && holdsIn(read.row).length === 0)
@@ -171,8 +207,6 @@ function endedBefore(local: LocalShard, place: RowKey, { how, terms }: End, read
     );
   if (how === "given back" && wasKept)
     throw new InputError("hold-kept", "this hold was kept: `giveBack` returns to the counter what is free again");
-  const { sessionVector: vector } = read;
-  return ended(local, place, terms, [{ ...read, vector, dots: [], isRepeated: true, stamp: null }]);
 }
 
 function hasEnded(): InputError {

@@ -294,3 +294,46 @@ it("many who hold, keep, give back, abandon and take at three regions, through c
 
 /** Answers that say to ask again. */
 const PASSING: ReadonlySet<string | number> = new Set(["catching-up", "in-progress", "overloaded", "level-not-met"]);
+
+describe("a node that lacks a hold", () => {
+  it(
+    "waits for it before it gives it back",
+    scenario(61, async (c) => {
+      await opened(c, 30);
+      for (const _ of [1, 2]) {
+        expect([await hold(c, "eu", "ann", 2, "1h"), await giveBack(c, "ap", "ann")]).toEqual([200, 204]);
+        await settled(c, 30);
+      }
+      expect(await giveBack(c, "ap", "never")).toBe(204);
+    }),
+  );
+
+  it(
+    "refuses to give it back in a cut, unless it has seen the hold end",
+    scenario(62, async (c) => {
+      await opened(c, 30);
+      await hold(c, "us", "returned", 1, "1h");
+      await hold(c, "us", "expired", 1, "5s");
+      c.cutRegion("eu");
+      await hold(c, "eu", "ann", 2, "1h");
+      await c.kernel.sleep(10_000);
+      expect(await giveBack(c, "us", "ann")).toBe("catching-up");
+      for (const name of ["returned", "returned", "expired"]) expect(await giveBack(c, "us", name)).toBe(204);
+    }),
+  );
+});
+
+it(
+  "a repeated giveBack leaves a newer hold at its key, at any node, and may have the name of its take",
+  scenario(63, async (c) => {
+    await opened(c, 30);
+    const cancel = (node: string, name: string) =>
+      ask(c, node, "ann", { op: "giveBack" }, "", { "idempotency-key": name });
+    await hold(c, "us", "ann", 2, "1h", { "idempotency-key": "first" });
+    expect([await cancel("us", "first"), await cancel("us", "idle")]).toEqual([204, 204]);
+    await hold(c, "us", "ann", 5, "1h");
+    await c.converged();
+    for (const node of ["us", "eu"]) for (const name of ["first", "idle"]) expect(await cancel(node, name)).toBe(200);
+    await settled(c, 25);
+  }),
+);
