@@ -65,8 +65,10 @@ export function knownAfter(
   const unknown = [...result.row.cells.values()].filter(({ dot }) => !isKnown(dot));
   const shown = new Set([...result.dots, ...seen.dots].map(dotKey));
   const named = new Set(own.map(dotKey));
-  const isNamed = (cell: Cell): boolean =>
-    cell.content.kind === "counter" && beginnings(cell).some((first) => named.has(dotKey(first)));
+  // A removal of such a counter is refused by itself (offline-items.ts), so edits of other fields need not be.
+  const isGuarded = (cell: Cell): boolean =>
+    cell.content.kind === "share" ||
+    (cell.content.kind === "counter" && beginnings(cell).some((first) => named.has(dotKey(first))));
   const hasLostDots = result.isRepeated && result.dots.some((dot) => !result.row.cells.has(dotKey(dot)));
   // A move gives values new dots, so those of a repeated request may be among the unknown ones.
   const isRenamed = hasLostDots && item.mayHaveMoved;
@@ -79,7 +81,7 @@ export function knownAfter(
     revision: knowsAll ? `${revisionOf(local.writtenFactsOf(request, result))}.${suffix}` : undefined,
     // If no node can tell what the writer saw, it may have seen any of them.
     sawMore:
-      unknown.some((cell) => isRenamed || doubt === "lost" || (shown.has(dotKey(cell.dot)) && !isNamed(cell))) ||
+      unknown.some((cell) => isRenamed || doubt === "lost" || (shown.has(dotKey(cell.dot)) && !isGuarded(cell))) ||
       undefined,
   };
 }

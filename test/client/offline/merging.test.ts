@@ -268,3 +268,23 @@ test("bytes show their type while they wait, as they do afterwards", async () =>
   await kit.goOnline(copy);
   expect(copy.at("note/a").now).toEqual(bytes);
 });
+
+test("a take beside that of another person gets only a removal of the stock refused, and no other edit", async () => {
+  const kit = await deviceKit();
+  const { owners } = kit.node.replica;
+  owners.set(owners.all.filter(({ id }) => id === owners.self));
+  await kit.shop.at("cart/a").edit((it) => it.milk.keepWithin({ value: 2, min: 0 }));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  const cart = copy.at("cart/a");
+  await cart.edit((it) => it.milk.take());
+  // The refusal of this edit puts the others into batches of their own.
+  await cart.edit((it) => it.tags.add("invalid"));
+  await cart.edit((it) => it.note.set("bob"));
+  await cart.edit((it) => it.milk.drop());
+  await kit.shop.at("cart/a").edit((it) => [it.milk.take(), it.note.set("ada")]);
+  kit.fate = ({ body }) => (JSON.stringify(body)?.includes("invalid") ? problem(422, "forbidden-field") : undefined);
+  await kit.settled(copy);
+  expect(copy.refused.map(({ slug }) => slug)).toEqual(["forbidden-field", "seen-lost"]);
+  expect([cart.now?.note, ...cart.siblings.map(({ value }) => value)].sort()).toEqual(["ada", "bob"]);
+});
