@@ -41,9 +41,8 @@ export function appliedIfFits(before: Typed | undefined, op: Op): Typed | undefi
 function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknown>, place: string): Typed | undefined {
   if (op === "delete") return undefined;
   const type = Object.entries(TYPES).find(([, names]) => names.test(op))?.[0] ?? "counter";
-  const hasBounds = (now?.min ?? now?.max) !== undefined;
   if (now && now.type !== type) throw refused(`${place} is a ${now.type}, not a ${type}`, "wrong-type");
-  if (hasBounds && op === "reset") throw refused("this counter has bounds, so it has no reset", "wrong-type");
+  if (hasBounds(now) && op === "reset") throw refused("this counter has bounds, so it has no reset", "wrong-type");
   if (now && op === "bound") throw refused("only a new counter can get bounds", "wrong-type");
   if (type === "map") {
     const field = args.field as string;
@@ -64,7 +63,7 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
   if (op === "enable") return { type, value: true };
   if (type !== "counter") return undefined;
   if (op === "reset") return now && !begun.has(now) ? { type, value: 0 } : undefined;
-  if (/take|give/.test(op) && !hasBounds) throw refused("this counter has no bounds", "no-bounds");
+  if (/take|give/.test(op) && !hasBounds(now)) throw refused("this counter has no bounds", "no-bounds");
   const by = (args.by as number) * (/take|dec/.test(op) ? -1 : 1);
   const value = Number(now?.value ?? 0) + by;
   if (by < 0 ? value < (now?.min ?? value) : value > (now?.max ?? value))
@@ -110,4 +109,8 @@ export function countAt(record: unknown, path: Path): number {
 /** Registers stand in a map without their type. */
 export function typed(field: unknown): Typed | undefined {
   return field === undefined || isTyped(field) ? field : { type: "register", value: field };
+}
+
+export function hasBounds(counter: Typed | undefined): boolean {
+  return (counter?.min ?? counter?.max) !== undefined;
 }

@@ -215,7 +215,7 @@ export interface Saw {
   readonly expires?: string | null | undefined;
   /** For work that is sent again after a restore: when it was first made, by the nodes' clock. It must not replace newer values. */
   readonly unmodifiedSinceMs?: number | undefined;
-  /** Where the edit counts or resets, and its author saw no counter. */
+  /** Where the edit counts or resets, and its author saw no counter, or has created one with bounds anew. */
   readonly newCounters?: readonly Path[];
   /** For each operation that replaces a JSON value, the members that it changes. Null if an upgrade has moved the operation. */
   readonly changed: readonly (readonly Path[] | null | undefined)[];

@@ -2,8 +2,8 @@
 
 import { type Op, onlyRemoves, undoesTtl } from "../op.ts";
 import { areAlong, isInside, isObject, memberOf, placeOf, removes, undoes } from "../places.ts";
-import { plain } from "../typed-values.ts";
-import { countAbsent, fieldOf } from "./apply.ts";
+import { plain, type Typed } from "../typed-values.ts";
+import { countAbsent, fieldOf, hasBounds } from "./apply.ts";
 import { aheadMsOf, type Copy, type Pending } from "./copy.ts";
 import type { Edit, Part, Path, Refusal, Saw } from "./device.ts";
 import { actsOnShown, whyHeld } from "./held-work.ts";
@@ -150,11 +150,14 @@ function removesAll(copy: Copy, { key, ops, ttl }: Part): boolean {
 }
 
 function newCountersOf(copy: Copy, { key, ops }: Part): Path[] {
-  return ops
-    .map((op) => placeOf(op))
-    .flatMap(([{ op }, path]) =>
-      /crement|reset/.test(op) && !path.reduce<unknown>(fieldOf, copy.typed(key)) ? [path] : [],
-    );
+  return ops.flatMap((op) => {
+    const [{ op: name }, path] = placeOf(op);
+    if (!/crement|reset|take|give/.test(name)) return [];
+    const counter = path.reduce<unknown>(fieldOf, copy.typed(key));
+    return !counter || (hasBounds(counter as Typed) && workOn(copy, key).some((own) => undoes(own.op, op)))
+      ? [path]
+      : [];
+  });
 }
 
 function changedBy(copy: Copy, { key }: Part, outer: Op): Path[] | undefined {

@@ -256,14 +256,17 @@ export class Leader {
     return this.#save(() => {
       if (isWhole) for (const key of copy.records.keys()) if (!told.has(key)) told.set(key, { key });
       const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : copy.lastMarked(marks));
+      const gone = copy.queue.filter(({ refusal }) => marks.includes(refusal?.batch as string));
+      const confirmed = copy.queue.filter((edit) =>
+        edit.refusal ? gone.includes(edit) : edit.n > copy.place.counted && edit.n <= counted,
+      );
       // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token. After the loss of a node, other
       // shards may still report theirs.
-      const notes = noteOwn(copy, told, counted, dots, isWhole && !lost && copy.place.token !== "");
+      const notes = noteOwn(copy, told, confirmed, dots, isWhole && !lost && copy.place.token !== "");
       const records = [...told.values()].filter((record) => {
         const old = copy.records.get(record.key);
         return old ? JSON.stringify(record) !== JSON.stringify(old) : exists(record);
       });
-      const gone = copy.queue.filter(({ refusal }) => marks.includes(refusal?.batch as string));
       // A gap ends when the batch that was missing has arrived, with its mark.
       const { gaps = [] } = copy.sending;
       const [from, to] = gaps.at(-1) ?? [];

@@ -51,7 +51,7 @@ export function afterExpiry(own: readonly OwnOp[]): OwnOp[] {
 export function noteOwn(
   copy: Copy,
   told: Map<string, Told>,
-  counted: number,
+  confirmed: readonly Edit[],
   dots: readonly BatchDot[],
   mayLackRights: boolean,
 ): Pick<Place, "departed" | "forgotten"> {
@@ -67,13 +67,13 @@ export function noteOwn(
         forgotten,
       });
   }
-  for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version, tab } of copy.queue)
-    for (const { key, ops, ttl: given, onlyIf } of saw && !refusal && n > copy.place.counted && n <= counted
-      ? parts
-      : []) {
+  for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version, tab } of confirmed)
+    for (const { key, ops, ttl: given, onlyIf } of saw ? parts : []) {
       const record = told.get(key) ?? before(key);
       let own = [...(record.own ?? [])];
       const last = own.at(-1);
+      // An edit that was in doubt may be confirmed after later ones, and must not be replayed on top of them.
+      if (refusal && last && last.n > n) continue;
       const unconditionalN = onlyIf && (last?.onlyIf ? last.unconditionalN : last?.n);
       const dot = dotOf(n, dots);
       // A removal that has left no record has given none a TTL.

@@ -28,6 +28,8 @@ export interface OfflineItem {
   /** The writer's own values that are newer than its token. */
   readonly untold: readonly Dot[];
   readonly mayHaveMoved: boolean;
+  /** This node lacks writes that the writer has seen, although perhaps of other records. */
+  readonly isBehind: boolean;
   /** The writer has waited long enough for what this node lacks. */
   readonly isLate: boolean;
   /** What others had done to the record when this write arrived. Absent if the item names no revision. */
@@ -61,6 +63,7 @@ export function offlineRequest(
       (isMisplaced(row, item, assigned) ? "misplaced" : null) ??
       whyUnmeant(row, item, ends) ??
       (!hearsAllOwners({ replica }) && revivesSum(row, item, node.actor) ? "revived" : null) ??
+      (revivesShare(row, item) ? "revived" : null) ??
       whyExpiryDiffers(item, row, ends, node);
     if (reason === "not-here" && !item.isLate) throw notHere();
     if (reason) throw refusalFor(reason);
@@ -189,6 +192,18 @@ function revivesSum(row: Row, { request, terms, seen, isLate }: OfflineItem, act
     // A reset of any node's sum would leave a 0.
     return removal ? "slot" in removal : nodeOfActor(cell.dot.actor) === nodeOfActor(actor);
   });
+}
+
+/** The same for a counter with bounds. The writer may have removed this very one, and a count would keep its node's share of the stock. */
+function revivesShare({ cells }: Row, { request, terms: { newCounters = [] }, isBehind }: OfflineItem): boolean {
+  if (!isBehind) return false;
+  const removals = removalsOf(request.ops);
+  return [...cells.values()].some(
+    (cell) =>
+      cell.content.kind === "share" &&
+      newCounters.some((path) => samePath(path, cell.path)) &&
+      !removals.some((op) => meets(op, cell)),
+  );
 }
 
 /** Any field tells, since a later count takes the restore's reason from a sum. */

@@ -81,7 +81,9 @@ export async function runSeenBatch(
   const views = results.map((result, at): View => {
     // Without what only the revision has shown: a later edit gets this context even if a waiting one has hidden those values from its author.
     const claimed = present(met.seen[at], "each item has one");
-    const values = result.dots.length === 0 ? [] : ownDots(result, claimed);
+    // The answer's context replaces that of the request, so it must still name the writer's values behind a cut.
+    const lacked = claimed.dots.filter((dot) => !result.vector.covers(dot));
+    const values = result.dots.length === 0 ? [] : [...ownDots(result, claimed), ...lacked];
     const own = offline[at] && result.dots.length > 0 ? [...values, ...sharedSums(result, claimed, values)] : values;
     const token = own.length === 0 ? null : local.tokens.contextOfDots(present(items[at], "it has a result"), own);
     const known = offline[at] && knownAfter(local, offline[at], result, token === null ? [] : own);
@@ -101,14 +103,16 @@ function offlineItems(
   const found = items.map(async (item, at) => {
     if (!("offline" in item) || !item.offline) return null;
     const request = present(requests[at], "each item has one");
+    const isBehind = doubts[at] === "not-here";
     return byRevision(local, {
-      request: doubts[at] === "not-here" ? { ...request, ops: await countingApart(local, request) } : request,
+      request: isBehind ? { ...request, ops: await countingApart(local, request) } : request,
       terms: item.offline,
       policy: local.policies.of(request.bucket, request.key),
       seen: present(seen[at], "each item has one"),
       doubt: doubts[at] ?? null,
       untold: untold[at] ?? [],
       mayHaveMoved,
+      isBehind,
       isLate: terms?.late ?? false,
     });
   });

@@ -11,6 +11,7 @@ import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isUnder, openCoverage, scopeFor, type TokenCoverage } from "../changes/feed-token.ts";
 import { fromFull, fromShort, readPlaces } from "../changes/shard-positions.ts";
+import { BOUND_MS, hearsAllOwners } from "../consistency/staleness.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { readSeen } from "../consistency/vector-codec.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
@@ -48,7 +49,7 @@ export interface OfflineTerms {
   readonly sentMs?: number | null | undefined;
   /** The item must not remove or replace a value from after this time (wall ms). */
   readonly unmodifiedSinceMs?: number | undefined;
-  /** The paths at which the item counts or resets, and the writer saw no counter. */
+  /** The paths at which the item counts or resets, and the writer saw no counter, or has created one with bounds anew. */
   readonly newCounters?: readonly (readonly string[])[] | undefined;
   readonly assigned?: readonly AssignedTerms[] | undefined;
 }
@@ -115,7 +116,7 @@ export async function meetClaim(
       const wasTold = sight !== null && (wasToldOf(caller, sight, target) || typeof revision === "string");
       isNarrowed ||= sight !== null && !wasTold;
       const one = withContext(local, target, (wasTold && vectors.get(partition)) || new VersionVector());
-      needed.push({ partition, vector: one.vector }, { partition, vector: vectorOf(one.dots) });
+      needed.push({ partition, vector: one.vector });
       const hasOwn = target.context !== undefined;
       const needsToken = revision !== null || (hasOwn && (hasLeft || !local.tokens.isOfThisHome(target.context)));
       const ofToken = told.doubt ?? (!wasTold || hasLeft || ahead.has(partition) ? "everywhere" : null);
@@ -125,6 +126,8 @@ export async function meetClaim(
       throw error instanceof InputError ? refusal(at, error) : error;
     }
   });
+  const own = found.map(({ partition, one }) => ({ partition, vector: vectorOf(one.dots) }));
+  if (await mayStillArrive(local, own)) needed.push(...own);
   const lacking = await local.replica.waitFor(joinSeen(needed), isLate ? 0 : ARRIVAL_MS);
   const isBehind = lacking.length > 0 || told.doubt === "here";
   if (isBehind && !isLate) throw notHere();
@@ -143,6 +146,13 @@ export async function meetClaim(
     isLate: isBehind || isNarrowed || told.doubt !== null,
     mayHaveMoved: !sight || hasLeft || told.doubt !== null,
   };
+}
+
+/** False if this node has these writes, or if no owner has them, as after the loss of a disk. */
+async function mayStillArrive({ replica }: LocalShard, writes: readonly PartitionSeen[]): Promise<boolean> {
+  if ((await replica.waitFor(writes, 0)).length === 0) return false;
+  if (!hearsAllOwners({ replica })) return true;
+  return (await replica.watermarks.reach({ maxMs: 0, without: 0 }, BOUND_MS)).length > 0;
 }
 
 /** True if the bucket may have moved away and back since that time. Its values have other dots then, although the token is of this home. */

@@ -369,3 +369,39 @@ it.each([false, true])(
       for (const node of ["eu1", "us1", "us2"]) expect(await get(c, node, KEY)).toMatchObject({ e1: 1_112 });
     }),
 );
+
+it("a refused removal of a value that is lost with its node doesn't hold up later edits", () =>
+  story(false, async ({ c, phone, cross }) => {
+    const page = phone.copy.at(KEY);
+    await cross(() => page.edit((it) => it.tags.add("zed")));
+    await page.edit((it) => it.tags.remove("zed"));
+    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: expect.stringMatching(/away|not-here/) });
+    await page.edit((it) => it.tags.add("gus"));
+    await phone.copy.arrived();
+    await loseDiskOfEu(c);
+    await page.edit((it) => it.tags.remove("bob"));
+    await c.kernel.sleep(5_000);
+    expect(await get(c, "us1", KEY)).toMatchObject({ tags: ["ada", "gus"] });
+  }));
+
+it.each([false, true])(
+  "a take is refused behind a cut only if the phone has counted the stock anew (told again: %s)",
+  (isToldAgain) =>
+    story(false, async ({ c, phone, cross, writeAtUs }) => {
+      const page = phone.copy.at(KEY);
+      await writeAtUs(
+        ...["e2", "e3"].map((field) => ({ op: "update", field, ops: [{ op: "bound", value: 30, min: 0 }] })),
+      );
+      await cross(() => page.edit((it) => [it.e2?.drop(), it.e2?.keepWithin({ value: 3, min: 0 }), it.e3?.take()]));
+      if (isToldAgain) await writeAtUs(tags("add", "fay"));
+      await page.edit((it) => it.e3?.take());
+      await phone.copy.arrived();
+      await page.edit((it) => it.e2?.take());
+      await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
+      c.heal();
+      await c.kernel.sleep(20_000);
+      await phone.copy.refused[0]?.again();
+      await c.kernel.sleep(5_000);
+      expect(await get(c, "eu1", KEY)).toMatchObject({ e2: 2, e3: 28 });
+    }),
+);

@@ -13,6 +13,7 @@ import { pick } from "../workload.ts";
 const NODES = ["eu1", "us1", "ap1"];
 const RECORDS = 30;
 const ROUNDS = 9;
+const KINDS = ["add", "add", "set", "set", "remove", "clear", "drop", "delete", "count", "count", "count", "reset"];
 
 type Key = `dev-page-${string}`;
 
@@ -24,6 +25,8 @@ interface Entry {
   readonly wrote: string | undefined;
   readonly removed: readonly string[];
   readonly shown: readonly string[];
+  /** The times of the edits that the phone listed as in doubt. They don't show, although they may have counted. */
+  readonly doubted: readonly number[];
 }
 
 function valuesOf({ copy }: Phone, key: Key) {
@@ -37,15 +40,11 @@ function valuesOf({ copy }: Phone, key: Key) {
   return { notes, tags, counts, all: [...notes, ...tags, ...counts].sort() };
 }
 
-async function randomEdit(phone: Phone, key: Key, earlier: readonly Entry[], rng: Rng) {
+async function randomEdit(phone: Phone, key: Key, earlier: readonly Entry[], kind: string) {
   const value = `v${earlier.length}`;
   const bit = 2 * earlier.filter((one) => one.key === key && one.kind === "count").length;
   const page = phone.copy.at(key);
   const { notes, tags, counts, all } = valuesOf(phone, key);
-  const kind = pick(
-    ["add", "add", "set", "set", "remove", "clear", "drop", "delete", "count", "count", "count", "reset"],
-    rng,
-  );
   const done = (wrote: string | undefined, removed: string[]) => () => ({ kind, wrote, removed });
   const tag = tags.at(-1);
   if (kind === "count") return page.edit((it) => it.e1?.increment(2 ** bit)).then(done(`${key}#${bit}`, []));
@@ -108,11 +107,29 @@ class Team {
     await this.#c.kernel.sleep(3_000);
   }
 
-  async #edit(phone: Phone, key: Key): Promise<void> {
+  /** The first phone edits some records, and turns to this node before it hears what became of that. */
+  async turnUnanswered(node: string): Promise<void> {
+    const phone = this.phones[0] as Phone;
+    await this.#c.until(() => phone.copy.unsent.length === 0, 900_000, "the queue is empty");
+    await phone.unanswered(async () => {
+      // A batch with a removal is mostly refused behind a cut.
+      const kinds = pick([["count"], ["count"], ["add", "count"], KINDS], this.#rng);
+      for (const { key } of this.entries.slice(-3)) {
+        await this.#c.kernel.sleep(2);
+        await this.#edit(phone, key, kinds);
+      }
+    });
+    this.#note(`unanswered, and turn (phone 0, ${node})`);
+    this.#reached[0] = node;
+    phone.connect();
+  }
+
+  async #edit(phone: Phone, key: Key, kinds = KINDS): Promise<void> {
     const atMs = this.#c.kernel.nowMs;
     const shown = valuesOf(phone, key).all;
-    const { kind, wrote, removed } = await randomEdit(phone, key, this.entries, this.#rng);
-    this.entries.push({ phone, key, atMs, kind, wrote, removed, shown });
+    const doubted = phone.copy.refused.filter(({ slug }) => slug === "outcome-unknown").map(({ at }) => at.getTime());
+    const { kind, wrote, removed } = await randomEdit(phone, key, this.entries, pick(kinds, this.#rng));
+    this.entries.push({ phone, key, atMs, kind, wrote, removed, shown, doubted });
     this.#note(`${key}: phone ${this.phones.indexOf(phone)} ${kind} +${wrote ?? ""} -${removed} of ${shown}`);
   }
 
@@ -190,7 +207,9 @@ function fateOf({ phone, atMs }: Entry): string {
 /** Says what is wrong with the value of this edit, if anything. */
 function faultOf({ entries, phones, repeated }: Team, entry: Entry, value: string): string | undefined {
   const laterOnPhone = ({ phone, key, atMs }: Entry): Entry[] =>
-    entries.filter((one) => one.phone === phone && one.key === key && one.atMs > atMs);
+    entries.filter(
+      (one) => one.phone === phone && one.key === key && one.atMs > atMs && !one.doubted.includes(Math.floor(atMs)),
+    );
   const removals = entries.filter(({ removed }) => removed.includes(value));
   // A delete leaves a sum in which others have counted.
   const isExact = ({ kind }: Entry): boolean => entry.kind !== "count" || kind === "reset";
@@ -229,7 +248,7 @@ const [FIRST, LAST = FIRST] = process.env.TEAM_SEEDS?.split("..").map(Number) ??
 // In these, a phone removes its own value behind a cut, and after a move away and back.
 const SEEDS = FIRST && LAST ? Array.from({ length: LAST - FIRST + 1 }, (_, n) => FIRST + n) : [1, 22];
 
-function play(seed: number, script: (team: Team) => Promise<void>): Promise<void> {
+function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>): Promise<void> {
   const run = async (c: SimCluster): Promise<void> => {
     await founded(c);
     await setHome(c, "home", { buckets: ["h-"], regions: { eu: "all", us: "all" }, shards: 1 + (seed % 2) });
@@ -237,7 +256,7 @@ function play(seed: number, script: (team: Team) => Promise<void>): Promise<void
     for (const phone of team.phones) phone.connect();
     for (const phone of team.phones) await phone.load();
     await c.kernel.sleep(5_000);
-    await script(team);
+    await script(team, c);
     team.repair();
     await team.setSchema(false);
     for (const phone of team.phones) await team.repeat(phone);
@@ -268,6 +287,20 @@ it.each(SEEDS)("seed %i, with a stalled uplink", (seed) =>
     await (seed % 3 === 0 ? team.happen() : team.move());
     await team.happen();
     team.isUplinkDown = false;
+    await team.work();
+  }),
+);
+
+// In these, an edit in doubt is confirmed, and a refused removal outlasts a turn.
+it.each(FIRST ? SEEDS : [4, 8])("seed %i, with batches that both sides of a cut take", (seed) =>
+  play(seed, async (team, c) => {
+    await team.work();
+    if (seed % 2 === 0) await team.move();
+    setApart(c, "eu1");
+    for (const node of ["us1", "eu1", "us1", "eu1", "ap1"]) {
+      await team.work();
+      await team.turnUnanswered(node);
+    }
     await team.work();
   }),
 );

@@ -76,7 +76,8 @@ const offline = z
       description: "The item is refused if one of its removals would leave a value that the writer has not seen.",
     }),
     newCounters: z.array(z.array(z.string())).optional().openapi({
-      description: "The paths at which the item counts or resets, and its writer saw no counter.",
+      description:
+        "The paths at which the item counts or resets, and its writer saw no counter, or has created one with bounds anew.",
     }),
     unmodifiedSinceMs: z.number().optional().openapi({
       description: "The item is refused if it would remove or replace a value from after this time, in ms since 1970.",
