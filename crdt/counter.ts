@@ -34,7 +34,13 @@ export type Runs = readonly ActorId[];
 /** The requests that gave rights to a share and that some owner may not have heard of. These rights can't be used yet. None by default. */
 export type Unheard = readonly DotKey[];
 
-export type CounterOp = CountOp | { readonly op: "reset" };
+export type CounterOp = CountOp | ResetOp;
+
+interface ResetOp {
+  readonly op: "reset";
+  /** Writes a dot also if there is nothing to cancel, so that later writers can tell when the counter was reset. */
+  readonly leavesDot?: true;
+}
 
 /** From this feature level on, all members can read `past` values, which hold the sums of a node's earlier runs. */
 export const PAST_LEVEL = 2;
@@ -45,7 +51,7 @@ export const PAST_LEVEL = 2;
  *  known here (a disk that went back). */
 export const counter: CrdtType<CounterOp, bigint> = {
   name: "counter",
-  plan: (op, slot) => (op.op === "increment" ? planIncrement(op, slot) : planReset(slot)),
+  plan: (op, slot) => (op.op === "increment" ? planIncrement(op, slot) : planReset(op, slot)),
   show: (cells) => {
     let value = 0n;
     for (const { plus, minus, cancelled } of runsOf(cells, null))
@@ -178,7 +184,7 @@ export function inOrder(a: SeenSums, b: SeenSums): number {
   return compareText(a.actor, b.actor) || a.base - b.base;
 }
 
-function planReset({ seen, actor }: SlotView): { adds: ResetContent[]; removes: SeenCell[] } {
+function planReset({ leavesDot }: ResetOp, { seen, actor }: SlotView): { adds: ResetContent[]; removes: SeenCell[] } {
   const sums = new Map<string, SeenSums>();
   const note = ({ actor: run, base, plus, minus }: SeenSums): void => {
     const key = sumsKey({ actor: run, base });
@@ -195,5 +201,5 @@ function planReset({ seen, actor }: SlotView): { adds: ResetContent[]; removes: 
       else removes.push(cell); // incremented and reset in one request
   }
   const sorted = [...sums.values()].sort(inOrder);
-  return { adds: sorted.length > 0 ? [{ kind: "reset", seen: sorted }] : [], removes };
+  return { adds: sorted.length > 0 || leavesDot ? [{ kind: "reset", seen: sorted }] : [], removes };
 }

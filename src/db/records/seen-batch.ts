@@ -21,7 +21,7 @@ import {
 } from "./batch.ts";
 import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
 import { withMarks } from "./idempotency.ts";
-import { countingApart } from "./offline-counts.ts";
+import { countingApart, withDatedResets } from "./offline-counts.ts";
 import { type OfflineItem, offlineRequest, sharedSums } from "./offline-items.ts";
 import { byRevision, knownAfter } from "./offline-revisions.ts";
 import { meetClaim, ownDots, type ResolvedClaim, type Seen, vectorOf, withoutUndone } from "./seen.ts";
@@ -105,7 +105,7 @@ function offlineItems(
     const request = present(requests[at], "each item has one");
     const isBehind = doubts[at] === "not-here";
     return byRevision(local, {
-      request: isBehind ? { ...request, ops: await countingApart(local, request) } : request,
+      request: { ...request, ops: withDatedResets(isBehind ? await countingApart(local, request) : request.ops) },
       terms: item.offline,
       policy: local.policies.of(request.bucket, request.key),
       seen: present(seen[at], "each item has one"),
