@@ -140,7 +140,7 @@ export class Phone {
       this.#breaks.add(breakOff);
       init.signal.addEventListener("abort", breakOff);
       const breakable = (response: ClientResponse): ClientResponse => {
-        if (init.body || response.status !== 200 || !response.body) return response;
+        if (!url.includes("/v1/changes") || response.status !== 200 || !response.body) return response;
         const reader = response.body.getReader();
         cancel = () => void reader.cancel().catch(() => {}); // it may be broken already
         if (isBroken) cancel();
@@ -166,6 +166,8 @@ export class Phone {
     const { cluster, rng, onBatch, request = cluster.request.bind(cluster) } = this.#o;
     const [, node = "", path = ""] = /^http:\/\/([^/]+)(.*)$/.exec(url) ?? [];
     if (body === undefined) return request(node, { method, path, headers }, { timeoutMs: 60_000 });
+    // A part of a file.
+    if (method === "PUT") return request(node, { method, path, headers, body: Buffer.from(body) });
     if (this.isExpired) return answerOf(401, new Headers(), EXPIRED);
     onBatch?.(body, null);
     const response = await request(node, { method, path, headers, body });

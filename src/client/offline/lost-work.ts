@@ -1,11 +1,11 @@
 // After a restore, or the loss of a node, the device may have the only copy of work that nodes had confirmed.
 // It offers that work among the refused edits.
 
-import { placeOf, undoes } from "../places.ts";
+import { undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
-import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX } from "./own-ops.ts";
+import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX, uploadOf } from "./own-ops.ts";
 import { isAmong } from "./own-writes.ts";
 import { warningsFor } from "./replay-warnings.ts";
 
@@ -146,7 +146,10 @@ function offerWorkOn(
     const isFile = run.some(uploadOf);
     const warning = isFile ? undefined : run.map(warningOf).find(Boolean);
     const note = isFile ? NO_FILE : warning;
-    return offer(copy, known.key, run, note ? { ...why, detail: `${why.detail}; ${note}`, warning } : why);
+    const refusal = note ? { ...why, detail: `${why.detail}; ${note}`, warning } : why;
+    // Entries are listed by their time.
+    const last = isFile ? { ...run.at(-1), atMs: (lost.at(-1) as OwnOp).atMs } : undefined;
+    return offer(copy, known.key, run, refusal, undefined, last);
   });
 }
 
@@ -183,9 +186,12 @@ function buildingOn(copy: Copy, behind: Set<string>, isKept: (one: OwnOp) => boo
  *  attach may be refused, and must not take other work with it. Files come last, so that fields which a schema wants
  *  together stay in one edit. */
 function runsOf(own: readonly OwnOp[]): OwnOp[][] {
-  const kindOf = (one: OwnOp): unknown => uploadOf(one) ?? one.version;
+  // A drop that only makes room for the file would leave the field empty.
+  const fileOf = (one: OwnOp): unknown =>
+    uploadOf(own.find((file) => uploadOf(file) && file.firstN === one.firstN && undoes(one.op, file.op)) ?? one);
+  const kindOf = (one: OwnOp): unknown => fileOf(one) ?? one.version;
   const runs: OwnOp[][] = [];
-  for (const one of [...own.filter((one) => !uploadOf(one)), ...own.filter(uploadOf)]) {
+  for (const one of [...own.filter((one) => !fileOf(one)), ...own.filter(fileOf)]) {
     const run = runs.at(-1);
     if (run && kindOf(run[0] as OwnOp) === kindOf(one)) run.push(one);
     else runs.push([one]);
@@ -208,10 +214,6 @@ export async function offerDormant(copy: Copy, told: Map<string, Told>): Promise
     const open = due.filter(({ op }) => !queued.some((other) => undoes(op, other)));
     for (const run of runsOf(open.map(unwatched))) await offer(copy, key, run, IS_BACK);
   }
-}
-
-function uploadOf({ op }: OwnOp): unknown {
-  return placeOf(op)[0].upload;
 }
 
 function unwatched(one: OwnOp): OwnOp {

@@ -15,6 +15,8 @@ export const OWN_MAX = 200;
 
 export const isDelete = ({ op }: OwnOp): boolean => op.op === "delete";
 
+export const uploadOf = ({ op }: OwnOp): unknown => placeOf(op)[0].upload;
+
 /** A removal from before a restore, of something that the backup lacks. It is offered only if another device brings that back. */
 export const isDormant = ({ n }: OwnOp): boolean => n === Infinity;
 

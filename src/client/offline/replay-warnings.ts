@@ -4,11 +4,12 @@ import { isInside, type Path, placeOf, removes, setsValue } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import { appliedIfFits, countAt, typed } from "./apply.ts";
 import type { OwnOp, Told } from "./device.ts";
-import { countRevived } from "./own-ops.ts";
+import { countRevived, uploadOf } from "./own-ops.ts";
 
 export const WAS_REMOVED = "others had removed what it writes";
 const WAS_REPLACED = "others had replaced or undone what it writes";
 const WAS_SPARED = "it would remove a value that had outlasted it";
+const LACKS_FILE = "the backup lacks a file that its record had";
 const HAS_CHANGED = "others had changed its record after the backup";
 
 /** Returns a function that says why one of the lost operations would undo what others had done, if it would. It is offered all the same,
@@ -23,7 +24,7 @@ export function warningsFor(
   const [back, missing] = [without(stays, stood), without(stood, stays)];
   // The backup's values that had outlasted the lost operations, as concurrent ones do.
   const spared = without(missing, without(missing, valuesOf(backup)));
-  return ({ op, isExpired, wasRemoved, onlyIf, unconditionalN }) => {
+  return ({ op, atMs, isExpired, wasRemoved, onlyIf, unconditionalN }) => {
     const [{ op: name }, place] = placeOf(op);
     const isHere = ([path]: Value): boolean => isInside(path, place);
     const sets = setsValue(op);
@@ -40,7 +41,9 @@ export function warningsFor(
       if (removes(op) && spared.some(isHere)) return WAS_SPARED;
     }
     // Such as an approval. Nodes refuse the same waiting edits after a restore.
-    return sets && (onlyIf || unconditionalN) && back.length + missing.length > 0 ? HAS_CHANGED : undefined;
+    if (!sets || !(onlyIf || unconditionalN)) return undefined;
+    if (back.length + missing.length > 0) return HAS_CHANGED;
+    return lost.some((one) => uploadOf(one) && one.atMs <= atMs) ? LACKS_FILE : undefined;
   };
 }
 

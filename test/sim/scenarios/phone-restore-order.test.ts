@@ -1,4 +1,4 @@
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow } from "../../homes/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -287,3 +287,40 @@ it.each<[string, Step, Step, unknown]>([
     expect([phone.copy.refused, pageOf(phone).now]).toEqual([[], confirmed]);
   }),
 );
+
+it("an older count returns after a reset and a count, also if the backup lacks the counter", () =>
+  withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
+    await told(INVITE(pageOf(phone)));
+    await backUpNow(c, "eu1");
+    await told(pageOf(phone).edit((it) => it.e1?.increment(3)));
+    await told(pageOf(laptop).edit((it) => it.e1?.reset()));
+    await told(pageOf(laptop).edit((it) => it.e1?.increment(4)));
+    laptop.disconnect();
+    await reconnectAfterRestore();
+    await told(laptop.connect());
+    for (const { copy } of [laptop, phone]) await told(copy.refused[0]?.again());
+    expect([pageOf(phone).now?.e1, phone.copy.refused]).toMatchObject([4, [{ slug: "seen-lost" }]]);
+    laptop.kill();
+  }));
+
+it("a lost file is listed last with its drop, and an approval that came after it returns once", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    const told = toldIn(c);
+    phone.connect();
+    await told(phone.load());
+    // A Blob is read by the real event loop, which stands still in a simulation.
+    const reading = vi.spyOn(Blob.prototype, "arrayBuffer").mockResolvedValue(Uint8Array.of(1).buffer);
+    onTestFinished(() => reading.mockRestore());
+    await told(pageOf(phone).edit((it) => Object(it).photo.set("old")));
+    await backUpNow(c, "eu1");
+    await told(pageOf(phone).edit((it) => [Object(it).photo.drop(), Object(it).photo.attach(Uint8Array.of(1))]));
+    await told(pageOf(phone).edit((it) => it.note.set("approved"), { onlyIf: "present" }));
+    await reconnectAfterRestore();
+    expect(phone.copy.refused.map(({ ops }) => ops.map(({ field }) => field))).toEqual([["note"], ["photo", "photo"]]);
+    for (const entry of phone.copy.refused) await told(entry.again());
+    expect(phone.copy.refused).toMatchObject([
+      { detail: expect.stringContaining("lacks a file") },
+      { slug: "upload-incomplete" },
+    ]);
+    expect(pageOf(phone).now).toEqual({ photo: "old" });
+  }));
