@@ -71,7 +71,7 @@ export function sightOf(copy: Copy, parts: readonly Part[], old?: Edit): Omit<Ed
     const sawMore =
       (earlier?.edit.seen ?? place.token) !== seen || then?.sawMore || (!isCovered && then?.revision !== now);
     const expires = expiresOf(copy, part);
-    const unmodifiedSinceMs = old && unmodifiedSinceOf(copy, part, old);
+    const unmodifiedSinceMs = old && unmodifiedSinceOf(copy, old);
     const newCounters = newCountersOf(copy, part);
     const revision = earlier ? then?.revision : now;
     return { revision, sawMore, removesAll: removesAll(copy, part), expires, unmodifiedSinceMs, newCounters, changed };
@@ -118,13 +118,10 @@ function undoesLater(copy: Copy, { key, ops, ttl }: Part, number: number): boole
 }
 
 /** Lost work acts on what shows now, but its author never saw what was written after it. Returns undefined if the edit is meant for such
- *  values: the person was told of them, or they are those of an entry that she has sent before this one. */
-function unmodifiedSinceOf(copy: Copy, { key, ops }: Part, old: Edit): number | undefined {
+ *  values: the person was told of them. */
+function unmodifiedSinceOf(copy: Copy, old: Edit): number | undefined {
   const { slug, detail } = old.refusal as Refusal;
-  const isMeant =
-    /seen-lost|own-edit-away/.test(slug) ||
-    detail === IS_BACK.detail ||
-    workOn(copy, key).some((own) => own.n > old.n && ops.some((op) => undoes(op, own.op) || undoes(own.op, op)));
+  const isMeant = /seen-lost|own-edit-away/.test(slug) || detail === IS_BACK.detail;
   return isMeant ? undefined : old.atMs - aheadMsOf(copy.sending.clock);
 }
 

@@ -22,7 +22,10 @@ export function revivingAfter(copy: Copy, told: ReadonlyMap<string, Told>): stri
     !copy.pending.get(key)?.some((own) => own.ops.some(onlyRemoves)) &&
     ops.some((op) => countRevived(told.get(key), op) > countRevived(copy.records.get(key), op));
   return copy.refused
-    .filter(({ name, repeats, parts }) => repeats && (known.has(name) || parts.some(isRemoved)))
+    .filter(
+      ({ name, repeats, refusal, parts }) =>
+        (repeats || refusal?.slug === "restored") && (known.has(name) || parts.some(isRemoved)),
+    )
     .map(({ name }) => name);
 }
 

@@ -70,7 +70,7 @@ export async function offerLost(
     offered.flatMap((edit) => edit.repeats.map(({ spans }) => `${spans?.at(-1)?.[0]} ${keyOf(edit)}`)),
   );
   const offers: Promise<void>[] = [];
-  const behind = new Set(offered.map(keyOf));
+  const behind = new Map(offered.map((edit) => [keyOf(edit), edit.repeats]));
   const asKept = (one: OwnOp): OwnOp => (isDormant(one) ? { ...one, n: counted + 1 } : one);
   for (const known of [...copy.records.values(), ...departed]) {
     const { key, type, own: all, forgotten, revision, expires, until, lacks } = known;
@@ -108,7 +108,7 @@ export async function offerLost(
       continue;
     }
     if (lost.length === 0) continue;
-    behind.add(key);
+    behind.set(key, lost);
     const isCut = forgotten && !isKept({ n: forgotten });
     const detail = why.detail + (isCut ? `, and the device has only the last ${OWN_MAX} operations` : "");
     offers.push(...offerWorkOn(copy, known, now, lost, { ...why, detail }));
@@ -125,7 +125,7 @@ export async function offerLost(
     keep(key, kept.map(asKept));
     await offer(copy, key, rest, old.refusal, old);
   }
-  return [...buildingOn(copy, behind, isKept), ...inDoubt(copy, listed, lastsAt())];
+  return [...buildingOn(copy, told, behind, isKept), ...inDoubt(copy, listed, lastsAt())];
 }
 
 /** Others have removed this work, so its record may equal the backup's. That may be the accident for which the cluster was restored. */
@@ -144,7 +144,7 @@ function offerWorkOn(
   const warningOf = warningsFor(known, backup, lost);
   return [lost.filter(isDelete), ...runsOf(lost.filter((one) => !isDelete(one)))].map((run) => {
     const isFile = run.some(uploadOf);
-    const warning = isFile ? undefined : run.map(warningOf).find(Boolean);
+    const warning = isFile ? undefined : run.map((one) => warningOf(one)).find(Boolean);
     const note = isFile ? NO_FILE : warning;
     const refusal = note ? { ...why, detail: `${why.detail}; ${note}`, warning } : why;
     // Entries are listed by their time.
@@ -170,15 +170,26 @@ function inDoubt(copy: Copy, listed: readonly Edit[], lasts: readonly number[]):
 }
 
 /** Returns the waiting edits that must be refused together with lost work.
- *  @param behind the keys of that work */
-function buildingOn(copy: Copy, behind: Set<string>, isKept: (one: OwnOp) => boolean): Edit[] {
+ *  @param behind that work, by key */
+function buildingOn(
+  copy: Copy,
+  told: ReadonlyMap<string, Told>,
+  behind: Map<string, readonly OwnOp[]>,
+  isKept: (one: OwnOp) => boolean,
+): Edit[] {
   return copy.unsent.flatMap((edit) => {
     // It repeats work that an earlier restore had lost, and that this backup has.
     const isBack = edit.repeats?.some(isKept);
     // An edit that is still on its way to the disk has no number under which its refusal could be stored.
     if (edit.n === Infinity || !(isBack || edit.parts.some(({ key }) => behind.has(key)))) return [];
-    for (const { key } of edit.parts) behind.add(key);
-    return { ...edit, refusal: isBack ? MAY_LACK : BUILDS_ON };
+    const warnings = edit.parts.flatMap(({ key, ops, onlyIf }) => {
+      const lost = behind.get(key) ?? [];
+      behind.set(key, lost);
+      if (!onlyIf) return [];
+      const warningOf = warningsFor(copy.lastTold(key) ?? { key }, told.get(key), lost);
+      return ops.map((op) => warningOf({ ...edit, op, onlyIf }, true));
+    });
+    return { ...edit, refusal: { ...(isBack ? MAY_LACK : BUILDS_ON), warning: warnings.find(Boolean) } };
   });
 }
 

@@ -18,13 +18,13 @@ export function warningsFor(
   known: Told,
   backup: Told | undefined,
   lost: readonly OwnOp[],
-): (own: OwnOp) => string | undefined {
+): (own: OwnOp, isWaiting?: boolean) => string | undefined {
   const after = lost.reduce<Typed | undefined>((now, { op }) => appliedIfFits(now, op), backup as Typed);
   const [stood, stays] = [valuesOf(known), valuesOf(after)];
   const [back, missing] = [without(stays, stood), without(stood, stays)];
   // The backup's values that had outlasted the lost operations, as concurrent ones do.
   const spared = without(missing, without(missing, valuesOf(backup)));
-  return ({ op, atMs, isExpired, wasRemoved, onlyIf, unconditionalN }) => {
+  return ({ op, atMs, isExpired, wasRemoved, onlyIf, unconditionalN }, isWaiting) => {
     const [{ op: name }, place] = placeOf(op);
     const isHere = ([path]: Value): boolean => isInside(path, place);
     const sets = setsValue(op);
@@ -33,8 +33,8 @@ export function warningsFor(
     const overshoots = /crement|take|give/.test(name) && gapTo(known) * gapTo(backup) > 0;
     if (isExpired) return undefined;
     if (wasRemoved) return WAS_REMOVED;
-    // Behind a cut, the record may lack the lost operations themselves.
-    if (!known.lacks) {
+    // Behind a cut, the record may lack the lost operations themselves. It never had those that wait.
+    if (!known.lacks && !isWaiting) {
       // The operations that earlier releases have stored lack `wasRemoved`.
       if (countRevived(known, op)) return WAS_REMOVED;
       if (overshoots || (sets && back.some(isHere))) return WAS_REPLACED;

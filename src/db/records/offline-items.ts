@@ -25,6 +25,8 @@ export interface OfflineItem {
   readonly policy: Policy;
   readonly seen: Seen;
   readonly doubt: Doubt | null;
+  /** The values that the item's context names: those of the writer's last batches. */
+  readonly own: readonly Dot[];
   /** The writer's own values that are newer than its token. */
   readonly untold: readonly Dot[];
   readonly mayHaveMoved: boolean;
@@ -212,15 +214,20 @@ function mayBeRecovered({ cells }: Row, { terms: { unmodifiedSinceMs } }: Offlin
   return [...cells.values()].some((cell) => isRestored(cell) && cell.stamp.hlc.ms > unmodifiedSinceMs);
 }
 
-function isOvertaken(row: Row, { request, terms: { unmodifiedSinceMs } }: OfflineItem, ends: Ends): boolean {
+function isOvertaken(row: Row, { request, own, terms: { unmodifiedSinceMs } }: OfflineItem, ends: Ends): boolean {
   if (unmodifiedSinceMs === undefined) return false;
   const outlivesReset = (cell: Cell): boolean =>
     cell.content.kind === "reset" && request.ops.some(({ path }) => samePath(path, cell.path));
   const changesExpiry = request.life === null ? ends.expiresMs !== undefined : request.life !== undefined;
   const removals = removalsOf(request.ops);
+  // The writer may have sent older work again just before. A sum that has grown, or a share, may also have the counts of others.
+  const isNamed = hasSeen({ dots: own });
+  const isOwn = (cell: Cell): boolean =>
+    isNamed(cell.dot) && cell.content.kind !== "share" && beginnings(cell).length === 0;
   return [...row.cells.values()].some(
     (cell) =>
       cell.stamp.hlc.ms > unmodifiedSinceMs &&
+      !isOwn(cell) &&
       (changesExpiry || outlivesReset(cell) || removals.some((op) => meets(op, cell))),
   );
 }

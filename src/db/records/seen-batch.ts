@@ -110,6 +110,7 @@ function offlineItems(
       policy: local.policies.of(request.bucket, request.key),
       seen: present(seen[at], "each item has one"),
       doubt: doubts[at] ?? null,
+      own: seen[at]?.dots ?? [],
       untold: untold[at] ?? [],
       mayHaveMoved,
       isBehind,

@@ -324,3 +324,58 @@ it("a lost file is listed last with its drop, and an approval that came after it
     ]);
     expect(pageOf(phone).now).toEqual({ photo: "old" });
   }));
+
+const noting =
+  (text: string, options = {}): Step =>
+  (page) =>
+    page.edit((it) => it.note.set(text), options);
+const tagging =
+  (tag: string): Step =>
+  (page) =>
+    page.edit((it) => it.tags.add(tag));
+
+it.each<[string, Step, Step, Step]>([
+  ["delete a note", count(1), DELETE, noting("later")],
+  ["delete a count", count(1), DELETE, count(1)],
+  ["clear a tag", INVITE, (page) => page.edit((it) => it.tags.clear()), tagging("later")],
+  ["replace a note", noting("1"), noting("2"), noting("later")],
+  ["bring back a note", count(1), noting("2"), (page) => page.edit((it) => it.note.drop())],
+])(
+  "an edit that waited behind lost work returns once if it would %s from after the restore",
+  (_, lost, waiting, later) =>
+    withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
+      await told(pageOf(phone).edit((it) => [it.tags.add("ada"), it.note.set("old")]));
+      await backUpNow(c, "eu1");
+      await told(lost(pageOf(phone)));
+      for (const one of [phone, laptop]) one.disconnect();
+      await told(waiting(pageOf(phone)));
+      const { ops } = phone.copy.unsent[0] ?? {};
+      await reconnectAfterRestore();
+      await told(laptop.connect());
+      await told(later(pageOf(laptop)));
+      const meant = pageOf(laptop).now;
+      for (const entry of phone.copy.refused) await entry.again();
+      await c.kernel.sleep(3_000);
+      expect(phone.copy.refused.map((entry) => entry.ops)).toContainEqual(ops);
+      expect(pageOf(phone).now?.note).toBe(meant?.note);
+      expect(pageOf(phone).now?.tags).toEqual(expect.arrayContaining([...(meant?.tags ?? [])]));
+      laptop.kill();
+    }),
+);
+
+it.each([false, true])(
+  "an approval that waited behind lost work returns only if the backup lacks what it saw (%s)",
+  (isLacked) =>
+    withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
+      await told(INVITE(pageOf(phone)));
+      await backUpNow(c, "eu1");
+      await told(count(1)(pageOf(phone)));
+      if (isLacked) await told(tagging("corrected")(pageOf(laptop)));
+      laptop.kill();
+      phone.disconnect();
+      await told(noting("approved", { onlyIf: "present" })(pageOf(phone)));
+      await reconnectAfterRestore();
+      for (const entry of phone.copy.refused) await told(entry.again());
+      expect([pageOf(phone).now?.note, phone.copy.refused.length]).toEqual(isLacked ? [undefined, 1] : ["approved", 0]);
+    }),
+);

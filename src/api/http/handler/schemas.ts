@@ -80,7 +80,8 @@ const offline = z
         "The paths at which the item counts or resets, and its writer saw no counter, or has created one with bounds anew.",
     }),
     unmodifiedSinceMs: z.number().optional().openapi({
-      description: "The item is refused if it would remove or replace a value from after this time, in ms since 1970.",
+      description:
+        "The item is refused if it would remove or replace a value from after this time, in ms since 1970, that its context does not name.",
     }),
     assigned: z.array(assignedTerms).max(OPS_MAX).optional(),
   })
