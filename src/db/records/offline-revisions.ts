@@ -1,4 +1,4 @@
-import { type Cell, type Dot, dotKey } from "../../../crdt/index.ts";
+import { type Cell, type Dot, dotKey, onlyRemoves } from "../../../crdt/index.ts";
 import { hasSeen, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
@@ -14,6 +14,8 @@ const CHANGED = "changed";
 const REVIVED = "revived";
 // A writer that has emptied a record knows all of it, too.
 const EMPTY = "empty";
+// No record has this revision. It tells later edits that the map which their writer has created may be gone.
+const GONE = `gone.${REVIVED}`;
 
 /** What the writer saw. If the record still has the revision that was on the screen, that is all of it, whatever the token is worth. */
 export async function byRevision(local: LocalShard, item: OfflineItem): Promise<OfflineItem> {
@@ -51,6 +53,14 @@ export interface KnownRevision {
   readonly sawMore: true | undefined;
 }
 
+/** True for the repetition of a write that has created a map, if the record has none of its dots any more. */
+function isLostCreation({ request, terms }: OfflineItem, { isRepeated, dots, row }: WriteResult): boolean {
+  const sawNone = terms.revision === null || terms.revision?.startsWith(EMPTY);
+  if (!isRepeated || !sawNone || request.ops.every((op) => op.path.length === 0 || onlyRemoves(op))) return false;
+  const isWritten = hasSeen({ dots });
+  return ![...row.cells.values()].some((cell) => [cell.dot, ...beginnings(cell)].some(isWritten));
+}
+
 /** @param own the dots that the answer's context names */
 export function knownAfter(
   local: LocalShard,
@@ -59,8 +69,9 @@ export function knownAfter(
   own: readonly Dot[],
 ): KnownRevision {
   const { request, seen, doubt, change = "none" } = item;
+  const gone = isLostCreation(item, result) ? GONE : undefined;
   // Only the mark remembers such a batch.
-  if (result.isRepeated && result.dots.length === 0) return { revision: undefined, sawMore: true };
+  if (result.isRepeated && result.dots.length === 0) return { revision: gone, sawMore: true };
   const isKnown = hasSeen({ dots: own, vector: seen.vector });
   const unknown = [...result.row.cells.values()].filter(({ dot }) => !isKnown(dot));
   const shown = new Set([...result.dots, ...seen.dots].map(dotKey));
@@ -77,8 +88,9 @@ export function knownAfter(
   // A repeated request finds its own first attempt as a change, and can't tell it from that of others. It finds none if others
   // have removed just what it wrote.
   const suffix = change === "deleted" ? REVIVED : change !== "none" || hasLostDots ? CHANGED : UNCHANGED;
+  const inherited = item.terms.revision === GONE ? GONE : undefined;
   return {
-    revision: knowsAll ? `${revisionOf(local.writtenFactsOf(request, result))}.${suffix}` : undefined,
+    revision: gone ?? (knowsAll ? `${revisionOf(local.writtenFactsOf(request, result))}.${suffix}` : inherited),
     // If no node can tell what the writer saw, it may have seen any of them.
     sawMore:
       unknown.some((cell) => isRenamed || doubt === "lost" || (shown.has(dotKey(cell.dot)) && !isGuarded(cell))) ||

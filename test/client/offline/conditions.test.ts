@@ -506,3 +506,26 @@ test.for([
     expect(await kit.shop.at("cart/a").get()).toEqual({ note: "valid", milk: 1 });
   },
 );
+
+test.for(["kept", "deleted", "replaced"])(
+  "an approval behind a count and an unanswered creation needs that record: %s",
+  async (fate) => {
+    const kit = await deviceKit();
+    const copy = await kit.opened();
+    const [cart, stored] = [copy.at("cart/a"), kit.shop.at("cart/a")];
+    kit.fate = ({ body }) => {
+      if (!body) return undefined;
+      void kit.goOffline(copy);
+      return "lost";
+    };
+    await cart.edit((it) => it.note.set("mine"));
+    await expect.poll(() => stored.get(), { timeout: 20_000 }).toEqual({ note: "mine" });
+    await cart.edit((it) => it.milk.increment());
+    await cart.edit((it) => Object(it).approved.enable(), PRESENT);
+    if (fate !== "kept") await stored.delete();
+    if (fate === "replaced") await stored.edit((it) => it.note.set("theirs"));
+    kit.fate = () => undefined;
+    await kit.settled(copy);
+    expect(copy.refused.map(({ ops }) => ops[0]?.field)).toEqual(fate === "kept" ? [] : ["approved"]);
+  },
+);
