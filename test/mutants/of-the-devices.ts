@@ -38,7 +38,7 @@ export const ofTheDevices: readonly Mutant[] = [
     "edit.seen !== place.token",
     "edit.seen === place.token",
   ]),
-  inFile("src/db/records/offline-items.ts")("removal-misses-in-silence", TWINS, [
+  inFile("src/db/records/offline-checks.ts")("removal-misses-in-silence", TWINS, [
     "if (removals.length === 0) return null;",
     "if (removals.length === 0 || doubt) return null;",
   ]),

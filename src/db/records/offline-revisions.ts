@@ -2,7 +2,7 @@ import { type Cell, type Dot, dotKey, onlyRemoves } from "../../../crdt/index.ts
 import { hasSeen, type WriteResult } from "../../replica/api.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { beginnings, type Change, type OfflineItem } from "./offline-items.ts";
+import { beginnings, type Change, type OfflineItem } from "./offline-checks.ts";
 import { ownDots } from "./seen.ts";
 
 // The revisions that offline edits carry, and that their answers give to the next edit of the record.
@@ -76,7 +76,7 @@ export function knownAfter(
   const unknown = [...result.row.cells.values()].filter(({ dot }) => !isKnown(dot));
   const shown = new Set([...result.dots, ...seen.dots].map(dotKey));
   const named = new Set(own.map(dotKey));
-  // A removal of such a counter is refused by itself (offline-items.ts), so edits of other fields need not be.
+  // A removal of such a counter is refused by itself (offline-checks.ts), so edits of other fields need not be.
   const isGuarded = (cell: Cell): boolean =>
     cell.content.kind === "share" ||
     (cell.content.kind === "counter" && beginnings(cell).some((first) => named.has(dotKey(first))));

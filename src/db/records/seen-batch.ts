@@ -21,8 +21,9 @@ import {
 } from "./batch.ts";
 import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
 import { withMarks } from "./idempotency.ts";
+import type { OfflineItem } from "./offline-checks.ts";
 import { countingApart, withDatedResets } from "./offline-counts.ts";
-import { type OfflineItem, offlineRequest, sharedSums } from "./offline-items.ts";
+import { offlineRequest, sharedSums } from "./offline-items.ts";
 import { byRevision, knownAfter } from "./offline-revisions.ts";
 import { meetClaim, ownDots, type ResolvedClaim, type Seen, vectorOf, withoutUndone } from "./seen.ts";
 
