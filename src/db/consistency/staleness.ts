@@ -39,6 +39,11 @@ export function hearsAllOwners({ replica }: Pick<LocalShard, "replica">, ageMs: 
   return (replica.watermarks.stalenessMs() ?? Number.POSITIVE_INFINITY) <= Math.min(ageMs, IN_SYNC_MS);
 }
 
+/** Waits for all that the other owners have confirmed so far. False if one of them is late. */
+export async function catchesUp({ replica }: Pick<LocalShard, "replica">): Promise<boolean> {
+  return (await replica.watermarks.reach({ maxMs: 0, without: 0 }, BOUND_MS)).length === 0;
+}
+
 /** Throws `level-not-final`. The node that takes a request must call this before it asks a holder, because one of an earlier release
  *  would ignore the bound. */
 export function mustOfferBound({ plane }: Pick<LocalShard, "plane">, { bound }: Pick<Context, "bound">): void {

@@ -14,7 +14,7 @@ import {
 import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
-import { BOUND_MS } from "../consistency/staleness.ts";
+import { catchesUp } from "../consistency/staleness.ts";
 import { followSession } from "../consistency/write-order.ts";
 import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
@@ -169,9 +169,9 @@ async function end(local: LocalShard, context: Context, place: RowKey, { how, te
 async function readAfterArrival({ replica }: LocalShard, place: RowKey): Promise<ReadResult> {
   const first = await replica.read(place);
   if (first.row.cells.size > 0 || replica.owners.featureLevel < WATERMARKS_LEVEL) return first;
-  const late = await replica.watermarks.reach({ maxMs: 0, without: 0 }, BOUND_MS);
+  const hasAll = await catchesUp({ replica });
   const read = await replica.read(place);
-  if (late.length === 0 || read.row.cells.size > 0 || read.ended || (await replica.deletion(place))) return read;
+  if (hasAll || read.row.cells.size > 0 || read.ended || (await replica.deletion(place))) return read;
   throw new Unavailable(
     "catching-up",
     "this node knows no such hold, and a node that it can't reach may have taken it. Nothing was given back: ask again later, or at another node",
@@ -245,7 +245,7 @@ function ackFor(
   return ackOf(local, place, { result: record, facts }, { requestId, before: [...before, ...seen] }, facts?.answer);
 }
 
-/** An end needs no idempotency key, so its answer never counts as a repetition. */
+/** Ending a hold twice is no error, with or without an idempotency key, so the answer never counts as a repetition. */
 function ended(local: LocalShard, place: RowKey, terms: WriteTerms, results: Results): Outcome<Ack> {
   return { answer: ackFor(local, place, terms, results), wrote: wroteOf(results[0]), isRepeated: false };
 }

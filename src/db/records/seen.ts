@@ -11,7 +11,7 @@ import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isUnder, openCoverage, scopeFor, type TokenCoverage } from "../changes/feed-token.ts";
 import { fromFull, fromShort, readPlaces } from "../changes/shard-positions.ts";
-import { BOUND_MS, hearsAllOwners } from "../consistency/staleness.ts";
+import { catchesUp, hearsAllOwners } from "../consistency/staleness.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { readSeen } from "../consistency/vector-codec.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
@@ -152,7 +152,7 @@ export async function meetClaim(
 async function mayStillArrive({ replica }: LocalShard, writes: readonly PartitionSeen[]): Promise<boolean> {
   if ((await replica.waitFor(writes, 0)).length === 0) return false;
   if (!hearsAllOwners({ replica })) return true;
-  return (await replica.watermarks.reach({ maxMs: 0, without: 0 }, BOUND_MS)).length > 0;
+  return !(await catchesUp({ replica }));
 }
 
 /** True if the bucket may have moved away and back since that time. Its values have other dots then, although the token is of this home. */
