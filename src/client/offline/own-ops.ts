@@ -72,10 +72,10 @@ export function noteOwn(
   for (const { n, firstN = n, atMs, parts, refusal, saw, repeats, version, tab } of confirmed)
     for (const { key, ops, ttl: given, onlyIf } of saw ? parts : []) {
       const record = told.get(key) ?? before(key);
-      let own = [...(record.own ?? [])];
-      const last = own.at(-1);
       // An edit that was in doubt may be confirmed after later ones, and must not be replayed on top of them.
-      if (refusal && last && last.n > n) continue;
+      const later = (record.own ?? []).filter((one) => refusal && one.n > n);
+      let own = (record.own ?? []).filter((one) => !later.includes(one));
+      const last = own.at(-1);
       const unconditionalN = onlyIf && (last?.onlyIf ? last.unconditionalN : last?.n);
       const dot = dotOf(n, dots);
       // A removal that has left no record has given none a TTL.
@@ -101,6 +101,7 @@ export function noteOwn(
             tab,
           },
         ];
+      own.push(...later);
       // A delete comes first and stays: without it, the later operations would count on top of the deleted record.
       const cut = own.splice(Number(own.some(isDelete)), own.length - OWN_MAX);
       told.set(key, { ...record, own, forgotten: cut.at(-1)?.n ?? record.forgotten });
