@@ -5,7 +5,7 @@ import { removes } from "../places.ts";
 import { appliedIfFits, countAbsent } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
-import { countRevived, isDelete, isIdleRemoval } from "./own-ops.ts";
+import { countRevived, isDelete, isDormant, isIdleRemoval } from "./own-ops.ts";
 import { WAS_REMOVED } from "./replay-warnings.ts";
 
 const DELETE_WAITS = "the other records of this edit must arrive first, or be dismissed";
@@ -59,11 +59,15 @@ export function whyHeld(copy: Copy, edit: Edit): Refusal | undefined {
     : undefined;
 }
 
-/** True if this work came with the delete of a record which the backup had, and which somebody has deleted since. */
+/** True if this work came with the delete of a record which the backup may have had, and which is gone. */
 function hasLostClaim(copy: Copy, { repeats = [] }: Edit): boolean {
   const isOfThis = (one: OwnOp): boolean =>
     isDelete(one) && repeats.some(({ firstN }) => firstN && firstN === one.firstN);
-  return copy.refused.some((other) => other.repeats?.some(isOfThis) && !copy.typed((other.parts[0] as Part).key));
+  // A delete is not listed if its record was gone before the snapshot. It keeps its condition unless the record is lost work, too.
+  return (
+    copy.place.departed?.some(({ own }) => own?.some((one) => isOfThis(one) && isDormant(one) && one.onlyIf)) ||
+    copy.refused.some((other) => other.repeats?.some(isOfThis) && !copy.typed((other.parts[0] as Part).key))
+  );
 }
 
 /** True if `upgrade` has moved an operation of this edit to a value that shows, and that it would remove or replace. */

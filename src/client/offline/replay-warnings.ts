@@ -20,7 +20,10 @@ export function warningsFor(
   lost: readonly OwnOp[],
 ): (own: OwnOp, isWaiting?: boolean) => string | undefined {
   const after = lost.reduce<Typed | undefined>((now, { op }) => appliedIfFits(now, op), backup as Typed);
-  const [stood, stays] = [valuesOf(known), valuesOf(after)];
+  const siblings = backup?.siblings?.filter(
+    ({ path = [] }) => !lost.some(({ op }) => removes(op) && isInside(path, placeOf(op)[1])),
+  );
+  const [stood, stays] = [valuesOf(known), valuesOf({ ...after, siblings })];
   const [back, missing] = [without(stays, stood), without(stood, stays)];
   // The backup's values that had outlasted the lost operations, as concurrent ones do.
   const spared = without(missing, without(missing, valuesOf(backup)));

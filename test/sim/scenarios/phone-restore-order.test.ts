@@ -263,6 +263,40 @@ it("a lost publication returns once if another device has published its draft si
     expect(laptop.copy.entries()).toHaveLength(2);
   }));
 
+it.each([true, false])("a lost publication whose draft is gone returns if the backup had that (%s)", (hadDraft) =>
+  withLaptop(async ({ c, phone, laptop, told, restoreCluster }) => {
+    const { copy } = phone;
+    await told(copy.at(hadDraft ? "dev-page-1" : "dev-page-3").edit((it) => it.note.set("text")));
+    await backUpNow(c, "eu1");
+    if (!hadDraft) await told(pageOf(phone).edit((it) => it.note.set("text")));
+    await told(
+      copy.edit((at) => [at("dev-page-2").note.set("text"), at("dev-page-1", { onlyIf: "present" }).delete()]),
+    );
+    for (const one of [phone, laptop]) one.disconnect();
+    await restoreCluster();
+    await told(laptop.connect());
+    if (hadDraft) await told(pageOf(laptop).delete());
+    await told(phone.connect());
+    await told(copy.refused[0]?.again());
+    expect(copy.refused.map(({ detail }) => detail)).toEqual(hadDraft ? [expect.stringContaining("gone already")] : []);
+    await told(copy.refused[0]?.again());
+    expect(laptop.copy.at("dev-page-2").now).toEqual({ note: "text" });
+    laptop.kill();
+  }),
+);
+
+it("a conflict that the backup has, too, is no change under a lost approval", () =>
+  withLaptop(async ({ c, phone, laptop, told, reconnectAfterRestore }) => {
+    await told(Promise.all([phone, laptop].map((one, at) => pageOf(one).edit((it) => Object(it).title.set(at)))));
+    laptop.kill();
+    await backUpNow(c, "eu1");
+    await told(APPROVE_PRESENT(pageOf(phone)));
+    await reconnectAfterRestore();
+    await told(phone.copy.refused[0]?.again());
+    const { now, siblings } = pageOf(phone);
+    expect([now?.note, siblings.length, phone.copy.refused]).toEqual(["approved", 1, []]);
+  }));
+
 it.each<[string, Step, Step, unknown]>([
   [
     "drop, reset",
