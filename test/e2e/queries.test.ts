@@ -61,6 +61,10 @@ test("a table has the records that were there, whatever they are, with all digit
       { n: -1, ends: 1 },
       { n: MANY + 1, ends: null },
     ]);
+    for (const n of [2 ** 31 - 1, 2 ** 31, -(2 ** 31) - 1, 2 ** 53 - 1]) {
+      const sql = (x: unknown) => `SELECT ${x} / 1000 AS s, ${x} || '' AS text, cast('3' AS text) < ${x} AS sorts`;
+      expect(await query(starling, sql("?1"), [n])).toEqual(await ask(sql(n)));
+    }
     await expect(query(starling, 'SELECT sum("whoel") FROM things')).rejects.toThrow("no such column: whoel");
     expect(
       await ask('SELECT "whole" AS "hole", "text" AS kind FROM things WHERE key = "count" ORDER BY "hole"'),

@@ -51,8 +51,7 @@ export function readStatement(text: string, params: readonly SqlValue[]): Statem
       throw new InputError("bad-sql", "SQLite's own tables say nothing here: see /v1/tables");
     // SQLite takes a text as a name where it expects one, but never an expression.
     const said = isInner ? `(${token} || '')` : token;
-    const isLarge = place !== null && typeof params[place - 1] === "bigint";
-    sql.push(place === null ? said : isLarge ? `cast(?${place} AS integer)` : `?${place}`);
+    sql.push(place === null ? said : parameter(place, params[place - 1]));
     bare.push(place === null ? said : "NULL");
     words.add(token.replace(/^["'`[]|["'`\]]$/g, "").toLowerCase());
   }
@@ -63,4 +62,10 @@ export function readStatement(text: string, params: readonly SqlValue[]): Statem
     throw new InputError("bad-sql", "tables are for reading: a query is a SELECT, WITH or VALUES. Write by /v1/kv");
   const bound = params.map((value) => (typeof value === "bigint" ? String(value) : value));
   return { sql: sql.join(""), bare: bare.join(""), words, params: bound };
+}
+
+/** The library binds only integers of 32 bits as such. The plus takes the cast's affinity away, so a larger one acts like its literal. */
+function parameter(place: number, value: SqlValue | undefined): string {
+  const isLarge = typeof value === "bigint" || (Number.isSafeInteger(value) && (Number(value) | 0) !== value);
+  return isLarge ? `(+cast(?${place} AS integer))` : `?${place}`;
 }
