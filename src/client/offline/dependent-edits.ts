@@ -1,6 +1,6 @@
 // Decides which waiting edits are refused because of what became of an earlier batch: they were made for a record that had it.
 
-import { areAlong, placeOf, removes, setsValue } from "../places.ts";
+import { areAlong, placeOf, removes, setsValue, undoes } from "../places.ts";
 import { joined } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { Edit, Part, Refusal } from "./device.ts";
@@ -68,10 +68,14 @@ function hasOp(name: RegExp): (part: Part) => boolean {
   return ({ ops }) => ops.some((op) => name.test(placeOf(op)[0].op));
 }
 
-/** True if the part sets a value under a condition, and writes no place of these refused parts. */
+/** True if the part sets a value under a condition, at a place that these refused parts lack, and doesn't replace all that they wrote. */
 function approves(part: Part, refused: readonly Part[]): unknown {
   const tried = refused.flatMap(({ key, ops }) => (key === part.key ? ops : []));
-  return part.onlyIf && part.ops.some(setsValue) && !part.ops.some((op) => tried.some((one) => areAlong(op, one)));
+  return (
+    part.onlyIf &&
+    part.ops.some((op) => setsValue(op) && !tried.some((one) => areAlong(op, one))) &&
+    !(tried.length > 0 && tried.every((one) => part.ops.some((op) => undoes(op, one))))
+  );
 }
 
 function hasDelete(parts: readonly Part[]): boolean {

@@ -507,6 +507,27 @@ test.for([
   },
 );
 
+test.for([false, true])(
+  "an approval that shares a field with a refused edit must replace all of it (%s)",
+  async (isAll) => {
+    const kit = await deviceKit();
+    await kit.shop.at("cart/a").edit((it) => it.note.set("old"));
+    const copy = await kit.opened();
+    await kit.goOffline(copy);
+    const cart = copy.at("cart/a");
+    await cart.edit((it) => [it.note.set("invalid"), Object(it).changed.set(1)]);
+    await cart.edit(
+      (it) => [Object(it).approved.enable(), Object(it).changed.set(2), isAll && it.note.set("new")],
+      PRESENT,
+    );
+    kit.fate = ({ body }) => (JSON.stringify(body)?.includes("invalid") ? problem(422, "invalid-record") : undefined);
+    await kit.settled(copy);
+    expect(await kit.shop.at("cart/a").get()).toEqual(
+      isAll ? { note: "new", approved: true, changed: 2 } : { note: "old" },
+    );
+  },
+);
+
 test.for(["kept", "deleted", "replaced"])(
   "an approval behind a count and an unanswered creation needs that record: %s",
   async (fate) => {
