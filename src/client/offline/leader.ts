@@ -2,7 +2,7 @@ import { StarlingError } from "../errors.ts";
 import { numberIn } from "./batch.ts";
 import { type Ask, type Link, RECONNECT } from "./connection.ts";
 import { type Copy, UNTRIED } from "./copy.ts";
-import type { BatchDot, News, Status, Told } from "./device.ts";
+import type { BatchDot, Dot, News, Status, Told } from "./device.ts";
 import { revivingAfter } from "./held-work.ts";
 import { offerDormant, offerLost } from "./lost-work.ts";
 import { withMissingDots } from "./missing-values.ts";
@@ -24,6 +24,7 @@ interface Line {
   readonly data: Told & {
     readonly values: readonly string[];
     readonly level?: string;
+    readonly covered?: readonly Dot[];
     readonly shards?: readonly number[];
     readonly dots?: readonly (Omit<BatchDot, "n"> & { readonly name: string })[];
   };
@@ -206,6 +207,7 @@ export class Leader {
     const decoder = new TextDecoder();
     let [records, marks, isWhole, rest] = [new Map<string, Told>(), [] as string[], false, ""];
     let dots: BatchDot[] = [];
+    let covered: Dot[] = [];
     let shards: readonly number[] | undefined;
     let lost: Told["lacks"];
     for (;;) {
@@ -215,10 +217,11 @@ export class Leader {
       rest = lines.pop() as string;
       for (const line of lines) {
         const { kind, token, data } = JSON.parse(line || "{}") as Line;
-        if (kind === "snapshot") [records, isWhole, shards] = [new Map(), true, data.shards];
+        if (kind === "snapshot") [records, isWhole, shards, covered] = [new Map(), true, data.shards, []];
         if (kind === "lost") lost = [...(lost ?? []), ...(data.lacks ?? [])];
         if (kind === "mark") {
           marks.push(...data.values);
+          covered.push(...(data.covered ?? []));
           this.#needsAnswer = data.level !== undefined;
           for (const { name, ...dot } of data.dots ?? []) dots.push({ ...dot, n: numberIn(name) });
         }
@@ -226,7 +229,7 @@ export class Leader {
           records.set(data.key, withMissingDots(data, this.#copy.records.get(data.key)));
         if (kind !== "token") continue;
         if (isWhole && (lost || !this.#copy.place.token)) {
-          const edits = await offerLost(this.#copy, records, { marks, dots, shards, lostDots: lost });
+          const edits = await offerLost(this.#copy, records, { marks, dots, covered, shards, lostDots: lost });
           // In a living cluster, a node may be taking these edits right now.
           if (!lost) await this.#save(() => ({ edits }));
         } else await offerDormant(this.#copy, records);

@@ -4,7 +4,7 @@
 import { undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
-import type { BatchDot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
+import type { BatchDot, Dot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
 import { afterExpiry, isDelete, isDormant, isForgottenWork, isIdleRemoval, OWN_MAX, uploadOf } from "./own-ops.ts";
 import { isAmong } from "./own-writes.ts";
 import { warningsFor } from "./replay-warnings.ts";
@@ -34,6 +34,8 @@ interface KeptBatches {
   /** The last ones in the backup. Absent if the person may read nothing there. */
   readonly marks?: readonly string[];
   readonly dots?: readonly BatchDot[];
+  /** For each writer, the last dot up to which the backup has its batches. */
+  readonly covered?: readonly Dot[];
   /** Those of the bucket's home. Each is as of its own backup, so the marks of the others prove nothing about it. */
   readonly shards?: readonly number[] | undefined;
   /** No backup was restored, but these batches have gone with the data of a node. */
@@ -47,7 +49,7 @@ interface KeptBatches {
 export async function offerLost(
   copy: Copy,
   told: Map<string, Told>,
-  { marks, dots = [], shards, lostDots }: KeptBatches = {},
+  { marks, dots = [], covered, shards, lostDots }: KeptBatches = {},
 ): Promise<Edit[]> {
   const { counted, departed = [], forgotten: lastForgotten } = copy.place;
   const { gaps = [] } = copy.sending;
@@ -55,10 +57,13 @@ export async function offerLost(
   const lastsAt = (dot?: BatchDot): number[] =>
     shardOf(dot) ? dots.filter((one) => shardOf(one) === shardOf(dot)).map(({ n }) => n) : (marks ?? []).map(numberIn);
   const skips = (last: number, n: number): boolean => gaps.some(([from, to]) => n <= from && from < last && last <= to);
+  const isCovered = (dot?: Dot): unknown =>
+    covered?.some(({ writer, seq }) => writer === dot?.writer && seq >= dot.seq);
   const isKept = ({ n, dot, spans = [] }: Pick<OwnOp, "n" | "dot" | "spans">): boolean =>
     lastsAt(dot).some(
       (last) =>
-        (last >= n && !skips(last, n)) || spans.some(([from, to]) => from <= last && last <= to && !skips(last, from)),
+        (last >= n && (isCovered(dot) || !skips(last, n))) ||
+        spans.some(([from, to]) => from <= last && last <= to && !skips(last, from)),
     );
   const keep = (key: string, own: readonly OwnOp[]): void => {
     const record = told.get(key);

@@ -7,7 +7,8 @@ import type { OwnOp, Told } from "./device.ts";
 import { countRevived, uploadOf } from "./own-ops.ts";
 
 export const WAS_REMOVED = "others had removed what it writes";
-const WAS_REPLACED = "others had replaced or undone what it writes";
+const WAS_REPLACED = "others had replaced what it writes";
+const OVERSHOOTS = "it would count beyond where its counter stood";
 const WAS_SPARED = "it would remove a value that had outlasted it";
 const LACKS_FILE = "the backup lacks a file that its record had";
 const HAS_CHANGED = "others had changed its record after the backup";
@@ -40,7 +41,8 @@ export function warningsFor(
     if (!known.lacks && !isWaiting) {
       // The operations that earlier releases have stored lack `wasRemoved`.
       if (countRevived(known, op)) return WAS_REMOVED;
-      if (overshoots || (sets && back.some(isHere))) return WAS_REPLACED;
+      if (overshoots) return OVERSHOOTS;
+      if (sets && back.some(isHere)) return WAS_REPLACED;
       if (removes(op) && spared.some(isHere)) return WAS_SPARED;
     }
     // Such as an approval. Nodes refuse the same waiting edits after a restore.

@@ -15,14 +15,23 @@ import { laterEvents } from "./record-event.ts";
 // What lets a device read its own writes on the other side of a cut. A batch arrives whole, so the dot of its mark stands for it. The
 // device learns that dot with the mark, and each record says which dots its node lacks. The device then shows those batches on top.
 
-/** The data of an event `mark`. */
-export function markEvent(local: LocalShard, { bucket, marks = "" }: Scope, key: string, row: Row): string {
+/** The data of an event `mark`.
+ *  @param seen what this node has of the mark's partition. With it, a snapshot also vouches for batches from the other side of a cut */
+export function markEvent(
+  local: LocalShard,
+  { bucket, marks = "" }: Scope,
+  key: string,
+  row: Row,
+  seen?: PartitionSeen,
+): string {
   // The marks of other shards came with a move, and lie in other partitions.
-  const batches = key === markKey(marks, local.shard.index) ? batchesIn(row) : [];
+  const isOfShard = key === markKey(marks, local.shard.index);
+  const batches = isOfShard ? batchesIn(row) : [];
+  const covered = isOfShard && seen ? lastDots(local, seen) : undefined;
   const dots = batches.map(({ name, dot }) => ({ name, writer: writerOf(local, dot.actor), seq: dot.seq }));
   // The feed tells a batch as soon as this node has it. Only its answer says that it has reached such a level.
   const level = usualLevel(local, "w", bucket);
-  return toJson({ values: namesIn(row), dots, level: isCounting(level) ? level : undefined });
+  return toJson({ values: namesIn(row), dots, covered, level: isCounting(level) ? level : undefined });
 }
 
 /** Each phase repeats the values that are left, so more of them would multiply the size of an event. */

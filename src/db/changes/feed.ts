@@ -212,12 +212,13 @@ export class Feed {
     const { bucket, marks: prefix } = this.#o.scope;
     if (!prefix) return;
     const { rows } = await this.#local.replica.scan({ bucket, prefix, ...MARKS }, true);
-    if (rows.length > 0) yield { text: rows.map((row) => this.#mark(row, row)).join("") };
+    if (rows.length > 0)
+      yield { text: rows.map((row) => this.#mark(row, row, this.#changes.seen[row.partition])).join("") };
   }
 
-  #mark({ key }: RowKey, { row }: ReadResult): string {
+  #mark({ key }: RowKey, { row }: ReadResult, seen?: PartitionSeen): string {
     const { scope, form } = this.#o;
-    return row.cells.size === 0 ? "" : form.event("mark", markEvent(this.#local, scope, key, row), null);
+    return row.cells.size === 0 ? "" : form.event("mark", markEvent(this.#local, scope, key, row, seen), null);
   }
 
   /** Returns "" if there is no record. */

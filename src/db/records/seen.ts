@@ -166,7 +166,7 @@ function hasLeftSince({ plane, shard }: LocalShard, bucket: string | undefined, 
 export function notHere(): ProblemError {
   return new ProblemError(
     "session-not-met",
-    "this node lacks some of what the writer saw, so nothing was written: ask again, or ask another node. With `late` the node takes the write, and what it lacks stays beside it",
+    "this node lacks some of what the writer saw, so nothing was written: ask again, or ask another node. An offline copy does that by itself. A batch with `late` is taken, and what the node lacks stays beside it",
   );
 }
 

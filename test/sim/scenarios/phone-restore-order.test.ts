@@ -214,7 +214,7 @@ it.each<[string, string | null, Step[], Step[], Step[]]>([
   ["a value that others had replaced", "had replaced", [APPROVE], [(page) => page.edit((it) => it.note.set("no"))], []],
   [
     "a count that others had reset",
-    "or undone",
+    "count beyond",
     [count(10)],
     [(page) => page.edit((it) => it.e1?.reset())],
     [count(1)],

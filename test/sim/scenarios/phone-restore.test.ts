@@ -202,52 +202,63 @@ it("through restores of older and newer backups, a device offers exactly the wor
 it.each([
   { isHealed: false, offered: ["dev-page-1 outcome-unknown", "dev-title outcome-unknown"] },
   { isHealed: true, offered: [] },
-])("a later batch at another node doesn't vouch for an earlier one behind a cut: %j", ({ isHealed, offered }) =>
-  withBackups(
-    1,
-    { eu: 1, us: 1 },
-    async (c) => {
-      let request: SimCluster["request"] = (node, ...rest) =>
-        node === reachable ? c.request(node, ...rest) : Promise.reject(new TypeError("no route"));
-      let reachable = "us1";
-      const way: typeof request = (...asked) => request(...asked);
-      const phone = new Phone({ cluster: c, bucket: "b", nodes: ["us1", "eu1"], rng: seededRng(1), request: way });
-      await ops(c, "eu1", "dev-title", [{ op: "increment", by: 1 }]);
-      await c.converged();
-      c.cutRegion("us");
-      phone.connect();
-      await phone.load();
-      const { copy } = phone;
-      const reconnect = async (): Promise<void> => {
-        phone.disconnect();
-        await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
-        phone.connect();
-        await c.until(() => copy.status === "live" && copy.unsent.length === 0, 300_000, "all is sent");
-        await c.kernel.sleep(3_000);
-      };
-      await copy.edit((at) => [at("dev-title").increment(10), at("dev-page-1").note.set("new")]);
-      await reconnect();
-      reachable = "eu1";
-      phone.disconnect();
-      await copy.at("dev-status").set("later");
-      await reconnect();
-      if (isHealed) {
-        c.heal();
+  { isHealed: false, isRepeated: true, offered: ["dev-page-1 outcome-unknown", "dev-title outcome-unknown"] },
+  { isHealed: true, isRepeated: true, offered: [] },
+])(
+  "a later batch at another node doesn't vouch for an earlier one behind a cut: %j",
+  ({ isHealed, isRepeated, offered }) =>
+    withBackups(
+      1,
+      { eu: 1, us: 1 },
+      async (c) => {
+        let request: SimCluster["request"] = (node, ...rest) =>
+          node === reachable ? c.request(node, ...rest) : Promise.reject(new TypeError("no route"));
+        let reachable = "us1";
+        const way: typeof request = (...asked) => request(...asked);
+        const phone = new Phone({ cluster: c, bucket: "b", nodes: ["us1", "eu1"], rng: seededRng(1), request: way });
+        await ops(c, "eu1", "dev-title", [{ op: "increment", by: 1 }]);
         await c.converged();
+        c.cutRegion("us");
+        phone.connect();
+        await phone.load();
+        let { copy } = phone;
+        const reconnect = async (): Promise<void> => {
+          phone.disconnect();
+          await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
+          phone.connect();
+          await c.until(() => copy.status === "live" && copy.unsent.length === 0, 300_000, "all is sent");
+          await c.kernel.sleep(3_000);
+        };
+        await copy.edit((at) => [at("dev-title").increment(10), at("dev-page-1").note.set("new")]);
+        await reconnect();
+        const later = () => copy.at("dev-status").set("later");
+        if (isRepeated) {
+          await phone.unanswered(later);
+          await phone.kill();
+          await phone.load();
+          ({ copy } = phone);
+        }
+        reachable = "eu1";
+        phone.disconnect();
+        if (!isRepeated) await later();
+        await reconnect();
+        if (isHealed) {
+          c.heal();
+          await c.converged();
+          await c.kernel.sleep(3_000);
+          await copy.at("dev-status").set("last");
+          await c.kernel.sleep(3_000);
+        }
+        await backUpNow(c, "eu1");
+        await ops(c, "eu1", "dev-title", [{ op: "increment", by: 100 }]);
         await c.kernel.sleep(3_000);
-        await copy.at("dev-status").set("last");
-        await c.kernel.sleep(3_000);
-      }
-      await backUpNow(c, "eu1");
-      await ops(c, "eu1", "dev-title", [{ op: "increment", by: 100 }]);
-      await c.kernel.sleep(3_000);
-      request = await restoredNode(c);
-      await reconnect();
-      expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual(offered);
-      phone.kill();
-    },
-    { everyMs: 3_600_000, tuning: () => ({}) },
-  ),
+        request = await restoredNode(c);
+        await reconnect();
+        expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual(offered);
+        phone.kill();
+      },
+      { everyMs: 3_600_000, tuning: () => ({}) },
+    ),
 );
 
 it("without a mark in the backup, work is offered as unsure, also that on a record which others have deleted since", () =>
