@@ -158,3 +158,9 @@ describe("transactions", () => {
     await expect(client.query("SAVEPOINT a")).rejects.toMatchObject({ code: "25P01" });
   });
 });
+
+it.each([7, 3_000_000_001])("a whole parameter that stands for a float divides as one: %i", async (n) => {
+  const sql = "SELECT $1 / 2 FROM shop LIMIT 1";
+  const float8 = Object.assign([701], { getTypeParser: () => Number });
+  expect((await client.query({ text: sql, values: [n], types: float8, rowMode: "array" })).rows).toEqual([[n / 2]]);
+});

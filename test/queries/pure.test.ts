@@ -46,7 +46,7 @@ describe("a statement", () => {
 
   it("is given the digits of integers that SQLite's library would round", () => {
     const { sql, params } = readStatement("SELECT ?, $2", [2n ** 60n, 1]);
-    expect([sql, params]).toEqual(["SELECT cast(?1 AS integer), ?2", [String(2n ** 60n), 1]]);
+    expect([sql, params]).toEqual(["SELECT (+cast(?1 AS integer)), ?2", [String(2n ** 60n), 1]]);
   });
 
   it.each([

@@ -68,7 +68,7 @@ function setCommand(): Command {
       const untyped = options.column.flatMap((column) => /^[^:=]+(?==|$)/.exec(column) ?? []);
       if (untyped.length > 0)
         out.note(
-          `columns without a type are text, in which 9 comes after 100: ${untyped.join(", ")}. For numbers and counters, write NAME:integer or NAME:real`,
+          `columns without a type are text, in which 9 comes after 100: ${untyped.join(", ")}. For numbers and counters, write NAME:integer or NAME:real, and for flags NAME:boolean`,
         );
       const { schema, hasExceptions } = await schemaOfKeys(client, bucket, prefix ?? "");
       const where = hasExceptions ? ", except under longer prefixes with schemas of their own" : "";

@@ -130,8 +130,10 @@ export abstract class Operators {
     if (kind !== null) this.ask(openIn([left, right]), kind);
     const gives = binds === BINDS.bits || kind === "boolean" ? "integer" : kind === "text" ? null : kind;
     const type = gives === "integer" || gives === "real" ? typeOfArithmetic(name, [left, right], gives) : undefined;
-    // A large numeric is an integer in SQLite, whose division would drop the rest.
-    if (name === "/" && type?.name === "numeric" && !type.isImplied) this.draft.put(at, at + 1, "* 1.0 /");
+    // A large numeric and a whole parameter are integers in SQLite, whose division would drop the rest.
+    const isFraction =
+      (type?.name === "numeric" && !type.isImplied) || (gives === "real" && openIn([left, right]).length > 0);
+    if (name === "/" && isFraction) this.draft.put(at, at + 1, "* 1.0 /");
     return { ...over(gives), type };
   }
 
