@@ -15,6 +15,7 @@ import { Sender } from "./sender.ts";
 const SILENT_MS = 40_000;
 // How often the queue on the disk is read although no tab told of an edit.
 const LOOK_MS = 5_000;
+const UNTOLD = "edits can't be sent: this node lacks an earlier edit";
 // The pause after all nodes were tried doubles from one second up to this.
 const PAUSE_MAX_MS = 30_000;
 
@@ -172,8 +173,9 @@ export class Leader {
       const isBusy = await this.#sender.step(node, end);
       if (!isBusy || this.#copy.sending.answered > answered) {
         this.#failures = -1;
-        if (this.#whyStuck) this.#say("live");
-        this.#whyStuck = undefined;
+        const why = this.#sender.untoldMs >= LOOK_MS ? UNTOLD : undefined;
+        if (why !== this.#whyStuck) this.#say("live", why);
+        this.#whyStuck = why;
       }
       if (isBusy || end.signal.aborted) continue;
       await this.#pause(LOOK_MS);

@@ -78,6 +78,11 @@ export class Sender {
     this.#sinceMs = {};
   }
 
+  /** How long the queue has waited for the feed to tell a batch that was taken. NaN if it doesn't wait for that. */
+  get untoldMs(): number {
+    return this.#copy.device.nowMs() - (this.#sinceMs.taken ?? Number.NaN);
+  }
+
   /** Notes what a node says of itself when its feed begins. */
   async begin(headers: Headers): Promise<void> {
     const nodeMs = Number(headers.get("starling-clock"));
@@ -171,6 +176,7 @@ export class Sender {
       this.#sinceMs.taken ??= nowMs;
       return this.#isOver("taken") && this.#save(() => ({ sending: { ...taken, clock: copy.sending.clock } }));
     }
+    delete this.#sinceMs.taken;
     const waiting = await this.#upgraded(await this.waiting());
     const { sent: before, answered } = copy.sending;
     const { counted } = copy.place;

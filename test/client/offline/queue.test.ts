@@ -165,10 +165,13 @@ test("a confirmed edit that a disk has lost is sent again as it was, before the 
   kit.fate = () => undefined;
   const copy = await kit.opened();
   await count(copy);
+  const reasons: unknown[] = [];
+  copy.onChange(() => reasons.push(copy.why));
   await kit.until(copy, () => {
     kit.time.advance(5_000);
-    return kit.device.queue.size === 0;
+    return kit.device.queue.size === 0 && !copy.why;
   });
+  expect(reasons).toContainEqual(expect.stringContaining("lacks an earlier edit"));
   const [lost, again, next] = kit.batches().map(({ body }) => body);
   const ageless = (body: unknown): string => JSON.stringify(body).replaceAll(/(?:ge|sent)Ms":\d+/g, "");
   expect([ageless(again), next?.items[0]?.key]).toEqual([ageless(lost), "count/a"]);
