@@ -1,7 +1,7 @@
 // After a restore, or the loss of a node, the device may have the only copy of work that nodes had confirmed.
 // It offers that work among the refused edits.
 
-import { undoes } from "../places.ts";
+import { placeOf, undoes } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import type { BatchDot, Dot, DotRange, Edit, OwnOp, Part, Refusal, Told } from "./device.ts";
@@ -202,9 +202,12 @@ function buildingOn(
  *  attach may be refused, and must not take other work with it. Files come last, so that fields which a schema wants
  *  together stay in one edit. */
 function runsOf(own: readonly OwnOp[]): OwnOp[][] {
-  // A drop that only makes room for the file would leave the field empty.
+  // A drop that only makes room for the file, in its field or in another one, would leave the record without any.
+  const makesRoom = ({ op }: OwnOp, file: OwnOp): boolean =>
+    undoes(op, file.op) ||
+    (placeOf(op)[0].op === "removeField" && !own.some((other) => other.op !== op && undoes(op, other.op)));
   const fileOf = (one: OwnOp): unknown =>
-    uploadOf(own.find((file) => uploadOf(file) && file.firstN === one.firstN && undoes(one.op, file.op)) ?? one);
+    uploadOf(own.find((file) => uploadOf(file) && file.firstN === one.firstN && makesRoom(one, file)) ?? one);
   const kindOf = (one: OwnOp): unknown => fileOf(one) ?? one.version;
   const runs: OwnOp[][] = [];
   for (const one of [...own.filter((one) => !fileOf(one)), ...own.filter(fileOf)]) {

@@ -20,7 +20,8 @@ export function warningsFor(
   backup: Told | undefined,
   lost: readonly OwnOp[],
 ): (own: OwnOp, isWaiting?: boolean) => string | undefined {
-  const after = lost.reduce<Typed | undefined>((now, { op }) => appliedIfFits(now, op), backup as Typed);
+  const before = backup?.type ? (backup as Typed) : undefined;
+  const after = lost.reduce((now, { op }) => appliedIfFits(now, op), before);
   const siblings = backup?.siblings?.filter(
     ({ path = [] }) => !lost.some(({ op }) => removes(op) && isInside(path, placeOf(op)[1])),
   );

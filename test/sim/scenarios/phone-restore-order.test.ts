@@ -337,7 +337,7 @@ it("an older count returns after a reset and a count, also if the backup lacks t
     laptop.kill();
   }));
 
-it("a lost file is listed last with its drop, and an approval that came after it returns once", () =>
+it.each(["photo", "scan"])("a lost %s is listed last with its drop, and a later approval returns once", (name) =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     const told = toldIn(c);
     phone.connect();
@@ -347,17 +347,18 @@ it("a lost file is listed last with its drop, and an approval that came after it
     onTestFinished(() => reading.mockRestore());
     await told(pageOf(phone).edit((it) => Object(it).photo.set("old")));
     await backUpNow(c, "eu1");
-    await told(pageOf(phone).edit((it) => [Object(it).photo.drop(), Object(it).photo.attach(Uint8Array.of(1))]));
+    await told(pageOf(phone).edit((it) => [Object(it).photo.drop(), Object(it)[name].attach(Uint8Array.of(1))]));
     await told(pageOf(phone).edit((it) => it.note.set("approved"), { onlyIf: "present" }));
     await reconnectAfterRestore();
-    expect(phone.copy.refused.map(({ ops }) => ops.map(({ field }) => field))).toEqual([["note"], ["photo", "photo"]]);
+    expect(phone.copy.refused.map(({ ops }) => ops.map(({ field }) => field))).toEqual([["note"], ["photo", name]]);
     for (const entry of phone.copy.refused) await told(entry.again());
     expect(phone.copy.refused).toMatchObject([
       { detail: expect.stringContaining("lacks a file") },
       { slug: "upload-incomplete" },
     ]);
     expect(pageOf(phone).now).toEqual({ photo: "old" });
-  }));
+  }),
+);
 
 const noting =
   (text: string, options = {}): Step =>
@@ -413,3 +414,17 @@ it.each([false, true])(
       expect([pageOf(phone).now?.note, phone.copy.refused.length]).toEqual(isLacked ? [undefined, 1] : ["approved", 0]);
     }),
 );
+
+it("an approval that waited behind the lost creation of its record counts at once", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    const told = toldIn(c);
+    phone.connect();
+    await told(phone.load());
+    await backUpNow(c, "eu1");
+    await told(INVITE(pageOf(phone)));
+    phone.disconnect();
+    await told(APPROVE_PRESENT(pageOf(phone)));
+    await reconnectAfterRestore();
+    for (const entry of phone.copy.refused) await told(entry.again());
+    expect([pageOf(phone).now, phone.copy.refused]).toEqual([{ tags: ["eve"], note: "approved" }, []]);
+  }));
