@@ -52,10 +52,10 @@ function looksBesideItself(path: string): boolean {
   return path.startsWith("test/") && readFileSync(join(ROOT, path), "utf8").includes("import.meta");
 }
 
-const QUICK_ISOLATED = QUICK.filter((glob) => /^test\/(?:e2e|contract)\//.test(glob));
+const QUICK_ISOLATED = QUICK.filter((glob) => /^test\/(?:e2e|storage|runtime\/env)\//.test(glob));
 
 /** CI runs the other quick files again, since `quick` tries few cases of each law. */
-const QUICK_WITHOUT_LAWS = QUICK.filter((glob) => !/^test\/(?:property|control)\//.test(glob));
+const QUICK_WITHOUT_LAWS = QUICK.filter((glob) => !/^test\/(?:crdt|core\/metadata)\//.test(glob));
 
 function project(
   name: string,
@@ -101,7 +101,7 @@ export default defineConfig({
     testTimeout: 240_000,
     hookTimeout: 240_000,
     allowOnly: false,
-    setupFiles: process.env.HTTP_SHARDS ? ["test/http/in-home/each-file.setup.ts"] : [],
+    setupFiles: process.env.HTTP_SHARDS ? ["test/api/http/in-home/each-file.setup.ts"] : [],
     coverage: {
       provider: "v8",
       include: [IS_BUILT ? "dist/{crdt,gossip,src}/**/*.js" : "{crdt,gossip,src}/**/*.{ts,tsx}"],

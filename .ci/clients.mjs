@@ -9,7 +9,7 @@ const RECORDS = "dist/clients";
 const INTRO = `# Clients of other systems
 
 What other people's clients can do with a node that has no special settings but a gateway's port. The tests of these clients write its tables of clients: run
-\`npx vitest run test/e2e test/contract\`, then \`node .ci/clients.mjs --write\`. CI fails if this page says something else than
+\`npx vitest run test/e2e test/runtime/env\`, then \`node .ci/clients.mjs --write\`. CI fails if this page says something else than
 these tests saw.
 `;
 

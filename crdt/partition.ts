@@ -13,7 +13,7 @@ import type { Cell, OpenRow, Row } from "./row.ts";
 import { CLOSED, VersionVector } from "./version-vector.ts";
 
 // The merge rules for one partition, by dots and a version vector and without tombstones (docs/internals/design.md, Data). The caller reads the
-// rows and writes them back in the same transaction. test/property tests the rules on random schedules.
+// rows and writes them back in the same transaction. test/crdt tests the rules on random schedules.
 
 /** The state of a partition besides its rows. */
 export interface PartitionState {

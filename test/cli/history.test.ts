@@ -1,9 +1,9 @@
 import { expect, onTestFinished, test, vi } from "vitest";
 import { NodeClient } from "../../src/cli/framework/http-client.ts";
 import { runProgram } from "../../src/cli/run.ts";
-import { inCluster } from "../control-plane/clusters.ts";
-import { clientAt } from "../homes/records-kit.ts";
-import type { Json } from "../http/harness.ts";
+import type { Json } from "../api/http/harness.ts";
+import { inCluster } from "../cluster/control-plane/clusters.ts";
+import { clientAt } from "../cluster/placement/records-kit.ts";
 
 const notHere = (): never => {
   throw new Error("this needs a process of its own");

@@ -4,8 +4,8 @@ import type { ExportLine } from "../../src/cli/restore/export-diff.ts";
 import type { RestoreOptions } from "../../src/cli/restore/options.ts";
 import { type Changes, RestorePlan } from "../../src/cli/restore/plan.ts";
 import { foreseenRefusals, writeChanges } from "../../src/cli/restore/writes.ts";
-import { withFiles } from "../files/kit.ts";
-import { makeNode } from "../http/harness.ts";
+import { makeNode } from "../api/http/harness.ts";
+import { withFiles } from "../db/files/kit.ts";
 import { nodesIn } from "../sim/homes.ts";
 
 test("a restore says why the node refused a deletion", async () => {

@@ -8,8 +8,8 @@ import { runProgram } from "../../src/cli/run.ts";
 import { levelNeeded } from "../../src/core/metadata/commands.ts";
 import { MAX } from "../../src/core/metadata/schemas.ts";
 import { grantOf } from "../../src/security/auth/grant-text.ts";
-import type { Json } from "../http/harness.ts";
-import { DISK, grantsOf, Shop } from "../rules/shop.ts";
+import type { Json } from "../api/http/harness.ts";
+import { DISK, grantsOf, Shop } from "../db/rules/shop.ts";
 
 const notHere = (): never => {
   throw new Error("this needs a process of its own");

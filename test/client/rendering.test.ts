@@ -7,7 +7,7 @@ import { useEntries, useOffline, useSync } from "../../src/client/offline/react.
 import { select } from "../../src/client/offline/select.ts";
 import { preload } from "../../src/client/preload.ts";
 import { useQuery, useRecord, useRecords } from "../../src/client/react.ts";
-import { withPersons } from "../users/persons.ts";
+import { withPersons } from "../security/oidc/persons.ts";
 import { type Copy, deviceKit, type Shop } from "./offline/kit.ts";
 import { lasting, recording, row, snapshot } from "./recording.ts";
 import { served } from "./served.ts";

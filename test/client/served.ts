@@ -1,5 +1,5 @@
 import { connect, type Options, type Starling } from "../../src/client/index.ts";
-import { type RealNode, realNode } from "../http/real-node.ts";
+import { type RealNode, realNode } from "../api/http/real-node.ts";
 
 // The client before a node's API, in one process.
 

@@ -3,7 +3,7 @@ import { present } from "../../src/core/kernel/assert.ts";
 import type { WatchRequest } from "../../src/db/changes/changes.ts";
 import { LINES, type Texts } from "../../src/db/changes/feed-forms.ts";
 import { Principal } from "../../src/security/auth/principal.ts";
-import { makeNode } from "../http/harness.ts";
+import { makeNode } from "../api/http/harness.ts";
 import { contextWith, SETUPS } from "./setups.ts";
 
 const ALL: WatchRequest = { bucket: "b", prefix: "", since: null, form: LINES };

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { ConflictEvent } from "../../src/db/conflicts/events.ts";
 import { toJson, type View } from "../../src/db/values/json.ts";
 import { EVERYBODY, Principal } from "../../src/security/auth/principal.ts";
-import { exchange, type Json, until } from "../http/harness.ts";
+import { exchange, type Json, until } from "../api/http/harness.ts";
 import { contextWith, type Opened, SETUPS } from "./setups.ts";
 
 const KEYS = ["a", "b", "c", "d", "e"];

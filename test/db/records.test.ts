@@ -6,7 +6,7 @@ import type { BatchItem } from "../../src/db/records/batch.ts";
 import { toJson, type View } from "../../src/db/values/json.ts";
 import { opsFrom } from "../../src/db/values/ops.ts";
 import { callerFrom } from "../../src/security/auth/principal.ts";
-import { exchange, type Json, until } from "../http/harness.ts";
+import { exchange, type Json, until } from "../api/http/harness.ts";
 import { contextWith, type Opened, SETUPS } from "./setups.ts";
 
 const KEY = { bucket: "b", key: "k" };

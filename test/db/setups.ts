@@ -1,8 +1,8 @@
 import type { Context } from "../../src/db/context.ts";
 import type { Database } from "../../src/db/database.ts";
 import { EVERYBODY } from "../../src/security/auth/principal.ts";
-import { makeNode, type Node } from "../http/harness.ts";
-import { type RealNode, realNode } from "../http/real-node.ts";
+import { makeNode, type Node } from "../api/http/harness.ts";
+import { type RealNode, realNode } from "../api/http/real-node.ts";
 
 // The three places where a bucket can live, as a caller of `Database` meets them. A suite runs each of its cases in all three:
 // `describe.each(SETUPS)("$name", ({ open }) => …)`.

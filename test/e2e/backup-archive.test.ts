@@ -5,11 +5,11 @@ import { fileURLToPath } from "node:url";
 import { afterAll, describe, expect, it } from "vitest";
 import { Archive } from "../../src/cluster/backup/archive/archive.ts";
 import { realArchives } from "../../src/runtime/env/real/backup-targets/targets.ts";
-import { archiveEnv, manifestOf, T0 } from "../backup/archives.ts";
+import { archiveEnv, manifestOf, T0 } from "../cluster/backup/archives.ts";
 import { type Ended, starlingNow, starlingWith } from "./command.ts";
 
 // Nodes are never asked here: the cluster may be gone.
-const FIXTURE = fileURLToPath(new URL("../backup/format-1", import.meta.url));
+const FIXTURE = fileURLToPath(new URL("../cluster/backup/format-1", import.meta.url));
 const KEY_FILE = join(FIXTURE, "backup.key");
 const SEALED = "sealed+82610379";
 const home = mkdtempSync(join(tmpdir(), "starling-archive-"));

@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { utf8 } from "../../src/core/kernel/bytes.ts";
 import { type S3Place, s3PlaceOf, s3Target } from "../../src/runtime/env/real/backup-targets/s3.ts";
 import { digestsOf, signS3 } from "../../src/runtime/env/real/backup-targets/s3-signature.ts";
-import { targetClaims } from "../backup/target-claims.ts";
+import { targetClaims } from "../cluster/backup/target-claims.ts";
 
 // One has no types, and types of the other would be needed to build the rest.
 const load = createRequire(import.meta.url);

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { DnsServer } from "../discovery/real-dns-server.ts";
+import { DnsServer } from "../gossip/discovery/real-dns-server.ts";
 import { RealCluster, until } from "./cluster.ts";
 
 // Nodes that know nothing of each other's gossip addresses but the name of a service.

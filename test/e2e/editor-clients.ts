@@ -8,8 +8,8 @@ import { utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
-import { type Json, makeNode, type Node } from "../http/harness.ts";
-import { makeTestEnv } from "../http/test-env.ts";
+import { type Json, makeNode, type Node } from "../api/http/harness.ts";
+import { makeTestEnv } from "../api/http/test-env.ts";
 
 // The clients that people have, unchanged, at a node whose disk and clock a test has in its hands.
 

@@ -1,7 +1,7 @@
 import { existsSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { ALL } from "../config/all-variables.ts";
+import { ALL } from "../runtime/config/all-variables.ts";
 import { ANSWER_MS, until } from "./cluster.ts";
 import { starlingWith } from "./command.ts";
 import { get, LifeCluster, type LifeNode, put } from "./life.ts";

@@ -8,10 +8,10 @@ vi.mock("sqlite3", () => {
 });
 
 describe.skipIf(!isBuiltin("node:sqlite"))("with Node's SQLite (skipped where it has none)", async () => {
-  await import("../contract/store.test.ts");
-  await import("../contract/store-sqlite.test.ts");
-  await import("../contract/store-settling.test.ts");
-  await import("../contract/store-write-behind.test.ts");
-  await import("../contract/raft-store.test.ts");
-  await import("../queries/reader.test.ts");
+  await import("../storage/store.test.ts");
+  await import("../storage/store-sqlite.test.ts");
+  await import("../storage/store-settling.test.ts");
+  await import("../storage/store-write-behind.test.ts");
+  await import("../storage/raft-store.test.ts");
+  await import("../db/sql/reader.test.ts");
 });

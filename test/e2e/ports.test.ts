@@ -3,7 +3,7 @@ import { readFileSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { encodeFrame, FRAME, FrameReader, parseBody, refuseBody } from "../../src/runtime/transport/frames.ts";
-import { HELLO } from "../replication/caller.ts";
+import { HELLO } from "../replica/caller.ts";
 import { json, RealCluster, until } from "./cluster.ts";
 
 describe("hostile bytes on the peer and gossip ports", () => {

@@ -3,7 +3,7 @@ import { OutcomeUnknown, RaftRefusal } from "../../src/cluster/raft-driver/refus
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
-import { INSTANCE, startMember } from "../consensus/members.ts";
+import { INSTANCE, startMember } from "../cluster/raft-driver/members.ts";
 
 /** A member of a group of three, as a process: takes words on its input, a line each, and answers each with a line: `yes` and
  *  its place, `no`, or `unknown`. The word `?` is answered with all that it has, as of a linearizable read. */

@@ -1,8 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
-import { RECORDING, type Recording, STEPS } from "../gateways/consul-steps.ts";
+import { RECORDING, type Recording, STEPS } from "../api/consul/consul-steps.ts";
 
-// Records the answers of a new Consul for test/gateways/consul-answers.test.ts:
+// Records the answers of a new Consul for test/api/consul/consul-answers.test.ts:
 //   consul agent -dev -node=eu -datacenter=eu -bind=127.0.0.1 -hcl 'disable_update_check = true' &
 //   node dist/test/e2e/record-consul.child.js && npm run format
 

@@ -13,7 +13,7 @@ import { fromHex } from "../../src/core/kernel/bytes.ts";
 import { parseAddress } from "../../src/runtime/env/env.ts";
 import { encodeFrame, FRAME, FrameReader, type Hello } from "../../src/runtime/transport/frames.ts";
 import { makeHello } from "../../src/runtime/transport/handshake.ts";
-import { RIGHTS } from "../http/declared-routes.ts";
+import { RIGHTS } from "../api/http/declared-routes.ts";
 import { freePorts, json, until } from "./cluster.ts";
 import { LifeCluster, type LifeNode } from "./life.ts";
 import { answered } from "./secure-gossip.ts";
@@ -200,7 +200,7 @@ function introduction(token: string): Uint8Array {
 
 test("nor is an editor's socket", async () => {
   const all = (await connected("/v1/nonsense", disk))?.detail.match(/\/v1\/[\w/{}]+/g) ?? [];
-  // Each stream in this socket says by itself who asks (test/http/stream-socket.test.ts).
+  // Each stream in this socket says by itself who asks (test/api/http/stream-socket.test.ts).
   let paths = all.filter((path) => path !== "/v1/streams");
   expect(paths.length).toBeGreaterThanOrEqual(3);
   const refused = async (detail: string, ...caller: [string?, { origin?: string; url?: string }?]): Promise<void> => {

@@ -10,7 +10,7 @@ import type { Hello } from "../../src/runtime/transport/frames.ts";
 import { makeHello } from "../../src/runtime/transport/handshake.ts";
 import { PeerListener } from "../../src/runtime/transport/listener.ts";
 import { MemoryRaftStore } from "../../src/storage/memory/raft-store.ts";
-import { testConfig } from "../http/harness.ts";
+import { testConfig } from "../api/http/harness.ts";
 import { HostileEnv } from "./hostile-env.ts";
 
 export const SELF = "a";

@@ -8,7 +8,7 @@ import {
 } from "../../src/cluster/backup/archive/contents.ts";
 import { decodeManifest, encodeManifest } from "../../src/cluster/backup/archive/manifest.ts";
 import { equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
-import { manifestOf, T0 } from "../backup/archives.ts";
+import { manifestOf, T0 } from "../cluster/backup/archives.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 
 /** A file of a backup: what is accepted is what its encoder makes. */

@@ -4,7 +4,7 @@ import type { Rng } from "../../src/core/kernel/rng.ts";
 import { CHANNELS_MAX, type Channel, type Message } from "../../src/runtime/transport/channels.ts";
 import { decodeBody, encodeBody } from "../../src/runtime/transport/frames.ts";
 import { LinkError } from "../../src/runtime/transport/link.ts";
-import { HeldLink } from "../homes/channel-pair.ts";
+import { HeldLink } from "../cluster/placement/channel-pair.ts";
 import { HostileHolder, PRESENT } from "./hostile-holder.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";

@@ -15,7 +15,7 @@ import type { ControlState } from "../../src/core/metadata/state.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "../../src/core/metadata/state-transfer.ts";
 import { viewOf } from "../../src/core/metadata/view.ts";
 import { WatchFeed } from "../../src/core/metadata/watch-feed.ts";
-import { history, lived } from "../control/arbitraries.ts";
+import { history, lived } from "../core/metadata/arbitraries.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 import { canonical, samples } from "./targets-crdt.ts";

@@ -24,8 +24,8 @@ import { seededRng } from "../../src/core/kernel/rng.ts";
 import { problemOf } from "../../src/db/problems.ts";
 import { parseToStore } from "../../src/db/values/json.ts";
 import { finishInTurns } from "../../src/storage/mutex.ts";
-import { Owner, VERSION_6 } from "../gateways/owner.ts";
-import { vetted } from "../gateways/vetted.ts";
+import { Owner, VERSION_6 } from "../api/hkp/owner.ts";
+import { vetted } from "../api/hkp/vetted.ts";
 import { cryptography } from "../sim/cryptography.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 

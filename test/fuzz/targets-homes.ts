@@ -9,7 +9,7 @@ import { type HomeSettings, nodesOf } from "../../src/core/metadata/homes.ts";
 import type { ControlState } from "../../src/core/metadata/state.ts";
 import { validateHomes } from "../../src/core/metadata/state-machine.ts";
 import { viewOf } from "../../src/core/metadata/view.ts";
-import { Cluster, FOUNDING, foundersOf, nodeNamed, START_MS, sha256 } from "../control/cluster.ts";
+import { Cluster, FOUNDING, foundersOf, nodeNamed, START_MS, sha256 } from "../core/metadata/cluster.ts";
 import { claim, type Target } from "./target.ts";
 import { jsonMutations } from "./targets-control.ts";
 import { canonical } from "./targets-crdt.ts";

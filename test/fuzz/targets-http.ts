@@ -2,7 +2,7 @@ import { makeApp } from "../../src/api/http/app.ts";
 import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
-import { type Json, makeNode, type Node, slugOf } from "../http/harness.ts";
+import { type Json, makeNode, type Node, slugOf } from "../api/http/harness.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target } from "./target.ts";
 import { mutated, type Tree, toJsonText, treeOf } from "./tree.ts";

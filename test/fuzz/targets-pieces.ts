@@ -15,7 +15,7 @@ import { mergePatchOps } from "../../src/db/records/merge-patch.ts";
 import { parseTags } from "../../src/db/values/etag.ts";
 import { parseJson } from "../../src/db/values/json.ts";
 import { recordFrom } from "../../src/db/values/record-line.ts";
-import { row, vector } from "../property/arbitraries.ts";
+import { row, vector } from "../crdt/arbitraries.ts";
 import { mutateBytes, pick } from "./mutate.ts";
 import { claim, MILLION_DOTS_MS, type Target, unlessRefused } from "./target.ts";
 import { samples } from "./targets-crdt.ts";

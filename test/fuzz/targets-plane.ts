@@ -7,7 +7,7 @@ import type { GroupChange } from "../../src/core/raft/configuration.ts";
 import type { Entry, Payload } from "../../src/core/raft/log.ts";
 import type { Message } from "../../src/core/raft/messages.ts";
 import { encodeFrame, FRAME, FrameReader, type Hello } from "../../src/runtime/transport/frames.ts";
-import { MESSAGES } from "../consensus/messages.ts";
+import { MESSAGES } from "../core/raft/messages.ts";
 import { HostileStream } from "./hostile-env.ts";
 import { HostilePlane, helloOf, MEMBERS, REMOVED, SEATS, SELF, STRANGER } from "./hostile-plane.ts";
 import { mutateBytes, pick, randomBytes } from "./mutate.ts";

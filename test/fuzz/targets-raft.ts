@@ -10,7 +10,7 @@ import {
   firstState,
   readRecords,
 } from "../../src/storage/raft-records.ts";
-import { entriesFrom, MESSAGES, SNAPSHOT } from "../consensus/messages.ts";
+import { entriesFrom, MESSAGES, SNAPSHOT } from "../core/raft/messages.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 
 const PROPOSAL_BYTES_MAX = 64;

@@ -7,7 +7,7 @@ import { CHECKSUM_BYTES, checksum, verifiedBody } from "../../src/storage/checks
 import { decodeRecords, encodeRecords } from "../../src/storage/sqlite/log-codec.ts";
 import { decodeRow, rowFields } from "../../src/storage/sqlite/row-codec.ts";
 import type { LogRecord } from "../../src/storage/store.ts";
-import { entry } from "../property/arbitraries.ts";
+import { entry } from "../crdt/arbitraries.ts";
 import { mutateBytes } from "./mutate.ts";
 import { claim, MILLION_DOTS_MS, type Target, unlessRefused } from "./target.ts";
 import { samples } from "./targets-crdt.ts";

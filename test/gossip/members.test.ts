@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
 import { Members, Regions } from "../../src/node/member-meta.ts";
 import type { Log } from "../../src/runtime/env/env.ts";
-import { memberOf, testConfig } from "../http/harness.ts";
+import { memberOf, testConfig } from "../api/http/harness.ts";
 import type { SimKernel } from "../sim/env.ts";
 import { PORT, type Started, simulated, start, trio } from "./hosts.ts";
 

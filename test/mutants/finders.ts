@@ -4,11 +4,11 @@
 import { parentPort, workerData } from "node:worker_threads";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import { lawsOf } from "../../crdt/contract.test-kit.ts";
-import { kernelLaws } from "../property/kernel-laws.ts";
-import { lawTools, subjects } from "../property/law-subjects.ts";
-import { partitionLaws } from "../property/partition-laws.ts";
-import { ALL_BUT_TRACELESS, search } from "../property/partition-search.ts";
-import { writeLaws } from "../property/write-laws.ts";
+import { kernelLaws } from "../crdt/kernel-laws.ts";
+import { lawTools, subjects } from "../crdt/law-subjects.ts";
+import { partitionLaws } from "../crdt/partition-laws.ts";
+import { ALL_BUT_TRACELESS, search } from "../crdt/partition-search.ts";
+import { writeLaws } from "../crdt/write-laws.ts";
 import type { LawGroup, RulesFinder } from "./mutant.ts";
 
 const GROUPS: readonly LawGroup[] = ["partition", "write", "map", "counter", "set", "register", "flag", "kernel"];

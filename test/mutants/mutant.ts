@@ -1,6 +1,6 @@
 // What a planted bug is: a small patch, and who is expected to find it.
 
-import type { Fault } from "../property/partition-search.ts";
+import type { Fault } from "../crdt/partition-search.ts";
 import type { Fault as SimFault } from "../sim/plan.ts";
 
 /** Which laws, by the name of their group. */

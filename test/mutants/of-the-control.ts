@@ -18,7 +18,7 @@ const group = inFile("src/core/metadata/raft-roles.ts");
 const autopilot = inFile("src/core/metadata/autopilot.ts");
 const followRoles = inFile("src/core/metadata/reconcile-roles.ts");
 
-const by = (file: string, named: RegExp): Finder => ({ tests: `test/control/${file}.test.ts`, named });
+const by = (file: string, named: RegExp): Finder => ({ tests: `test/core/metadata/${file}.test.ts`, named });
 const BY_REFUSALS = by("refusals", /is refused/);
 const BY_RETRIES = by("commands", /in the log twice/);
 const BY_FEED = by("feed", /feed of versions/);

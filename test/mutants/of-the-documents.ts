@@ -8,7 +8,7 @@ const BY_SIM = { sim: "drawn" } as const;
 const BY_AWAY = { sim: ["away"] } as const;
 
 /** What an owner may still extend stays: it says so step by step. */
-const BY_PARTS = { tests: "test/documents/housekeeping.test.ts", named: /become few/ } as const;
+const BY_PARTS = { tests: "test/replica/documents/housekeeping.test.ts", named: /become few/ } as const;
 
 const housekeeping = inFile("src/replica/documents/compaction.ts");
 const stored = inFile("src/replica/read/documents.ts");

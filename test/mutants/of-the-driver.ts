@@ -19,15 +19,15 @@ const save = inFile("src/storage/sqlite/raft-store.ts");
 
 const sender = inFile("src/cluster/raft-driver/sender.ts");
 
-const BY_GROUP: Finder = { tests: "test/consensus/driver.test.ts", named: /./ };
-const BY_MEMBER: Finder = { tests: "test/consensus/driver-member.test.ts", named: /./ };
-const BY_SEAT: Finder = { tests: "test/consensus/driver-seat.test.ts", named: /./ };
-const BY_LOST: Finder = { tests: "test/consensus/lost-log.test.ts", named: /./ };
-const BY_LINKS: Finder = { tests: "test/consensus/links.test.ts", named: /./ };
-const BY_WIRE: Finder = { tests: "test/consensus/wire.test.ts", named: /./ };
-const BY_JOINS: Finder = { tests: "test/consensus/coalesce.test.ts", named: /./ };
-const BY_WORD: Finder = { tests: "test/consensus/sender.test.ts", named: /./ };
-const BY_STORE: Finder = { tests: "test/contract/raft-store.test.ts", named: /./ };
+const BY_GROUP: Finder = { tests: "test/cluster/raft-driver/driver.test.ts", named: /./ };
+const BY_MEMBER: Finder = { tests: "test/cluster/raft-driver/driver-member.test.ts", named: /./ };
+const BY_SEAT: Finder = { tests: "test/cluster/raft-driver/driver-seat.test.ts", named: /./ };
+const BY_LOST: Finder = { tests: "test/cluster/raft-driver/lost-log.test.ts", named: /./ };
+const BY_LINKS: Finder = { tests: "test/cluster/raft-driver/links.test.ts", named: /./ };
+const BY_WIRE: Finder = { tests: "test/cluster/raft-driver/wire.test.ts", named: /./ };
+const BY_JOINS: Finder = { tests: "test/cluster/raft-driver/coalesce.test.ts", named: /./ };
+const BY_WORD: Finder = { tests: "test/cluster/raft-driver/sender.test.ts", named: /./ };
+const BY_STORE: Finder = { tests: "test/storage/raft-store.test.ts", named: /./ };
 
 export const ofTheDriver: readonly Mutant[] = [
   loop("driver-promises-before-the-write", BY_GROUP, [
@@ -38,7 +38,7 @@ export const ofTheDriver: readonly Mutant[] = [
     "    if (!isPromise && snapshot === null && entries.length === 0 && !isOfGroup) {",
     "    if ((!isPromise || entries.length === 0) && snapshot === null && entries.length === 0 && !isOfGroup) {",
   ]),
-  loop("driver-forgets-who-votes", { tests: "test/consensus/driver.test.ts", named: /that came to vote/ }, [
+  loop("driver-forgets-who-votes", { tests: "test/cluster/raft-driver/driver.test.ts", named: /that came to vote/ }, [
     "newest !== null && changesGroup(ready)",
     "newest !== null && newest.term < 0",
   ]),

@@ -204,11 +204,11 @@ const ofHostilePackets: readonly Mutant[] = [
     "const UNPACKED_BYTES_MAX = 65_535;",
     "const UNPACKED_BYTES_MAX = 65_535_000;",
   ]),
-  stream(19, "table-believed", "test/wire/memberlist.test.ts", [
+  stream(19, "table-believed", "test/gossip/wire/memberlist.test.ts", [
     "if (count > this.#limits.nodes || userBytes",
     "if (userBytes",
   ]),
-  packet(19, "unknown-type-ends-packet", "test/wire/memberlist.test.ts", [
+  packet(19, "unknown-type-ends-packet", "test/gossip/wire/memberlist.test.ts", [
     "attempt(() => messages.push(decodeMessage(part)));",
     "messages.push(decodeMessage(part));",
   ]),

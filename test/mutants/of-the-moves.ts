@@ -3,7 +3,7 @@
 import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
-const byRule = (named: RegExp): Finder => ({ tests: "test/homes/moving-rules.test.ts", named });
+const byRule = (named: RegExp): Finder => ({ tests: "test/cluster/placement/moving-rules.test.ts", named });
 
 const coordinator = inFile("src/cluster/placement/migration/coordinator.ts");
 const fence = inFile("src/cluster/placement/shards/write-fence.ts");

@@ -8,9 +8,9 @@ const BY_SIM = { sim: "drawn" } as const;
 /** Seeds with disks that are damaged, rolled back or cut off. */
 const BY_DISKS = { sim: ["crash", "damage", "rollback", "cut"] } as const;
 /** Disks that keep a row in an old version. */
-const BY_STALE_ROWS = { tests: "test/replication/stale-rows.test.ts", named: /./ } as const;
+const BY_STALE_ROWS = { tests: "test/replica/stale-rows.test.ts", named: /./ } as const;
 
-const byTest = (file: string, named: RegExp): Finder => ({ tests: `test/replication/${file}.test.ts`, named });
+const byTest = (file: string, named: RegExp): Finder => ({ tests: `test/replica/${file}.test.ts`, named });
 
 const pipeline = inFile("src/replica/write/pipeline.ts");
 const jobLoop = inFile("src/replica/write/group-commit.ts");

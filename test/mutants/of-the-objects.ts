@@ -3,7 +3,7 @@
 import type { Finder, Mutant, Patch } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
-const STORIES: Finder = { tests: "test/objects/sweeping.test.ts", named: /chunk/ };
+const STORIES: Finder = { tests: "test/api/s3/sweeping.test.ts", named: /chunk/ };
 const [chunks, shelf] = [inFile("src/replica/chunks/chunks.ts"), inFile("src/replica/chunks/chunk-store.ts")];
 
 /** A deletion spreads to all nodes, as it would if chunks were records. */
@@ -31,8 +31,8 @@ const notWrittenAgain = shelf("", STORIES, [
 ]);
 const spreads = chunks("chunk-deletes-spread", STORIES, ...SPREADS);
 
-const story = (named: RegExp): Finder => ({ tests: "test/objects/homes.test.ts", named });
-const SEEDS: Finder = { tests: "test/objects/home-seeds.test.ts", named: /chunk/ };
+const story = (named: RegExp): Finder => ({ tests: "test/api/s3/homes.test.ts", named });
+const SEEDS: Finder = { tests: "test/api/s3/home-seeds.test.ts", named: /chunk/ };
 const inPlacement = (file: string) => inFile(`src/cluster/placement/${file}.ts`);
 
 const inHomes: readonly Mutant[] = [

@@ -18,7 +18,7 @@ const plausible = inFile("src/cluster/raft-driver/message-validation.ts");
 const host = inFile("src/cluster/raft-driver/host.ts");
 const links = inFile("src/cluster/raft-driver/links.ts");
 
-const by = (file: string, named: RegExp): Finder => ({ tests: `test/control-plane/${file}.test.ts`, named });
+const by = (file: string, named: RegExp): Finder => ({ tests: `test/cluster/control-plane/${file}.test.ts`, named });
 
 export const ofThePlane: readonly Mutant[] = [
   seat("plane-any-log-takes-part", by("raft-membership", /when the agreed state knows it/), [

@@ -114,7 +114,7 @@ const outside: readonly Mutant[] = [
   ),
   inFile("src/db/records/write.ts")(
     "promise-destroyed-key-shows-a-value",
-    { tests: "test/http/destroyed.test.ts", named: /whose key was destroyed/ },
+    { tests: "test/api/http/destroyed.test.ts", named: /whose key was destroyed/ },
     ["local.replica.owners.mustServe(write.bucket);", "local.replica.owners.mustServe();"],
   ),
   inFile("crdt/duplicate-shares.ts")(

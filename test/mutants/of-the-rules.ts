@@ -4,9 +4,9 @@ import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
 const rules = inFile("crdt/partition.ts");
-const host = inFile("test/property/partition-host.ts");
-const env = inFile("test/property/partition-env.ts");
-const faults = inFile("test/property/partition-faults.ts");
+const host = inFile("test/crdt/partition-host.ts");
+const env = inFile("test/crdt/partition-env.ts");
+const faults = inFile("test/crdt/partition-faults.ts");
 const BY_MAP: Finder = { laws: "map" };
 const BY_PARTITION: Finder = { laws: "partition" };
 const BY_ENV: Finder = { env: "all" };
@@ -121,7 +121,7 @@ export const ofTheModel: readonly Mutant[] = [
     "  node.disk = new PartitionHost();\n  node.actor = env.newActor(node.name);",
     "  node.disk = new PartitionHost();",
   ]),
-  inFile("test/property/partition-steps.ts")("token-ignored", { env: ["reads"] }, [
+  inFile("test/crdt/partition-steps.ts")("token-ignored", { env: ["reads"] }, [
     " || !vector.reaches(client.token)",
     "",
   ]),

@@ -9,7 +9,7 @@ const opening = inFile("src/storage/sqlite/commit-log/open.ts");
 const behind = inFile("src/storage/sqlite/write-behind/write-behind.ts");
 const writer = inFile("src/storage/sqlite/writer.ts");
 
-const by = (named: RegExp): Finder => ({ tests: "test/contract/store-write-behind.test.ts", named });
+const by = (named: RegExp): Finder => ({ tests: "test/storage/store-write-behind.test.ts", named });
 
 export const ofTheStore: readonly Mutant[] = [
   behind("store-replays-a-flushed-commit", by(/replays no commit/), [

@@ -4,8 +4,8 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { parentPort, workerData } from "node:worker_threads";
-import { simulate } from "../consensus/cluster.ts";
-import { told } from "../consensus/story.ts";
+import { simulate } from "../core/raft/cluster.ts";
+import { told } from "../core/raft/story.ts";
 import type { RaftFinder } from "./mutant.ts";
 
 export interface RaftOrder {

@@ -77,7 +77,7 @@ export class MutantRunner {
     if ("tests" in finder) return redTest(this.#folder, finder, 4 * budgetMs);
     if ("sim" in finder) return this.#find(await this.#bundle("sim-finder"), { finder, others, budgetMs });
     if ("raft" in finder) {
-      const stories = join(this.#folder, "test/consensus/stories");
+      const stories = join(this.#folder, "test/core/raft/stories");
       return this.#find(await this.#bundle("raft-finder"), { finder, others, budgetMs, stories });
     }
     return this.#find(await this.#bundle("finders"), { finder, others, budgetMs });

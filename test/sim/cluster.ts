@@ -13,7 +13,7 @@ import { sha256 } from "../../src/runtime/env/real/env.ts";
 import type { RaftImage } from "../../src/storage/memory/raft-store.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
 import { StoreFailedError } from "../../src/storage/store.ts";
-import { configOf } from "../replication/cluster.ts";
+import { configOf } from "../replica/cluster.ts";
 import type { NodeOptions, SimNode } from "./env.ts";
 import { SimKernel } from "./env.ts";
 import type { ClientResponse, PlainRequest, RequestOptions } from "./http.ts";

@@ -1,5 +1,5 @@
 import type { TrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
-import { simulatedIssuer, trustIn } from "../users/persons.ts";
+import { simulatedIssuer, trustIn } from "../security/oidc/persons.ts";
 import type { Answer, Ask, Asker } from "./asker.ts";
 import type { Violations } from "./checkers/history.ts";
 import { CREWS, type Deed, mayDo, type Person, RULE_SETS, type RuleSet } from "./checkers/rules.ts";

@@ -5,7 +5,7 @@ import { InputError, present } from "../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
 import { Unavailable } from "../../src/replica/api.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
-import { ReplicaCluster, write } from "../replication/cluster.ts";
+import { ReplicaCluster, write } from "../replica/cluster.ts";
 import { pick } from "./workload.ts";
 
 const NAMES = ["eu", "us", "ap"] as const;

@@ -3,7 +3,7 @@ import { delayMsBetween, SITES, type Site } from "../../src/cli/demo/sites.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { partitionOfKey } from "../../src/db/local-shard.ts";
 import type { Config } from "../../src/runtime/config/types.ts";
-import { settingsOf } from "../config/settings-of.ts";
+import { settingsOf } from "../runtime/config/settings-of.ts";
 import { SimCluster, type SimClusterOptions } from "./cluster.ts";
 import { type Traffic, TrafficCounter } from "./traffic.ts";
 

@@ -33,7 +33,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "cbor-x": {
     why: "What automerge-repo's clients send",
     insteadOf: "cborg (slower)",
-    where: ["src/api/editors/automerge-repo.ts", "test/documents", "test/rules"],
+    where: ["src/api/editors/automerge-repo.ts", "test/api/editors", "test/db/rules"],
   },
   "cli-progress": { why: "Progress bars", insteadOf: "ink (23 packages)", where: ["src/cli/output/progress.ts"] },
   commander: {
@@ -59,15 +59,16 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   jose: {
     why: "Checks the signatures of JWTs; no dependencies",
     insteadOf: "jsonwebtoken (no JWK, no EdDSA)",
-    where: ["src/runtime/env/real/cryptography.ts", "test/users"],
+    where: ["src/runtime/env/real/cryptography.ts", "test/security/oidc"],
   },
   lib0: {
     why: "Frames of Yjs' clients; comes with yjs",
     where: [
       "src/api/editors",
       "src/replica/documents",
-      "test/documents",
-      "test/rules",
+      "test/api/editors",
+      "test/replica/documents",
+      "test/db/rules",
       "test/e2e/secure-callers.test.ts",
     ],
   },
@@ -84,7 +85,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "pg-protocol": {
     why: "Messages of Postgres' protocol, as its client reads them",
     insteadOf: "pg-gateway (no release since 2024, logs queries)",
-    where: ["src/api/postgres", "test/postgres"],
+    where: ["src/api/postgres", "test/api/postgres"],
   },
   picocolors: { why: "Colours that respect NO_COLOR and pipes", where: ["src/cli/output/output.ts"] },
   pino: { why: "JSON log lines", insteadOf: "winston (11 packages)", where: ["src/runtime/logging/log.ts"] },
@@ -107,7 +108,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   sqlite3: {
     why: "SQLite off the event loop; where its binary doesn't load, Node's own serves (22.13 and up). Pinned: archived upstream",
     insteadOf: "better-sqlite3 (blocks the loop)",
-    where: ["src/storage", "src/db/sql/sqlite", "bench", "test/client/offline", "test/e2e", "test/queries"],
+    where: ["src/storage", "src/db/sql/sqlite", "bench", "test/client/offline", "test/e2e", "test/db/sql"],
   },
   undici: {
     why: "Its llhttp, Node's own parser, for requests in one piece; in tests, fetch that trusts a cluster's authority",
@@ -117,12 +118,12 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   ws: {
     why: "WebSockets on Node's server",
     insteadOf: "uWebSockets.js (not on npm)",
-    where: ["src/runtime/env/real/web-sockets.ts", "test/contract/env-socket-thread.test.ts", "test/e2e", "bench"],
+    where: ["src/runtime/env/real/web-sockets.ts", "test/runtime/env/env-socket-thread.test.ts", "test/e2e", "bench"],
   },
   yaml: {
     why: "Says whether a text is YAML, and where it isn't; the OpenAPI tools bring it along",
     insteadOf: "js-yaml (YAML 1.2 in part, no columns)",
-    where: ["src/api/http/cluster/text-syntax.ts", "test/e2e/chart.test.ts", "test/config/deployment.test.ts"],
+    where: ["src/api/http/cluster/text-syntax.ts", "test/e2e/chart.test.ts", "test/runtime/config/deployment.test.ts"],
   },
   yjs: {
     why: "Merges its clients' documents",
@@ -199,7 +200,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
     where: [
       "test/e2e/homes-tables.test.ts",
       "test/e2e/persons.test.ts",
-      "test/postgres",
+      "test/api/postgres",
       "test/e2e/secure-callers.test.ts",
       "test/e2e/postgres-clients.test.ts",
     ],

@@ -1,6 +1,6 @@
 import { present } from "../../src/core/kernel/assert.ts";
-import { YjsClient } from "../documents/yjs-client.ts";
-import { clientAt, numbered, puts, type Reply } from "../homes/records-kit.ts";
+import { clientAt, numbered, puts, type Reply } from "../cluster/placement/records-kit.ts";
+import { YjsClient } from "../replica/documents/yjs-client.ts";
 import { bearer, type SimCluster } from "../sim/cluster.ts";
 import { founded, nodesIn, setSecretHome, settled } from "../sim/homes.ts";
 

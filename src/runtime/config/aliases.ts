@@ -14,7 +14,7 @@ import { seedsOf } from "./listed-nodes.ts";
 import type { SettingName } from "./settings.ts";
 
 // The names that people know from similar systems, and what each is here: a line for each. docs/start/coming-from.md shows the same tables
-// (test/config/names.test.ts compares them).
+// (test/runtime/config/names.test.ts compares them).
 
 /** A variable that sets one of our settings, or a sentence that says what to use instead. */
 export type VariableName = {

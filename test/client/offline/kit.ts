@@ -9,7 +9,7 @@ import {
 } from "../../../src/client/index.ts";
 import { openOn } from "../../../src/client/offline/offline.ts";
 import type { Offline, OfflineOptions } from "../../../src/client/offline/types.ts";
-import { makeTestEnv } from "../../http/test-env.ts";
+import { makeTestEnv } from "../../api/http/test-env.ts";
 import { served } from "../served.ts";
 import { MemoryDevice, type MemoryTab } from "./memory-device.ts";
 

@@ -3,7 +3,7 @@ import { renderToString } from "react-dom/server";
 import { expect, test, vi } from "vitest";
 import { connect, openOffline } from "../../../src/client/offline/index.ts";
 import { useEntries } from "../../../src/client/offline/react.ts";
-import { withPersons } from "../../users/persons.ts";
+import { withPersons } from "../../security/oidc/persons.ts";
 import { deviceKit } from "./kit.ts";
 
 // A copy follows its token, and says what it can't do.

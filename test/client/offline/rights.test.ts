@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { connect, type Options } from "../../../src/client/index.ts";
 import { grantOf } from "../../../src/security/auth/grant-text.ts";
 import type { Grant } from "../../../src/security/auth/principal.ts";
-import { CUSTOMER, trustIn, withPersons } from "../../users/persons.ts";
+import { CUSTOMER, trustIn, withPersons } from "../../security/oidc/persons.ts";
 import { deviceKit, problem } from "./kit.ts";
 
 // Rights and a copy on the device together.

@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import type { Device, OfflineStorage } from "../../../src/client/offline/storage/index.ts";
 import { checkStorage, type Failure } from "../../../src/client/offline/test-kit/index.ts";
-import { makeTestEnv } from "../../http/test-env.ts";
+import { makeTestEnv } from "../../api/http/test-env.ts";
 import { MemoryDevice, type Surroundings } from "./memory-device.ts";
 
 /** @param change replaces calls of each device */

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { expect } from "vitest";
 import { EXIT } from "../../../src/cli/framework/exit.ts";
-import type { EventName } from "../../kinds-and-events/cells.ts";
+import type { EventName } from "../../core/metadata/kinds-and-events/cells.ts";
 import { ANSWER_MS, MAIN, until } from "../cluster.ts";
 import { HOME } from "./configuration.ts";
 import { BOX } from "./gateways.ts";

@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { expect } from "vitest";
-import { Owner } from "../../gateways/owner.ts";
-import { KEPT, leftOut } from "../../kinds-and-events/cells.ts";
+import { Owner } from "../../api/hkp/owner.ts";
+import { KEPT, leftOut } from "../../core/metadata/kinds-and-events/cells.ts";
 import { DEFAULT_TTL, type Kind } from "./kind.ts";
 import type { Site } from "./site.ts";
 

@@ -1,4 +1,4 @@
-import type { Cells } from "../../kinds-and-events/cells.ts";
+import type { Cells } from "../../core/metadata/kinds-and-events/cells.ts";
 import type { Site } from "./site.ts";
 
 /** A bucket without a default TTL, and one with it. */

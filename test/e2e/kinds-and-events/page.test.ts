@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { groupBy } from "../../../src/core/kernel/group-by.ts";
-import { type Cell, type Cells, EVENT_NAMES, EVENTS } from "../../kinds-and-events/cells.ts";
-import { FIELDS } from "../../kinds-and-events/fields.ts";
+import { type Cell, type Cells, EVENT_NAMES, EVENTS } from "../../core/metadata/kinds-and-events/cells.ts";
+import { FIELDS } from "../../core/metadata/kinds-and-events/fields.ts";
 import { DATA } from "./kinds.ts";
 
 interface Row {
@@ -12,7 +12,7 @@ interface Row {
 const HEAD = `# What is kept
 
 What becomes of each kind of state in each event that writes it again. Where something is *left out* or *refused*, the command says so.
-This page is made from the table that the tests check (\`test/kinds-and-events\`, \`test/e2e/kinds-and-events\`).
+This page is made from the table that the tests check (\`test/core/metadata/kinds-and-events\`, \`test/e2e/kinds-and-events\`).
 
 - \`restore --into\` is meant with \`--tokens\`. It revives no [right that was withdrawn later](../operate/backup.md#restore-a-whole-cluster).
 - \`restore --bucket\` brings back records that were deleted. It and an import make new writes: a record's history begins anew, with a new author.

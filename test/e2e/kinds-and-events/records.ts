@@ -1,7 +1,7 @@
 import { expect } from "vitest";
 import type { TypeName } from "../../../crdt/type-names.ts";
-import { type Cells, KEPT, leftOut } from "../../kinds-and-events/cells.ts";
-import { content, md5 } from "../../objects/client.ts";
+import { content, md5 } from "../../api/s3/client.ts";
+import { type Cells, KEPT, leftOut } from "../../core/metadata/kinds-and-events/cells.ts";
 import { EXPIRING, type Kind, PLAIN } from "./kind.ts";
 import type { Site } from "./site.ts";
 

@@ -1,6 +1,6 @@
 import { cpSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { EVENT_NAMES, type EventName } from "../../kinds-and-events/cells.ts";
+import { EVENT_NAMES, type EventName } from "../../core/metadata/kinds-and-events/cells.ts";
 import { earlierRelease } from "../earlier-release.ts";
 import { LifeCluster } from "../life.ts";
 import { RUN } from "./events.ts";

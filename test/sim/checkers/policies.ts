@@ -2,7 +2,7 @@ import type { Row } from "../../../crdt/index.ts";
 import { valuesOf } from "../../../crdt/index.ts";
 import { project } from "../../../src/core/conflicts/projection.ts";
 import { toHex } from "../../../src/core/kernel/bytes.ts";
-import { EVERY } from "../../conflicts/rows.ts";
+import { EVERY } from "../../core/conflicts/rows.ts";
 import type { KeyId, Violations } from "./history.ts";
 
 /** Nodes with equal data show equal values, whatever policy somebody sets.

@@ -1,8 +1,8 @@
 import { afterEach, expect, it, vi } from "vitest";
 import { assert } from "../../../src/core/kernel/assert.ts";
 import { Transaction } from "../../../src/replica/write/transaction.ts";
-import { inCluster } from "../../control-plane/clusters.ts";
-import { clientAt, numbered } from "../../homes/records-kit.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
+import { clientAt, numbered } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded } from "../homes.ts";
 

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { inCluster } from "../../control-plane/clusters.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { allReady, del, everywhere, get, ops, put } from "./kit.ts";
 

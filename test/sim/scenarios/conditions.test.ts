@@ -4,7 +4,7 @@ import { present } from "../../../src/core/kernel/assert.ts";
 import { COUNTER_CELLS_MAX } from "../../../src/db/values/revision.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { damageRow } from "../../../src/storage/memory/store.ts";
-import { inCluster, startOne } from "../../control-plane/clusters.ts";
+import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
 import type { LogLine, SimCluster, SimClusterOptions } from "../cluster.ts";
 import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
 import { moved } from "../moves.ts";

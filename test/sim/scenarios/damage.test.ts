@@ -3,7 +3,7 @@ import { isConflict } from "../../../src/core/conflicts/conflict.ts";
 import { present } from "../../../src/core/kernel/assert.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { damageRow } from "../../../src/storage/memory/store.ts";
-import { valuesOf } from "../../replication/cluster.ts";
+import { valuesOf } from "../../replica/cluster.ts";
 import { type LogLine, SimCluster } from "../cluster.ts";
 import { simulate } from "../simulate.ts";
 

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import * as Y from "yjs";
 import { engineOf } from "../../../src/replica/documents/engines.ts";
-import { inCluster } from "../../control-plane/clusters.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
 import { everywhere, json, put } from "./kit.ts";

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { alike, inCluster } from "../../control-plane/clusters.ts";
-import { clientAt } from "../../homes/records-kit.ts";
+import { alike, inCluster } from "../../cluster/control-plane/clusters.ts";
+import { clientAt } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
 import { Phone } from "../phone.ts";

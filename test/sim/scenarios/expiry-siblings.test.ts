@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { inCluster } from "../../control-plane/clusters.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { allReady, everywhere, Follower, get, put } from "./kit.ts";
 
 it("a value that expired behind a cut stays away beside a value that another writer gave more time", () =>

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { EDGE, hasSameData, withFollower } from "../../followers/kit.ts";
-import { type Ask, clientAt, numbered, puts, type Reply } from "../../homes/records-kit.ts";
+import { EDGE, hasSameData, withFollower } from "../../cluster/followers/kit.ts";
+import { type Ask, clientAt, numbered, puts, type Reply } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { askToFollow, joinFollower, startFollower } from "../followers.ts";
 import { foldersAt, newestState, setHome } from "../homes.ts";

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { inCluster } from "../../control-plane/clusters.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { founded } from "../homes.ts";
 import { everywhere, ops } from "./kit.ts";
 

@@ -1,8 +1,8 @@
 import { expect, it } from "vitest";
 import { present } from "../../../src/core/kernel/assert.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
-import { agreed, elected, inCluster, planes } from "../../control-plane/clusters.ts";
-import { joinWish, tokenWish } from "../../control-plane/joining.ts";
+import { agreed, elected, inCluster, planes } from "../../cluster/control-plane/clusters.ts";
+import { joinWish, tokenWish } from "../../cluster/control-plane/joining.ts";
 import type { SimCluster } from "../cluster.ts";
 import { get, put } from "./kit.ts";
 

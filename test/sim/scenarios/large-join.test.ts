@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import type { CatchUpStatus } from "../../../src/replica/api.ts";
-import { put, ReplicaCluster } from "../../replication/cluster.ts";
-import { Taps } from "../../replication/taps.ts";
+import { put, ReplicaCluster } from "../../replica/cluster.ts";
+import { Taps } from "../../replica/taps.ts";
 
 // A node with 60 GiB in 64 partitions, a GiB each, made thirty thousand times smaller, with all that bounds its pieces: a
 // partition takes several parts, a part several answers and steps.

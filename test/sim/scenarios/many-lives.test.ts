@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { inCluster, startOne } from "../../control-plane/clusters.ts";
+import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { replicateAtLevelThree } from "../level-three.ts";
 import { allReady, get, ops } from "./kit.ts";

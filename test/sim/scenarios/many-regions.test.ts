@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { VersionVector } from "../../../crdt/index.ts";
 import { parseNodeId } from "../../../src/core/kernel/ids.ts";
 import type { Owner } from "../../../src/replica/types/replica-set.ts";
-import { clientAt } from "../../homes/records-kit.ts";
+import { clientAt } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { newestState } from "../homes.ts";
 import { inWorld, quantile, World } from "../world.ts";

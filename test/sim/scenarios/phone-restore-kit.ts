@@ -1,5 +1,5 @@
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { withBackups } from "../../homes/backups-kit.ts";
+import { withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { Phone } from "../phone.ts";
 import { restoredNode } from "../twins.ts";

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished, vi } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { backUpNow } from "../../homes/backups-kit.ts";
+import { backUpNow } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { Phone } from "../phone.ts";
 import { type Scene, withPhone } from "./phone-restore-kit.ts";

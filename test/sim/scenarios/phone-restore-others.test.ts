@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { backUpNow } from "../../homes/backups-kit.ts";
+import { backUpNow } from "../../cluster/placement/backups-kit.ts";
 import { type Scene, withPhone } from "./phone-restore-kit.ts";
 
 // After a restore, a device's work meets what other writers send to the new cluster.

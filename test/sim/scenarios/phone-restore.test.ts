@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { RESTORED } from "../../../src/core/kernel/restore-reason.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { archiveIn, backUpNow, withBackups } from "../../homes/backups-kit.ts";
+import { archiveIn, backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { setHome } from "../homes.ts";
 import { moved } from "../moves.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import type { OfflineOptions } from "../../../src/client/offline/types.ts";
-import { backUpNow } from "../../homes/backups-kit.ts";
+import { backUpNow } from "../../cluster/placement/backups-kit.ts";
 import { setHome } from "../homes.ts";
 import { moved } from "../moves.ts";
 import type { Phone } from "../phone.ts";

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { inCluster } from "../../control-plane/clusters.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
 import { moved } from "../moves.ts";

@@ -1,8 +1,8 @@
 import { constants, gunzipSync } from "node:zlib";
 import { describe, expect, it } from "vitest";
 import { packing } from "../../../src/runtime/env/real/compression.ts";
-import { inCluster } from "../../control-plane/clusters.ts";
-import { clientAt, numbered, puts } from "../../homes/records-kit.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
+import { clientAt, numbered, puts } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, heldAt, nodesIn, runningAt, setHome, settled } from "../homes.ts";
 import { put } from "./kit.ts";

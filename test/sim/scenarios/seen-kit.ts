@@ -1,4 +1,4 @@
-import { clientAt, type Reply } from "../../homes/records-kit.ts";
+import { clientAt, type Reply } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 
 // A device that stories steer step by step: it speaks the wire of `seen`, marks and contexts, and decides nothing by itself.

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { inCluster } from "../../control-plane/clusters.ts";
-import { clientAt } from "../../homes/records-kit.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
+import { clientAt } from "../../cluster/placement/records-kit.ts";
 import { bearer, type SimCluster, type SimClusterOptions } from "../cluster.ts";
 import { founded, nodesIn } from "../homes.ts";
 import { del, Follower, get, ops, put } from "./kit.ts";

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { BUCKETS_MAX, VAGUE_PARTITIONS_MAX } from "../../../src/replica/read/last-deletes.ts";
-import { inCluster } from "../../control-plane/clusters.ts";
-import { type Ask, clientAt, numbered, puts } from "../../homes/records-kit.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
+import { type Ask, clientAt, numbered, puts } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
 

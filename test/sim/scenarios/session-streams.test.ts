@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
-import { inCluster } from "../../control-plane/clusters.ts";
-import { clientAt } from "../../homes/records-kit.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
+import { clientAt } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
 import { Handheld } from "./seen-kit.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { alike, inCluster } from "../../control-plane/clusters.ts";
-import { type Ask, clientAt } from "../../homes/records-kit.ts";
-import { simulatedIssuer, trustIn } from "../../users/persons.ts";
-import { adding, removing, teamRules } from "../../users/teams.ts";
+import { alike, inCluster } from "../../cluster/control-plane/clusters.ts";
+import { type Ask, clientAt } from "../../cluster/placement/records-kit.ts";
+import { simulatedIssuer, trustIn } from "../../security/oidc/persons.ts";
+import { adding, removing, teamRules } from "../../security/oidc/teams.ts";
 import { bearer, type SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
 

@@ -1,10 +1,10 @@
 import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { alike, inCluster } from "../../control-plane/clusters.ts";
-import { withFollower } from "../../followers/kit.ts";
-import { type Ask, clientAt, holdersOfKey, numbered, OUTSIDE, withHome } from "../../homes/records-kit.ts";
-import { simulatedIssuer, trustIn } from "../../users/persons.ts";
-import { adding, removing, teamRules } from "../../users/teams.ts";
+import { alike, inCluster } from "../../cluster/control-plane/clusters.ts";
+import { withFollower } from "../../cluster/followers/kit.ts";
+import { type Ask, clientAt, holdersOfKey, numbered, OUTSIDE, withHome } from "../../cluster/placement/records-kit.ts";
+import { simulatedIssuer, trustIn } from "../../security/oidc/persons.ts";
+import { adding, removing, teamRules } from "../../security/oidc/teams.ts";
 import { bearer, type SimCluster } from "../cluster.ts";
 import { founded, newestState, nodesIn, setHome } from "../homes.ts";
 import { Phone } from "../phone.ts";

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { inCluster } from "../../control-plane/clusters.ts";
-import { type Ask, clientAt, numbered, type Reply } from "../../homes/records-kit.ts";
-import { withTables } from "../../homes/tables-kit.ts";
+import { inCluster } from "../../cluster/control-plane/clusters.ts";
+import { type Ask, clientAt, numbered, type Reply } from "../../cluster/placement/records-kit.ts";
+import { withTables } from "../../cluster/placement/tables-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
 

@@ -1,0 +1,187 @@
+import { createHash } from "node:crypto";
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { type Dot, dotKey, hashKey, type Row, rowDigest, VersionVector, writeDots } from "../../../crdt/index.ts";
+import { toBase64Url, Writer } from "../../../src/core/kernel/bytes.ts";
+import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { equalMacs, Mac } from "../../../src/core/kernel/mac.ts";
+import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/consistency/tokens.ts";
+import { rowMark } from "../../../src/db/values/etag.ts";
+import { makeNode, slugOf } from "./harness.ts";
+import { makeTestEnv } from "./test-env.ts";
+
+const { sha256 } = makeTestEnv().env;
+const tokensOf = (salt: number, clusterId: string): Tokens =>
+  new Tokens({ sha256, salt: new Uint8Array(16).fill(salt), clusterId });
+
+describe("MACs", () => {
+  test("one is the first half of SHA-256 over key and message, whatever they are", () => {
+    fc.assert(
+      fc.property(
+        fc.uint8Array({ minLength: 32, maxLength: 32 }),
+        fc.uint8Array({ maxLength: 300, size: "max" }),
+        (key, message) => {
+          const whole = createHash("sha256").update(key).update(message).digest();
+          const mac = new Mac(sha256, key);
+          const made = mac.end(mac.begin().raw(message)).finish();
+          expect(made).toEqual(new Uint8Array(Buffer.concat([key, message, whole.subarray(0, 16)])));
+        },
+      ),
+    );
+  });
+
+  test("a key of another length is refused", () => {
+    expect(() => new Mac(sha256, new Uint8Array(31))).toThrow("32 bytes");
+  });
+
+  test("MACs are compared whole", () => {
+    expect(equalMacs(Uint8Array.of(1, 2), Uint8Array.of(1, 2))).toBe(true);
+    expect(equalMacs(Uint8Array.of(1, 2), Uint8Array.of(1, 3))).toBe(false);
+    expect(equalMacs(Uint8Array.of(1, 2), Uint8Array.of(1))).toBe(false);
+  });
+});
+
+describe("tokens", () => {
+  const actor = (n: number): ReturnType<typeof makeActorId> =>
+    makeActorId(parseNodeId(`node-${n}`), 1_700_000_000_000 + n, n * 7919);
+  const seenArbitrary = fc
+    .uniqueArray(fc.nat(63), { minLength: 1, maxLength: 8 })
+    .chain((partitions) =>
+      fc.tuple(
+        ...partitions.map((partition) =>
+          fc
+            .uniqueArray(fc.nat(2), { maxLength: 3 })
+            .map((actors) => ({ partition, vector: new VersionVector(actors.sort().map((n) => [actor(n), n + 5])) })),
+        ),
+      ),
+    );
+
+  test("a session says again what it was made of", () => {
+    const tokens = tokensOf(1, "c");
+    fc.assert(
+      fc.property(seenArbitrary, (seen) => {
+        const token = tokens.session(seen);
+        const read = tokens.openSession(token ?? "");
+        expect(read.map(({ partition, vector }) => [partition, vector.entries()])).toEqual(
+          seen.map(({ partition, vector }) => [partition, vector.entries()]),
+        );
+      }),
+    );
+  });
+
+  test("a token with any character changed, cut off or appended to is refused", () => {
+    const tokens = tokensOf(1, "c");
+    const token = tokens.session([{ partition: 3, vector: new VersionVector([[actor(1), 9]]) }]) ?? "";
+    fc.assert(
+      fc.property(fc.nat(token.length - 1), fc.constantFrom(..."AZaz09-_!="), (at, char) => {
+        fc.pre(token[at] !== char);
+        const forged = token.slice(0, at) + char + token.slice(at + 1);
+        expect(() => tokens.openSession(forged)).toThrow(/Starling-Session/);
+        expect(() => tokens.openSession(token.slice(0, at))).toThrow(/Starling-Session/);
+        expect(() => tokens.openSession(token + char)).toThrow(/Starling-Session/);
+      }),
+    );
+  });
+
+  test("another salt, another cluster, another purpose, another key: refused", () => {
+    const tokens = tokensOf(1, "c");
+    const key = { bucket: "b", key: "k" };
+    const context = tokens.context(key, { cells: new Map(), stubs: new Map() }) ?? "";
+    expect(tokens.openContext(key, context)).toEqual({ dots: [] });
+    for (const other of [tokensOf(2, "c"), tokensOf(1, "d")]) expect(() => other.openContext(key, context)).toThrow();
+    expect(() => tokens.openContext({ bucket: "b", key: "l" }, context)).toThrow();
+    expect(() => tokens.openContext({ bucket: "bk", key: "" }, context)).toThrow();
+    expect(() => tokens.openSession(context)).toThrow();
+    expect(() => tokens.openCursor("", context)).toThrow();
+  });
+
+  describe("of a row with live dots, whose mark is their MAC", () => {
+    const key = { bucket: "b", key: "k" };
+    const salt = new Uint8Array(16).fill(1);
+    const tokens = tokensOf(1, "c");
+    const dots = [1, 2, 9].map((seq): Dot => ({ actor: actor(1), seq }));
+    const rowOf = (live: readonly Dot[]): Row => ({
+      cells: new Map(
+        live.map((dot) => [
+          dotKey(dot),
+          {
+            dot,
+            path: [],
+            content: { kind: "flag" },
+            stamp: { hlc: { ms: 1, counter: 0 }, author: "a", suspect: false },
+          },
+        ]),
+      ),
+      stubs: new Map(),
+    });
+    const markOf = (row: Row): string =>
+      rowMark(rowDigest(sha256, salt, hashKey(sha256, salt, key.bucket, key.key), row));
+    const contextOf = (live: readonly Dot[]): string => tokens.context(key, rowOf(live), markOf(rowOf(live))) ?? "";
+
+    test("a context says again which they are, at any node of the cluster and for this key only", () => {
+      const context = contextOf(dots);
+      expect(tokensOf(1, "c").openContext(key, context)).toEqual({ dots });
+      expect(() => tokensOf(2, "c").openContext(key, context)).toThrow(/Starling-Context/);
+      expect(() => tokens.openContext({ bucket: "b", key: "l" }, context)).toThrow(/Starling-Context/);
+      expect(() => tokens.openSession(context)).toThrow(/Starling-Session/);
+    });
+
+    test("one that names other dots is refused, and before they are counted out", () => {
+      const [, mark] = contextOf(dots).split(".");
+      const million = new Writer().uint(1).text(actor(1)).uint(1).uint(1).uint(1_000_000).finish();
+      const fewer = new Writer();
+      writeDots(fewer, dots.slice(1));
+      for (const written of [million, fewer.finish(), new Uint8Array(0)])
+        expect(() => tokens.openContext(key, `${toBase64Url(written)}.${mark}`)).toThrow(/Starling-Context/);
+    });
+
+    test("one with any character changed, cut off or appended to is refused", () => {
+      const context = contextOf(dots);
+      fc.assert(
+        fc.property(fc.nat(context.length - 1), fc.constantFrom(..."AZaz09-_!=."), (at, char) => {
+          fc.pre(context[at] !== char);
+          for (const forged of [
+            context.slice(0, at) + char + context.slice(at + 1),
+            context.slice(0, at),
+            context + char,
+          ])
+            expect(() => tokens.openContext(key, forged)).toThrow(/Starling-Context/);
+        }),
+      );
+    });
+
+    test("more dots than fit are told by the greatest seq of each actor", () => {
+      const many = Array.from({ length: 2_000 }, (_, n): Dot => ({ actor: actor(1), seq: 3 * n + 1 }));
+      const context = contextOf(many);
+      expect(context.length).toBeLessThanOrEqual(MAX_TOKEN_CHARS);
+      expect(tokens.openContext(key, context)).toEqual({ vector: new VersionVector([[actor(1), 5_998]]) });
+    });
+  });
+
+  test("a context of one key is refused for another over HTTP, and nothing is written", async () => {
+    const node = makeNode();
+    const context = (await node.call("PUT", "/v1/kv/b/k", { body: "x" })).headers.get("starling-context") ?? "";
+    const response = await node.call("PUT", "/v1/kv/b/l", { headers: { "starling-context": context }, body: "x" });
+    expect(await slugOf(response)).toBe("bad-context");
+    expect(node.replica.log.length).toBe(1);
+  });
+
+  test("tokens of many actors stay within their bound or are left out", () => {
+    const tokens = tokensOf(1, "c");
+    const vectors = (actors: number): VersionVector =>
+      new VersionVector(Array.from({ length: actors }, (_, n) => [actor(n), 1e9]));
+    expect(tokens.session([{ partition: 0, vector: vectors(10) }])?.length).toBeLessThanOrEqual(MAX_TOKEN_CHARS);
+    expect(tokens.session([{ partition: 0, vector: vectors(40) }])).toBeNull();
+  });
+});
+
+test("an abbreviated session holds 60 writers, and none that it can't tell apart", () => {
+  const tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c" });
+  const tokenOf = (randoms: number[]) => {
+    const actors = randoms.map((random, i) => makeActorId(parseNodeId(`n-${i}`), 1e12, random));
+    return tokens.abbreviatedSession([{ partition: 5, vector: new VersionVector(actors.map((one) => [one, 2e6])) }]);
+  };
+  const distinct = (length: number) => Array.from({ length }, (_, i) => 2 ** 32 - 1 - i);
+  expect(tokens.openSession(tokenOf(distinct(60)) ?? "")[0]?.vector.size).toBe(60);
+  expect([tokenOf(distinct(70)), tokenOf([7, 7])]).toEqual([null, null]);
+});

@@ -1,0 +1,117 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { Client, type ClientConfig } from "pg";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { Session } from "../../../src/api/postgres/session.ts";
+import { InputError } from "../../../src/core/kernel/assert.ts";
+import { Principal } from "../../../src/security/auth/principal.ts";
+import { type Authority, issue, makeAuthority, makeKeyPair } from "../../../src/security/pki/authority.ts";
+import { Shop, WHOLE } from "./shop.ts";
+
+// A real client against the listener, by TLS and with tokens.
+
+let wasRevoked = false;
+const gate = {
+  asks: true,
+  check: () => null,
+  login(_: unknown, token: string): void {
+    if (token !== "right") throw new InputError("unauthorized", "this token is unknown here");
+  },
+  holderOf: () => (wasRevoked ? null : new Principal("me", [{ verb: "read", bucketPrefix: "shop" }])),
+};
+
+let authority: Authority;
+let shop: Shop;
+let port = 0;
+
+beforeAll(async () => {
+  shop = await Shop.open();
+  authority = await makeAuthority("birds");
+  const { publicKey, privateKey } = makeKeyPair();
+  const files = { cert: join(shop.dir, "crt"), key: join(shop.dir, "key"), ca: join(shop.dir, "ca") };
+  writeFileSync(files.cert, await issue(authority, { node: "n1", publicKey, hosts: [], lifeMs: 86_400_000 }));
+  writeFileSync(files.key, privateKey);
+  writeFileSync(files.ca, authority.certificate);
+  port = await shop.serve(gate, files);
+});
+afterAll(() => shop?.close());
+
+async function withClient<T>(use: (client: Client) => Promise<T>, more: ClientConfig = {}): Promise<T> {
+  const ssl = { ca: authority.certificate };
+  const client = new Client({ host: "localhost", port, user: "me", password: "right", ssl, ...more });
+  client.on("error", () => {});
+  try {
+    await client.connect();
+    return await use(client);
+  } finally {
+    await client.end().catch(() => {});
+  }
+}
+
+describe("clients of Postgres", () => {
+  it("get rows with their types, with parameters and without", async () => {
+    const row = { name: "dip", price: 8, qty: String(WHOLE), hot: false, tags: null, more: String(WHOLE + 1n) };
+    const said = "SELECT name, price, qty, hot, tags, qty + 1 AS more FROM public.shop WHERE";
+    await withClient(async (client) => {
+      expect((await client.query(`${said} price > 7`)).rows).toEqual([row]);
+      expect((await client.query(`${said} price > $1 AND name <> $2`, [7, "it's"])).rows).toEqual([row]);
+      expect((await client.query("SELECT tags FROM shop WHERE key = 'p1'")).rows).toEqual([
+        { tags: { n: 3, c: "red" } },
+      ]);
+    });
+  });
+
+  it("see no tables but those of buckets that their token may read, asked for each statement", async () => {
+    const all = "SELECT table_name FROM information_schema.tables";
+    await withClient(async (client) => {
+      expect((await client.query(all)).rows).toEqual([{ table_name: "shop" }]);
+      expect((await client.query("SELECT relname FROM pg_class WHERE relkind = 'r'")).rows).toEqual([
+        { relname: "shop" },
+      ]);
+      await expect(client.query("SELECT * FROM secret")).rejects.toMatchObject({ code: "42P01" });
+      wasRevoked = true;
+      expect((await client.query(all)).rows).toEqual([]);
+      await expect(client.query("SELECT * FROM shop")).rejects.toMatchObject({ code: "42P01" });
+      wasRevoked = false;
+    });
+  });
+
+  it("are refused with a reason: a wrong token, a plain connection", async () => {
+    const nothing = async (): Promise<void> => {};
+    await expect(withClient(nothing, { password: "wrong" })).rejects.toThrow("this token is unknown here");
+    await expect(withClient(nothing, { ssl: false })).rejects.toThrow("sslmode=require");
+  });
+});
+
+/** What a session answers to these bytes, without a socket. */
+async function answers(...messages: readonly string[]): Promise<{ readonly said: string; readonly hasEnded: boolean }> {
+  const said: string[] = [];
+  let hasEnded = false;
+  const session = new Session({
+    queries: shop.queries,
+    login: null,
+    reads: () => null,
+    write: (bytes) => said.push(Buffer.from(bytes).toString("latin1")),
+    end: () => {
+      hasEnded = true;
+    },
+  });
+  for (const message of messages) await session.take(Buffer.from(message, "latin1"));
+  return { said: said.join(""), hasEnded };
+}
+
+describe("the protocol", () => {
+  const hello = "\0\0\0\x09\0\x03\0\0\0";
+
+  it("who asks for more than a message holds is let go", async () => {
+    expect((await answers(hello)).hasEnded).toBe(false);
+    const { said, hasEnded } = await answers(hello, "Q\x7f\xff\xff\xff");
+    expect([hasEnded, said]).toEqual([true, expect.stringContaining("at most 2097152 are taken")]);
+  });
+
+  it("who wants newer options than there are is told which of them are unknown", async () => {
+    const options = "user\0me\0_pq_.cursor\x001\0\0";
+    const { said } = await answers(`\0\0\0${String.fromCharCode(8 + options.length)}\0\x03\0\0${options}`);
+    expect(said).toContain("v\0\0\0\x18\0\x03\0\0\0\0\0\x01_pq_.cursor\0");
+  });
+});

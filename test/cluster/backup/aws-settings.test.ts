@@ -1,0 +1,70 @@
+import { expect, it } from "vitest";
+import {
+  type AwsSettings,
+  awsSettingsOf,
+  type Environment,
+} from "../../../src/runtime/env/real/backup-targets/aws-settings.ts";
+import { checkNoRole } from "../../../src/runtime/env/real/backup-targets/s3.ts";
+
+// No test here makes a request.
+
+const KEYS = { AWS_ACCESS_KEY_ID: "id", AWS_SECRET_ACCESS_KEY: "secret" };
+const FILES: Readonly<Record<string, string>> = {
+  "/me/.aws/credentials": `[default]\naws_access_key_id = usual\naws_secret_access_key = s
+[own] # ours\r\naws_access_key_id=mine\r\naws_secret_access_key=s#1\r\naws_session_token = t==\r\n`,
+  "/me/.aws/config": `[default]\nregion = eu-north-1\n[profile own]\nendpoint_url = https://all.example.com\nservices = local
+[services local]\nsqs =\n  endpoint_url = https://sqs.example.com\ns3 =\n  endpoint_url = https://own.example.com
+[profile role]\nrole_arn = arn:aws:iam::1:role/r\nsource_profile = default`,
+  "/ca.pem": "-----BEGIN CERTIFICATE-----",
+};
+const settingsOf = (environment: Environment): AwsSettings =>
+  awsSettingsOf("birds", { HOME: "/me", ...environment }, (path) => FILES[path] ?? null);
+const [GENERAL, SPECIAL] = ["https://general.example.com", "https://special.example.com"];
+
+it.each([
+  [{}, "s3.us-east-1.amazonaws.com"],
+  [{ AWS_DEFAULT_REGION: "eu-west-1" }, "s3.eu-west-1.amazonaws.com"],
+  [{ AWS_DEFAULT_REGION: "eu-west-1", AWS_REGION: "cn-north-1" }, "s3.cn-north-1.amazonaws.com.cn"],
+  [{ AWS_ENDPOINT_URL_S3: SPECIAL }, "special.example.com"],
+  [{ AWS_ENDPOINT_URL_S3: SPECIAL, AWS_ENDPOINT_URL: GENERAL }, "special.example.com"],
+  [{ AWS_ENDPOINT_URL: GENERAL, AWS_IGNORE_CONFIGURED_ENDPOINT_URLS: "true" }, "s3.us-east-1.amazonaws.com"],
+  [{ AWS_USE_DUALSTACK_ENDPOINT: "true" }, "s3.dualstack.us-east-1.amazonaws.com"],
+  [{ AWS_USE_FIPS_ENDPOINT: "true" }, "birds.s3-fips.us-east-1.amazonaws.com"],
+  [{ AWS_USE_FIPS_ENDPOINT: "true", AWS_ENDPOINT_URL: GENERAL }, "general.example.com"],
+  [{ AWS_PROFILE: "own" }, "own.example.com"],
+  [{ AWS_PROFILE: "own", AWS_ENDPOINT_URL: GENERAL }, "general.example.com"],
+  [{ AWS_CONFIG_FILE: "/me/.aws/config" }, "s3.eu-north-1.amazonaws.com"],
+])("with %j, the endpoint is %s", (environment, host) => {
+  const { endpoint, isBucketInHost } = settingsOf({ ...KEYS, ...environment });
+  expect([endpoint.host, isBucketInHost]).toEqual([host, host.startsWith("birds.")]);
+});
+
+it("keys in variables come first, also beside a role or a profile that is missing", () => {
+  for (const more of [{ AWS_PROFILE: "own" }, { AWS_PROFILE: "role" }, { AWS_PROFILE: "none" }, { AWS_ROLE_ARN: "r" }])
+    expect(settingsOf({ ...KEYS, ...more }).keys().keyId).toBe("id");
+  expect(settingsOf({}).keys().keyId).toBe("usual");
+  expect(settingsOf({ AWS_PROFILE: "own" }).keys()).toEqual({ keyId: "mine", secret: "s#1", sessionToken: "t==" });
+});
+
+it("authorities and attempts are those that the variables name", () => {
+  const settings = settingsOf({ ...KEYS, AWS_CA_BUNDLE: "/ca.pem", AWS_MAX_ATTEMPTS: "2" });
+  expect(settings).toMatchObject({ authorities: FILES["/ca.pem"], attempts: 2 });
+});
+
+it.each([
+  [{ AWS_WEB_IDENTITY_TOKEN_FILE: "/token" }, "AWS_WEB_IDENTITY_TOKEN_FILE is set"],
+  [{ AWS_PROFILE: "role" }, "role_arn of AWS' profile is set"],
+  [{ AWS_PROFILE: "none" }, 'no profile "none"'],
+  [{ AWS_ACCESS_KEY_ID: "half" }, "set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"],
+  [{ AWS_ENDPOINT_URL_S3: "example.com" }, "AWS_ENDPOINT_URL_S3 must"],
+  [{ AWS_REGION: "example.com/" }, "AWS_REGION must"],
+  [{ AWS_CA_BUNDLE: "/none" }, "AWS_CA_BUNDLE names /none"],
+])("%j is refused by name", (environment, why) => expect(() => settingsOf(environment)).toThrow(why));
+
+it("only a role without keys, for a place in S3, keeps a node from starting", () => {
+  const role = { AWS_WEB_IDENTITY_TOKEN_FILE: "/token" };
+  expect(() => checkNoRole("s3://birds", role)).toThrow("can't fetch the keys of a role");
+  expect(() => checkNoRole("s3://birds", { ...role, ...KEYS, AWS_CA_BUNDLE: "/none" })).not.toThrow();
+  expect(() => checkNoRole("s3://birds", {})).not.toThrow();
+  expect(() => checkNoRole("/backups", role)).not.toThrow();
+});

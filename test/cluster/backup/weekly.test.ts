@@ -1,0 +1,58 @@
+import { expect, it } from "vitest";
+import { Archive } from "../../../src/cluster/backup/archive/archive.ts";
+import { chainFor } from "../../../src/cluster/backup/archive/chain.ts";
+import type { StoredManifest } from "../../../src/cluster/backup/archive/manifest.ts";
+import { makeBackup } from "../../../src/cluster/backup/create/backup.ts";
+import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { readableOf } from "../../../src/replica/encryption/envelope.ts";
+import { realNode } from "../../api/http/real-node.ts";
+import { makeTestEnv } from "../../api/http/test-env.ts";
+import { archiveEnv, DAY_MS, encoded, T0 } from "./archives.ts";
+
+/** A node with one record, and its first backup. */
+async function scene() {
+  const { replica, store, call } = await realNode();
+  const env = archiveEnv();
+  const archive = new Archive(env, env.archives.open("p"), "birds-1", null);
+  const { timers, log } = makeTestEnv().env;
+  const backUp = async (atMs: number, before: StoredManifest | null) =>
+    makeBackup({
+      data: replica.stored({ store, readable: readableOf }),
+      layout: replica.layout,
+      archive,
+      env: {
+        clock: { wallMs: () => atMs, monotonicMs: () => 0 },
+        timers: { ...timers, soon: (call) => void Promise.resolve().then(call) },
+        log,
+      },
+      before,
+      circumstances: () => ({
+        cluster: { id: "birds-1", name: "birds" },
+        node: "eu",
+        featureLevel: 3,
+        bucketKeys: [],
+      }),
+      owners: async () => [],
+      control: () => ({ state: utf8("{}"), salt: "00", bucketKeys: null }),
+      progress: { startedMs: 0, rows: 0, entries: 0, partitionsDone: 0, partitions: 64, storedBytes: 0 },
+      isOver: () => false,
+    });
+  await call("PUT", "/v1/kv/b/one", { body: "1" });
+  return { call, backUp, first: await backUp(T0, null) };
+}
+
+it("the backup of a new week has all rows, and moments since the one before it can still be restored", async () => {
+  const { call, backUp, first } = await scene();
+  await call("PUT", "/v1/kv/b/two", { body: "2" });
+  const second = await backUp(T0 + 7 * DAY_MS, first);
+  expect(second.partitions.every(({ rowsAt }) => rowsAt !== null)).toBe(true);
+  const kinds = chainFor([first, second], T0 + DAY_MS).log.map(({ kind }) => kind);
+  expect(kinds).toEqual(["log"]);
+});
+
+it("new rows without changes that the backup before has: the next backup brings these changes again", async () => {
+  const { backUp, first } = await scene();
+  const partitions = first.partitions.map((one) => ({ ...one, to: encoded({ us: 3 }) }));
+  const second = await backUp(T0 + 7 * DAY_MS, { ...first, partitions });
+  expect(second.partitions.map(({ to }) => to)).toEqual(first.partitions.map(({ to }) => to));
+});

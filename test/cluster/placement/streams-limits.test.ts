@@ -1,0 +1,46 @@
+import { expect, it, vi } from "vitest";
+import { shardAt } from "../../../src/cluster/placement/shard-map.ts";
+import { ShardLanes } from "../../../src/db/documents/shard-lanes.ts";
+import type { Router } from "../../../src/db/router/router.ts";
+import { Unavailable } from "../../../src/replica/api.ts";
+import { Channel } from "../../../src/runtime/transport/channels.ts";
+import { runningAt } from "../../sim/homes.ts";
+import { said } from "../../sim/scenarios/kit.ts";
+import { shardOf, withHome } from "./streams-kit.ts";
+
+it("the readers of one node follow at most 8,000 shards, and a holder serves at most 4,000 readers of a shard", () =>
+  withHome(1, { shards: 16, regions: { eu: 1 } }, async (c) => {
+    const { shardRpc } = runningAt(c, "us1").placement;
+    const head = { scope: { bucket: "b", prefix: "" }, isLines: true, start: "snapshot", pieceBytes: 0 };
+    const open = () => shardRpc.ask(shardOf(c, "k"), { kind: "changes", head, mayRepeat: true });
+    const [first] = await Promise.all(Array.from({ length: 4_000 }, open));
+    await expect(open()).rejects.toThrow("no holder");
+    if (first?.here === null) first.channel.close("the reader has left");
+    await open();
+
+    const refusal = c.kernel.sleep(5_000).then(() => Promise.reject(new Unavailable("no-holder", "nobody answers")));
+    const asked = vi.spyOn(shardRpc, "ask").mockReturnValue(refusal);
+    const follow = () => c.request("us1", { method: "GET", path: "/v1/changes?bucket=b" });
+    const waiting = Array.from({ length: 500 }, follow);
+    await c.until(() => asked.mock.calls.length === 8_000, 5_000, "all readers are admitted");
+    expect(await said(await follow())).toMatch(/^503 .*too-many-streams.*8000 shards/);
+    asked.mockRestore();
+    await Promise.all(waiting);
+    expect(await said(await follow())).toMatch(/^503 .*no-holder/);
+  }));
+
+it("a node carries at most 8,000 lanes of editors to other nodes", async () => {
+  const nothing = (): void => {};
+  const ask = async () => ({ here: null, node: "eu1", channel: new Channel(nothing, nothing, false) });
+  const lanes = new ShardLanes({ everywhere: {}, placement: { shardRpc: { ask } } } as unknown as Router);
+  const open = () =>
+    lanes.open(
+      shardAt({ home: "eu", first: 1 }, 0),
+      { protocol: "hocuspocus", bucket: "b" },
+      { send: nothing, close: nothing },
+    );
+  const [first] = await Promise.all(Array.from({ length: 8_000 }, open));
+  await expect(open()).rejects.toThrow("at most 8000 lanes");
+  first?.end();
+  await open();
+});

@@ -1,0 +1,158 @@
+import { expect, it, onTestFinished, vi } from "vitest";
+import { ControlPlane } from "../../../src/cluster/control-plane/control-plane.ts";
+import { dropOf } from "../../../src/core/metadata/drops.ts";
+import type { ControlState } from "../../../src/core/metadata/state.ts";
+import { content, md5 } from "../../api/s3/client.ts";
+import { placesFor, placesWith, shardOf, sweepAll } from "../../api/s3/homes-kit.ts";
+import { newestState, nodesIn, setHome } from "../../sim/homes.ts";
+import { replicateAtLevelThree } from "../../sim/level-three.ts";
+import { beginMove, movesEnded } from "../../sim/moves.ts";
+import { attachOp, idOf, inField, quiet, withFiles } from "./kit.ts";
+
+// Files through what an operator does: a resharding, a move, a drop, and an upgrade that is not finalized.
+
+const BYTES = content("a");
+const IN_A_HOME = { nodes: nodesIn({ eu: 2, us: 1 }) };
+
+it("files and unfinished uploads outlast a resharding", () =>
+  withFiles(async ([eu, , us], c) => {
+    await setHome(c, "eu", { buckets: ["box"], regions: { eu: 1 }, shards: 1 });
+    const keys = ["k", "l", "m"];
+    for (const key of keys) await us.attach(`box/${key}`, "a", content(key));
+    const begin = async (key: string): Promise<string> => {
+      expect(await us.part(`box/${key}`, "a", 0, content(key))).toBe("204");
+      return key;
+    };
+    const finish = async (key: string): Promise<void> => {
+      expect([key, await us.ops(`box/${key}`, inField("photo", attachOp("a", BYTES.length)))]).toEqual([key, "200"]);
+      keys.push(key);
+    };
+    const across = [await begin("n"), await begin("o"), await begin("p")];
+
+    expect(await eu.tries("PUT /cluster/homes/eu", { shards: 2 })).toBe("200");
+    for (let n = 0; newestState(c).sharding?.resharding; n++) {
+      const key = await begin(`during${n}`);
+      await c.kernel.sleep(500);
+      await finish(key);
+    }
+    await movesEnded(c);
+    for (const key of across) await finish(key);
+    await quiet(c);
+    await sweepAll(c);
+    expect(new Set(keys.map((key) => shardOf(c, key).name)).size).toBe(2);
+    for (const key of keys) {
+      expect([key, placesWith(c, md5(content(key)))]).toEqual([key, placesFor(c, shardOf(c, key))]);
+      expect([key, await us.has(`box/${key}`, "a", content(key))]).toEqual([key, true]);
+    }
+  }, IN_A_HOME));
+
+it("a holder that restarts during a move, or after it, fetches the files of a shard that no upload has marked", () =>
+  withFiles(
+    async ([eu], c) => {
+      await setHome(c, "eu", { buckets: ["box"], regions: { eu: 2 }, shards: 2, together: "/" });
+      // The mark of the bucket goes to the first shard. A file in the first record of a shard would make up for it.
+      for (let n = 0; n < 8; n++) await eu.ask(`PUT /v1/kv/b/a${n}`, n);
+      const key = ["k", "l", "m", "n", "o", "p"].find((one) => shardOf(c, one).index === 1) ?? "";
+      for (const name of ["a", "b"]) {
+        await eu.part(`b/${key}`, name, 0, content(name));
+        await eu.ops(`b/${key}`, inField(name, attachOp(name, BYTES.length)));
+      }
+      await quiet(c);
+      const fill = (isFull: boolean): void => {
+        for (const name of c.names) c.member(name).node?.disk.fillBlobs(isFull);
+      };
+      fill(true);
+      await beginMove(c, "eu1", "eu");
+      await c.kernel.sleep(3_000);
+      for (const name of c.names) c.crash(name);
+      fill(false);
+      await c.startAll();
+      await movesEnded(c);
+      await sweepAll(c);
+      const shard = shardOf(c, key, "b");
+      expect([shard.index, placesWith(c, md5(BYTES))]).toEqual([1, placesFor(c, shard)]);
+
+      await c.stop("eu2");
+      const blobs = c.member("eu2").node?.disk.blobFolders.get(`/data/shards/${shard.name}`)?.blobs;
+      for (const [name, bytes] of blobs ?? []) if (BYTES.equals(bytes)) blobs?.delete(name);
+      await c.startAll();
+      await quiet(c);
+      expect(placesWith(c, md5(BYTES))).toEqual(placesFor(c, shard));
+    },
+    { nodes: nodesIn({ eu: 2 }) },
+  ));
+
+it("the chunks of a dropped bucket's files and uploads go, with and without a home", () =>
+  withFiles(async ([eu, , us], c) => {
+    await setHome(c, "eu", { buckets: ["box"], regions: { eu: 2 }, shards: 2 });
+    const buckets = ["b", "box"];
+    for (const bucket of buckets) {
+      await us.attach(`${bucket}/k`, "a", BYTES);
+      await us.attach(`${bucket}/l`, "a", content("own"));
+      expect(await us.part(`${bucket}/m`, "a", 0, content("unfinished"))).toBe("204");
+    }
+    // This bucket has no record that keeps its drop going.
+    expect(await eu.tries("PUT /v1/buckets/empty", { quota: "1MiB" })).toBe("200");
+    expect(await us.part("empty/k", "a", 0, content("unfinished"))).toBe("204");
+    buckets.push("empty");
+    await us.attach("other/k", "a", BYTES);
+    await quiet(c);
+    const placesOf = (name: string): string[] => placesWith(c, md5(content(name)));
+    expect(["a", "own", "unfinished"].map((name) => placesOf(name).length)).toEqual([5, 5, 5]);
+
+    for (const bucket of buckets)
+      expect(await eu.tries(`POST /v1/buckets/${bucket}/drop`, { confirm: bucket })).toBe("202");
+    await c.until(() => !buckets.some((bucket) => dropOf(newestState(c), bucket)), 60_000, "the drops end");
+    await quiet(c);
+    await sweepAll(c);
+    expect([placesOf("own"), placesOf("unfinished")]).toEqual([[], []]);
+    expect(placesOf("a")).toEqual(placesFor(c, shardOf(c, "k", "other")));
+    expect(await us.has("other/k", "a", BYTES)).toBe(true);
+  }, IN_A_HOME));
+
+/** For the rest of this test, nodes see their cluster as it is until an upgrade to feature level 4 is finalized. */
+function stayAtLevelThree(): void {
+  const agreed = Object.getOwnPropertyDescriptor(ControlPlane.prototype, "state")?.get;
+  // Readers of the state compare it by identity.
+  const seen = new WeakMap<ControlState, ControlState>();
+  const spy = vi.spyOn(ControlPlane.prototype, "state", "get").mockImplementation(function (this: ControlPlane) {
+    const state: ControlState | null = agreed?.call(this);
+    if (state && !seen.has(state)) seen.set(state, { ...state, featureLevel: 3 });
+    return (state && seen.get(state)) ?? null;
+  });
+  onTestFinished(() => spy.mockRestore());
+  replicateAtLevelThree();
+}
+
+it("below feature level 4, uploads and attach are refused by name, and change nothing", () => {
+  stayAtLevelThree();
+  return withFiles(
+    async ([eu], c) => {
+      const versions = (): unknown =>
+        c
+          .replica("eu1")
+          .status()
+          .partitions.map(({ vector, digest }) => ({ vector, digest }));
+      const before = versions();
+      const upload = `/v1/uploads/b/k?upload=${idOf("a")}`;
+      const title = inField("title", { op: "assign", value: "t" });
+      const outcomes = [
+        await eu.part("b/k", "a", 0, BYTES),
+        await eu.tries(`GET ${upload}`),
+        await eu.tries(`DELETE ${upload}`),
+        await eu.tries("PUT /v1/files/b/k", BYTES),
+        await eu.ops("b/k", title, inField("photo", attachOp("a", BYTES.length))),
+        // An empty file needs no upload.
+        await eu.ops("b/k", attachOp("a", 0)),
+        await eu.tries("POST /v1/batch?atomic", {
+          items: [title, attachOp("a", 0)].map((op, n) => ({ action: "ops", bucket: "b", key: `k${n}`, ops: [op] })),
+        }),
+      ];
+      expect(outcomes).toEqual(outcomes.map(() => "400 level-not-final"));
+      expect([versions(), placesWith(c)]).toEqual([before, []]);
+      expect(await eu.ops("b/k", inField("$file", { op: "assign", value: idOf("a") }))).toBe("200");
+      expect(versions()).not.toEqual(before);
+    },
+    { nodes: nodesIn({ eu: 1 }) },
+  );
+});

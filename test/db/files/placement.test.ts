@@ -1,0 +1,92 @@
+import { expect, it } from "vitest";
+import { content, md5 } from "../../api/s3/client.ts";
+import { placesFor, placesWith, SMALL, shardOf, sweepAll } from "../../api/s3/homes-kit.ts";
+import { startOne } from "../../cluster/control-plane/clusters.ts";
+import { withFollower } from "../../cluster/followers/kit.ts";
+import { backUpNow } from "../../cluster/placement/backups-kit.ts";
+import { nodesIn, setHome } from "../../sim/homes.ts";
+import { moved } from "../../sim/moves.ts";
+import { attachOp, FileClient, inField, quiet, withFiles } from "./kit.ts";
+
+const BYTES = content("a");
+const SUM = md5(BYTES);
+const wrappingKeys = { find: async () => [new Uint8Array(32)], destroy: async () => null };
+
+it("only the holders of a home store a file, which moves with its bucket", () =>
+  withFiles(
+    async ([, , us], c) => {
+      await setHome(c, "eu", { buckets: ["box"], regions: { eu: 2 }, shards: 4 });
+      for (const key of ["k", "l", "m"]) await us.attach(`box/${key}`, "a", content(key));
+      expect(await us.tries("PUT /v1/files/box/whole", BYTES)).toBe("204");
+      await quiet(c);
+      for (const key of ["k", "l", "m"]) {
+        expect(placesWith(c, md5(content(key)))).toEqual(placesFor(c, shardOf(c, key)));
+        expect(await us.has(`box/${key}`, "a", content(key))).toBe(true);
+      }
+      await us.attach("b/k", "a", content("moves"));
+      await us.part("b/l", "b", 0, BYTES);
+      await moved(c, "eu1", "eu", "b");
+      await sweepAll(c);
+      expect(placesWith(c, md5(content("moves")))).toEqual(placesFor(c, shardOf(c, "k", "b")));
+      expect(await us.has("b/k", "a", content("moves"))).toBe(true);
+      expect(await us.ops("b/l", attachOp("b", BYTES.length))).toBe("200");
+      await setHome(c, "eu", { buckets: ["box"], regions: { eu: 2 }, shards: 4, outside: "refuse" });
+      expect([await us.part("box/k", "c", 0, BYTES), await us.tries("GET /v1/files/box/whole")]).toEqual([
+        "421 lives-elsewhere",
+        "421 lives-elsewhere",
+      ]);
+    },
+    { nodes: nodesIn({ eu: 2, us: 1 }) },
+  ));
+
+it("a node that was down, or starts with a chunk missing, fetches a file behind many other fields and records", () =>
+  withFiles(async ([eu], c) => {
+    await c.stop("ap");
+    await eu.ask("PUT /v1/kv/b/a", 1);
+    const fields = Array.from({ length: 20 }, (_, n) => inField(`f${n}`, { op: "add", elements: [n] }));
+    await eu.ops("b/k", ...fields);
+    await eu.attach("b/k", "a", BYTES);
+    await startOne(c, "ap");
+    await quiet(c);
+    expect(placesWith(c, SUM)).toHaveLength(3);
+    await c.stop("ap");
+    c.member("ap").node?.disk.blobs.blobs.clear();
+    await startOne(c, "ap");
+    await quiet(c);
+    expect(placesWith(c, SUM)).toHaveLength(3);
+  }));
+
+it("an encrypted bucket has no plain chunk, also if both sides of a cut have begun the upload, and a backup has the chunks", () =>
+  withFiles(
+    async ([eu, us], c) => {
+      expect(await eu.tries("PUT /v1/buckets/b/key", {})).toBe("200");
+      await quiet(c);
+      c.cutRegion("eu");
+      for (const client of [eu, us]) expect(await client.part("b/k", "a", 0, BYTES)).toBe("204");
+      c.heal();
+      await quiet(c);
+      await us.part("b/k", "a", 0, BYTES);
+      expect(await us.ops("b/k", attachOp("a", BYTES.length))).toBe("200");
+      await quiet(c);
+      expect([await eu.has("b/k", "a", BYTES), placesWith(c, SUM), placesWith(c).length]).toEqual([true, [], 3]);
+      expect(await backUpNow(c, "ap")).toMatchObject({ state: "done" });
+      expect([...(c.kernel.places.get("/b")?.keys() ?? [])].some((name) => name.includes("+chunks/"))).toBe(true);
+    },
+    { wrappingKeys: () => wrappingKeys },
+    { "backup.to": "/b", "backup.every": "24d" },
+  ));
+
+it("a follower passes uploads on, and serves downloads", () =>
+  withFollower(
+    async (c) => {
+      const edge = new FileClient(c, "edge");
+      await edge.part("b/k", "a", 0, BYTES);
+      expect(await edge.parts("b/k", "a")).toEqual([0]);
+      expect(await edge.ops("b/k", attachOp("a", BYTES.length))).toBe("200");
+      expect((await edge.ask("GET /v1/files/b/k")).text).toEqual(BYTES.toString());
+      const large = content("large", 2 ** 20 + 1);
+      expect(await edge.tries("PUT /v1/files/b/l", large)).toBe("204");
+      expect((await edge.ask("GET /v1/files/b/l")).bytes.equals(large)).toBe(true);
+    },
+    { tuning: SMALL },
+  ));

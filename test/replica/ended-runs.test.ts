@@ -1,0 +1,146 @@
+import { describe, expect, it } from "vitest";
+import { VersionVector } from "../../crdt/index.ts";
+import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { Tokens } from "../../src/db/consistency/tokens.ts";
+import { actorDigestOf } from "../../src/replica/types/actor-digest.ts";
+import { type AgreedRuns, RetiredActors } from "../../src/replica/types/retired-actors.ts";
+import { makeTestEnv } from "../api/http/test-env.ts";
+
+const { sha256 } = makeTestEnv().env;
+const run = (node: string, startMs: number): ActorId => makeActorId(parseNodeId(node), startMs, startMs * 31);
+
+/** A node with two partitions, in which `eu` was started at 10, 20, … and `us` once, at 15. */
+class Node {
+  readonly vectors = [new VersionVector(), new VersionVector()];
+  readonly endedRuns = new RetiredActors();
+  readonly tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c", endedRuns: this.endedRuns });
+
+  constructor(runs: number) {
+    this.endedRuns.vectors = () => this.vectors;
+    for (let i = 1; i <= runs; i++) this.wrote(run("eu", 10 * i), i);
+    this.wrote(run("us", 15), 7);
+  }
+
+  wrote(actor: ActorId, seq: number): void {
+    const risen = this.vectors.map((_, partition) => ({ partition, actor, seq: seq + partition }));
+    this.endedRuns.note(risen);
+    for (const { partition } of risen) this.vectors[partition]?.rise(actor, seq + partition);
+  }
+
+  /** As a commit would make it, on top of a copy that others keep. */
+  seen(): { partition: number; vector: VersionVector }[] {
+    return this.vectors.map((vector, partition) => ({ partition, vector: vector.copy() }));
+  }
+
+  agree(line: AgreedRuns): void {
+    this.endedRuns.agree(new Map([[line.node, line]]));
+    this.endedRuns.look();
+  }
+
+  ended(beforeMs: number, edition = 5): AgreedRuns {
+    return { node: "eu", beforeMs, edition, ...actorDigestOf(this.vectors, "eu", beforeMs) };
+  }
+}
+
+const plain = (seen: readonly { partition: number; vector: VersionVector }[]): unknown =>
+  seen.map(({ partition, vector }) => [partition, vector.entries()]);
+
+describe("the token of a reader of changes", () => {
+  it("names no ended run, and says the same as if it had named all", () => {
+    const node = new Node(500);
+    const long = node.tokens.feed(node.seen());
+    node.agree(node.ended(5_000));
+    const short = node.tokens.feed(node.seen()) ?? "";
+    expect(long).toBeNull();
+    expect(short.length).toBeLessThan(200);
+    expect(plain(node.tokens.openFeed(short))).toEqual(plain(node.seen()));
+  });
+
+  it("still names writes of an ended run that the reader was told elsewhere, and that no disk has any more", () => {
+    const node = new Node(3);
+    node.agree(node.ended(30));
+    const elsewhere = { partition: 2 ** 15, vector: new VersionVector([[run("eu", 20), 99]]) };
+    const token = node.tokens.feed([...node.seen(), elsewhere]) ?? "";
+    expect(plain(node.tokens.openFeed(token))).toEqual(plain([...node.seen(), elsewhere]));
+  });
+
+  it("stays as short for a reader who saw only the first of them, and only part of the last of those", () => {
+    const node = new Node(3);
+    node.wrote(run("eu", 40), 2);
+    const early = node.seen();
+    node.wrote(run("eu", 40), 9);
+    for (let i = 5; i < 200; i++) node.wrote(run("eu", 10 * i), 1);
+    node.agree(node.ended(1_990));
+    const token = node.tokens.feed(early) ?? "";
+    expect(token.length).toBeLessThan(200);
+    expect(plain(node.tokens.openFeed(token))).toEqual(plain(early));
+  });
+
+  it("goes on at a node where more runs have ended since", () => {
+    const node = new Node(5);
+    node.agree(node.ended(40));
+    const token = node.tokens.feed(node.seen()) ?? "";
+    const seen = node.seen();
+    node.wrote(run("eu", 60), 3);
+    node.wrote(run("eu", 70), 3);
+    node.agree(node.ended(70));
+    expect(plain(node.tokens.openFeed(token))).toEqual(plain(seen));
+  });
+
+  it("of an earlier version, which names all runs, is taken as it is", () => {
+    const node = new Node(5);
+    const token = node.tokens.feed(node.seen()) ?? "";
+    node.agree(node.ended(50));
+    expect(plain(node.tokens.openFeed(token))).toEqual(plain(node.seen()));
+  });
+
+  const agreedAt = (runs: number, edition: number): Node => {
+    const node = new Node(runs);
+    node.agree(new Node(5).ended(50, edition));
+    return node;
+  };
+
+  it.each<[string, () => Node]>([
+    ["has not heard of what was agreed", () => new Node(5)],
+    ["lacks some of it, since its disk went back", () => agreedAt(3, 5)],
+    ["knows of another edition", () => agreedAt(5, 6)],
+    [
+      "has more of them than was agreed",
+      () => {
+        const node = agreedAt(5, 5);
+        node.wrote(run("eu", 25), 1);
+        node.endedRuns.look();
+        return node;
+      },
+    ],
+  ])("counts ended runs as not seen at a node that %s", (_, other) => {
+    const whole = agreedAt(5, 5);
+    const token = whole.tokens.feed(whole.seen()) ?? "";
+    const named = whole
+      .seen()
+      .map(({ partition, vector }) => [
+        partition,
+        vector.entries().filter(([actor]) => actor === run("eu", 50) || actor === run("us", 15)),
+      ]);
+    expect(plain(other().tokens.openFeed(token))).toEqual(named);
+  });
+});
+
+describe("what was agreed of ended runs", () => {
+  it("leaves them out of sessions", () => {
+    const node = new Node(200);
+    const [first] = node.seen();
+    expect(node.tokens.session(first ? [first] : [])).toBeNull();
+    node.agree(node.ended(2_000));
+    expect(node.tokens.session(first ? [first] : [])?.length).toBeLessThan(120);
+  });
+
+  it("is known to be lacking where a disk went back, until it is here again", () => {
+    const node = new Node(3);
+    node.agree(new Node(4).ended(41));
+    expect(node.endedRuns.isLacking).toBe(true);
+    node.wrote(run("eu", 40), 4);
+    node.endedRuns.look();
+    expect([node.endedRuns.isLacking, node.endedRuns.isHeld("eu")]).toEqual([false, true]);
+  });
+});
