@@ -1,4 +1,5 @@
 import { utf8 } from "../core/kernel/bytes.ts";
+import { Signal } from "../runtime/async/signal.ts";
 import type { Timer, Timers } from "../runtime/env/env.ts";
 import { toJson, type View } from "./values/json.ts";
 
@@ -25,7 +26,7 @@ export class EventQueue {
   readonly #queue: string[] = [];
   #dropped = 0;
   #isEnded = false;
-  #wake: (() => void) | null = null;
+  readonly #changed = new Signal();
   #stops: readonly (() => void)[] | null = null;
   #heartbeat: Timer | null = null;
 
@@ -52,10 +53,7 @@ export class EventQueue {
       this.#beat();
       if (this.#isEnded) this.#close();
     }
-    while (this.#queue.length === 0 && this.#stops.length > 0)
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+    while (this.#queue.length === 0 && this.#stops.length > 0) await this.#changed.wait();
     if (this.#queue.length === 0) return this.#isEnded ? controller.close() : undefined;
     if (this.#dropped > 0) this.#queue.unshift(eventText("dropped", { events: this.#dropped }));
     this.#dropped = 0;
@@ -75,8 +73,7 @@ export class EventQueue {
       this.#dropped += 1;
     }
     this.#queue.push(text);
-    this.#wake?.();
-    this.#wake = null;
+    this.#changed.notify();
   }
 
   /** A stream that its reader has cancelled can't be closed. */
@@ -90,6 +87,6 @@ export class EventQueue {
     for (const stop of this.#stops) stop();
     this.#stops = [];
     this.#heartbeat?.cancel();
-    this.#wake?.();
+    this.#changed.notify();
   }
 }

@@ -24,6 +24,7 @@ import type { Received } from "./write/jobs.ts";
 
 // The replica's interface to the layers above it, so that they depend on no part of its inside.
 
+export type { BackoffState } from "../runtime/async/backoff.ts";
 export { StoreFailedError } from "../storage/store.ts";
 export type { ExpiredKeys } from "./expiry/expired-keys.ts";
 export { levelOf as roomLevelOf } from "./limits/disk-space.ts";
@@ -34,7 +35,6 @@ export { dotsIn } from "./read/log-positions.ts";
 export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.ts";
 export { detoursOf } from "./status/detours.ts";
 export { isPlaceholder, placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
-export type { BackoffState } from "./types/backoff.ts";
 export * from "./types/records.ts";
 export { RetiredActors, type RunsBefore } from "./types/retired-actors.ts";
 export type * from "./types/status.ts";

@@ -1,7 +1,7 @@
 import type { Dot, Entry, Layout, VersionVector } from "../../crdt/index.ts";
 import { isMarkKey } from "../core/kernel/device-mark-keys.ts";
 import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
-import { pollUntil } from "../runtime/env/timeout.ts";
+import { pollUntil } from "../runtime/async/timeout.ts";
 import type { PeerListener } from "../runtime/transport/listener.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
 import type {

@@ -1,7 +1,7 @@
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { Unavailable } from "../../db/records/rows.ts";
+import { Pace } from "../../runtime/async/pace.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { Pace } from "../../runtime/env/pace.ts";
 
 export const WATCHES_MAX = 10_000;
 /** For how many subjects the last change is remembered. */

@@ -1,6 +1,6 @@
 import { ignoreTransient } from "../../db/records/rows.ts";
+import { Pace } from "../../runtime/async/pace.ts";
 import type { Timer } from "../../runtime/env/env.ts";
-import { Pace } from "../../runtime/env/pace.ts";
 import { type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import type { Agent, CheckRuntime } from "./agent.ts";
 import type { CatalogSync } from "./catalog-sync.ts";

@@ -1,7 +1,7 @@
 import { utf8 } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
+import { Pace } from "../../runtime/async/pace.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
-import { Pace } from "../../runtime/env/pace.ts";
 import { PLAIN_HEADERS } from "../listener/gateway-port.ts";
 import type { CatalogResult } from "./catalog-sync.ts";
 

@@ -1,7 +1,7 @@
 import { isWithinHome, nameOfHome } from "../../core/metadata/generations.ts";
 import type { Move } from "../../core/metadata/moves.ts";
 import { sorted } from "../../core/metadata/state.ts";
-import { within } from "../../runtime/env/timeout.ts";
+import { within } from "../../runtime/async/timeout.ts";
 import type { HttpDeps } from "../http/deps.ts";
 import { type Finding, found, named, warning } from "./finding.ts";
 

@@ -1,8 +1,8 @@
 import { createHash, randomBytes } from "node:crypto";
-import { mapConcurrently } from "../../cluster/backup/archive/map-concurrently.ts";
 import { holderOf, type ObjectRecord, type SendRequest } from "../../cluster/backup/restore/objects.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { Chunker, type ChunkerEnv } from "../../db/objects/chunker.ts";
+import { mapConcurrently } from "../../runtime/async/map-concurrently.ts";
 import { type Body, OWN_KEYS } from "../../storage/blobs/manifest.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import { preview } from "../output/output.ts";

@@ -3,11 +3,11 @@ import { advise } from "../../core/metadata/autopilot.ts";
 import type { Decision, GroupView, Hearsay, Situation } from "../../core/metadata/raft-roles.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { GroupChange } from "../../core/raft/configuration.ts";
+import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 import type { RaftStatus } from "../raft-driver/status.ts";
 import type { CommandRequest } from "./api.ts";
-import { PeriodicTask } from "./periodic-task.ts";
 
 // The driver of autopilot, whose pure rules are in core/metadata/autopilot.ts.
 

@@ -1,4 +1,4 @@
-import type { Pace } from "../../runtime/env/pace.ts";
+import type { Pace } from "../../runtime/async/pace.ts";
 
 /** Readers that one job brings up to date. */
 const READERS_IN_JOB = 32;

@@ -2,7 +2,7 @@ import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
 import { KeyIndex } from "../../core/kernel/key-index.ts";
 import { under } from "../../core/kernel/key-ranges.ts";
 import type { ReplicaApi, ReplicaEvent } from "../../replica/api.ts";
-import { Pace } from "../../runtime/env/pace.ts";
+import { Pace } from "../../runtime/async/pace.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import { Backlog } from "./backlog.ts";

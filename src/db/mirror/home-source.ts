@@ -1,7 +1,7 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
-import { pollUntil } from "../../runtime/env/timeout.ts";
+import { pollUntil } from "../../runtime/async/timeout.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
 import { contextOf, MEET_LEVEL, OWN, type PlainChange, WRITE } from "../records/routed-rows.ts";
 import { Unavailable, type Writer } from "../records/rows.ts";

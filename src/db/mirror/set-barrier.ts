@@ -2,7 +2,7 @@ import { z } from "zod";
 import { copyBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
 import { ignoreTransient } from "../../replica/api.ts";
-import { within } from "../../runtime/env/timeout.ts";
+import { within } from "../../runtime/async/timeout.ts";
 import type { Channel } from "../../runtime/transport/channels.ts";
 import { decodeBody, encodeBody, parseBody } from "../../runtime/transport/frames.ts";
 import type { Memberships } from "../../security/auth/memberships.ts";

@@ -5,7 +5,7 @@ import { InputError, present } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, Reader, Writer } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { levelOf, type PartitionSeen, Unavailable } from "../../replica/api.ts";
-import { within } from "../../runtime/env/timeout.ts";
+import { within } from "../../runtime/async/timeout.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { restamped } from "../consistency/follower-sessions.ts";
 import { orLast, sessionText } from "../consistency/session.ts";

@@ -1,6 +1,6 @@
 import { type ChangedKeys, type PartitionSeen, StoreFailedError, Unavailable } from "../../replica/api.ts";
+import { pollUntil } from "../../runtime/async/timeout.ts";
 import type { Timer } from "../../runtime/env/env.ts";
-import { pollUntil } from "../../runtime/env/timeout.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { reachBound } from "../consistency/staleness.ts";
 import type { TimedBound } from "./api.ts";

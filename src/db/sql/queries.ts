@@ -1,8 +1,8 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { areSame } from "../../core/kernel/key-ranges.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
+import { Pace } from "../../runtime/async/pace.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
-import { Pace } from "../../runtime/env/pace.ts";
 import { joinLate } from "../consistency/staleness.ts";
 import {
   type LiveEvent,

@@ -1,7 +1,7 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
+import { within } from "../../runtime/async/timeout.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
-import { within } from "../../runtime/env/timeout.ts";
 import { AWAIT_MS } from "../relay/ack-requests.ts";
 import { seenOf } from "../types/records.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";

@@ -1,11 +1,11 @@
 import { type VersionVector, wantsCopy } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
+import { Backoff } from "../../runtime/async/backoff.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { AnsweredError, LinkError } from "../../runtime/transport/link.ts";
 import { DiskFullError, StoreFailedError } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { BulkSource } from "../sync/host.ts";
-import { Backoff } from "../types/backoff.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { CatchUpStatus } from "../types/status.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";

@@ -1,7 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
+import { Backoff, type BackoffState } from "../../runtime/async/backoff.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
-import { Backoff, type BackoffState } from "../types/backoff.ts";
 
 // A separate connection for bulk transfers, with exponential backoff, so that they don't delay pushes.
 

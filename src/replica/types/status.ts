@@ -1,8 +1,8 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import type { Histogram } from "../../core/kernel/histogram.ts";
 import type { ActorId, NodeId, Region } from "../../core/kernel/ids.ts";
+import type { BackoffState } from "../../runtime/async/backoff.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { BackoffState } from "./backoff.ts";
 
 // The types of the reports that a replica gives about itself and its peers.
 

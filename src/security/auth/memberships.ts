@@ -4,8 +4,8 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { setSegmentsOf } from "../../core/metadata/key-patterns.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { type StalenessBound, Unavailable } from "../../replica/api.ts";
+import { within } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { within } from "../../runtime/env/timeout.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { SetIndex } from "./set-index.ts";
 

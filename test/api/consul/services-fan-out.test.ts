@@ -8,7 +8,7 @@ import { arrayOf, ResponseCache, SLICE_CHARS } from "../../../src/api/consul/res
 import { present } from "../../../src/core/kernel/assert.ts";
 import { fromUtf8 } from "../../../src/core/kernel/bytes.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { JOBS_PER_TURN } from "../../../src/runtime/env/pace.ts";
+import { JOBS_PER_TURN } from "../../../src/runtime/async/pace.ts";
 
 const soon: (() => void)[] = [];
 const env = {

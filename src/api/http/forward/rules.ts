@@ -1,4 +1,3 @@
-import { mapConcurrently } from "../../../cluster/backup/archive/map-concurrently.ts";
 import { RECORD_HEADER } from "../../../cluster/backup/restore/objects.ts";
 import { EVERYWHERE, holdersOf, type Shard, shardNumbered, shardsOf } from "../../../cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
@@ -9,6 +8,7 @@ import { onLeaving } from "../../../db/router/bucket-home.ts";
 import { type RouteOptions, retryIfMoved } from "../../../db/router/router.ts";
 import { LivesElsewhere } from "../../../db/sql/api.ts";
 import { Unavailable } from "../../../replica/api.ts";
+import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import { flagOf, parseQuery, percentDecode } from "../../listener/request.ts";
 import { documentKeyOf } from "../documents/routes.ts";
 import { jsonResponse } from "../handler/api.ts";

@@ -1,7 +1,7 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { isCounting, LEVEL_MS, usualLevel } from "../../../db/consistency/levels.ts";
 import type { Context } from "../../../db/context.ts";
-import { within } from "../../../runtime/env/timeout.ts";
+import { within } from "../../../runtime/async/timeout.ts";
 import type { Sets } from "../../../security/auth/memberships.ts";
 import { lookupsOf } from "../../../security/auth/set-lookups.ts";
 import { flagOf, type HttpRequest, parseQuery, type Query } from "../../listener/request.ts";

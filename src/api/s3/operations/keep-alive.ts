@@ -1,7 +1,7 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { INTERNAL, problemOf } from "../../../db/problems.ts";
+import { within } from "../../../runtime/async/timeout.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
-import { within } from "../../../runtime/env/timeout.ts";
 import { errorXml } from "../wire/errors.ts";
 import { DECLARATION, XML_HEADERS, xmlOf } from "../wire/xml.ts";
 import type { RequestContext } from "./request-context.ts";

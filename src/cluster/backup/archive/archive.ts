@@ -1,9 +1,9 @@
 import { assert, InputError } from "../../../core/kernel/assert.ts";
 import { compareText, toHex } from "../../../core/kernel/bytes.ts";
+import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Target, TargetFile } from "../../../runtime/env/backup-target.ts";
 import { ArchiveEncryption, type ArchiveEnv, KEY_BYTES } from "./encryption.ts";
 import { type BackupFile, decodeManifest, encodeManifest, type Manifest, type StoredManifest } from "./manifest.ts";
-import { mapConcurrently } from "./map-concurrently.ts";
 
 // A content-addressed backup repository. Files never change, so several nodes can write to it without a lock.
 

@@ -1,7 +1,7 @@
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Archive } from "./archive.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
-import { mapConcurrently } from "./map-concurrently.ts";
 
 // The lists of the object chunks that backups need (docs/reference/backup-format.md, Backup format).
 

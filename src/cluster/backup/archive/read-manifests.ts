@@ -1,7 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Archive } from "./archive.ts";
 import type { StoredManifest } from "./manifest.ts";
-import { mapConcurrently } from "./map-concurrently.ts";
 
 // Reads an archive's manifests and collects errors, so that one damaged manifest doesn't hide the others.
 

@@ -1,8 +1,8 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Archive, ShardBackups, ShardName } from "./archive.ts";
 import { newestConfigured } from "./chain.ts";
 import type { Manifest, StoredManifest } from "./manifest.ts";
-import { mapConcurrently } from "./map-concurrently.ts";
 
 // Finds which shards have backups in some targets, so that a missing shard is noticed.
 

@@ -1,12 +1,12 @@
 import { VersionVector } from "../../../../crdt/index.ts";
 import { fromBase64, fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import { type Archive, timeOfManifest } from "./archive.ts";
 import { type Chain, chainTo, firstWhole, gapsIn, lostTimesIn } from "./chain.ts";
 import { filesOf, heldBy } from "./chunk-files.ts";
 import { decodeControl, decodeLog, decodeRows } from "./contents.ts";
 import { type Shortfall, shortfallOf } from "./coverage.ts";
 import type { BackupFile, StoredManifest } from "./manifest.ts";
-import { mapConcurrently } from "./map-concurrently.ts";
 import { type Finding, findingOf, readAll } from "./read-manifests.ts";
 
 // Verifies one archive, so that damage is found before a restore needs the files.

@@ -1,13 +1,13 @@
 import { z } from "zod";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { isTransient } from "../../../replica/types/transient-errors.ts";
+import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { count, parseBody } from "../../../runtime/transport/frames.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
 import { Moved, type ShardRpc } from "../../placement/rpc/shard-rpc.ts";
 import { allShards, holdersOf, type Shard } from "../../placement/shard-map.ts";
 import type { HeldShard } from "../../placement/shards/held-shard.ts";
-import { mapConcurrently } from "../archive/map-concurrently.ts";
 import type { ShardMade, ShardsRun } from "./runner.ts";
 
 // Fans a request for a backup out to the shards, because only their holders have the data.

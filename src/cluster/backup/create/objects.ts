@@ -5,12 +5,12 @@ import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import { ChunkMissing } from "../../../replica/chunks/fetch.ts";
 import type { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
 import { isAuxRow } from "../../../replica/rows/aux-rows.ts";
+import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import { type Body, bodiesIn } from "../../../storage/blobs/manifest.ts";
 import type { StoredRow } from "../../../storage/store.ts";
 import { type Archive, CHUNK_FOLDER_DIGITS } from "../archive/archive.ts";
 import { CHUNK_YOUNG_MS, eachLine, putLines } from "../archive/chunk-files.ts";
 import type { BackedUpChunks } from "../archive/manifest.ts";
-import { mapConcurrently } from "../archive/map-concurrently.ts";
 
 // Backs up the chunks of objects, which lie outside the rows and the log.
 

@@ -2,10 +2,10 @@ import { InputError } from "../../../core/kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import { scanReferences } from "../../../replica/chunks/reference-scan.ts";
 import type { Replica } from "../../../replica/replica.ts";
+import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { type Body, piecesIn, unpackPieces } from "../../../storage/blobs/manifest.ts";
 import { EVERYWHERE, type Shard } from "../../placement/shard-map.ts";
-import { mapConcurrently } from "../archive/map-concurrently.ts";
 import type { Plan, RestoreSource } from "./plan.ts";
 
 // Restores the chunks of objects, which the rows only name.

@@ -1,10 +1,10 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { type Order, PLACING_LEVEL } from "../../../core/metadata/rebalancing.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { type CommandRequest, OutcomeUnknown, type PlaneApi } from "../../control-plane/api.ts";
-import { PeriodicTask } from "../../control-plane/periodic-task.ts";
 import type { Reports } from "../load/reports.ts";
 import { relieveHotNode } from "./hot-nodes.ts";
 import { type PlannerInputs, PRESENT, type Presence } from "./inputs.ts";

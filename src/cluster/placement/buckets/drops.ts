@@ -1,9 +1,9 @@
 import type { Drop } from "../../../core/metadata/drops.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
+import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { OutcomeUnknown, RaftRefusal } from "../../control-plane/api.ts";
 import type { ControlPlane } from "../../control-plane/control-plane.ts";
-import { PeriodicTask } from "../../control-plane/periodic-task.ts";
 import { shardNumbered } from "../shard-map.ts";
 import { CLEAR_MS } from "./purge.ts";
 import type { BucketRpc } from "./rpc.ts";

@@ -5,7 +5,7 @@ import { Unavailable } from "../../../replica/api.ts";
 import type { ChunkSource } from "../../../replica/chunks/fetch.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
-import { pollUntil } from "../../../runtime/env/timeout.ts";
+import { pollUntil } from "../../../runtime/async/timeout.ts";
 import { type Body, bodiesIn } from "../../../storage/blobs/manifest.ts";
 import { type Shard, shardNumbered, shardOfKey } from "../shard-map.ts";
 import { type Attempt, inOrder, type MigrationContext } from "./attempt.ts";

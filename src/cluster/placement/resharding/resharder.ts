@@ -6,8 +6,8 @@ import { bucketsPinnedTo, isDestroyed, moveGroup } from "../../../core/metadata/
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { ignoreTransient, isTransient } from "../../../replica/types/transient-errors.ts";
+import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import type { CommandRequest, PlaneApi } from "../../control-plane/api.ts";
-import { PeriodicTask } from "../../control-plane/periodic-task.ts";
 import { listed } from "../balancer/plan-warnings.ts";
 import { agreeOn, type MigrationContext } from "../migration/attempt.ts";
 import { shardsNamed } from "../migration/homes.ts";

@@ -3,7 +3,7 @@ import { fnv1a } from "../../../core/kernel/hashing.ts";
 import type { Holders } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import { Backoff } from "../../../replica/types/backoff.ts";
+import { Backoff } from "../../../runtime/async/backoff.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Shard } from "../shard-map.ts";
 

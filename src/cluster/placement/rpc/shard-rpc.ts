@@ -1,8 +1,8 @@
 import { z } from "zod";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
+import { within } from "../../../runtime/async/timeout.ts";
 import type { Env } from "../../../runtime/env/env.ts";
-import { within } from "../../../runtime/env/timeout.ts";
 import { type Channel, ChannelRefused, type Message } from "../../../runtime/transport/channels.ts";
 import { count, parseBody, text } from "../../../runtime/transport/frames.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";

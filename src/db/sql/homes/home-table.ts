@@ -1,7 +1,7 @@
 import { type Hashing, shardIn, shardsOf } from "../../../cluster/placement/shard-map.ts";
 import type { Home } from "../../../core/metadata/homes.ts";
+import { within } from "../../../runtime/async/timeout.ts";
 import type { Env } from "../../../runtime/env/env.ts";
-import { within } from "../../../runtime/env/timeout.ts";
 import { joinLate } from "../../consistency/staleness.ts";
 import type { TimedBound } from "../api.ts";
 import { type KeptTable, TableDamaged, type TableFiles } from "../backend.ts";

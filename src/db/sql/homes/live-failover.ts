@@ -1,6 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import { within } from "../../../runtime/async/timeout.ts";
 import type { Env } from "../../../runtime/env/env.ts";
-import { within } from "../../../runtime/env/timeout.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
 import { type LiveEvent, type LiveQuery, TableMissing } from "../api.ts";
 import { isPassingRefusal } from "./owner-search.ts";

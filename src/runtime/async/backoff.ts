@@ -1,4 +1,4 @@
-import type { Env } from "../../runtime/env/env.ts";
+import type { Env } from "../env/env.ts";
 
 // Exponential backoff by key, so that retries don't flood a peer that keeps failing.
 

@@ -1,4 +1,4 @@
-import type { Env } from "./env.ts";
+import type { Env } from "../env/env.ts";
 
 /** What follows a job, such as the write to a socket, takes time that the clock doesn't see. So jobs are counted, too. */
 export const JOBS_PER_TURN = 64;

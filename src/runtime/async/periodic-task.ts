@@ -1,28 +1,26 @@
-import type { Env, Timer } from "../../runtime/env/env.ts";
+import type { Env, Timer } from "../env/env.ts";
 
-// A periodic task, which drives the control plane's reconciliation loops.
-
-/** Runs a periodic check, never twice at the same time. */
+/** Runs a check again and again, and never twice at the same time. The first call of `within` starts the task. */
 export class PeriodicTask {
   readonly #env: Pick<Env, "clock" | "timers">;
   /** Runs the check. Returns after how many ms to run it again. Never rejects. */
-  readonly #look: () => Promise<number>;
+  readonly #check: () => Promise<number>;
   #timer: Timer | null = null;
   #dueMs = 0;
-  #isLooking = false;
+  #isRunning = false;
   /** Delay that was asked for while a check was running: that check may have seen old data already. */
   #againMs = Number.POSITIVE_INFINITY;
   #isStopped = false;
 
-  constructor(env: Pick<Env, "clock" | "timers">, look: () => Promise<number>) {
+  constructor(env: Pick<Env, "clock" | "timers">, check: () => Promise<number>) {
     this.#env = env;
-    this.#look = look;
+    this.#check = check;
   }
 
   /** Makes the next check start within this many ms. */
   within(ms: number): void {
     if (this.#isStopped) return;
-    if (this.#isLooking) {
+    if (this.#isRunning) {
       this.#againMs = Math.min(this.#againMs, ms);
       return;
     }
@@ -35,10 +33,10 @@ export class PeriodicTask {
 
   async #run(): Promise<void> {
     this.#timer = null;
-    this.#isLooking = true;
+    this.#isRunning = true;
     this.#againMs = Number.POSITIVE_INFINITY;
-    const restMs = await this.#look();
-    this.#isLooking = false;
+    const restMs = await this.#check();
+    this.#isRunning = false;
     this.within(Math.min(restMs, this.#againMs));
   }
 

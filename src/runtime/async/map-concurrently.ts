@@ -1,7 +1,6 @@
-// A map with bounded concurrency, because a backup has many files and each request to its target takes long.
+// A map with bounded concurrency, for many slow requests, such as those for the files of a backup.
 
-/** How many files are read at the same time. */
-const READS = 8;
+const CONCURRENCY = 8;
 
 /** Calls `run` for each item, for some of them at the same time. The results have the order of the items. */
 export async function mapConcurrently<T, R>(items: readonly T[], run: (item: T) => Promise<R>): Promise<R[]> {
@@ -17,6 +16,6 @@ export async function mapConcurrently<T, R>(items: readonly T[], run: (item: T) 
       });
     }
   };
-  await Promise.all(Array.from({ length: READS }, work));
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
   return results;
 }
