@@ -1,7 +1,9 @@
 import type { Shard } from "../../cluster/placement/shard-map.ts";
+import { Signal } from "../../runtime/async/signal.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import { problemOf } from "../problems.ts";
+import { FeedFailover } from "../router/feed-failover.ts";
 import { toJson } from "../values/json.ts";
 import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
 import type { Scope } from "./feed-token.ts";
@@ -13,7 +15,8 @@ import { type FullPlace, type ReportedPosition, type ResumePoint, tellerMark } f
 /** While one shard is in the middle of a group, the others wait this long at most. More: a shard whose records never rest delays the
  *  others longer; less: under load tokens come less often. */
 const PATIENCE_MS = 250;
-const AGAIN_MS = 250;
+/** Without this delay, a holder that fails at once would be retried in a busy loop. */
+const RETRY_MS = 250;
 /** A stream ends if one of its shards has had no holder for this time. The reader's next request then gets the reason. */
 const WITHOUT_HOLDER_MS = 30_000;
 
@@ -31,14 +34,17 @@ export interface MergedOptions {
 /** What the stream knows of one shard. */
 interface Part {
   readonly shard: Shard;
-  feed: ShardFeed | null;
+  readonly failover: FeedFailover<ShardFeed>;
+  /** Notified when the reader has taken the shard's piece. */
+  readonly taken: Signal;
+  /** When the stream gives up reopening the feed. Null while the feed is open. */
+  deadlineMs: number | null;
   /** Null until the shard's snapshot is complete. */
   told: ReportedPosition | null;
   /** Where the reader was before that snapshot. */
   readonly beforeSnapshot: FullPlace | undefined;
   /** True once the reader has got a record of this shard. */
   hasSent: boolean;
-  isOver: boolean;
 }
 
 /** One reader's stream of the changes in all shards of a home. It keeps each shard's full place, so another holder can take over at any
@@ -56,7 +62,7 @@ export class MergedFeed implements Texts {
   #wasRead = false;
   #patience: Timer | "over" | null = null;
   #heartbeat: Timer | null = null;
-  #wake: (() => void) | null = null;
+  readonly #changed = new Signal();
   #isEnded = false;
   #failure: { readonly error: unknown } | null = null;
 
@@ -77,7 +83,7 @@ export class MergedFeed implements Texts {
       (typeof from === "object" ? from[index] : undefined) ?? { start: from === "now" ? "now" : "snapshot" };
     this.#newParts(before.map(({ start }) => (typeof start === "object" && "vectors" in start ? start : undefined)));
     try {
-      await Promise.all(this.#parts.map((part, index) => this.#open(part, startOf(index))));
+      await Promise.all(this.#parts.map(async (part, at) => this.#follow(part, await this.#open(part, startOf(at)))));
     } catch (error) {
       this.end();
       throw error;
@@ -92,9 +98,7 @@ export class MergedFeed implements Texts {
       const text = this.#text || (this.#isBeatDue ? this.#o.form.heartbeat : "");
       [this.#text, this.#isBeatDue] = ["", false];
       if (text !== "") return text;
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      await this.#changed.wait();
     }
     if (this.#failure) throw this.#failure.error;
     return null;
@@ -102,7 +106,8 @@ export class MergedFeed implements Texts {
 
   /** Gives up the holders for which `isGone` is true. Others take their places. */
   leave(isGone: (shard: Shard, node: string) => boolean): void {
-    for (const { shard, feed } of this.#parts) if (feed && isGone(shard, feed.node)) feed.end();
+    for (const { shard, failover } of this.#parts)
+      if (failover.feed && isGone(shard, failover.feed.node)) failover.feed.end();
   }
 
   end(): void {
@@ -111,7 +116,7 @@ export class MergedFeed implements Texts {
     this.#endParts();
     this.#heartbeat?.cancel();
     this.#o.onEnd();
-    this.#rouse();
+    this.#changed.notify();
   }
 
   // ---- towards the reader
@@ -128,13 +133,13 @@ export class MergedFeed implements Texts {
     } else if (this.#ready.size > 0)
       this.#patience ??= this.#o.env.timers.after(PATIENCE_MS, () => {
         this.#patience = "over";
-        this.#rouse();
+        this.#changed.notify();
       });
   }
 
   #pass(isWanted: (part: Part) => boolean): void {
     for (const [part, { piece, node }] of [...this.#ready]) {
-      if (part.isOver || !isWanted(part)) continue;
+      if (part.failover.isStopped || !isWanted(part)) continue;
       this.#ready.delete(part);
       if (piece.isSnapshot) this.#beginAnew(piece.isLost ? part : null);
       else this.#passOne(part, piece, tellerMark(node));
@@ -153,7 +158,7 @@ export class MergedFeed implements Texts {
       this.#unfinished.delete(part);
       this.#isTokenDue = true;
     } else if (text !== "") this.#unfinished.add(part);
-    this.#run(this.#fetch(part));
+    part.taken.notify();
   }
 
   #passToken(): void {
@@ -180,8 +185,8 @@ export class MergedFeed implements Texts {
     this.#endParts();
     this.#text = this.#snapshot(ANEW);
     this.#newParts(this.#parts.map((part) => (part === lost ? undefined : (part.told?.place ?? part.beforeSnapshot))));
-    for (const part of this.#parts) this.#run(this.#replace(part));
-    this.#rouse();
+    for (const part of this.#parts) this.#follow(part);
+    this.#changed.notify();
   }
 
   // ---- towards the holders
@@ -189,79 +194,64 @@ export class MergedFeed implements Texts {
   #newParts(before: readonly (FullPlace | undefined)[]): void {
     this.#parts = this.#o.shards.map((shard, index) => ({
       shard,
-      feed: null,
+      failover: new FeedFailover(),
+      taken: new Signal(),
+      deadlineMs: null,
       told: null,
       beforeSnapshot: before[index],
       hasSent: false,
-      isOver: false,
     }));
     for (const part of this.#parts) this.#unfinished.add(part);
   }
 
   #endParts(): void {
-    for (const part of this.#parts) {
-      part.isOver = true;
-      part.feed?.end();
-    }
+    for (const { failover } of this.#parts) failover.stop();
     this.#ready.clear();
     this.#unfinished.clear();
     this.#stopWaiting();
   }
 
-  async #open(part: Part, from: ResumePoint): Promise<void> {
-    const feed = await this.#o.open(
-      part.shard,
-      from.start === "snapshot" ? { ...from, beforeSnapshot: part.beforeSnapshot } : from,
-    );
-    if (part.isOver) return feed.end();
-    part.feed = feed;
-    if (from.start === "snapshot") this.#run(this.#fetch(part));
-    else this.#arrived(part, feed.first, feed);
-  }
-
-  async #fetch(part: Part): Promise<void> {
-    const { feed } = part;
-    const piece = await feed?.next();
-    if (part.isOver) return;
-    if (feed && piece) return this.#arrived(part, piece, feed);
-    part.feed = null;
-    // A holder that fails at once would be asked again without end.
-    await this.#pause();
-    if (part.isOver) return;
-    if (part.told || !part.hasSent) await this.#replace(part);
-    else this.#beginAnew();
-  }
-
-  #arrived(part: Part, piece: ShardChunk, { node }: ShardFeed): void {
-    this.#ready.set(part, { piece, node });
-    this.#rouse();
-  }
-
-  async #replace(part: Part): Promise<void> {
-    const { clock } = this.#o.env;
-    const untilMs = clock.monotonicMs() + WITHOUT_HOLDER_MS;
-    while (!part.isOver)
-      try {
-        return await this.#open(part, { start: part.told?.place ?? "snapshot" });
-      } catch (error) {
-        if (!problemOf(error)) throw error;
-        if (!part.isOver && clock.monotonicMs() >= untilMs) return this.end();
-        await this.#pause();
-      }
-  }
-
-  // ---- waiting
-
-  #run(work: Promise<void>): void {
-    work.catch((error: unknown) => {
+  #follow(part: Part, first?: ShardFeed): void {
+    const read = (feed: ShardFeed): Promise<void> => this.#read(part, feed);
+    const steps = { open: () => this.#reopen(part), read, retryMs: () => RETRY_MS };
+    part.failover.run(this.#o.env, steps, first).catch((error: unknown) => {
       this.#failure ??= { error };
       this.end();
     });
   }
 
-  #pause(): Promise<void> {
-    return new Promise((resume) => void this.#o.env.timers.after(AGAIN_MS, resume));
+  async #open({ shard, beforeSnapshot }: Part, from: ResumePoint): Promise<ShardFeed> {
+    if (from.start !== "snapshot") return this.#o.open(shard, from);
+    // The stream has announced the snapshot already.
+    return { ...(await this.#o.open(shard, { ...from, beforeSnapshot })), first: null };
   }
+
+  async #reopen(part: Part): Promise<ShardFeed | null> {
+    const { clock } = this.#o.env;
+    part.deadlineMs ??= clock.monotonicMs() + WITHOUT_HOLDER_MS;
+    try {
+      if (part.told || !part.hasSent) return await this.#open(part, { start: part.told?.place ?? "snapshot" });
+      // No holder can resume a partly sent snapshot.
+      this.#beginAnew();
+    } catch (error) {
+      if (!problemOf(error)) throw error;
+      if (!part.failover.isStopped && clock.monotonicMs() >= part.deadlineMs) this.end();
+    }
+    return null;
+  }
+
+  async #read(part: Part, feed: ShardFeed): Promise<void> {
+    part.deadlineMs = null;
+    let piece = feed.first ?? (await feed.next());
+    while (piece && !part.failover.isStopped) {
+      this.#ready.set(part, { piece, node: feed.node });
+      this.#changed.notify();
+      await part.taken.wait();
+      piece = part.failover.isStopped ? null : await feed.next();
+    }
+  }
+
+  // ---- waiting
 
   #stopWaiting(): void {
     if (this.#patience !== "over") this.#patience?.cancel();
@@ -273,13 +263,8 @@ export class MergedFeed implements Texts {
       // A client that has left before the answer began never reads, and never ends the stream.
       if (!this.#wasRead) return this.end();
       this.#isBeatDue = true;
-      this.#rouse();
+      this.#changed.notify();
       this.#beat();
     });
-  }
-
-  #rouse(): void {
-    this.#wake?.();
-    this.#wake = null;
   }
 }

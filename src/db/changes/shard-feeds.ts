@@ -78,8 +78,8 @@ interface Pieces {
 /** What one holder tells of one shard. */
 export interface ShardFeed extends Pieces {
   readonly node: string;
-  /** Says where the feed begins. `next` gives the pieces after it. */
-  readonly first: ShardChunk;
+  /** Says where the feed begins. `next` gives the pieces after it. Null if the reader skips this piece. */
+  readonly first: ShardChunk | null;
 }
 
 /** Opens the feeds of shards, here or at a holder, and serves this node's shards to other nodes. */

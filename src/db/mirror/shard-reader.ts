@@ -1,8 +1,10 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
+import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { Unavailable } from "../records/rows.ts";
 import { asRefusal, type Refusal } from "../router/fan-out.ts";
+import { FeedFailover } from "../router/feed-failover.ts";
 import type { Router } from "../router/router.ts";
 import type { RowBatch, RowFeed } from "./row-feed.ts";
 import { openRowFeed } from "./row-feed-rpc.ts";
@@ -35,10 +37,10 @@ export interface ShardReaderOptions {
 export class ShardReader {
   readonly shard: Shard;
   readonly #o: ShardReaderOptions;
+  readonly #failover = new FeedFailover<RowFeed>();
   #reading: Reading | null = null;
   #barriers = 0;
   #hasReadBefore = false;
-  #isStopped = false;
   /** Why the last attempt has found no holder. */
   #notOpened: Refusal | null = null;
   /** Why a feed couldn't be read. The next one opens as usual and fails at the same row, so this stays until one is whole. */
@@ -47,7 +49,11 @@ export class ShardReader {
   constructor(shard: Shard, options: ShardReaderOptions) {
     this.shard = shard;
     this.#o = options;
-    void this.#run();
+    void this.#failover.run(options.router.everywhere.env, {
+      open: () => this.#open(),
+      read: (feed) => this.#read(feed),
+      retryMs: (elapsedMs) => REOPEN_MS - elapsedMs,
+    });
   }
 
   get isWhole(): boolean {
@@ -75,7 +81,7 @@ export class ShardReader {
   }
 
   stop(): void {
-    this.#isStopped = true;
+    this.#failover.stop();
     this.#endReading();
   }
 
@@ -87,21 +93,17 @@ export class ShardReader {
     });
   }
 
-  async #run(): Promise<void> {
+  async #open(): Promise<RowFeed | null> {
     const { router, mirrored, onSettled } = this.#o;
-    while (!this.#isStopped) {
-      const pause = new Promise<void>((resume) => void router.everywhere.env.timers.after(REOPEN_MS, resume));
-      const feed = await openRowFeed(router, this.shard, mirrored).catch(asRefusal);
-      this.#notOpened = feed instanceof Error && !(feed instanceof Moved) ? feed : null;
-      if (feed instanceof Error) onSettled();
-      else if (this.#isStopped) feed.end();
-      else await this.#read({ feed, reader: this, isOver: false, isWhole: false, asking: 0, waiting: new Map() });
-      await pause;
-    }
+    const feed = await openRowFeed(router, this.shard, mirrored).catch(asRefusal);
+    this.#notOpened = feed instanceof Error && !(feed instanceof Moved) ? feed : null;
+    if (!(feed instanceof Error)) return feed;
+    onSettled();
+    return null;
   }
 
-  async #read(reading: Reading): Promise<void> {
-    const { feed } = reading;
+  async #read(feed: RowFeed): Promise<void> {
+    const reading: Reading = { feed, reader: this, isOver: false, isWhole: false, asking: 0, waiting: new Map() };
     const { sink, router } = this.#o;
     this.#reading = reading;
     if (feed.node !== router.everywhere.replica.node) this.#awaitOwnReplica(reading);
@@ -110,7 +112,7 @@ export class ShardReader {
       for (const { key, row } of batch.rows) sink.take(key, row, reading);
       if (batch.passed !== undefined) this.#passed(reading, batch.passed);
       // Batches that have piled up must not take one long turn.
-      else await new Promise<void>((resume) => router.everywhere.env.timers.soon(resume));
+      else await nextTurn(router.everywhere.env.timers);
     }
     this.#endReading();
   }

@@ -23,6 +23,7 @@ import {
 // The client and the server of the row feeds (feed.ts).
 
 const KIND = "table-rows";
+const READER_LEFT = "the keeper has left";
 
 export interface FeedsParts extends FeedParts {
   readonly plane: FeedParts["plane"] & { readonly state: ControlState | null };
@@ -36,7 +37,7 @@ export interface FeedSource {
   readonly ended: Promise<string>;
   /** The holder answers with a message `reached`. Needs feature level 4. */
   barrier(barrier: Barrier): void;
-  end(why: string): void;
+  end(why?: string): void;
 }
 
 /** Takes what a holder tells. The next message waits for it, and the source ends if it rejects. */
@@ -58,17 +59,15 @@ export class Feeds {
     });
   }
 
-  /** Finds a holder, and returns the function that lets it begin. Rejects as `SendingOn.ask` does. */
-  async find(table: KeptTable, shard: Shard, resume: Resume): Promise<(hear: FeedHandler) => FeedSource> {
+  /** Opens the feed at a holder, which may be this node. Rejects as `ShardRpc.ask` does. */
+  async open(table: KeptTable, shard: Shard, resume: Resume, handler: FeedHandler): Promise<FeedSource> {
     const { firstShard: _, ...head } = table;
     const question = { kind: KIND, head, bytes: encodeBody(resume), mayRepeat: true };
     const reached = await this.#o.placement.shardRpc.ask(shard, question);
-    if (reached.here === null) return (hear) => sourceOn(reached.node, reached.channel, hear);
-    return (hear) => {
-      const feed = this.#begin(reached.here, { table, ...resume }, hear);
-      const barrier = (asked: Barrier): void => void feed.barrier(asked);
-      return { node: reached.here.replica.node, ended: feed.ended, barrier, end: (why) => feed.end(why) };
-    };
+    if (reached.here === null) return sourceOn(reached.node, reached.channel, handler);
+    const feed = this.#begin(reached.here, { table, ...resume }, handler);
+    const barrier = (request: Barrier): void => void feed.barrier(request);
+    return { node: reached.here.replica.node, ended: feed.ended, barrier, end: (why = READER_LEFT) => feed.end(why) };
   }
 
   #begin(held: HeldShard, asked: Resume & { table: KeptTable }, tell: FeedHandler): Feed {
@@ -91,8 +90,8 @@ export class Feeds {
     if (asked.mark !== null) checkMark(asked.mark);
     channel.send({});
     const feed = this.#begin(held, asked, (told) => sendFeedMessage(channel, told));
-    channel.onEnd = () => feed.end("the keeper has left");
-    if (channel.isEnded) feed.end("the keeper has left");
+    channel.onEnd = () => feed.end(READER_LEFT);
+    if (channel.isEnded) feed.end(READER_LEFT);
     // A feed that waits for room on the channel ends only with the channel.
     const stop = held.onEnd(() => channel.close(`${held.replica.node} no longer serves the shard`));
     void takeBarriers(channel, feed);
@@ -111,14 +110,14 @@ async function takeBarriers(channel: Channel, feed: Feed): Promise<void> {
 
 function sourceOn(node: string, channel: Channel, hear: FeedHandler): FeedSource {
   let isEnded = false;
-  const end = (why: string): void => {
+  const end = (why = READER_LEFT): void => {
     isEnded = true;
     channel.close(why);
   };
   const listen = async (): Promise<string> => {
     try {
       while (!isEnded) await hear(await nextFeedMessage(channel));
-      return "the keeper has left";
+      return READER_LEFT;
     } catch (error) {
       end(reasonOf(error));
       return reasonOf(error);

@@ -17,7 +17,7 @@ import { SharedFile } from "./shared-file.ts";
 const LOOK_MS = 1_000;
 
 export interface HomeTableParts extends Pick<ShardRowsParts, "self" | "plane" | "shards" | "feeds"> {
-  readonly env: Pick<Env, "timers" | "log">;
+  readonly env: Pick<Env, "clock" | "timers" | "log">;
   readonly hashing: Hashing;
   readonly files: TableFiles;
   readonly onChange: OnChange;

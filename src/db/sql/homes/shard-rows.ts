@@ -2,8 +2,9 @@ import { holdersOf, type Shard } from "../../../cluster/placement/shard-map.ts";
 import type { Shards } from "../../../cluster/placement/shards/shards.ts";
 import { assertNever } from "../../../core/kernel/assert.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import { within } from "../../../runtime/async/timeout.ts";
+import { withTimeout } from "../../../runtime/async/timeout.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
+import { FeedFailover } from "../../router/feed-failover.ts";
 import type { TimedBound } from "../api.ts";
 import type { KeptTable } from "../backend.ts";
 import { tableIsLate } from "../table-state.ts";
@@ -19,7 +20,7 @@ import type { SharedFile } from "./shared-file.ts";
 /** How long a table answers with the rows that it has, after it has lost the holder of a shard. */
 export const SILENCE_MS = 4_000;
 /** How long to wait before a holder is asked again, if none was found or the last one told nothing. */
-const AGAIN_MS = 500;
+const RETRY_MS = 500;
 
 /** A holder waits for the whole timeout of a bound before it names the late owners. Its answer may take this long on top. */
 const ANSWER_MS = 1_000;
@@ -27,11 +28,11 @@ const ANSWER_MS = 1_000;
 type Reached = Extract<FeedMessage, { kind: "reached" }>;
 
 export interface ShardRowsParts {
-  readonly env: Pick<Env, "timers">;
+  readonly env: Pick<Env, "clock" | "timers">;
   readonly self: string;
   readonly plane: { readonly state: ControlState | null };
   readonly shards: Pick<Shards, "find">;
-  readonly feeds: Pick<Feeds, "find">;
+  readonly feeds: Pick<Feeds, "open">;
   readonly table: KeptTable;
   readonly file: SharedFile;
   /** Called when rows or the state have changed; with keys, if only their rows have. */
@@ -45,17 +46,15 @@ export class ShardRows {
   readonly #o: ShardRowsParts;
   readonly #shard: Shard;
   readonly #progress: FeedProgress;
-  #source: FeedSource | null = null;
+  readonly #failover = new FeedFailover<FeedSource>();
   #silence: Timer | null = null;
   /** True while a holder tells each change. */
   #isHeard = false;
   #isSilent = false;
   #why = "no holder has answered yet";
-  #isStopped = false;
   /** Those who wait for the answers to barriers, by their ids. */
   readonly #barriers = new Map<number, (answer: Reached) => void>();
   #lastBarrier = 0;
-  #wake: () => void = () => {};
   /** True if the rows show the shard as it was at one moment. */
   isWhole = false;
   told: Omit<Extract<FeedMessage, { kind: "state" }>, "kind" | "isReady"> = {
@@ -69,7 +68,14 @@ export class ShardRows {
     this.#o = parts;
     this.#shard = shard;
     this.#progress = progress;
-    void this.#follow();
+    this.#expect();
+    void this.#failover.run(parts.env, {
+      open: () => this.#open(),
+      read: async (source) => {
+        this.#why = await source.ended;
+      },
+      retryMs: () => this.#disconnected(),
+    });
   }
 
   get isReady(): boolean {
@@ -81,28 +87,20 @@ export class ShardRows {
   }
 
   stop(): void {
-    this.#isStopped = true;
     this.#silence?.cancel();
-    this.#source?.end("the keeper has left");
-    this.#wake();
+    this.#failover.stop();
   }
 
   /** Does what `TableMaterializer.reach` says, for this shard's rows. */
   async reach(bound: TimedBound): Promise<readonly string[]> {
-    const source = this.#source;
+    const source = this.#failover.feed;
     const id = ++this.#lastBarrier;
-    let answer = null as Reached | null;
-    const answered = new Promise<void>((resolve) => {
-      this.#barriers.set(id, (told) => {
-        answer = told;
-        resolve();
-      });
-    });
+    const response = new Promise<Reached>((resolve) => this.#barriers.set(id, resolve));
     source?.barrier({ id, bound });
-    if (source) await within(this.#o.env, bound.timeoutMs + ANSWER_MS, answered);
+    const answer = source && (await withTimeout(this.#o.env.timers, bound.timeoutMs + ANSWER_MS, response, () => null));
     this.#barriers.delete(id);
     // Another holder may have told older rows since.
-    if (!answer || this.#source !== source)
+    if (!answer || this.#failover.feed !== source)
       throw tableIsLate(this.#o.table, bound, `hears nothing from a holder of shard ${this.#shard.name}`);
     if (answer.refusal) throw errorOf(answer.refusal);
     return answer.late;
@@ -112,7 +110,7 @@ export class ShardRows {
    *  its writes. Never rejects. */
   async look(): Promise<void> {
     const { plane, shards, self } = this.#o;
-    const source = this.#source;
+    const source = this.#failover.feed;
     if (!source || source.node === self) return;
     const holders = plane.state && holdersOf(plane.state, this.#shard);
     if (!holders?.holds.includes(source.node)) return source.end(`${source.node} holds the shard no more`);
@@ -122,24 +120,21 @@ export class ShardRows {
     if (missing && missing.length === 0) source.end("this node's own copy is ready");
   }
 
-  async #follow(): Promise<void> {
-    const { env, feeds, table } = this.#o;
-    while (!this.#isStopped) {
-      this.#expect();
-      const begin = await feeds.find(table, this.#shard, this.#progress.resume()).catch(reasonOf);
-      this.#source = typeof begin === "string" ? null : begin((told) => this.#hear(told));
-      if (this.#isStopped) this.stop();
-      this.#why = (await this.#source?.ended) ?? String(begin);
-      this.#source = null;
-      const wasHeard = this.#isHeard;
-      this.#isHeard = false;
-      if (wasHeard || this.#isStopped) continue;
-      this.#expect();
-      const stopped = new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
-      await within(env, AGAIN_MS, stopped);
-    }
+  #open(): Promise<FeedSource | null> {
+    const { feeds, table } = this.#o;
+    const opening = feeds.open(table, this.#shard, this.#progress.resume(), (message) => this.#hear(message));
+    return opening.catch((error: unknown) => {
+      this.#why = reasonOf(error);
+      return null;
+    });
+  }
+
+  /** Returns the delay before the next attempt: none after a feed that had caught up. */
+  #disconnected(): number {
+    const delayMs = this.#isHeard ? 0 : RETRY_MS;
+    this.#isHeard = false;
+    this.#expect();
+    return delayMs;
   }
 
   #expect(): void {
@@ -156,15 +151,15 @@ export class ShardRows {
   }
 
   async #hear(told: FeedMessage): Promise<void> {
-    if (this.#isStopped) return;
+    if (this.#failover.isStopped) return;
     const { isReady, problem } = this;
     try {
       await this.#take(told);
     } catch (error) {
-      if (!this.#isStopped) this.#o.onFailure(error);
+      if (!this.#failover.isStopped) this.#o.onFailure(error);
       throw error;
     }
-    if (told.kind === "mark" || told.kind === "reached" || this.#isStopped) return;
+    if (told.kind === "mark" || told.kind === "reached" || this.#failover.isStopped) return;
     const keys = told.kind === "rows" ? [...told.rows.map(({ key }) => key), ...told.gone] : [];
     this.#o.onChange(isReady && this.isReady && problem === this.problem ? keys : undefined);
   }
