@@ -4,7 +4,7 @@ import type { Query } from "./api.ts";
 import { sees } from "./row-security.ts";
 import { readStatement } from "./statement.ts";
 
-// Admission control and fair scheduling for live queries (I12).
+// Admission control for live queries (I12).
 
 /** Subscriptions over whole buckets that a node serves. More would allow more live screens; each one runs its statement again after
  *  every change of its tables. */
@@ -39,25 +39,6 @@ export class LiveQueryLimits {
   }
 }
 
-/** Statements of live queries that are run again at once. One change may wake thousands: they wait here, and leave the engine's queue to
+/** Statements of live queries that are run again at once. One change may wake thousands: they wait in order, and leave the engine's queue to
  *  the statements that callers wait for. */
-const AGAIN_AT_ONCE = 4;
-
-/** Lets live queries run again in the order in which they were woken. */
-export class LiveQueryScheduler {
-  readonly #waiting = new Set<() => void>();
-  #running = 0;
-
-  async run<T>(job: () => Promise<T>): Promise<T> {
-    if (this.#running < AGAIN_AT_ONCE) this.#running += 1;
-    else await new Promise<void>((resume) => this.#waiting.add(resume));
-    try {
-      return await job();
-    } finally {
-      const [next] = this.#waiting;
-      if (next) this.#waiting.delete(next);
-      else this.#running -= 1;
-      next?.();
-    }
-  }
-}
+export const CONCURRENT_RERUNS = 4;

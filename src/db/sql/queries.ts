@@ -3,6 +3,7 @@ import { areSame } from "../../core/kernel/key-ranges.ts";
 import type { ReplicaApi } from "../../replica/api.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
+import { Semaphore } from "../../storage/mutex.ts";
 import { joinLate } from "../consistency/staleness.ts";
 import {
   type LiveEvent,
@@ -14,7 +15,7 @@ import {
   type TimedBound,
 } from "./api.ts";
 import type { Engine, EngineQuery } from "./backend.ts";
-import { LiveQueryLimits, LiveQueryScheduler } from "./live-query-limits.ts";
+import { CONCURRENT_RERUNS, LiveQueryLimits } from "./live-query-limits.ts";
 import { rowsSeen, sees, seesProgress } from "./row-security.ts";
 import { readStatement } from "./statement.ts";
 import type { TableMaterializer } from "./table-state.ts";
@@ -42,7 +43,7 @@ export class Queries {
   readonly #env: Pick<Env, "clock" | "timers">;
   readonly #readiness: ReplicaApi["readiness"];
   readonly #room = new LiveQueryLimits();
-  readonly #turns = new LiveQueryScheduler();
+  readonly #turns = new Semaphore(CONCURRENT_RERUNS);
   readonly #pace: Pace;
   #lastLive = 0;
 
@@ -161,7 +162,7 @@ interface LiveParts {
   /** True if this node has every atomic batch as a whole. */
   readonly isReady: () => boolean;
   readonly ask: (wake: () => void) => ReturnType<Engine["follow"]>;
-  readonly turns: LiveQueryScheduler;
+  readonly turns: Semaphore;
   /** Calls `wake` now, or in a later turn of the event loop if many are woken. */
   readonly inTurn: (wake: () => void) => void;
   /** False if another node may have the table that is being built here. */
