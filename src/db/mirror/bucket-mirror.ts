@@ -2,6 +2,7 @@ import type { Row } from "../../../crdt/index.ts";
 import { EVERYWHERE, type Shard, shardsOf } from "../../cluster/placement/shard-map.ts";
 import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
 import { type Home, homeOf, isInside } from "../../core/metadata/homes.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
 import type { Context } from "../context.ts";
 import { OWN, type PlainChange } from "../records/routed-rows.ts";
@@ -136,7 +137,7 @@ export class BucketMirror {
       } catch (error) {
         if (!PASSING.includes(asRefusal(error).slug) || this.#isStopped || clock.monotonicMs() >= untilMs) throw error;
       }
-      await new Promise<void>((resume) => void timers.after(AGAIN_MS, resume));
+      await sleep(timers, AGAIN_MS);
     }
   }
 

@@ -1,6 +1,7 @@
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
 import { contextOf, MEET_LEVEL, OWN, type PlainChange, WRITE } from "../records/routed-rows.ts";
@@ -115,7 +116,7 @@ export class HomeSource implements Source {
     const [first, ...others] = groupBy(all, (change) => router.shardOf(change).number);
     if (first) await writeAt(first);
     if (others.length === 0) return;
-    await new Promise<void>((resume) => void router.everywhere.env.timers.after(HEAD_START_MS, resume));
+    await sleep(router.everywhere.env.timers, HEAD_START_MS);
     await Promise.all(others.map(writeAt));
   }
 

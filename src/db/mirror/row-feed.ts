@@ -1,4 +1,5 @@
 import type { Row } from "../../../crdt/index.ts";
+import { Signal } from "../../runtime/async/signal.ts";
 import { type LocalShard, onRelease } from "../local-shard.ts";
 import { ignoreTransient, Rows } from "../records/rows.ts";
 import { onLeaving } from "../router/bucket-home.ts";
@@ -36,7 +37,7 @@ export class LocalRowFeed implements RowFeed {
   readonly #stops: (() => void)[] = [];
   #barrier = 0;
   #isEnded = false;
-  #wake = (): void => {};
+  readonly #wakeup = new Signal();
 
   constructor(local: LocalShard, { bucket, prefix }: Mirrored) {
     const rows = new Rows(local);
@@ -46,7 +47,7 @@ export class LocalRowFeed implements RowFeed {
     const unfollow = rows.follow((changed) => {
       if (changed.bucket !== bucket || !changed.key.startsWith(prefix)) return;
       if (this.#changed.add(changed.key).size > CHANGED_MAX) end();
-      this.#wake();
+      this.#wakeup.notify();
     });
     this.#stops.push(unfollow, onRelease(local, end), onLeaving(local, bucket, local.shard, end));
   }
@@ -61,13 +62,13 @@ export class LocalRowFeed implements RowFeed {
 
   raise(barrier: number): void {
     this.#barrier = barrier;
-    this.#wake();
+    this.#wakeup.notify();
   }
 
   end(): void {
     this.#isEnded = true;
     for (const stop of this.#stops.splice(0)) stop();
-    this.#wake();
+    this.#wakeup.notify();
   }
 
   async *#read(rows: Rows, bucket: string, prefix: string): AsyncGenerator<RowBatch, undefined> {
@@ -85,10 +86,7 @@ export class LocalRowFeed implements RowFeed {
         yield { rows: await Promise.all(some.map(async (key) => ({ key, row: await rows.read({ bucket, key }) }))) };
       }
       if (barrier !== passed) yield { rows: [], passed: barrier };
-      else if (keys.length === 0)
-        await new Promise<void>((wake) => {
-          this.#wake = wake;
-        });
+      else if (keys.length === 0) await this.#wakeup.wait();
       passed = barrier;
     }
   }

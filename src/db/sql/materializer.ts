@@ -1,6 +1,7 @@
 import { type ChangedKeys, type PartitionSeen, StoreFailedError, Unavailable } from "../../replica/api.ts";
+import { Signal } from "../../runtime/async/signal.ts";
+import { nextTurn } from "../../runtime/async/sleep.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
-import type { Timer } from "../../runtime/env/env.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { reachBound } from "../consistency/staleness.ts";
 import type { TimedBound } from "./api.ts";
@@ -48,8 +49,8 @@ export class Materializer implements TableMaterializer {
   /** How many changes of its records were noted, and how many of them the rows have. */
   #noted = 0;
   #applied = 0;
-  #timer: Timer | null = null;
-  #wake: (() => void) | null = null;
+  readonly #wakeup = new Signal();
+  readonly #stopping = new Signal();
   #stopped = false;
   readonly #ended: Promise<void>;
   /** True if the rows show all records as they were at one moment. */
@@ -97,7 +98,7 @@ export class Materializer implements TableMaterializer {
 
   /** Wakes the keeper, because something may have changed. */
   rouse(): void {
-    this.#wake?.();
+    this.#wakeup.notify();
   }
 
   /** Called if the table's file can't be read: the table is then built again. */
@@ -110,6 +111,7 @@ export class Materializer implements TableMaterializer {
   async stop(): Promise<void> {
     this.#stopped = true;
     this.#file?.endCopy();
+    this.#stopping.notify();
     this.rouse();
     await this.#ended;
   }
@@ -266,7 +268,7 @@ export class Materializer implements TableMaterializer {
     const busy = this.#others > 0;
     this.#others = 0;
     if (busy) await this.#pause(REST * (this.#o.env.clock.monotonicMs() - startedMs));
-    else await new Promise<void>((resume) => this.#o.env.timers.soon(resume));
+    else await nextTurn(this.#o.env.timers);
   }
 
   /** Updates rows after a change of policy. Only records in conflict may show another value. */
@@ -403,12 +405,6 @@ export class Materializer implements TableMaterializer {
 
   /** @param untilRoused whether `rouse` ends the pause early; otherwise only a stop does */
   async #pause(ms: number, untilRoused = false): Promise<void> {
-    if (this.#stopped) return;
-    await new Promise<void>((resume) => {
-      this.#timer = this.#o.env.timers.after(ms, resume);
-      this.#wake = () => (untilRoused || this.#stopped) && resume();
-    });
-    this.#timer?.cancel();
-    this.#wake = null;
+    if (!this.#stopped) await (untilRoused ? this.#wakeup : this.#stopping).waitAtMost(this.#o.env.timers, ms);
   }
 }

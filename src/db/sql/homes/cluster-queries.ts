@@ -4,7 +4,7 @@ import type { RuleRanges } from "../../../core/kernel/key-ranges.ts";
 import { homeOf, isInside } from "../../../core/metadata/homes.ts";
 import { type ControlState, nodeIn, sorted } from "../../../core/metadata/state.ts";
 import type { AgreedTable } from "../../../core/metadata/tables.ts";
-import { within } from "../../../runtime/async/timeout.ts";
+import { withTimeout } from "../../../runtime/async/timeout.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
@@ -122,16 +122,11 @@ export class ClusterQueries implements QueriesApi {
 
   async #statesAt(node: string): Promise<readonly NamedState[] | null> {
     if (node === this.#search.self) return this.#here.tables();
-    let states: readonly NamedState[] | null = null;
-    const ask = async (): Promise<void> => {
-      try {
-        states = await statesAt(this.#o.placement.links, node);
-      } catch (error) {
-        if (!(error instanceof LinkError || error instanceof InputError)) throw error;
-      }
-    };
-    await within(this.#o.env, STATES_MS, ask());
-    return states;
+    const response = statesAt(this.#o.placement.links, node).catch((error: unknown) => {
+      if (error instanceof LinkError || error instanceof InputError) return null;
+      throw error;
+    });
+    return withTimeout(this.#o.env.timers, STATES_MS, response, () => null);
   }
 }
 

@@ -1,6 +1,6 @@
 import { type Hashing, shardIn, shardsOf } from "../../../cluster/placement/shard-map.ts";
 import type { Home } from "../../../core/metadata/homes.ts";
-import { within } from "../../../runtime/async/timeout.ts";
+import { Signal } from "../../../runtime/async/signal.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { joinLate } from "../../consistency/staleness.ts";
 import type { TimedBound } from "../api.ts";
@@ -37,7 +37,7 @@ export class HomeTable implements TableMaterializer {
   #logged: string | null = null;
   #isDamaged = false;
   #isStopped = false;
-  #wake: () => void = () => {};
+  readonly #fileReleased = new Signal();
 
   /** @param home undefined if the home is gone already: the table is then about to be stopped */
   constructor(parts: HomeTableParts, table: KeptTable, home: Readonly<Home> | undefined) {
@@ -164,15 +164,11 @@ export class HomeTable implements TableMaterializer {
     this.#shards = [];
     this.#file = null;
     this.#indexes = "missing";
-    this.#wake();
+    this.#fileReleased.notify();
   }
 
   async #pause(): Promise<void> {
-    if (this.#isStopped) return;
-    const woken = new Promise<void>((resolve) => {
-      this.#wake = resolve;
-    });
-    await within(this.#o.env, LOOK_MS, woken);
+    if (!this.#isStopped) await this.#fileReleased.waitAtMost(this.#o.env.timers, LOOK_MS);
   }
 }
 

@@ -1,5 +1,5 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import { within } from "../../../runtime/async/timeout.ts";
+import { Signal } from "../../../runtime/async/signal.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
 import { type LiveEvent, type LiveQuery, TableMissing } from "../api.ts";
@@ -31,7 +31,7 @@ export class LiveFailover implements LiveQuery {
   readonly #o: LiveFailoverParts;
   #followed: Followed | null;
   #isEnded = false;
-  #wake: () => void = () => {};
+  readonly #ended = new Signal();
 
   constructor(parts: LiveFailoverParts, first: Followed) {
     this.#o = parts;
@@ -59,7 +59,7 @@ export class LiveFailover implements LiveQuery {
     if (this.#isEnded) return;
     this.#isEnded = true;
     this.#followed?.live.end();
-    this.#wake();
+    this.#ended.notify();
     this.#o.onEnd();
   }
 
@@ -87,10 +87,7 @@ export class LiveFailover implements LiveQuery {
         if (error.slug === "table-building") sinceMs = env.clock.monotonicMs();
         if (env.clock.monotonicMs() - sinceMs >= KEEPER_WITHIN_MS) throw error;
       }
-      const ended = new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
-      if (!this.#isEnded) await within(env, AGAIN_MS, ended);
+      if (!this.#isEnded) await this.#ended.waitAtMost(env.timers, AGAIN_MS);
     }
     return null;
   }
