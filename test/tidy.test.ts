@@ -53,6 +53,14 @@ describe("imports point one way", () => {
     expect(linesWith(db, /\b(?:(?:Http|Buffered)?(?:Request|Response)|Header(?:s|View|Map))\b/)).toEqual([]);
   });
 
+  it("only src/node opens the database and access control", () => {
+    const opens = /(?<!function )\bopenDatabase\b|\bnew Access\(/;
+    const server = withCodeOnly(product.filter(({ path }) => !path.startsWith("src/client/")));
+    expect(server.filter(({ text }) => opens.test(text)).map(({ path }) => path)).toEqual([
+      "src/node/protocol-parts.ts",
+    ]);
+  });
+
   it("src has ten groups, and the wiring", () => {
     const folders = new Set(product.flatMap(({ path }) => /^src\/([^/]+)\//.exec(path)?.[1] ?? []));
     expect(folders.size).toBeLessThanOrEqual(11);

@@ -3,6 +3,7 @@ import { Gateways } from "../api/gateway/gateways.ts";
 import { conditionOf } from "../api/health/checks.ts";
 import { type App, makeApp, serveClients } from "../api/http/app.ts";
 import type { HttpDeps, PeerNodes } from "../api/http/deps.ts";
+import type { ApiParts } from "../api/http/handler/api.ts";
 import { servePostgres } from "../api/postgres/listener.ts";
 import { openBackups } from "../cluster/backup/create/node-backups.ts";
 import type { Invitations } from "../cluster/bootstrap/invitations.ts";
@@ -59,6 +60,7 @@ import {
   peerAddressOf,
   Regions,
 } from "./member-meta.ts";
+import { openProtocolParts } from "./protocol-parts.ts";
 
 // The composition root of a node, and the order of its startup and shutdown.
 
@@ -150,7 +152,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     const { replica, peer } = await openReplica({ ...ofReplica, store: bucketKeys.over(store) }, extras, closers);
     const members = new Members(memberList, env, regions);
     const onGone = (why: string): void => void finalHandoff(env, replica, why).then(leave);
-    const askNode: PeerNodes["askNode"] = (...asked) => app.api.others.askNode(...asked);
+    const askNode: PeerNodes["askNode"] = (...asked) => others.askNode(...asked);
     const chunks = new Chunks({ config, env, replica, askNode, blobs: env.disk.openBlobs(config.node.dataDir) });
     closers.push(() => chunks.stop());
     const plane = await openPlane(config, env, {
@@ -173,12 +175,12 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
     const upstream = openFollowing({ ...below, placement, members }, relayed, onGone);
     const parts = { ...below, ...served, audit, backups, members, shaped, reload, chunks, upstream };
     const rotation = keepSecurity(parts, upstream ? (why) => upstream.expel(why) : onGone, closers);
-    const { app, healthReports, gateways } = openApi({ ...parts, rotation }, closers);
+    const { app, gateways, healthReports, access, ports, others } = openProtocols({ ...parts, rotation }, closers);
     const client = await serveClients(config, env, app);
-    app.api.ports.add("client", client);
-    if (peer) app.api.ports.add("peer", peer);
+    ports.add("client", client);
+    if (peer) ports.add("peer", peer);
     closers.push(listen(audit, { ...parts, healthReports }), () => client.close());
-    closers.push(await servePostgres(config.postgres, env, served.queries, app.api.access, app.api.ports));
+    closers.push(await servePostgres(config.postgres, env, served.queries, access, ports));
     const meta = metaOf(config, replica.actor(), { client, peer }, env.sha256).set("version", versionOf(extras));
     if (relayed) relayed.setOwnMeta(meta);
     else {
@@ -189,7 +191,7 @@ export async function startNode(config: Config, outerEnv: Env, extras: NodeExtra
       reached = () => ({ ...reachedAt(meta), gossip: formatAddress(started.local) });
     }
     startReplication(parts, healthReports, closers);
-    app.api.access.memberships.start();
+    access.memberships.start();
     const addresses = { client: client.local, ...(gossip && peer && { gossip: gossip.local, peer: peer.local }) };
     env.log.info("node.started", written(addresses));
     const stop = (): Promise<void> => closeAll(closers.splice(0).reverse());
@@ -329,16 +331,19 @@ function reachedAt(meta: ReadonlyMap<string, string>): Pick<Member["addresses"],
   return { client: meta.get("client") ?? null, peer: meta.get("peer") ?? null };
 }
 
-/** Opens the HTTP API and the gateways, and the exchange between nodes that they need. */
-function openApi(
-  parts: Omit<HttpParts, "others">,
-  closers: Closer[],
-): { readonly app: App; readonly healthReports: HealthReports; readonly gateways: Gateways } {
+interface Protocols extends Pick<ApiParts, "access" | "ports" | "others"> {
+  readonly app: App;
+  readonly gateways: Gateways;
+  readonly healthReports: HealthReports;
+}
+
+/** Opens the database and access control, the protocols over them, and the exchange between nodes that they need. */
+function openProtocols(parts: Omit<HttpParts, "others">, closers: Closer[]): Protocols {
   const { env, replica, chunks } = parts;
   // A follower doesn't gossip, so its reports carry its labels.
   const labels = parts.upstream && nodeLabels.show(parts.config.settings["node.labels"]);
   const healthReports = new HealthReports(env, replica, () => ({
-    ...conditionOf(app.api, app.load),
+    ...conditionOf(shared),
     ...(labels && { labels }),
   }));
   const forwarding = new ReadForwarder(
@@ -350,11 +355,13 @@ function openApi(
   const issuers = new Issuers(parts.plane, env, replica);
   closers.push(async () => issuers.stop());
   const deps: HttpDeps = { ...depsOf({ ...parts, others }), issuers, services: (name) => gateways.services.list(name) };
-  const app: App = makeApp(deps);
-  const gateways: Gateways = new Gateways({ ...app.api, env });
+  const shared: ApiParts = openProtocolParts(deps);
+  const app: App = makeApp(shared);
+  const gateways: Gateways = new Gateways({ ...shared, env });
+  const { access, ports } = shared;
   closers.push(async () => healthReports.stop());
-  closers.push(async () => app.api.access.memberships.stop());
-  return { app, healthReports, gateways };
+  closers.push(async () => access.memberships.stop());
+  return { app, gateways, healthReports, access, ports, others };
 }
 
 interface HttpParts extends Pick<HttpDeps, "documents" | "hub" | "queries" | "backups" | "upstream"> {

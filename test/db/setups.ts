@@ -26,11 +26,11 @@ export interface Setup {
 function setup(name: string, shards: number, holds: boolean): Setup {
   const open = (index = 0): Opened => {
     const node = makeNode(index, { shards, holds });
-    return { db: node.app.api.db, node };
+    return { db: node.app.parts.db, node };
   };
   const openReal: Setup["openReal"] = async () => {
     const node = await realNode({}, { shards, holds });
-    return { db: node.app.api.db, node };
+    return { db: node.app.parts.db, node };
   };
   return { name, shards, open, openReal };
 }

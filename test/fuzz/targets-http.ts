@@ -1,8 +1,8 @@
-import { makeApp } from "../../src/api/http/app.ts";
 import { concatBytes, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { type Json, makeNode, type Node, slugOf } from "../api/http/harness.ts";
+import { openApp } from "../api/http/open-app.ts";
 import { pick } from "./mutate.ts";
 import { claim, type Target } from "./target.ts";
 import { mutated, type Tree, toJsonText, treeOf } from "./tree.ts";
@@ -136,7 +136,7 @@ function changed(rng: Rng, trees: readonly Tree[]): Tree {
 
 /** A node is used for as many requests: a fresh one has no records, an old one slows down. */
 const REQUESTS_PER_NODE = 200;
-let current: { node: Node; app: ReturnType<typeof makeApp>; left: number; session: string; context: string } | null =
+let current: { node: Node; app: ReturnType<typeof openApp>; left: number; session: string; context: string } | null =
   null;
 
 async function nodeForNext(): Promise<NonNullable<typeof current>> {
@@ -154,7 +154,7 @@ async function nodeForNext(): Promise<NonNullable<typeof current>> {
   const context = seen.get("starling-context") ?? "";
   current = {
     node,
-    app: makeApp(node.deps),
+    app: openApp(node.deps),
     left: REQUESTS_PER_NODE,
     session: seen.get("starling-session") ?? "",
     context,

@@ -1,5 +1,5 @@
 import { rfc3339 } from "../../db/values/rfc3339.ts";
-import { detoursOf, type HealthReport, type Load, type ReplicaStatus } from "../../replica/api.ts";
+import { detoursOf, type HealthReport, type ReplicaStatus } from "../../replica/api.ts";
 import type { Owner } from "../../replica/types/replica-set.ts";
 import { differingVoters } from "../../runtime/config/election.ts";
 import type { OwnCertificates } from "../../runtime/env/env.ts";
@@ -7,6 +7,7 @@ import type { Access } from "../../security/auth/access.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { HttpDeps, MemberView } from "../http/deps.ts";
+import type { LoadSampler } from "../metrics/load-sampler.ts";
 import { type Finding, found, type MayRead, repairAdvice, warning } from "./finding.ts";
 import { electionsFinding, lagFinding } from "./raft.ts";
 import { setsFinding } from "./sets.ts";
@@ -82,7 +83,7 @@ export async function checksOf(api: Checked, status: ReplicaStatus, reader?: Pri
 }
 
 /** The condition that this node reports to the others. */
-export function conditionOf(api: Checked, loadOf: (status: ReplicaStatus) => Load): HealthReport {
+export function conditionOf(api: Checked & { readonly load: LoadSampler }): HealthReport {
   const status = api.replica.status();
   const checks = Object.entries(CHECKS).flatMap(([name, check]) => {
     const finding = check.isOwn ? check.look(api, status, () => false) : null;
@@ -91,7 +92,7 @@ export function conditionOf(api: Checked, loadOf: (status: ReplicaStatus) => Loa
   const ready = status.ready && status.failed === undefined;
   const audit = (api.plane.state?.featureLevel ?? 1) >= 2 ? { audit: api.audit.head } : {};
   const { disk, behindEntries, digest } = status;
-  const report = { ready, checks, disk: disk.level, behindEntries, load: loadOf(status), digest, ...audit };
+  const report = { ready, checks, disk: disk.level, behindEntries, load: api.load.now(status), digest, ...audit };
   const detours = detoursOf(api.replica.owners, status.peers);
   return detours.length === 0 ? report : { ...report, detours };
 }

@@ -2,7 +2,7 @@ import { OpenAPIHono } from "@hono/zod-openapi";
 import { present } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { Spans } from "../../core/kernel/span.ts";
-import type { Load, ReadRequest, ReplicaStatus } from "../../replica/api.ts";
+import type { ReadRequest } from "../../replica/api.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type {
   BufferedHandler,
@@ -23,10 +23,9 @@ import { wayOf } from "../listener/proxies.ts";
 import { type HttpRequest, openCall, openWhole, percentDecode } from "../listener/request.ts";
 import { scrape } from "../metrics/metrics.ts";
 import { METRICS_ELSEWHERE, routesElsewhere, withHints } from "./aliases.ts";
-import type { HttpDeps } from "./deps.ts";
 import { Forwarding } from "./forward/forwarding.ts";
 import { type Handlers, withFollowers } from "./forward/upstream-proxy.ts";
-import { type Api, baseHeaders, makeApi, problemAnswer, toResponse } from "./handler/api.ts";
+import { type Api, type ApiParts, baseHeaders, makeApi, problemAnswer, toResponse } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
 import { beforeRoute, readKeys, readsBySets } from "./handler/set-reads.ts";
 import { pageRoutes } from "./pages.ts";
@@ -47,18 +46,14 @@ export interface App {
   fetch(request: Request, body?: Uint8Array, by?: Connection): Promise<Response>;
   /** Answers calls on keys, without the cost of a Request and a Response. */
   readonly answer: BufferedHandler;
-  /** Listeners of other protocols use it too. */
-  readonly api: Api;
   readonly routes: readonly Route[];
   /** Handles clients that keep a connection open (WebSockets). */
   readonly sockets: SocketHandler;
   /** Answers a read that another node passed on for its client. */
   read(request: ReadRequest): Promise<BufferedResponse>;
-  /** How much this node had to do in the last few seconds. */
-  readonly load: (status: ReplicaStatus) => Load;
 }
 
-export function makeApp(deps: HttpDeps): App {
+export function makeApp(deps: ApiParts): App {
   const api = makeApi(deps);
   const handlers = handlersOf(api);
   const routes = withHints(handlers.routes);
@@ -128,8 +123,6 @@ export function makeApp(deps: HttpDeps): App {
     onOthers(call, new Request("http://localhost/", { method: call.method })),
   );
   return {
-    load: (status) => api.load.now(status),
-    api,
     routes,
     sockets: makeSockets(api, guard, streams),
     fetch: (request, body, by) => fetch(request, body, by),

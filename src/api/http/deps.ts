@@ -19,8 +19,8 @@ import type { Issuers } from "../../security/oidc/issuers.ts";
 import type { ServiceInstance } from "../consul/services.ts";
 import type { MetricSources } from "../metrics/metrics.ts";
 
-/** The parts from which the HTTP API is built. Time, random numbers and timers come only from this Env, so the simulator can
- *  call the API in its own process. */
+/** The parts of a node below its database and its HTTP API. Time, random numbers and timers come only from this Env, so the simulator
+ *  can call the API in its own process. */
 export interface HttpDeps {
   readonly config: Config;
   readonly replica: ReplicaApi;

@@ -8,7 +8,7 @@ import { makeNode } from "./harness.ts";
 test("no cache may answer for a node: each call says so, also where there is nothing yet", async () => {
   const node = makeNode();
   await node.call("PUT", "/v1/kv/b/k", { body: "x" });
-  const paths = makeRoutes(makeApi(node.deps))
+  const paths = makeRoutes(makeApi(node.app.parts))
     .filter(({ method }) => method === "get")
     .map(({ path }) => path.replace("{bucket}", "b").replace("{key}", "k").replace("{id}", "none"));
   for (const path of [...paths, "/v1/kv/b/none", "/no/such/call", "/openapi.json", "/metrics"]) {

@@ -84,7 +84,7 @@ describe("a certificate", () => {
   test("can't be had by words: no token, cookie or password says what stands for it", async () => {
     const node = guarded();
     await give(node, { roles: ["writer"] });
-    expect(() => node.app.api.access.login({ from: "", id: "1" }, "certificate till")).toThrow(/unknown here/);
+    expect(() => node.app.parts.access.login({ from: "", id: "1" }, "certificate till")).toThrow(/unknown here/);
     expect(await put(node, null, { cookie: "starling-token=certificate till", origin: "http://localhost" })).toMatch(
       /^401/,
     );

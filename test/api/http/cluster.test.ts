@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { CHECK_NAMES } from "../../../src/api/health/checks.ts";
-import { makeApp } from "../../../src/api/http/app.ts";
 import type { NodeId } from "../../../src/core/kernel/ids.ts";
 import { exchange, type Json, makeNode, memberOf, type Node, OWNERS, SEED_SOURCES, slugOf, until } from "./harness.ts";
+import { openApp } from "./open-app.ts";
 
 test("the manual explains each health check", () => {
   const manual = readFileSync(new URL("../../../docs/operate/monitoring.md", import.meta.url), "utf8");
@@ -56,7 +56,7 @@ describe("the cluster as one node sees it", () => {
   test("an owner that gossip never heard of is listed as unknown, and health says so", async () => {
     const node = makeNode();
     const quiet = { ...node.deps, members: () => [memberOf(...ownerOf(0), node.nowMs)] };
-    const app = makeApp(quiet);
+    const app = openApp(quiet);
     const get = async (path: string): Promise<Json> => (await app.fetch(new Request(`http://localhost${path}`))).json();
     expect((await get("/cluster/nodes")).nodes[1]).toMatchObject({
       id: "us-1",
@@ -137,7 +137,7 @@ describe("the cluster as one node sees it", () => {
   test("a faulty SQLite shows in health, here and on others, and costs no readiness", async () => {
     const node = makeNode();
     const health = async (sqlite: { version: string; fault: string | null }): Promise<Json> => {
-      const app = makeApp({ ...node.deps, env: { ...node.deps.env, sqlite } });
+      const app = openApp({ ...node.deps, env: { ...node.deps.env, sqlite } });
       expect((await app.fetch(new Request("http://localhost/readyz"))).status).toBe(200);
       return (await app.fetch(new Request("http://localhost/cluster/health"))).json();
     };

@@ -1,10 +1,10 @@
-import { makeApp } from "../../../src/api/http/app.ts";
 import type { Right, Route } from "../../../src/api/http/handler/route.ts";
 import { makeNode } from "./harness.ts";
+import { openApp } from "./open-app.ts";
 
 /** The declaration of each call of the API, by method and path. */
 export const DECLARED: Readonly<Record<string, Route>> = Object.fromEntries(
-  makeApp(makeNode().deps)
+  openApp(makeNode().deps)
     .routes.filter(({ isPage }) => !isPage)
     .map((route) => [`${route.method} ${route.path}`, route]),
 );

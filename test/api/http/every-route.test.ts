@@ -110,7 +110,7 @@ const nameOf = ({ method, path }: Route): string => `${method.toUpperCase()} ${p
 // Texts of applications may be any JSON: texts.test.ts.
 const isOurs = ({ path }: Route): boolean =>
   /^\/(cluster|v1\/(config|policies|operations))(\/|$)/.test(path) && !path.startsWith("/v1/config/texts");
-const ROUTES = makeRoutes(makeApi(makeNode().deps)).filter(isOurs);
+const ROUTES = makeRoutes(makeApi(makeNode().app.parts)).filter(isOurs);
 const ALL_HEADERS: Readonly<Record<string, string>> = {
   "If-Match": "abc",
   "Starling-Reason": "r".repeat(257),

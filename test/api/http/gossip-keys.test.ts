@@ -1,8 +1,8 @@
 import { createHash } from "node:crypto";
 import { describe, expect, test } from "vitest";
-import { makeApp } from "../../../src/api/http/app.ts";
 import type { GossipKeyReport, MemberView } from "../../../src/api/http/deps.ts";
 import { type Json, makeNode } from "./harness.ts";
+import { openApp } from "./open-app.ts";
 
 describe("gossip keys", () => {
   const KEY = Buffer.alloc(32, 1).toString("base64");
@@ -27,7 +27,7 @@ describe("gossip keys", () => {
     const gossip = { ...deps.config.gossip, keys: [new Uint8Array(32).fill(1)] };
     const suspected = (member: MemberView): MemberView => ({ ...member, state: "suspect" });
     const members = () => deps.members().map((one) => (one.id === "us-1" ? suspected(one) : one));
-    const app = makeApp({ ...deps, members, config: { ...deps.config, gossip }, gossipKeys: async () => report });
+    const app = openApp({ ...deps, members, config: { ...deps.config, gossip }, gossipKeys: async () => report });
     const init = { method: path, headers: { "content-type": "application/json" } };
     const request = new Request("http://localhost/cluster/gossip/keys", {
       ...init,

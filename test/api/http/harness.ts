@@ -1,9 +1,9 @@
 // The libraries of documents are loaded here, before any test: test files share a process, and a file that ended while a library was
 // being loaded made that library fail in all later files.
+import { openApp, type TestApp } from "./open-app.ts";
 import "../../../src/replica/documents/automerge.ts";
 import "../../../src/replica/documents/yjs.ts";
 import { PROFILES } from "../../../gossip/index.ts";
-import { type App, makeApp } from "../../../src/api/http/app.ts";
 import type { HttpDeps, MemberChange, MemberView, SeedSourceState } from "../../../src/api/http/deps.ts";
 import { Histogram } from "../../../src/core/kernel/histogram.ts";
 import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
@@ -65,7 +65,7 @@ export interface Node extends TestEnv {
   };
   /** The servers of other systems, by host. Null: no answer comes. */
   readonly web: Map<string, (path: string) => HttpAnswer | null>;
-  readonly app: App;
+  readonly app: TestApp;
   /** `http://localhost` stands before the path. */
   call(method: string, path: string, init?: RequestInit): Promise<Response>;
   json(method: string, path: string, data?: unknown, init?: RequestInit): Promise<Json>;
@@ -209,7 +209,7 @@ export function nodeWithoutHome(index: number, options: NodeOptions): Node {
     version: "0.1.0",
     ...options.deps,
   };
-  const app: App = makeApp(deps);
+  const app: TestApp = openApp(deps);
   replica.ownListeners = replica.listeners;
   return Object.assign(test, {
     app,
@@ -225,7 +225,7 @@ export function nodeWithoutHome(index: number, options: NodeOptions): Node {
   });
 }
 
-export function clientOf(app: App): Pick<Node, "call" | "json"> {
+export function clientOf(app: Pick<TestApp, "fetch">): Pick<Node, "call" | "json"> {
   const call: Node["call"] = (method, path, init = {}) =>
     app.fetch(new Request(`http://localhost${path}`, { method, ...init }));
   const json: Node["json"] = async (method, path, data, init = {}) => {

@@ -1,4 +1,3 @@
-import { makeApp } from "../../../src/api/http/app.ts";
 import { Policies } from "../../../src/core/conflicts/policy.ts";
 import { Documents } from "../../../src/replica/documents/documents.ts";
 import { Replica } from "../../../src/replica/replica.ts";
@@ -10,6 +9,7 @@ import type { Store } from "../../../src/storage/store.ts";
 import { clientOf, type Node, nodeWithoutHome } from "./harness.ts";
 import { asOne } from "./in-home/as-one.ts";
 import { inHome, outsideOf } from "./in-home/outside.ts";
+import { openApp } from "./open-app.ts";
 
 /** Its other owner is nowhere: after so long a replica knows, and answers by itself. */
 export const ALONE_MS = 5_000;
@@ -78,7 +78,7 @@ export async function realNode(
   node.advance(ALONE_MS);
   const documents = new Documents({ replica, timers: env.timers, limits: node.config.limits, mayEdit: () => {} });
   const deps = { ...node.deps, replica, documents, env };
-  const app = home.shards > 0 ? outsideOf(deps, node.plane, shards)[home.holds ? "holder" : "app"] : makeApp(deps);
+  const app = home.shards > 0 ? outsideOf(deps, node.plane, shards)[home.holds ? "holder" : "app"] : openApp(deps);
   const { advance, plane } = node;
   return {
     app,

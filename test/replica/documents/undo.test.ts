@@ -2,10 +2,10 @@ import { webcrypto } from "node:crypto";
 import * as A from "@automerge/automerge";
 import { expect, test } from "vitest";
 import * as Y from "yjs";
+import { openApp, type TestApp } from "../../api/http/open-app.ts";
 // Loaded before virtual time begins: nodes load them when they first need them.
 import "../../../src/replica/documents/automerge.ts";
 import "../../../src/replica/documents/yjs.ts";
-import { type App, makeApp } from "../../../src/api/http/app.ts";
 import { DocumentCompaction } from "../../../src/replica/documents/compaction.ts";
 import { Documents } from "../../../src/replica/documents/documents.ts";
 import { engineOf } from "../../../src/replica/documents/engines.ts";
@@ -69,7 +69,7 @@ test.each([
       // Automerge draws an author before it takes the one that it is given. The end of the run undoes this. A spy would put the
       // simulation's guard back for good, when a later file of this process restores all mocks.
       webcrypto.getRandomValues = (bytes) => bytes;
-      const nodes = new Map<string, { documents: Documents; app: App }>();
+      const nodes = new Map<string, { documents: Documents; app: TestApp }>();
       for (const [name, { node, replica }] of cluster.members) {
         const { deps } = makeNode();
         const documents = new Documents({
@@ -79,7 +79,7 @@ test.each([
           mayEdit: () => {},
         });
         const hub = new Hub({ documents, replica, clock: node.env.clock });
-        nodes.set(name, { documents, app: makeApp({ ...deps, replica, documents, hub, env: node.env }) });
+        nodes.set(name, { documents, app: openApp({ ...deps, replica, documents, hub, env: node.env }) });
       }
       const edit = async (at: string, author: string): Promise<Editor & { saved: () => Promise<unknown> }> => {
         const room = await nodes.get(at)?.documents.open(KEY, engine);
@@ -140,7 +140,7 @@ test.each([
       await new DocumentCompaction({ ...env, replica, replication: { historyMs: 0 }, engines: { engineOf } }).fold(KEY);
       const { deps } = makeNode();
       const config = { ...deps.config, replication: { ...deps.config.replication, historyMs: 0 } };
-      const app = makeApp({ ...deps, replica, documents, env, config });
+      const app = openApp({ ...deps, replica, documents, env, config });
       const history = await app.fetch(new Request("http://localhost/v1/documents/notes/today/history"));
       expect(await history.json()).toMatchObject({ edits: [{ author: null, region: null }] });
     });

@@ -47,7 +47,7 @@ async function crowd(rights = TEAMS) {
     }
     return readers;
   };
-  return { shop, issuer, soon, afterOneTurn, open, follow, access: shop.node.app.api.access };
+  return { shop, issuer, soon, afterOneTurn, open, follow, access: shop.node.app.parts.access };
 }
 
 test("a person's rules are made again only after a change of that person's roles", async () => {
@@ -66,7 +66,7 @@ test("a person's rules are made again only after a change of that person's roles
 test("a change of the configuration is looked at once for all readers of a bucket", async () => {
   const { shop, follow } = await crowd();
   await follow(5);
-  const looks = vi.spyOn(shop.node.app.api.policies, "markOf");
+  const looks = vi.spyOn(shop.node.app.parts.db.router.everywhere.policies, "markOf");
   await shop.admin("POST", "/v1/tokens", { roles: ["customer"], label: "more" });
   expect(looks).toHaveBeenCalledTimes(1);
 });
@@ -106,7 +106,7 @@ test("commits for a crowd are noted in later turns, and a reader that goes on be
 
 test("persons who sign in at once are let in over several turns", async () => {
   const { shop, issuer, access, afterOneTurn } = await crowd();
-  const verified = vi.spyOn(shop.node.app.api.issuers, "verify");
+  const verified = vi.spyOn(shop.node.app.parts.issuers, "verify");
   const tokens = groupsOf(40).map((name) => issuer.token(name));
   let all: Promise<unknown> | undefined;
   const signIn = async (): Promise<void> => {

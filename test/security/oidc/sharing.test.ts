@@ -27,7 +27,7 @@ async function teams(grants = teamRules("shop")) {
     expect([204, 403]).toContain(status);
     return status === 204;
   };
-  return { shop, issuer, ada, bob, change, put, may, access: shop.node.app.api.access };
+  return { shop, issuer, ada, bob, change, put, may, access: shop.node.app.parts.access };
 }
 
 test("one write invites a member, and one removes the member with a reason", async () => {

@@ -1,18 +1,17 @@
 import type { SessionState } from "../../../db/consistency/session.ts";
-import { type Database, openDatabase } from "../../../db/database.ts";
+import type { Database } from "../../../db/database.ts";
 import type { LocalShard } from "../../../db/local-shard.ts";
-import { SetBarrier } from "../../../db/mirror/set-barrier.ts";
-import { openSetFeed } from "../../../db/mirror/set-feed.ts";
+import type { SetBarrier } from "../../../db/mirror/set-barrier.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
-import { Access } from "../../../security/auth/access.ts";
-import { Credentials } from "../../listener/credentials.ts";
+import type { Access } from "../../../security/auth/access.ts";
+import type { EditorsOf } from "../../editors/editors.ts";
+import type { Credentials } from "../../listener/credentials.ts";
 import type { HttpRequest } from "../../listener/request.ts";
-import { watchRequestRate } from "../../listener/request-rate.ts";
 import { baseHeaders, type HeaderMap } from "../../listener/responses.ts";
-import { LoadSampler } from "../../metrics/load-sampler.ts";
-import { OpenPorts } from "../../metrics/open-ports.ts";
-import { RequestStats } from "../../metrics/request-stats.ts";
+import type { LoadSampler } from "../../metrics/load-sampler.ts";
+import type { OpenPorts } from "../../metrics/open-ports.ts";
+import type { RequestStats } from "../../metrics/request-stats.ts";
 import type { HttpDeps } from "../deps.ts";
 import { SetWrites } from "./set-writes.ts";
 
@@ -21,43 +20,28 @@ import { SetWrites } from "./set-writes.ts";
 export { rfc3339 } from "../../../db/values/rfc3339.ts";
 export { baseHeaders, type HeaderMap, noteAct, problemAnswer, toResponse } from "../../listener/responses.ts";
 
-/** The parts that all routes share. As a shard it is the data without a home, or the shard to which a request was sent on whole. */
-export interface Api extends HttpDeps, Omit<LocalShard, keyof HttpDeps> {
+/** The parts from which the HTTP API is built. The node opens them (src/node/protocol-parts.ts). */
+export interface ApiParts extends HttpDeps {
   readonly db: Database;
   readonly access: Access;
-  readonly setWrites: SetWrites;
+  readonly setBarrier: SetBarrier;
+  readonly editors: EditorsOf;
   readonly credentials: Credentials;
   readonly requests: RequestStats;
   readonly ports: OpenPorts;
   readonly load: LoadSampler;
+}
+
+/** The parts that all routes share. As a shard it is the data without a home, or the shard to which a request was sent on whole. */
+export interface Api extends ApiParts, Omit<LocalShard, keyof HttpDeps> {
+  readonly setWrites: SetWrites;
   /** When this node began to listen (wall ms). */
   readonly startedMs: number;
 }
 
-export function makeApi(deps: HttpDeps): Api {
-  const { config, env } = deps;
-  const requests = new RequestStats();
-  const access: Access = new Access(config, deps, (...asked) => openSetFeed(db.router, ...asked));
-  const db = openDatabase(
-    {
-      ...deps,
-      streamRoom: access.room,
-      noteNotMet: (kind, level) => requests.noteNotMet(kind, level),
-    },
-    { aead: env.aead, timers: env.timers, isBusy: watchRequestRate(requests, env.clock) },
-  );
-  return {
-    ...db.router.everywhere,
-    ...deps,
-    db,
-    access,
-    setWrites: new SetWrites(access.memberships, new SetBarrier(db.router, access.memberships)),
-    credentials: new Credentials(config.client),
-    requests,
-    ports: new OpenPorts(),
-    load: new LoadSampler(requests, deps.replica, env.clock, deps.placement?.shards),
-    startedMs: env.clock.wallMs(),
-  };
+export function makeApi(parts: ApiParts): Api {
+  const setWrites = new SetWrites(parts.access.memberships, parts.setBarrier);
+  return { ...parts.db.router.everywhere, ...parts, setWrites, startedMs: parts.env.clock.wallMs() };
 }
 
 /** The same API over one shard of this node. The node that sends a request here has chosen this holder, so no read is passed on again. */

@@ -11,7 +11,7 @@ import type { Meter } from "../../../security/auth/rate-limiter.ts";
 import { charsOf, type StreamReservation } from "../../../security/auth/stream-budget.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { afterChecks } from "../../editors/auth-queue.ts";
-import { automergeKeyOf, type Editors, hocuspocusKeyOf, openEditors } from "../../editors/editors.ts";
+import { automergeKeyOf, type Editors, hocuspocusKeyOf } from "../../editors/editors.ts";
 import { tokenIn } from "../../editors/hocuspocus.ts";
 import type { HostGuard } from "../../listener/host-guard.ts";
 import { wayOf } from "../../listener/proxies.ts";
@@ -65,8 +65,7 @@ const PATHS = [`${Y_WEBSOCKET}/{bucket}/{key}`, `${HOCUSPOCUS}/{bucket}`, `${AUT
 /** Accepts WebSockets: of pages that follow records, and of editors, whose URL names the document. All pass the same guard as
  *  requests. */
 export function makeSockets(api: Api, guard: HostGuard, streams: ReturnType<typeof makeStreamSockets>): SocketHandler {
-  const { config, access } = api;
-  const editorsOf = openEditors(api.db, config);
+  const { config, access, editors: editorsOf } = api;
   let count = 0;
   return async (request, by) => {
     count += 1;

@@ -1,4 +1,3 @@
-import { type App, makeApp } from "../../../../src/api/http/app.ts";
 import type { HttpDeps } from "../../../../src/api/http/deps.ts";
 import type { Placement } from "../../../../src/cluster/placement/placement.ts";
 import type { ChannelHandler } from "../../../../src/cluster/placement/rpc/client-links.ts";
@@ -17,6 +16,7 @@ import { decodeBody, encodeBody } from "../../../../src/runtime/transport/frames
 import { type Link, LinkError } from "../../../../src/runtime/transport/link.ts";
 import type { RowKey } from "../../../../src/storage/store.ts";
 import type { MemoryPlane } from "../memory-plane.ts";
+import { openApp, type TestApp } from "../open-app.ts";
 
 // With HTTP_SHARDS=4, all buckets of a test's node live in a home of four shards, and the test calls an API that holds none of them. A
 // second API holds them all. Routing, sending on, channels and merging are the product's; the link between the two is in memory, so the
@@ -28,9 +28,9 @@ export const inHome = { shards: 0 };
 const HOME = { home: "all", first: 1 };
 
 export interface Outside {
-  readonly app: App;
+  readonly app: TestApp;
   /** The API that holds all shards. */
-  readonly holder: App;
+  readonly holder: TestApp;
   /** Opens each document in its shard. */
   readonly documents: Documents;
 }
@@ -43,11 +43,11 @@ export function outsideOf(deps: HttpDeps, plane: MemoryPlane, replicas: readonly
   });
   const held = replicas.map((replica, index) => heldShard(deps, replica, index));
   const links = new MemoryLinks();
-  const holder = makeApp({ ...deps, placement: placementOf(deps, held, links.answering) });
+  const holder = openApp({ ...deps, placement: placementOf(deps, held, links.answering) });
   const placement = placementOf(deps, [], links.asking);
   const use: Documents["use"] = (key, ...rest) =>
     present(held[placement.shardOf(key).index], "each shard is held").documents.use(key, ...rest);
-  return { app: makeApp({ ...deps, placement }), holder, documents: { use } as Documents };
+  return { app: openApp({ ...deps, placement }), holder, documents: { use } as Documents };
 }
 
 /** Adds the home without a command, so that versions of the state stay as tests expect them. */
