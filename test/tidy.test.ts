@@ -6,6 +6,7 @@ import { POLICIES, POLICY_NAMES } from "../src/core/conflicts/policy-names.ts";
 import { SETTING_NAMES } from "../src/runtime/config/settings.ts";
 import { KINDS } from "./sim/workload.ts";
 import { brokenCitations, FORWARDING, INTERNALS, missingFiles } from "./tidy/citations.ts";
+import { uncalledMethods } from "./tidy/database-methods.ts";
 import { BORROWED, LONELY, LONG_FUNCTIONS, UNTESTED_METRICS } from "./tidy/exceptions.ts";
 import { inCycles, layerOf, wrongImports } from "./tidy/layers.ts";
 import { deadLinks, linksOf } from "./tidy/links.ts";
@@ -178,6 +179,12 @@ describe("what a reader relies on", () => {
     expect(without(reach([...entries, ...alone]), product)).toEqual([]);
     expect(without(reach([...entries, ...alone, ...tests]), code)).toEqual([]);
     expect(without(reach(entries), alone), "no longer lonely").toEqual(Object.keys(LONELY).sort());
+  });
+
+  it("the product calls each method of the database, and a planted method is found", () => {
+    // Other parts have a method of this name.
+    const plant = (text: string): string => text.replace("export class Records {\n", "$&  undo(): void {}\n");
+    expect(uncalledMethods(product.map(({ path, text }) => ({ path, text: plant(text) })))).toEqual(["records.undo"]);
   });
 
   it("no folder or file is a drawer for everything", () => {

@@ -6,7 +6,7 @@ import type { BatchItem } from "../../src/db/records/batch.ts";
 import { toJson, type View } from "../../src/db/values/json.ts";
 import { opsFrom } from "../../src/db/values/ops.ts";
 import { callerFrom } from "../../src/security/auth/principal.ts";
-import { exchange, type Json, until } from "../api/http/harness.ts";
+import { exchange, type Json, slugOf, until } from "../api/http/harness.ts";
 import { contextWith, type Opened, SETUPS } from "./setups.ts";
 
 const KEY = { bucket: "b", key: "k" };
@@ -148,22 +148,13 @@ describe.each(SETUPS)("$name", (setup) => {
     const calls = [
       records.get(stranger, KEY),
       records.write(stranger, { ...KEY, change: REMOVE }),
-      records.history(stranger, { ...KEY, limit: 1 }),
-      records.hold(stranger, { ...KEY, action: { op: "keep" } }),
       records.get(ANYBODY, { bucket: "$system", key: "k" }),
       records.write(ANYBODY, { bucket: "b", key: "", change: REMOVE }),
       records.write(ANYBODY, { ...KEY, change: assign("one"), ttlMs: 5 }),
     ];
     const slugs = await Promise.all(calls.map((call) => call.then(null, (error: ProblemError) => error.slug)));
-    expect(slugs).toEqual([...Array(4).fill("forbidden"), "reserved-bucket", "bad-key", "bad-ttl"]);
+    expect(slugs).toEqual(["forbidden", "forbidden", "reserved-bucket", "bad-key", "bad-ttl"]);
     expect(jsonOf((await records.batch(stranger, { items: [put("k")] })).results)).toMatchObject([{ status: 403 }]);
-  });
-
-  test("the history lists the newest write first", async () => {
-    const { records } = open().db;
-    for (const value of ["one", "two"]) await records.write(ANYBODY, { ...KEY, change: assign(value) });
-    const { writes } = jsonOf(await records.history(ANYBODY, { ...KEY, limit: 10 }));
-    expect(writes.map(({ values }: Json) => values[0].value)).toEqual(["two", "one"]);
   });
 
   test("a hold takes from its counter until it is given back", async () => {
@@ -175,26 +166,23 @@ describe.each(SETUPS)("$name", (setup) => {
       db.router.shardOf({ bucket: "b", key }).number === db.router.shardOf(counter).number;
     const hold = { bucket: "b", key: [..."abcdefghijklmnop"].find(isBeside) ?? "" };
     await db.records.write(ANYBODY, { ...counter, change: opsFrom([{ op: "bound", value: 5, min: 0 }], 1) });
-    const taken = await db.records.hold(contextWith({ idempotencyKey: "take" }), {
-      ...hold,
-      ttlMs: 60_000,
-      action: { op: "take", counter, by: 2 },
-    });
+    const post = (query: string, action: object): Promise<Response> =>
+      node.call("POST", `/v1/holds/b/${hold.key}${query}`, {
+        headers: { "content-type": "application/json", ...(query && { "idempotency-key": "take" }) },
+        body: JSON.stringify(action),
+      });
+    const taken = await post("?ttl=60s", { op: "take", counter, by: 2 });
     expect(await valueIn(opened, "seats")).toBe("3");
     const { view } = await db.records.get(ANYBODY, hold);
     const { headers } = await node.call("GET", `/v1/kv/b/${hold.key}`);
     expect([view?.etag, view?.context, view?.expires]).toEqual(
       ["etag", "starling-context", "starling-expires"].map((name) => headers.get(name)),
     );
-    expect(taken.record?.expires).toBe(view?.expires);
-    await db.records.hold(ANYBODY, { ...hold, action: { op: "giveBack" } });
+    expect(taken.headers.get("starling-expires")).toBe(view?.expires);
+    await post("", { op: "giveBack" });
     expect(await valueIn(opened, "seats")).toBe("5");
-  });
-
-  test("a hold that has ended can't be kept", async () => {
-    const { records } = open().db;
-    await expect(records.hold(ANYBODY, { ...KEY, action: { op: "keep" } })).rejects.toEqual(slug("hold-ended"));
-    expect(await records.hold(ANYBODY, { ...KEY, action: { op: "giveBack" } })).toMatchObject({ record: null });
+    expect(await slugOf(await post("", { op: "keep" }))).toContain("hold-ended");
+    expect((await post("", { op: "giveBack" })).ok).toBe(true);
   });
 
   test("a batch answers its items in order, and a refused one holds back no other", async () => {

@@ -10,13 +10,11 @@ import type { DurabilityStatus } from "../consistency/durability.ts";
 import type { WriteLevel } from "../consistency/levels.ts";
 import { seenFrom, seenText } from "../router/fan-out.ts";
 import { asIs, type Codec, type JsonForm, jsonCodec } from "../router/wire.ts";
-import { RawJson, toJson, type View } from "../values/json.ts";
+import { RawJson, toJson } from "../values/json.ts";
 import type { OpJson } from "../values/ops.ts";
 import type { RecordSummary, ViewOf } from "../values/record-view.ts";
 import type { Ack } from "./ack.ts";
 import type { BatchPart, BatchResult } from "./batch.ts";
-import type { HistoryQuery } from "./history.ts";
-import type { HoldRequest } from "./holds.ts";
 import type { Read } from "./read.ts";
 import { spreadSchema } from "./receipts.ts";
 import type { OfflineTerms } from "./seen.ts";
@@ -32,7 +30,7 @@ const path = z.array(text);
 const rowKey = { bucket: text, key: text };
 
 /** Makes JSON of a value that may have bytes and bigints. `schema` turns them back. */
-export function withBytes<T>(schema: z.ZodType<T>): JsonForm<T> {
+function withBytes<T>(schema: z.ZodType<T>): JsonForm<T> {
   // A Buffer has made JSON of itself before a replacer sees it, so this reads the member again.
   function replacer(this: Record<string, unknown>, name: string, value: unknown): unknown {
     const given = this[name];
@@ -42,7 +40,7 @@ export function withBytes<T>(schema: z.ZodType<T>): JsonForm<T> {
   return { encode: (value) => JSON.parse(JSON.stringify(value, replacer)), decode: (json) => parseBody(schema, json) };
 }
 
-// ---- writes and holds
+// ---- writes
 
 /** The operations of clients. Those that nodes make, for documents and shares, never travel this way. */
 const slot = z.discriminatedUnion("op", [
@@ -57,7 +55,7 @@ const op: z.ZodType<Op> = z.union([
   z.object({ path, removeAll: z.literal(true), needsMap: z.literal(true).exactOptional() }),
 ]);
 
-export const WRITE_OPTIONS = {
+const WRITE_OPTIONS = {
   ...rowKey,
   causalContext: text.optional(),
   claim: z.object({ token: text, isLate: z.boolean() }).optional(),
@@ -93,7 +91,7 @@ const ackJson = z.object({
   isRepeated: z.boolean(),
 });
 
-export const ACK_FORM: JsonForm<Ack> = {
+const ACK_FORM: JsonForm<Ack> = {
   // A value is text or bytes. Bytes stand in a list, to tell them apart.
   encode: ({ value, ...rest }) => ({
     ...rest,
@@ -109,26 +107,7 @@ export const WRITE_CODEC: Codec<Write, Ack> = jsonCodec(
   ACK_FORM,
 );
 
-const integer = z.union([z.number(), text]).optional();
-const action = z.union([
-  z.object({ op: z.literal("take"), counter: z.object({ ...rowKey, path: path.optional() }), by: integer }),
-  z.object({ op: z.enum(["keep", "giveBack"]) }),
-]);
-
-export const HOLD_CODEC: Codec<HoldRequest, Ack> = jsonCodec(
-  asIs<HoldRequest>(z.object({ ...WRITE_OPTIONS, action })),
-  ACK_FORM,
-);
-
 // ---- reads
-
-/** A view travels as JSON text, so that each digit of a number stays. */
-export const VIEW_FORM: JsonForm<View> = { encode: toJson, decode: (json) => new RawJson(parseBody(text, json)) };
-
-export const HISTORY_CODEC: Codec<HistoryQuery, View> = jsonCodec(
-  asIs(z.object({ ...rowKey, limit: z.int() })),
-  VIEW_FORM,
-);
 
 const readJson = z.object({
   ...session,
@@ -146,19 +125,15 @@ const readJson = z.object({
   late: z.array(text).optional(),
 });
 
-/** A read travels as its row, and the asking node makes the view of it.
- *  @param viewsOf makes views with the tokens of a shard */
-export function readCodec(viewsOf: (shard: Shard) => ViewOf): Codec<RowKey, Read> {
-  return jsonCodec(KEY_FORM, readForm(viewsOf));
-}
-
-export const KEY_FORM: JsonForm<RowKey> = {
+const KEY_FORM: JsonForm<RowKey> = {
   encode: ({ bucket, key }) => ({ bucket, key }),
   decode: (json) => parseBody(z.object(rowKey), json),
 };
 
-export function readForm(viewsOf: (shard: Shard) => ViewOf): JsonForm<Read> {
-  return {
+/** A read travels as its row, and the asking node makes the view of it.
+ *  @param viewsOf makes views with the tokens of a shard */
+export function readCodec(viewsOf: (shard: Shard) => ViewOf): Codec<RowKey, Read> {
+  return jsonCodec<RowKey, Read>(KEY_FORM, {
     encode: ({ view, found: { row, keyHash, digest, expiresMs }, ...rest }) => ({
       ...rest,
       found: {
@@ -179,7 +154,7 @@ export function readForm(viewsOf: (shard: Shard) => ViewOf): JsonForm<Read> {
       const view = rest.absence ? null : viewsOf(rest.shard)(rest.key, found);
       return { ...rest, found, view: view && documents ? view.withDocuments(new Map(documents)) : view };
     },
-  };
+  });
 }
 
 // ---- batches
@@ -195,6 +170,7 @@ export interface PartResult extends Pick<BatchResult, "results" | "after" | "isL
   }[];
 }
 
+const integer = z.union([z.number(), text]).optional();
 const opJson: z.ZodType<OpJson> = z.lazy(() =>
   z.discriminatedUnion("op", [
     z.object({

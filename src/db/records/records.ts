@@ -8,14 +8,13 @@ import type { LocalShard } from "../local-shard.ts";
 import { atKey, rejecting } from "../router/one-shard.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
-import type { View } from "../values/json.ts";
 import { makeRecordViews, type ViewOf } from "../values/record-view.ts";
 import { type Ack, ackOrThrow } from "./ack.ts";
 import type { Batch, BatchResult } from "./batch.ts";
 import { ATOMIC_BATCH, BATCH_PART, batchAt, routeBatch, shardOfAtomic } from "./batch-routing.ts";
-import { HISTORY_CODEC, HOLD_CODEC, readCodec, WRITE_CODEC } from "./codecs.ts";
-import { type HistoryQuery, readHistory } from "./history.ts";
-import { changeHold, type HoldRequest } from "./holds.ts";
+import { readCodec, WRITE_CODEC } from "./codecs.ts";
+import { readHistory } from "./history.ts";
+import { changeHold } from "./holds.ts";
 import { type Read, readRecord } from "./read.ts";
 import { checkReceipt, RECEIPT, type ReceiptStatus } from "./receipts.ts";
 import { type Write, writeRecord } from "./write.ts";
@@ -35,20 +34,6 @@ const WRITE: ShardOp<Write, Ack> = {
   run: (local, context, write) => rejecting(() => writeRecord(local, context, write, ackOrThrow)),
 };
 
-const HOLD: ShardOp<HoldRequest, Ack> = {
-  name: "record-hold",
-  isRead: false,
-  codec: HOLD_CODEC,
-  run: (local, context, request) => changeHold(local, context, request, ackOrThrow),
-};
-
-const HISTORY: ShardOp<HistoryQuery, View> = {
-  name: "record-history",
-  isRead: true,
-  codec: HISTORY_CODEC,
-  run: readHistory,
-};
-
 export class Records {
   readonly #router: Router;
   readonly #read: ShardOp<RowKey, Read>;
@@ -65,8 +50,6 @@ export class Records {
     };
     router.serve(this.#read);
     router.serve(WRITE);
-    router.serve(HOLD);
-    router.serve(HISTORY);
     router.serve(BATCH_PART);
     router.serve(ATOMIC_BATCH);
     router.serve(RECEIPT);
@@ -80,14 +63,6 @@ export class Records {
   /** Rejects with `level-not-met` if the write was made, and is not as durable as it should be. */
   write(context: Context, write: Write): Promise<Ack> {
     return atKey(this.#router, WRITE, context, write);
-  }
-
-  hold(context: Context, request: HoldRequest): Promise<Ack> {
-    return atKey(this.#router, HOLD, context, request);
-  }
-
-  history(context: Context, query: HistoryQuery): Promise<View> {
-    return atKey(this.#router, HISTORY, context, query);
   }
 
   batch(context: Context, batch: Batch): Promise<BatchResult> {

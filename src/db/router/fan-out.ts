@@ -8,8 +8,7 @@ import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { type PartitionSeen, Unavailable } from "../../replica/api.ts";
-import { readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
-import type { LocalShard } from "../local-shard.ts";
+import { readSeen, writeSeen } from "../consistency/vector-codec.ts";
 import { problemOf } from "../problems.ts";
 import { type Router, retryIfMoved } from "./router.ts";
 
@@ -131,11 +130,6 @@ export function prefixToNote(router: Router, buckets: readonly string[], prefix:
 }
 
 // ---- what a part has seen or written
-
-/** Leaves out what every holder has, since nobody need wait for that, and gives the partitions the numbers that they have in tokens. */
-export function unsettledText({ replica, shard }: LocalShard, seen: readonly PartitionSeen[]): string {
-  return seenText(renumbered(replica.notEverywhere(seen), shard.number * SHARD_PARTITIONS));
-}
 
 export function seenText(seen: readonly PartitionSeen[]): string {
   const out = new Writer();

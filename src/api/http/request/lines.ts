@@ -7,21 +7,15 @@ export type { Line };
 
 const NEWLINE = 10;
 
-type Decoding = Pick<TextTranscoder, "take" | "end">;
-
-/** For text that a node has written. The first bytes of a saved file are held back until they show its encoding, which would delay the
- *  first events of a stream. */
-export const OF_NODE: Decoding = { take: (bytes) => bytes, end: () => EMPTY_BYTES };
-
 /** Splits a text into lines and leaves out blank ones. Each list holds the lines of one received chunk. The function keeps one
  *  chunk and at most `maxLineBytes` of an incomplete line in memory. It reads on only when asked, so a slow consumer slows the
  *  sender. Throws InputError `not-text`. */
 export async function* linesOf(
   body: { getReader(): ReadableStreamDefaultReader<Uint8Array> },
   maxLineBytes: number,
-  text: Decoding = new TextTranscoder(),
 ): AsyncGenerator<Line[]> {
   const reader = body.getReader();
+  const text = new TextTranscoder();
   let held: Uint8Array[] = [];
   let heldBytes = 0;
   let number = 1;
