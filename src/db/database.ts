@@ -12,7 +12,6 @@ import { Ranges } from "./ranges/ranges.ts";
 import { Locks } from "./records/locks.ts";
 import { Records } from "./records/records.ts";
 import { RoutedRows } from "./records/routed-rows.ts";
-import { Rows } from "./records/rows.ts";
 import { Router } from "./router/router.ts";
 import { InvalidRecords } from "./schemas/invalid-records.ts";
 
@@ -32,10 +31,8 @@ export interface Database {
   /** The chunks of files and of S3's objects. */
   readonly bodies: ObjectBodies;
   readonly locks: Locks;
-  /** For protocols that lay out their own data in the records that every node holds. */
-  readonly rows: Rows;
-  /** The part of that which also works for buckets with a home. */
-  readonly routedRows: RoutedRows;
+  /** For protocols that lay out their own data in records, and need each concurrent value. */
+  readonly rows: RoutedRows;
   /** For operations that a protocol brings along. */
   readonly router: Router;
 }
@@ -56,8 +53,7 @@ export function openDatabase(deps: DatabaseDeps, chunkerEnv: ChunkerEnv): Databa
     changes: new Changes(router),
     documents: new Documents(router),
     locks: new Locks(router),
-    rows: new Rows(router.everywhere),
-    routedRows: new RoutedRows(router),
+    rows: new RoutedRows(router),
     router,
   };
 }

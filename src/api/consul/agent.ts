@@ -89,7 +89,7 @@ export class Agent {
 
   /** A node with old data would bring back instances that are gone. */
   async ready(): Promise<void> {
-    await this.#parts.db.rows.mustBeReadable();
+    await this.#parts.db.rows.everywhere.mustBeReadable();
     await this.#directory.loaded();
   }
 

@@ -116,7 +116,7 @@ export class CatalogSync {
   async find(subject: CatalogFilter): Promise<CatalogResult> {
     // Another node would bring the instances to where their home refuses them.
     this.mirror.mustBeServed();
-    if (this.#parts.db.rows.isReadable()) return this.findHere(subject);
+    if (this.#parts.db.rows.everywhere.isReadable()) return this.findHere(subject);
     const asking = this.#asking.run(textOf(subject), async () => {
       const answer = await this.#elsewhere.whileBehind(`find/${JSON.stringify(subject)}`);
       return answer && (JSON.parse(fromUtf8(answer.body as Uint8Array)) as CatalogResult);

@@ -37,7 +37,7 @@ export class GatewayRpc {
   /** Returns the answer of a node that is ready, or null as soon as this node may answer by itself. Throws 503 `catching-up`. */
   whileBehind(question: string, headers: ReadRequest["headers"] = {}): Promise<BufferedResponse | null> {
     const request = this.#requestOf(question, headers);
-    return this.#db.rows.untilReadable(async () => ofGateway(await this.#others.read(request)));
+    return this.#db.rows.everywhere.untilReadable(async () => ofGateway(await this.#others.read(request)));
   }
 
   /** Null if the node can't be reached, or doesn't run this gateway. */

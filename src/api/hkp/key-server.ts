@@ -51,7 +51,7 @@ export class KeyServer implements Gateway {
       verify: (signed) => turns.run(() => env.cryptography.verify(signed)),
     };
     this.#pace = new Throttle(() => new Promise((resolve) => env.timers.soon(resolve)));
-    this.#keyring = new Keyring(db.routedRows, { cryptography, pace: this.#pace });
+    this.#keyring = new Keyring(db.rows, { cryptography, pace: this.#pace });
     this.#lookups = new Lookups(env, this.#keyring, this.#pace);
     this.#uploads = new Uploads(parts, this.#keyring, this.#pace);
     this.#elsewhere = new GatewayRpc(parts, NAME);
@@ -67,7 +67,7 @@ export class KeyServer implements Gateway {
       refusal: ({ status, detail }) => textAnswer(status, `${detail}\n`),
     });
     this.#isOpen = true;
-    const unfollow = db.rows.follow(({ bucket, key }, row) => {
+    const unfollow = db.rows.everywhere.follow(({ bucket, key }, row) => {
       const mayBeLeft = row.cells.size > 0 && (bucket === BUCKET.certificates || bucket === BUCKET.forgotten);
       if (mayBeLeft) inBackground(env, "hkp.not-erased", this.#keyring.erase(key));
     });
@@ -85,7 +85,7 @@ export class KeyServer implements Gateway {
   /** A node may have stopped between a flag and its delete. */
   async #eraseAll(): Promise<void> {
     for (let after: string | null | undefined; after !== null; ) {
-      const { keys, next }: KeyPage = await this.#parts.db.routedRows.keys(BUCKET.forgotten, "", after);
+      const { keys, next }: KeyPage = await this.#parts.db.rows.keys(BUCKET.forgotten, "", after);
       for (const key of keys) {
         if (!this.#isOpen) return;
         await this.#keyring.erase(key);
@@ -96,7 +96,7 @@ export class KeyServer implements Gateway {
 
   get #hasHome(): boolean {
     const { rows } = this.#parts.db;
-    return !Object.values(BUCKET).every((bucket) => rows.livesHere(bucket));
+    return !Object.values(BUCKET).every((bucket) => rows.everywhere.livesHere(bucket));
   }
 
   #sweepLater(): void {

@@ -49,12 +49,13 @@ export function contextOf(writer: Writer): Context {
 
 /** The rows of buckets with or without a home. Callers check rights. Each call throws 409 `has-a-home` below feature level 4. */
 export class RoutedRows {
+  /** This node's replica of the buckets without a home: its readiness, and its commits. */
+  readonly everywhere: Rows;
   readonly #router: Router;
-  readonly #everywhere: Rows;
 
   constructor(router: Router) {
     this.#router = router;
-    this.#everywhere = new Rows(router.everywhere);
+    this.everywhere = new Rows(router.everywhere);
     router.serve(READ);
     router.serve(KEYS);
     router.serve(PAGE);
@@ -63,11 +64,11 @@ export class RoutedRows {
   }
 
   get opsMax(): number {
-    return this.#everywhere.opsMax;
+    return this.everywhere.opsMax;
   }
 
   get clocks(): Rows["clocks"] {
-    return this.#everywhere.clocks;
+    return this.everywhere.clocks;
   }
 
   /** Waits until a holder of each shard has what the default level of the bucket's reads asks for. Throws 503 `level-not-met`.
@@ -163,7 +164,7 @@ export class RoutedRows {
 
   #mustBeServed(bucket: string): void {
     const level = this.#router.everywhere.plane.state?.featureLevel ?? 0;
-    if (level < GATEWAY_HOMES_LEVEL) this.#everywhere.mustLiveHere(bucket);
+    if (level < GATEWAY_HOMES_LEVEL) this.everywhere.mustLiveHere(bucket);
   }
 }
 

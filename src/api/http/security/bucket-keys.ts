@@ -105,7 +105,7 @@ export async function putDefaultKey(api: Api, call: HttpRequest): Promise<Respon
 
 /** The buckets that have records at any member, or settings. */
 async function existingBuckets(api: Api, call: HttpRequest): Promise<string[]> {
-  const missing = await api.db.rows.join({ among: "owners", amount: "all" }, null, timeoutOf(call));
+  const missing = await api.db.rows.everywhere.join({ among: "owners", amount: "all" }, null, timeoutOf(call));
   if (missing.length > 0)
     throw new ProblemError("level-not-met", `${missing.join(", ")} may have buckets that this node lacks: ask again`, {
       status: 503,

@@ -20,7 +20,7 @@ export class ObjectStorage extends StorageBase {
 
   constructor(parts: S3Parts) {
     super(parts, new ObjectRouter(parts.db.router));
-    this.records = parts.db.routedRows;
+    this.records = parts.db.rows;
     this.bodies = parts.bodies;
     this.ops = new HolderOps(parts, this.router);
   }
@@ -28,7 +28,7 @@ export class ObjectStorage extends StorageBase {
   /** Throws 503 while this node lacks records. */
   async mustBeReady(): Promise<void> {
     await this.router.stallBarrier.passed();
-    await this.parts.db.rows.mustBeReadable();
+    await this.parts.db.rows.everywhere.mustBeReadable();
   }
 
   /** Lets the holders that answer this node fetch what other holders have. False if there is no other holder to ask. */
