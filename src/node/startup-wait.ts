@@ -1,6 +1,7 @@
 import { makeStartupApi } from "../api/http/startup/not-ready.ts";
 import type { Wait } from "../cluster/bootstrap/wait.ts";
 import { WaitLog } from "../cluster/control-plane/wait-log.ts";
+import { within } from "../runtime/async/timeout.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Env } from "../runtime/env/env.ts";
 
@@ -37,10 +38,7 @@ export async function waitAtStartup<T>({ config, env, wait, stopped }: WaitingOp
       const found = await Promise.race([wait.look(), stop]);
       if (found !== null || isStopped) return found;
       waits.say(wait.why());
-      const pause = new Promise<void>((resolve) => {
-        env.timers.after(LOOK_MS, resolve);
-      });
-      await Promise.race([stop, pause]);
+      await within(env, LOOK_MS, stop);
     }
   } finally {
     await listener.close();

@@ -38,10 +38,15 @@ export interface Gateway {
   readonly answerOthers: RpcHandler;
 }
 
-/** Runs work that no client waits for, and that is done again later if it fails now. */
-export function inBackground({ log }: Pick<Env, "log">, event: string, work: Promise<unknown>): void {
-  void work.catch((error: unknown) => {
+/** Returns an error handler for work that is retried later. It logs a transient error, and rethrows any other. */
+export function logTransient({ log }: Pick<Env, "log">, event: string): (error: unknown) => void {
+  return (error) => {
     if (!isTransient(error)) throw error;
     log.warn(event, { reason: error.message });
-  });
+  };
+}
+
+/** Runs work that no client waits for, and that is done again later if it fails now. */
+export function inBackground(env: Pick<Env, "log">, event: string, work: Promise<unknown>): void {
+  void work.catch(logTransient(env, event));
 }

@@ -3,12 +3,14 @@ import { fromBase64 } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { clientAddressOf, urlOf } from "../../db/addresses.ts";
 import type { KeyPage } from "../../db/records/routed-rows.ts";
+import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
+import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Cryptography } from "../../runtime/env/cryptography.ts";
-import type { BufferedResponse, Timer } from "../../runtime/env/env.ts";
+import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { ANONYMOUS, Principal } from "../../security/auth/principal.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import { Mutex } from "../../storage/mutex.ts";
-import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
+import { type Gateway, type GatewayParts, inBackground, logTransient } from "../gateway/gateway.ts";
 import { GatewayRpc, type RpcHandler } from "../gateway/rpc.ts";
 import { openPort, textAnswer } from "../listener/gateway-port.ts";
 import { type HttpRequest, parseQuery } from "../listener/request.ts";
@@ -39,7 +41,6 @@ export class KeyServer implements Gateway {
   readonly #uploads: Uploads;
   readonly #elsewhere: GatewayRpc;
   #isOpen = false;
-  #sweep: Timer | undefined;
 
   constructor(parts: GatewayParts) {
     const { db, env } = parts;
@@ -50,7 +51,7 @@ export class KeyServer implements Gateway {
       ...env.cryptography,
       verify: (signed) => turns.run(() => env.cryptography.verify(signed)),
     };
-    this.#pace = new Throttle(() => new Promise((resolve) => env.timers.soon(resolve)));
+    this.#pace = new Throttle(() => nextTurn(env.timers));
     this.#keyring = new Keyring(db.rows, { cryptography, pace: this.#pace });
     this.#lookups = new Lookups(env, this.#keyring, this.#pace);
     this.#uploads = new Uploads(parts, this.#keyring, this.#pace);
@@ -72,11 +73,15 @@ export class KeyServer implements Gateway {
       if (mayBeLeft) inBackground(env, "hkp.not-erased", this.#keyring.erase(key));
     });
     inBackground(env, "hkp.not-erased", this.#eraseAll());
-    this.#sweepLater();
+    const sweeps = new PeriodicTask(env, async () => {
+      if (this.#hasHome) await this.#eraseAll().catch(logTransient(env, "hkp.not-erased"));
+      return SWEEP_EVERY_MS;
+    });
+    sweeps.within(SWEEP_EVERY_MS);
     closers.push(() => {
       this.#isOpen = false;
       unfollow();
-      this.#sweep?.cancel();
+      sweeps.stop();
       return port.close();
     });
     return { [NAME]: String(port.local.port) };
@@ -97,19 +102,6 @@ export class KeyServer implements Gateway {
   get #hasHome(): boolean {
     const { rows } = this.#parts.db;
     return !Object.values(BUCKET).every((bucket) => rows.everywhere.livesHere(bucket));
-  }
-
-  #sweepLater(): void {
-    const { env } = this.#parts;
-    if (!this.#isOpen) return;
-    this.#sweep = env.timers.after(SWEEP_EVERY_MS, () => {
-      const sweep = this.#hasHome ? this.#eraseAll() : Promise.resolve();
-      inBackground(
-        env,
-        "hkp.not-erased",
-        sweep.finally(() => this.#sweepLater()),
-      );
-    });
   }
 
   readonly answerOthers: RpcHandler = (question) => this.#lookups.answer(JSON.parse(question) as Lookup);

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
@@ -64,7 +65,7 @@ async function untilEarlierHasEnded({ out, client }: Context): Promise<void> {
   const { run: earlier } = await client.get("/v1/backup");
   if (earlier?.state === "running") out.note("waiting for a backup that has begun earlier");
   for (let run = earlier; run?.state === "running" && run.id === earlier?.id; ) {
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
     ({ run } = await client.get("/v1/backup"));
   }
 }
@@ -89,7 +90,7 @@ async function untilDone({ out, client }: Context, started: RunAnswer): Promise<
     let run = started;
     let done = 0;
     while (run.state === "running") {
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await sleep(POLL_MS);
       const { run: newest } = await client.get("/v1/backup");
       if (newest?.id !== started.id)
         throw new CliError(EXIT.failed, `${client.url} no longer knows of this backup: see \`starling backup ls\``);

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command, Option } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
@@ -232,7 +233,7 @@ async function drop(context: Context, bucket: string, options: DropOptions): Pro
     const text = `${formatCount(now.recordsLeft ?? 0)} records are left${waits}`;
     if (text !== said) out.note(text);
     said = text;
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
   }
   const unreached = now.state === "done" ? await unreachedNodes(context) : [];
   if (unreached.length > 0)

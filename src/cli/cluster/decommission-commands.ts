@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import type { ResponseOf, TrialOf } from "../../api/http/response-types.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
@@ -173,7 +174,7 @@ export async function waitUntilGone(
         EXIT.failed,
         `${node} has not handed over yet. It continues; \`starling drain ${node} --cancel\` stops it`,
       );
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
     try {
       operation = await client.get(`/v1/operations/${encodeURIComponent(`drain-${node}`)}`);
     } catch (error) {

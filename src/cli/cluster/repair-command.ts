@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import type { ResponseOf, TrialOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
@@ -64,7 +65,7 @@ async function waitForRepair({ out, client }: Context, started: RepairAnswer): P
     let repair = started;
     let shown = 0;
     while (repair.state === "running") {
-      await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+      await sleep(POLL_MS);
       repair = await client.get(`/v1/operations/${started.id}`);
       const { done = shown } = repair.progress;
       progress.add(done - shown, done - shown);

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
@@ -49,7 +50,7 @@ export async function waitFor({ client, out }: Context, node: string, timeoutMs:
     }
     if (nowMs - startMs >= timeoutMs)
       throw new CliError(exitCode, `${node} is not complete after ${formatSpan(timeoutMs)}: ${missing}`);
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
   }
 }
 

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { NodeClient } from "../framework/http-client.ts";
 
@@ -31,7 +32,7 @@ export async function waitForEqualDigests(urls: readonly string[], timeoutMs: nu
     const equal = states.every(({ digest, records }) => digest === states[0]?.digest && records === states[0]?.records);
     const tookMs = Date.now() - startedMs;
     if (equal || tookMs > timeoutMs) return { states, equal, tookMs };
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
   }
 }
 
@@ -46,6 +47,6 @@ export async function waitUntil<T>(
     const answer = await ask();
     const tookMs = Date.now() - startedMs;
     if (holds(answer) || tookMs > timeoutMs) return { answer, held: holds(answer), tookMs };
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
   }
 }

@@ -3,6 +3,7 @@ import { createSocket } from "node:dgram";
 import { closeSync, mkdirSync, openSync, readFileSync, renameSync, rmSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { parseLogLine, prettyLine } from "../../runtime/logging/log-line.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -170,7 +171,7 @@ async function waitUntilReady(child: Child, everyMs: number, cancelled: AbortSig
         ...logEnd(child),
       ]);
     if (await isReady(child.node)) return;
-    await new Promise((resolve) => setTimeout(resolve, everyMs));
+    await sleep(everyMs);
   }
   throw new CliError(EXIT.failed, `${child.node.id} was not ready within 5 minutes: see ${logPath(child.node)}`);
 }

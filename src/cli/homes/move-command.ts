@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import { type Context, contextOf, withExamples } from "../framework/context.ts";
@@ -92,7 +93,7 @@ async function startMove(context: Context, bucket: string, options: MoveOptions)
       out.note(lineOf(move));
       told = { what, atMs: Date.now() };
     }
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
   }
   out.result(move, () => out.line(lineOf(move)));
   if (move.state === "cancelled") throw new CliError(EXIT.failed, "the move was cancelled");

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { ResponseOf } from "../../api/http/response-types.ts";
 import type { Context } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -27,7 +28,7 @@ export async function untilResharded({ out, client }: Context, begun: HomeView):
     const what = text.replaceAll(/\d+ ms/g, "");
     if (what !== told) out.note(text);
     told = what;
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
     const now = await client.get(`/cluster/homes/${begun.home}` as const);
     // Behind a load balancer, a node may answer that hasn't heard of the resharding yet.
     if (now.version >= begun.version) view = now;

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import type { Lacking, ResponseOf } from "../../api/http/response-types.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
 import type { NodeClient } from "../framework/http-client.ts";
@@ -67,7 +68,7 @@ export async function sendRequest(request: ImportRequest, summary: ImportSummary
     } catch (error) {
       if (triesLeft === 0 || !isPassing(error) || request.signal?.aborted) throw error;
     }
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    await sleep(RETRY_MS);
   }
 }
 

@@ -1,3 +1,4 @@
+import { Signal } from "../../runtime/async/signal.ts";
 import type { PartitionedBlock, Piece } from "./partitioner.ts";
 
 /** How many bytes may wait for their lane. If more would be needed to find a lane's next line, that lane ends its request instead, so
@@ -22,7 +23,7 @@ export class ParallelSenders {
   #records: number;
   #isReading = false;
   #isStopped = false;
-  #wake: (() => void)[] = [];
+  readonly #changed = new Signal();
   /** True once the source has given all its lines, or has failed. */
   isRead = false;
   /** The error that ended the source. The lines before it are still sent. */
@@ -43,7 +44,7 @@ export class ParallelSenders {
     for (;;) {
       const piece = await this.more(lane);
       if (piece || this.isRead || this.#isStopped) return piece;
-      if (this.#waitingBytes >= WAITING_BYTES_MAX) await this.#change();
+      if (this.#waitingBytes >= WAITING_BYTES_MAX) await this.#changed.wait();
     }
   }
 
@@ -52,38 +53,26 @@ export class ParallelSenders {
     const own = this.#waiting[lane] ?? [];
     while (own.length === 0 && !this.isRead && !this.#isStopped && this.#waitingBytes < WAITING_BYTES_MAX) {
       if (!this.#isReading) void this.#read();
-      await this.#change();
+      await this.#changed.wait();
     }
     const piece = this.#isStopped ? undefined : own.shift();
     if (!piece) return null;
     this.#unanswered[lane] ??= piece;
     this.#waitingBytes -= piece.bytes.length;
-    this.#wakeAll();
+    this.#changed.notify();
     return piece;
   }
 
   /** Lets all lanes end their requests: no more lines are sent. */
   stop(): void {
     this.#isStopped = true;
-    this.#wakeAll();
+    this.#changed.notify();
   }
 
   watermark(): Watermark {
     const open = this.#waiting.flatMap((pieces, lane) => this.#unanswered[lane] ?? pieces[0] ?? []);
     const [first] = open.sort((a, b) => a.recordsBefore - b.recordsBefore);
     return { records: first?.recordsBefore ?? this.#records, nextLine: first?.lineNumbers[0] ?? null };
-  }
-
-  #change(): Promise<void> {
-    return new Promise((resume) => {
-      this.#wake.push(resume);
-    });
-  }
-
-  #wakeAll(): void {
-    const sleeping = this.#wake;
-    this.#wake = [];
-    for (const resume of sleeping) resume();
   }
 
   /** Never rejects. */
@@ -98,7 +87,7 @@ export class ParallelSenders {
       this.failure = error;
     }
     this.#isReading = false;
-    this.#wakeAll();
+    this.#changed.notify();
   }
 
   #add({ pieces, records }: PartitionedBlock): void {

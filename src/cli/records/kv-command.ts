@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import type { BodyOf, ResponseOf } from "../../api/http/response-types.ts";
 import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
@@ -215,7 +216,7 @@ async function deleteMany({ out, client }: Context, bucket: string, options: Del
   const where = `/v1/operations/${deletion.id}` as const;
   if (deletion.state === "running") out.note(`DELETE ${client.url}${where} cancels it`);
   while (deletion.state === "running") {
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+    await sleep(POLL_MS);
     deletion = await client.get(where);
   }
   const { state, progress, problems } = deletion;

@@ -1,4 +1,5 @@
 import { spawn } from "node:child_process";
+import { setTimeout as sleep } from "node:timers/promises";
 import { Command } from "commander";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { waitFor } from "../cluster/wait-command.ts";
@@ -214,10 +215,6 @@ async function setMaintenance(client: NodeClient, id: string, method: "PUT" | "D
       if (!mayPass || performance.now() >= endMs) throw error;
       await sleep(POLL_MS);
     }
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }
 
 /** A client for a node that goes on while `id` is away: the one that was named, if it isn't `id` itself. */

@@ -1,6 +1,7 @@
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { type ConflictChange, isTransient } from "../../replica/api.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Timers } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
@@ -147,7 +148,7 @@ export class MergedEvents {
       followed.open = null;
       if (followed.isFirstTry) this.#heard(followed);
       if (followed.isStopped) return;
-      await new Promise<void>((resume) => void this.#timers.after(AGAIN_MS, resume));
+      await sleep(this.#timers, AGAIN_MS);
     }
   }
 

@@ -1,4 +1,5 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import { clientAddressOf, urlOf } from "../addresses.ts";
 import type { LocalShard } from "../local-shard.ts";
 
@@ -35,9 +36,7 @@ export async function untilReadable<T>(
     const answer = await ask();
     if (answer) return answer;
     if (clock.monotonicMs() >= untilMs) throw catchingUp(local);
-    await new Promise<void>((resume) => {
-      timers.after(LOOK_EVERY_MS, resume);
-    });
+    await sleep(timers, LOOK_EVERY_MS);
   }
   return null;
 }

@@ -1,6 +1,7 @@
 import { concatBytes, EMPTY_BYTES, fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { AT_ONCE } from "../../replica/chunks/fetch.ts";
+import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env, Timers } from "../../runtime/env/env.ts";
 import { type Body, CHUNK_BYTES, type Piece, packPieces, piecesOf } from "../../storage/blobs/manifest.ts";
 
@@ -153,7 +154,7 @@ async function* inChunks(source: AsyncIterable<Uint8Array>, timers: Timers): Asy
     size += bytes.length;
     if (turnBytes < TURN_BYTES) continue;
     turnBytes = 0;
-    await new Promise<void>((resume) => timers.soon(resume));
+    await nextTurn(timers);
   }
   if (size > 0) yield concatBytes(parts);
 }

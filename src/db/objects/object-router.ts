@@ -2,6 +2,7 @@ import { allShards, EVERYWHERE, hashTagOf } from "../../cluster/placement/shard-
 import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -28,7 +29,7 @@ export async function whileChangingHands<T>(router: Router, attempt: () => Promi
     } catch (error) {
       if (waitedMs >= PATIENCE_MS || !PASSING.has(problemOf(error)?.problem.type ?? "")) throw error;
     }
-    await new Promise<void>((resume) => void router.everywhere.env.timers.after(AGAIN_MS, resume));
+    await sleep(router.everywhere.env.timers, AGAIN_MS);
   }
 }
 

@@ -1,4 +1,5 @@
 import { ignoreTransient } from "../../replica/api.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { Rows } from "../records/rows.ts";
@@ -62,7 +63,7 @@ export class StallBarrier {
       if (near.length === 0) return;
       const level = { among: "region", amount: near.length + 1 } as const;
       if ((await new Rows(local).join(level, null, ASK_MS).catch(ignoreTransient))?.length === 0) return;
-      await new Promise<void>((resume) => void timers.after(AGAIN_MS, resume));
+      await sleep(timers, AGAIN_MS);
     }
   }
 }

@@ -4,6 +4,7 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { PartitionSeen, ReplicaApi, WriteRequest, WriteResult } from "../../replica/api.ts";
 import { StoreFailedError, Unavailable } from "../../replica/api.ts";
 import { HoldsPlaces } from "../../replica/escrow/hold.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { joinSeen } from "../consistency/tokens.ts";
 import { wroteOf } from "../consistency/write-position.ts";
@@ -167,9 +168,7 @@ export class Deletions {
   }
 
   #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#env.timers.after(Math.max(1, Math.ceil(ms)), resolve);
-    });
+    return sleep(this.#env.timers, Math.max(1, Math.ceil(ms)));
   }
 }
 

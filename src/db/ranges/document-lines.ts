@@ -5,6 +5,7 @@ import { EMPTY_BYTES } from "../../core/kernel/bytes.ts";
 import { Unavailable, type WriteResult } from "../../replica/api.ts";
 import type { Editor } from "../../replica/documents/edits.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { documentJson } from "../documents/document-loader.ts";
 import { asWritten } from "../documents/write.ts";
@@ -88,6 +89,6 @@ export async function importDocument(local: LocalShard, line: JsonObject, editor
       return result ?? (await asWritten(local, at));
     } catch (error) {
       if (!(error instanceof Unavailable) || error.slug === "moved" || attempt === RETRIES) throw error;
-      await new Promise<void>((resume) => local.env.timers.after(RETRY_MS * 2 ** attempt, resume));
+      await sleep(local.env.timers, RETRY_MS * 2 ** attempt);
     }
 }

@@ -7,6 +7,7 @@ import { groupBy } from "../../core/kernel/group-by.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import { UNREAD_BYTES_MAX } from "../../runtime/transport/channels.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { Principal } from "../../security/auth/principal.ts";
@@ -226,7 +227,7 @@ export class ImportRouter implements Importer {
     // An import is slowed down, not refused.
     const brought = { records: lines.length, bytes: bytes - lines.length * LINE_BYTES };
     const waitMs = this.#context.caller.meter?.brought(brought, env.clock.monotonicMs()) ?? 0;
-    if (waitMs > 0) await new Promise<void>((resume) => void env.timers.after(waitMs, resume));
+    if (waitMs > 0) await sleep(env.timers, waitMs);
     await lane.sent;
     if (this.failure) return;
     lane.sent = this.#write(lines)

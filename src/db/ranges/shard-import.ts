@@ -5,6 +5,7 @@ import { NOT_UTF8 } from "../../core/kernel/text-encoding.ts";
 import { RefusedItem, type ReplicaApi, type WriteResult } from "../../replica/api.ts";
 import type { WriteRequest } from "../../replica/types/records.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import { writeLevel } from "../consistency/levels.ts";
 import type { Context } from "../context.ts";
@@ -197,7 +198,7 @@ export class ShardImport implements Importer {
         { records: batch.length, bytes: this.#batchBytes },
         this.#local.env.clock.monotonicMs(),
       ) ?? 0;
-    if (waitMs > 0) await this.#pause(waitMs);
+    if (waitMs > 0) await sleep(this.#local.env.timers, waitMs);
     this.#batch = [];
     this.#batchBytes = 0;
     this.#batchWrites = 0;
@@ -217,15 +218,9 @@ export class ShardImport implements Importer {
   async #write(batch: readonly Held[]): Promise<void> {
     let left = batch;
     for (let attempt = 0; left.length > 0 && !this.failure; attempt++) {
-      if (attempt > 0) await this.#pause(RETRY_MS * 2 ** (attempt - 1));
+      if (attempt > 0) await sleep(this.#local.env.timers, RETRY_MS * 2 ** (attempt - 1));
       left = await this.#tryWrite(left, attempt === RETRIES);
     }
-  }
-
-  #pause(delayMs: number): Promise<void> {
-    return new Promise((resume) => {
-      this.#local.env.timers.after(delayMs, resume);
-    });
   }
 
   /** Returns the records that the node can't write now. */

@@ -8,6 +8,7 @@ import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { type PartitionSeen, Unavailable } from "../../replica/api.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import { readSeen, writeSeen } from "../consistency/vector-codec.ts";
 import { problemOf } from "../problems.ts";
 import { type Router, retryIfMoved } from "./router.ts";
@@ -76,7 +77,7 @@ export async function unlessMoved<Said>(
       const isAway = ["no-holder", "catching-up", "store-closed", "moved"].includes(asRefusal(error).slug);
       if (!isAway || attempt === RETRIES) throw error;
       if (hasMoved(router, state)) break;
-      await new Promise<void>((resume) => void router.everywhere.env.timers.after(RETRY_MS * 2 ** attempt, resume));
+      await sleep(router.everywhere.env.timers, RETRY_MS * 2 ** attempt);
     }
   return null;
 }

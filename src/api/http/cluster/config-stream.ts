@@ -1,4 +1,5 @@
 import { utf8 } from "../../../core/kernel/bytes.ts";
+import { Signal } from "../../../runtime/async/signal.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
 import type { Api } from "../handler/api.ts";
 import { HEARTBEAT_MS } from "../handler/sse.ts";
@@ -12,7 +13,7 @@ export class ConfigStream {
   readonly #news: () => string;
   #state: "new" | "open" | "closed" = "new";
   #isBeatDue = false;
-  #wake: (() => void) | null = null;
+  readonly #changed = new Signal();
   #stop: (() => void) | null = null;
   #heartbeat: Timer | null = null;
 
@@ -36,9 +37,7 @@ export class ConfigStream {
         controller.enqueue(utf8(text));
         return;
       }
-      await new Promise<void>((resolve) => {
-        this.#wake = resolve;
-      });
+      await this.#changed.wait();
     }
   }
 
@@ -52,21 +51,16 @@ export class ConfigStream {
   #open(): void {
     this.#state = "open";
     this.#count(1);
-    this.#stop = this.#api.plane.onChange(() => this.#rouse());
+    this.#stop = this.#api.plane.onChange(() => this.#changed.notify());
     this.#beat();
   }
 
   #beat(): void {
     this.#heartbeat = this.#api.env.timers.after(HEARTBEAT_MS, () => {
       this.#isBeatDue = true;
-      this.#rouse();
+      this.#changed.notify();
       this.#beat();
     });
-  }
-
-  #rouse(): void {
-    this.#wake?.();
-    this.#wake = null;
   }
 
   #close(): void {
@@ -75,7 +69,7 @@ export class ConfigStream {
     this.#stop?.();
     this.#heartbeat?.cancel();
     this.#count(-1);
-    this.#rouse();
+    this.#changed.notify();
   }
 }
 

@@ -13,6 +13,7 @@ import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
 import { namesOfBuckets } from "../../../db/ranges/bucket-counts.ts";
 import { check } from "../../../db/values/validate.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
+import { sleep } from "../../../runtime/async/sleep.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, elsewhere, stateOf, timeoutOf } from "../handler/control.ts";
@@ -162,9 +163,7 @@ async function untilAll(
       (one) => (one.state === state && (one.saved ?? null) === wrapped) || one.state === "unknown",
     );
     if (isDone || clock.monotonicMs() >= untilMs) return states;
-    await new Promise<void>((resolve) => {
-      timers.after(LOOK_MS, resolve);
-    });
+    await sleep(timers, LOOK_MS);
   }
 }
 

@@ -2,6 +2,7 @@ import { z } from "@hono/zod-openapi";
 import { isEffect, UNCHANGED } from "../../../core/metadata/field-rules.ts";
 import { grantSchema } from "../../../core/metadata/schemas.ts";
 import { RawJson } from "../../../db/values/json.ts";
+import { nextTurn } from "../../../runtime/async/sleep.ts";
 import type { Timers } from "../../../runtime/env/env.ts";
 import { isIn, rangeOf } from "../../../security/auth/covered-keys.ts";
 import {
@@ -66,7 +67,7 @@ export async function tryCases(
   const tried: CaseResult[] = [];
   for (const [at, one] of cases.entries()) {
     // A long list has taken a turn to be read, so its first cases wait, too.
-    if (cases.length > casesInTurn && at % casesInTurn === 0) await new Promise<void>((resume) => timers.soon(resume));
+    if (cases.length > casesInTurn && at % casesInTurn === 0) await nextTurn(timers);
     const verdict = verdictOf(grants, one);
     tried.push({ verdict, json: new RawJson(JSON.stringify(verdict)) });
   }

@@ -4,6 +4,7 @@ import { utf8 } from "../../../core/kernel/bytes.ts";
 import type { Context } from "../../../db/context.ts";
 import { LOCKS_BUCKET } from "../../../db/records/locks.ts";
 import { check } from "../../../db/values/validate.ts";
+import { nextTurn } from "../../../runtime/async/sleep.ts";
 import { checkType, readJson } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
@@ -48,7 +49,7 @@ async function* slicesOf({ env }: Api, instances: readonly unknown[]): AsyncGene
     if (text.length < SLICE_CHARS) continue;
     yield utf8(text);
     text = "";
-    await new Promise<void>((resume) => env.timers.soon(resume));
+    await nextTurn(env.timers);
   }
   yield utf8(`${text}]}`);
 }

@@ -9,7 +9,8 @@ import type { LiveEvent, LiveQuery, Query, QueryResult, SqlValue } from "../../.
 import { toJson, type View } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
 import { toBase64 } from "../../../db/values/values.ts";
-import type { Timer } from "../../../runtime/env/env.ts";
+import { nextTurn } from "../../../runtime/async/sleep.ts";
+import { withTimeout } from "../../../runtime/async/timeout.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, addLate, baseHeaders } from "../handler/api.ts";
 import { readSmallJson } from "../handler/control.ts";
@@ -76,7 +77,7 @@ function inParts({ env }: Api, parts: Iterator<string>): ReadableStream<Uint8Arr
         if (!next.done) controller.enqueue(utf8(next.value));
         next = parts.next();
         if (next.done) controller.close();
-        else await new Promise<void>((resume) => env.timers.soon(resume));
+        else await nextTurn(env.timers);
       },
     },
     { highWaterMark: 0 },
@@ -123,7 +124,6 @@ function valueView(value: SqlValue): View {
 
 /** The events of a live query. Each is made when the reader has taken the one before. */
 function liveBody(api: Api, live: LiveQuery): ReadableStream<Uint8Array> {
-  let heartbeat: Timer | null = null;
   let next: Promise<string | null> | null = null;
   const told = async (): Promise<string | null> => {
     try {
@@ -135,24 +135,16 @@ function liveBody(api: Api, live: LiveQuery): ReadableStream<Uint8Array> {
       return eventText("problem", { type: problem.problem.type, detail: problem.problem.detail });
     }
   };
-  const quiet = (): Promise<string> =>
-    new Promise((resolve) => {
-      heartbeat = api.env.timers.after(HEARTBEAT_MS, () => resolve(": still here\n\n"));
-    });
   return new ReadableStream<Uint8Array>(
     {
       async pull(controller) {
         next ??= told();
-        const text = await Promise.race([next, quiet()]);
-        heartbeat?.cancel();
+        const text = await withTimeout(api.env.timers, HEARTBEAT_MS, next, () => ": still here\n\n");
         if (text === null) return controller.close();
         if (!text.startsWith(":")) next = null;
         controller.enqueue(utf8(text));
       },
-      cancel() {
-        heartbeat?.cancel();
-        live.end();
-      },
+      cancel: () => live.end(),
     },
     { highWaterMark: 0 },
   );

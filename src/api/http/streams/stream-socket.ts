@@ -5,6 +5,7 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { CLOSE } from "../../../db/documents/message-socket.ts";
 import { parseJson } from "../../../db/values/json.ts";
 import { check } from "../../../db/values/validate.ts";
+import { Signal } from "../../../runtime/async/signal.ts";
 import type { HeaderView, MessageSocket, Timer } from "../../../runtime/env/env.ts";
 import { type HttpRequest, openWhole } from "../../listener/request.ts";
 import { type Api, problemAnswer, toResponse } from "../handler/api.ts";
@@ -156,7 +157,7 @@ class Carried {
   #reader: ReadableStreamDefaultReader<Uint8Array> | null = null;
   #unreadBytes = 0;
   #isEnded = false;
-  #wake: (() => void) | null = null;
+  readonly #changed = new Signal();
 
   async carry(reader: ReadableStreamDefaultReader<Uint8Array>, send: (piece: Uint8Array) => void): Promise<void> {
     this.#reader = reader;
@@ -166,10 +167,7 @@ class Carried {
       const { done, value } = await reader.read().catch(() => ({ done: true, value: undefined }));
       if (done || !value) return;
       for (let at = 0; at < value.length; at += PIECE_BYTES) {
-        while (this.#unreadBytes >= UNREAD_BYTES_MAX && !this.#isEnded)
-          await new Promise<void>((resolve) => {
-            this.#wake = resolve;
-          });
+        while (this.#unreadBytes >= UNREAD_BYTES_MAX && !this.#isEnded) await this.#changed.wait();
         if (this.#isEnded) return;
         const piece = value.subarray(at, at + PIECE_BYTES);
         this.#unreadBytes += piece.length;
@@ -180,17 +178,12 @@ class Carried {
 
   taken(bytes: number): void {
     this.#unreadBytes = Math.max(0, this.#unreadBytes - bytes);
-    this.#rouse();
+    this.#changed.notify();
   }
 
   end(): void {
     this.#isEnded = true;
     void this.#reader?.cancel().catch(() => {}); // the stream had ended by itself
-    this.#rouse();
-  }
-
-  #rouse(): void {
-    this.#wake?.();
-    this.#wake = null;
+    this.#changed.notify();
   }
 }

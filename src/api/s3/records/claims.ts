@@ -1,6 +1,7 @@
 import type { Cell, Op } from "../../../../crdt/index.ts";
 import { toHex, utf8 } from "../../../core/kernel/bytes.ts";
 import { type Change, ignoreTransient, REMOVE_ALL } from "../../../db/records/rows.ts";
+import { sleep } from "../../../runtime/async/sleep.ts";
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { KeyedSemaphore } from "./keyed-semaphore.ts";
@@ -64,7 +65,7 @@ export class Claims {
         await this.#majority.mustHaveAll();
       } else {
         if (isClaimed && rivals.some((rival) => rival < id)) await this.#withdraw(place, id);
-        await new Promise<void>((resume) => void timers.after(LOOK_EVERY_MS, resume));
+        await sleep(timers, LOOK_EVERY_MS);
       }
       await this.#majority.mustJoin([place, key]);
     }

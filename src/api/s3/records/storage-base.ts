@@ -3,6 +3,7 @@ import { toBase64, toHex } from "../../../core/kernel/bytes.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import type { ObjectBodies } from "../../../db/objects/object-bodies.ts";
 import type { ObjectRouter } from "../../../db/objects/object-router.ts";
+import { nextTurn } from "../../../runtime/async/sleep.ts";
 import { MANY_CELLS } from "../../../storage/blobs/manifest.ts";
 import { finishInTurns, Mutex } from "../../../storage/mutex.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
@@ -38,7 +39,7 @@ export class StorageBase {
   readonly parts: S3Parts;
   readonly router: ObjectRouter;
   /** Lets other requests run. */
-  readonly pause = (): Promise<void> => new Promise((resume) => this.parts.env.timers.soon(resume));
+  readonly pause = (): Promise<void> => nextTurn(this.parts.env.timers);
   readonly versions: Versions = new Versions(this.pause);
 
   constructor(parts: S3Parts, router: ObjectRouter) {
