@@ -41,7 +41,7 @@ export function slotsOf(layout: Layout, partition: number, leaf?: number): { fro
 }
 
 /** 16 bytes that can be added up: a leaf's sum is the sum of its rows' digests mod 2^128. The digest of a row with live dots has 16 more
- *  bytes, which reveal nothing about the first 16. Clients know the record's version by these (src/db/values/etag.ts). */
+ *  bytes, which reveal nothing about the first 16. Clients know the record's version by these (src/db/tokens/etag.ts). */
 export type Digest = Uint8Array;
 
 export const DIGEST_BYTES = 16;

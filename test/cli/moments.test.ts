@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { momentMsOf, understood } from "../../src/cli/framework/arguments.ts";
 import { Output } from "../../src/cli/output/output.ts";
 import { type Precision, parseTimeMs, withPlusSign } from "../../src/core/kernel/parse-time.ts";
-import { parseExpiresMs } from "../../src/db/records/ttl.ts";
+import { parseExpiresMs } from "../../src/db/values/ttl.ts";
 
 const read = (text: string, least: Precision = "date"): string =>
   new Date(parseTimeMs(text, least, "at")).toISOString();

@@ -2,8 +2,8 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 import { toHex } from "../../src/core/kernel/bytes.ts";
 import type { Context } from "../../src/db/context.ts";
-import { fingerprintOf } from "../../src/db/records/fingerprint.ts";
-import { Idempotency } from "../../src/db/records/idempotency.ts";
+import { fingerprintOf } from "../../src/db/shard/fingerprint.ts";
+import { Idempotency } from "../../src/db/shard/idempotency.ts";
 import { opsFrom } from "../../src/db/values/ops.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 

@@ -9,10 +9,10 @@ import { concatBytes, isWellFormed, toBase64Url, utf8, Writer } from "../../src/
 import { Mac } from "../../src/core/kernel/mac.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { TextTranscoder } from "../../src/core/kernel/text-encoding.ts";
-import { Tokens } from "../../src/db/consistency/tokens.ts";
 import { checkKey } from "../../src/db/keys.ts";
 import { mergePatchOps } from "../../src/db/records/merge-patch.ts";
-import { parseTags } from "../../src/db/values/etag.ts";
+import { parseTags } from "../../src/db/tokens/etag.ts";
+import { Tokens } from "../../src/db/tokens/tokens.ts";
 import { parseJson } from "../../src/db/values/json.ts";
 import { recordFrom } from "../../src/db/values/record-line.ts";
 import { row, vector } from "../crdt/arbitraries.ts";

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished, vi } from "vitest";
-import { wroteOf } from "../../src/db/consistency/write-position.ts";
+import { wroteOf } from "../../src/db/shard/write-position.ts";
 import { DeltaPush } from "../../src/replica/sync/delta-push.ts";
 import { Waiters } from "../../src/replica/types/waiters.ts";
 import { put, ReplicaCluster } from "./cluster.ts";

@@ -1,9 +1,9 @@
 import type { Offline } from "../../src/client/offline/types.ts";
 import { MARK_KEYS } from "../../src/core/kernel/device-mark-keys.ts";
 import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
-import { openCoverage } from "../../src/db/changes/feed-token.ts";
-import { fromFull, readPlaces } from "../../src/db/changes/shard-positions.ts";
-import { Tokens } from "../../src/db/consistency/tokens.ts";
+import { openCoverage } from "../../src/db/tokens/feed-token.ts";
+import { fromFull, readPlaces } from "../../src/db/tokens/shard-positions.ts";
+import { Tokens } from "../../src/db/tokens/tokens.ts";
 import type { Asker } from "./asker.ts";
 import { checkEdits, type DeviceEdit, type Final, UNKNOWN } from "./checkers/device-edits.ts";
 import type { Violations } from "./checkers/history.ts";

@@ -3,7 +3,7 @@ import { PROFILES } from "../../gossip/index.ts";
 import "../../src/replica/documents/yjs.ts";
 import type { ControlPlane } from "../../src/cluster/control-plane/control-plane.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
-import { Tokens } from "../../src/db/consistency/tokens.ts";
+import { Tokens } from "../../src/db/tokens/tokens.ts";
 import { BACKUPS } from "./backups.ts";
 import type { History, Violation } from "./checkers/history.ts";
 import { Violations } from "./checkers/history.ts";

@@ -3,7 +3,7 @@ import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { isLoopbackHost } from "../../core/kernel/host-port.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { problemOf } from "../../db/problems.ts";
-import type { Writer } from "../../db/records/rows.ts";
+import type { Writer } from "../../db/rows/rows.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import type { GatewayRpc } from "../gateway/rpc.ts";

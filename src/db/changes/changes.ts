@@ -2,15 +2,11 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetForSnapshot } from "../consistency/session.ts";
-import { SHORT_TOKENS_LEVEL } from "../consistency/tokens.ts";
 import type { Context } from "../context.ts";
 import { checkBucket } from "../keys.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { marksOf } from "../records/device-marks.ts";
 import type { Router } from "../router/router.ts";
-import { toJson } from "../values/json.ts";
-import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
-import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
 import {
   type FeedCheckpoint,
   feedToken,
@@ -21,7 +17,11 @@ import {
   openHomeToken,
   scopeFor,
   shortFeedToken,
-} from "./feed-token.ts";
+} from "../tokens/feed-token.ts";
+import { SHORT_TOKENS_LEVEL } from "../tokens/tokens.ts";
+import { toJson } from "../values/json.ts";
+import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
+import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
 import { HomeFeeds } from "./home-feeds.ts";
 import { Readers, type Subscription } from "./readers.ts";
 

@@ -4,12 +4,12 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import type { ChangedKeys, PartitionSeen, ReadResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
-import { hashOf, type LocalShard } from "../local-shard.ts";
 import { batchesIn, namesIn } from "../records/device-marks.ts";
+import { hashOf, type LocalShard } from "../shard/local-shard.ts";
+import type { Scope } from "../tokens/feed-token.ts";
 import { toJson, type View } from "../values/json.ts";
 import { factsOfPhases } from "../values/record-line.ts";
 import type { Found } from "../values/record-view.ts";
-import type { Scope } from "./feed-token.ts";
 import { laterEvents } from "./record-event.ts";
 
 // What lets a device read its own writes on the other side of a cut. A batch arrives whole, so the dot of its mark stands for it. The

@@ -6,15 +6,15 @@ import type { Timer } from "../../runtime/env/env.ts";
 import { covers, scanning } from "../../security/auth/covered-keys.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { vectorOf } from "../records/seen.ts";
 import { isServedBy } from "../router/bucket-home.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { type FeedCheckpoint, policyMark, type Scope } from "../tokens/feed-token.ts";
 import { toJson } from "../values/json.ts";
 import type { Found } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { LackedBatches, lastDots, markEvent, partialExpiry } from "./device-events.ts";
 import type { Form } from "./feed-forms.ts";
-import { type FeedCheckpoint, policyMark, type Scope } from "./feed-token.ts";
 import { type Following, followScope } from "./followers.ts";
 import { recordEvent } from "./record-event.ts";
 

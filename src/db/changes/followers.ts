@@ -3,10 +3,10 @@ import { KeyIndex } from "../../core/kernel/key-index.ts";
 import { under } from "../../core/kernel/key-ranges.ts";
 import type { ReplicaApi, ReplicaEvent } from "../../replica/api.ts";
 import { Pace } from "../../runtime/async/pace.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { isServedBy } from "../router/bucket-home.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import type { Scope } from "../tokens/feed-token.ts";
 import { Backlog } from "./backlog.ts";
-import type { Scope } from "./feed-token.ts";
 
 // Fan-out of commits to the readers of a replica. It is paced, so that thousands of readers never take one long turn of the event loop.
 

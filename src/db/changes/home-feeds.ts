@@ -6,12 +6,19 @@ import type { Home } from "../../core/metadata/homes.ts";
 import type { Context } from "../context.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import type { Router } from "../router/router.ts";
+import {
+  hasSameRanges,
+  homeToken,
+  isHomeToken,
+  openFeedToken,
+  openHomeToken,
+  type Scope,
+} from "../tokens/feed-token.ts";
+import { formsOf, type ReportedPosition, type ResumePoint, readPlaces, tellerMark } from "../tokens/shard-positions.ts";
 import { ANEW, LINES, type Texts } from "./feed-forms.ts";
-import { hasSameRanges, homeToken, isHomeToken, openFeedToken, openHomeToken, type Scope } from "./feed-token.ts";
 import { MergedFeed } from "./merged-feed.ts";
 import type { Readers, Subscription } from "./readers.ts";
 import { type ShardFeed, ShardFeeds } from "./shard-feeds.ts";
-import { formsOf, type ReportedPosition, type ResumePoint, readPlaces, tellerMark } from "./shard-positions.ts";
 
 /** Shards that the readers of one node follow together. Each may take a channel, and a link must have some left for other calls. */
 const FOLLOWED_MAX = 8_000;

@@ -4,11 +4,11 @@ import type { Env, Timer } from "../../runtime/env/env.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import { problemOf } from "../problems.ts";
 import { FeedFailover } from "../router/feed-failover.ts";
+import type { Scope } from "../tokens/feed-token.ts";
+import { type FullPlace, type ReportedPosition, type ResumePoint, tellerMark } from "../tokens/shard-positions.ts";
 import { toJson } from "../values/json.ts";
 import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
-import type { Scope } from "./feed-token.ts";
 import type { ShardChunk, ShardFeed } from "./shard-feeds.ts";
-import { type FullPlace, type ReportedPosition, type ResumePoint, tellerMark } from "./shard-positions.ts";
 
 // Fan-in of the feeds of a home's shards, with failover between holders.
 

@@ -1,7 +1,7 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { Principal } from "../../security/auth/principal.ts";
+import type { Scope } from "../tokens/feed-token.ts";
 import type { Form } from "./feed-forms.ts";
-import type { Scope } from "./feed-token.ts";
 
 // Admission control for change feeds. A node has one count, wherever the readers' buckets live.
 

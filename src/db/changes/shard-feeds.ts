@@ -11,14 +11,11 @@ import { rangesSchema, scanning } from "../../security/auth/covered-keys.ts";
 import { bytesAtHolder } from "../../security/auth/stream-budget.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetForSnapshot } from "../consistency/session.ts";
-import { joinSeen } from "../consistency/tokens.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
 import { vectorOf } from "../records/seen.ts";
 import type { Router } from "../router/router.ts";
-import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
-import { EVENTS, LINES } from "./feed-forms.ts";
-import type { FeedCheckpoint, Scope } from "./feed-token.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import type { FeedCheckpoint, Scope } from "../tokens/feed-token.ts";
 import {
   fromFull,
   fromShort,
@@ -30,7 +27,10 @@ import {
   seenBytes,
   shardPositionOf,
   startSchema,
-} from "./shard-positions.ts";
+} from "../tokens/shard-positions.ts";
+import { joinSeen } from "../tokens/tokens.ts";
+import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
+import { EVENTS, LINES } from "./feed-forms.ts";
 
 // Streaming RPC for the feed of one shard, with credit-based flow control.
 

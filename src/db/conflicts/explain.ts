@@ -5,13 +5,13 @@ import { toHex } from "../../core/kernel/bytes.ts";
 import { readJournalRecord } from "../../replica/api.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
-import { type LocalShard, vectorView } from "../local-shard.ts";
+import { dotView, policyView } from "../records/views.ts";
+import { type LocalShard, vectorView } from "../shard/local-shard.ts";
+import { idIn } from "../tokens/conflict-ids.ts";
 import type { View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";
 import { shownView } from "../values/values.ts";
-import { dotView, policyView } from "../values/views.ts";
-import { idIn } from "./ids.ts";
 
 // Explains a read: each value of a key with its writer, and why the policy shows or hides it.
 

@@ -1,29 +1,18 @@
-import type { Cell, DotKey, Entry, Sibling } from "../../../crdt/index.ts";
+import type { Cell, DotKey, Sibling } from "../../../crdt/index.ts";
 import { dotKey } from "../../../crdt/index.ts";
-import { type Ancestry, ancestryOf, type Walked, type Writes } from "../../core/conflicts/ancestry.ts";
+import { type Ancestry, ancestryOf } from "../../core/conflicts/ancestry.ts";
 import type { Conflict } from "../../core/conflicts/conflict.ts";
 import { latest } from "../../core/conflicts/orderings.ts";
 import { type Json, propose, sameJson } from "../../core/conflicts/three-way-merge.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
-import type { LocalShard } from "../local-shard.ts";
+import { walk } from "../records/history.ts";
+import { dotView } from "../records/views.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
 import { isObject, parseToStore, toJson, type View } from "../values/json.ts";
 import { cellView } from "../values/typed-values.ts";
 import { type Content, contentView, JSON_TYPE } from "../values/values.ts";
-import { dotView } from "../values/views.ts";
-
-/** Runs `step` until it has found its result. Each time it gets the log entries that it lacked before. */
-export async function walk<T>(local: LocalShard, partition: number, step: (writes: Writes) => Walked<T>): Promise<T> {
-  const writes = new Map<DotKey, Entry | null>();
-  for (;;) {
-    const walked = step(writes);
-    if ("found" in walked) return walked.found;
-    const { wanted } = walked;
-    const entries = await local.replica.writes(partition, wanted);
-    for (const [i, dot] of wanted.entries()) writes.set(dotKey(dot), entries[i] ?? null);
-  }
-}
 
 /** The value that a place had before its conflict, and the proposal that follows from it. */
 export interface Lineage {

@@ -5,11 +5,11 @@ import type { ReadResult, WriteRequest, WriteResult } from "../../replica/api.ts
 import type { AuditEvent } from "../../security/audit/line.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
-import { type LocalShard, livesHere } from "../local-shard.ts";
 import { judgedBy, judgeOf } from "../rules/judge.ts";
+import { type LocalShard, livesHere } from "../shard/local-shard.ts";
+import { bareId, idIn } from "../tokens/conflict-ids.ts";
 import type { View } from "../values/json.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { bareId, idIn } from "./ids.ts";
 
 // Optimistic concurrency for conflicts: an id names a set of values, and a write that settles it checks inside its transaction that the
 // set is still the same.

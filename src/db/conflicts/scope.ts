@@ -4,8 +4,8 @@ import { nameOfHome } from "../../core/metadata/generations.ts";
 import { problemOf } from "../problems.ts";
 import { homesLeftOut } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
+import { shardNameOf } from "../tokens/conflict-ids.ts";
 import type { View } from "../values/json.ts";
-import { shardNameOf } from "./ids.ts";
 
 // Scatter-gather with partial results: in which replicas a call looks for conflicts, and how its answer names those that it lacks.
 

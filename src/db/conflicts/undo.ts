@@ -11,18 +11,18 @@ import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import { defaultLevelOf } from "../consistency/default-level.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkReason } from "../keys.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { shownIn, tryJudged } from "../records/dry-run.ts";
+import { dotView } from "../records/views.ts";
 import { judgedBy, judgeOf } from "../rules/judge.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { wroteOf } from "../shard/write-position.ts";
+import { bareId } from "../tokens/conflict-ids.ts";
 import { isObject, member, parseJson, type View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";
-import { dotView } from "../values/views.ts";
-import { bareId } from "./ids.ts";
 import { noteAct, type Outcome } from "./open-conflict.ts";
 
 // Undoes a settling by a compensating write. The journal keeps the values that the settling removed.

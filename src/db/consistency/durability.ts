@@ -1,8 +1,8 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { levelName, type PartitionSeen, type WriteResult } from "../../replica/api.ts";
-import type { LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { wroteOf } from "../shard/write-position.ts";
 import type { WriteLevel } from "./levels.ts";
-import { wroteOf } from "./write-position.ts";
 
 // Write consistency levels: counts the owners that have a write, by region, and waits until they are enough. A timeout undoes nothing.
 

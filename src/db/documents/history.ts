@@ -16,10 +16,10 @@ import { findUndo } from "../../replica/documents/server-edits.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { checkReason } from "../keys.ts";
-import type { LocalShard } from "../local-shard.ts";
+import { documentJson } from "../shard/document-loader.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
 import { RawJson, type View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
-import { documentJson } from "./document-loader.ts";
 import { type StoredDocument, storedDocument } from "./stored-document.ts";
 import { acknowledgeEdit, type Edited, type EditOptions, editorOf, editTermsOf } from "./write.ts";
 

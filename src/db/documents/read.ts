@@ -8,11 +8,11 @@ import type { RowKey } from "../../storage/store.ts";
 import { meetSession, type SessionState, sessionAfterRead } from "../consistency/session.ts";
 import { stalenessText } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { absenceOf, placeOf, type Read, readOf } from "../records/read.ts";
-import { etag, matchesView, parseTags, type ViewName } from "../values/etag.ts";
+import { documentJson, lookNow } from "../shard/document-loader.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { etag, matchesView, parseTags, type ViewName } from "../tokens/etag.ts";
 import type { RecordView } from "../values/record-view.ts";
-import { documentJson, lookNow } from "./document-loader.ts";
 import { engineAt, storedDocument } from "./stored-document.ts";
 
 // Reads of a document, as it is or as it was. Its row names only edits, so the content is put together by the document's library.

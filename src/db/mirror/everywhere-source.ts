@@ -1,7 +1,7 @@
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
-import type { PlainChange } from "../records/routed-rows.ts";
-import type { Rows, Writer } from "../records/rows.ts";
+import type { PlainChange } from "../rows/routed-rows.ts";
+import type { Rows, Writer } from "../rows/rows.ts";
 import type { Mirrored, Pass, Sink, Source } from "./source.ts";
 
 /** The rows of a bucket without a home. The sink gets each commit at once, so no write needs a barrier. */

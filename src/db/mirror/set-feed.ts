@@ -2,8 +2,8 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { OpenSetFeed, SetFeed } from "../../security/auth/memberships.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { problemOf } from "../problems.ts";
-import { OWN } from "../records/routed-rows.ts";
 import type { Router } from "../router/router.ts";
+import { OWN } from "../rows/routed-rows.ts";
 import { BucketMirror } from "./bucket-mirror.ts";
 
 /** Feeds the index of the sets that roles name from a mirror of their prefix. */

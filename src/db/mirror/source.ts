@@ -1,8 +1,8 @@
 import type { Row } from "../../../crdt/index.ts";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
-import type { PlainChange } from "../records/routed-rows.ts";
-import type { Writer } from "../records/rows.ts";
+import type { PlainChange } from "../rows/routed-rows.ts";
+import type { Writer } from "../rows/rows.ts";
 
 // The seam between a mirror and the place where its bucket lives now.
 

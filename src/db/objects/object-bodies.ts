@@ -1,7 +1,7 @@
 import { type Body, chunksOf, type Piece, piecesOf } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { contextOf } from "../records/routed-rows.ts";
 import type { Router } from "../router/router.ts";
+import { contextOf } from "../rows/routed-rows.ts";
 import { GET_CHUNK, PIN_CHUNKS, PUT_CHUNK, RELEASE_CHUNKS } from "./chunk-ops.ts";
 import { type BodyWriteOptions, Chunker, type ChunkerEnv } from "./chunker.ts";
 import { RoutedChunks } from "./routed-chunks.ts";

@@ -3,9 +3,9 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { Unavailable, type WriteResult } from "../../replica/api.ts";
 import { defaultLevelOf } from "../consistency/default-level.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
-import { joinSeen } from "../consistency/tokens.ts";
-import { wroteOf } from "../consistency/write-position.ts";
-import type { LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { wroteOf } from "../shard/write-position.ts";
+import { joinSeen } from "../tokens/tokens.ts";
 
 // An import meets the default write level of each of its buckets. It waits batch by batch: after a whole file, the peers could be further
 // behind than a level's timeout allows.

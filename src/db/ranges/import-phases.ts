@@ -3,9 +3,9 @@ import { BRINGS_VALUES } from "../../../crdt/index.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { toBase64 } from "../../core/kernel/bytes.ts";
-import { parseExpiresMs } from "../records/ttl.ts";
 import { isObject, type JsonObject, member } from "../values/json.ts";
 import { type ImportedLife, type ImportedRecord, recordFrom } from "../values/record-line.ts";
+import { parseExpiresMs } from "../values/ttl.ts";
 import { withValuesMarked } from "./import-record.ts";
 
 // Pure: reads a line whose values expire at different times (`until` and `rest`), and gives each value its own end.

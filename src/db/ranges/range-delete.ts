@@ -12,7 +12,7 @@ import { asRefusal, fromEach, prefixToNote, shardsOfPrefix, stateNow } from "../
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
-import { type Deletion, type DeletionScope, REMEMBERED } from "./deletions.ts";
+import { type Deletion, type DeletionScope, REMEMBERED } from "../shard/deletions.ts";
 import { asProblem, isEverywhere, readUnmoved } from "./shards.ts";
 
 // Range delete as a long-running operation: one holder of each shard runs a deletion. The node that took the call remembers where they

@@ -1,9 +1,9 @@
 import { homeOf } from "../../core/metadata/homes.ts";
 import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
+import type { Deletion, DeletionScope } from "../shard/deletions.ts";
 import { type BucketCounts, countRecords, RULED_COUNT, serveBucketCounts } from "./bucket-counts.ts";
 import { type BucketList, type BucketListRequest, listBuckets } from "./bucket-list.ts";
-import type { Deletion, DeletionScope } from "./deletions.ts";
 import { EXPORT_PAGE, type Export, type ExportRequest, exportRecords } from "./export.ts";
 import { type ImportRequest, importRecords } from "./import.ts";
 import { IMPORT_PART, IMPORT_TRIAL } from "./import-router.ts";

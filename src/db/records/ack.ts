@@ -6,13 +6,13 @@ import type { RowKey } from "../../storage/store.ts";
 import { durableAtOnce, durableText, holdersText, notMet, waitsFor } from "../consistency/durability.ts";
 import type { WriteLevel } from "../consistency/levels.ts";
 import { type SessionState, sessionAfter } from "../consistency/session.ts";
-import { wroteOf } from "../consistency/write-position.ts";
-import type { LocalShard } from "../local-shard.ts";
-import { etag } from "../values/etag.ts";
+import type { Outcome, ResultKind } from "../shard/idempotency.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { wroteOf } from "../shard/write-position.ts";
+import { etag } from "../tokens/etag.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { type RecordSummary, summaryOf } from "../values/record-view.ts";
 import type { Representation } from "../values/representation.ts";
-import type { Outcome, ResultKind } from "./idempotency.ts";
 import type { WriteTerms } from "./write-terms.ts";
 
 // The acknowledgement of a write. It is plain data, so that it can be kept for a repetition of the request, and can come from another node.

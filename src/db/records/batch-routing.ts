@@ -6,15 +6,15 @@ import type { PartitionSeen } from "../../replica/api.ts";
 import { durabilityStatusOf, notMet, notMetAt } from "../consistency/durability.ts";
 import { sessionAfter, sessionOf } from "../consistency/session.ts";
 import { mustOfferBound } from "../consistency/staleness.ts";
-import { joinSeen } from "../consistency/tokens.ts";
-import { renumbered, SHARD_PARTITIONS } from "../consistency/vector-codec.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { asRefusal, isWorthRepeating, type Refusal } from "../router/fan-out.ts";
 import { atOneShard } from "../router/one-shard.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { joinSeen } from "../tokens/tokens.ts";
+import { renumbered, SHARD_PARTITIONS } from "../tokens/vector-codec.ts";
 import type { View } from "../values/json.ts";
 import {
   BATCH_VALUE_BYTES,

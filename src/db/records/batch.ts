@@ -11,25 +11,25 @@ import { readLevel, usualLevel, type WriteLevel, writeLevel } from "../consisten
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession, type SessionState, sessionOf } from "../consistency/session.ts";
 import { meetBound } from "../consistency/staleness.ts";
-import { joinSeen } from "../consistency/tokens.ts";
 import { followSession } from "../consistency/write-order.ts";
-import type { WritePosition } from "../consistency/write-position.ts";
-import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkBucket, checkKey, checkReason } from "../keys.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
 import { judgeOf } from "../rules/judge.ts";
-import { etag } from "../values/etag.ts";
+import { withMarks } from "../shard/idempotency.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import type { WritePosition } from "../shard/write-position.ts";
+import { wroteOf } from "../shard/write-position.ts";
+import { etag } from "../tokens/etag.ts";
+import { joinSeen } from "../tokens/tokens.ts";
 import { RawJson, type View } from "../values/json.ts";
 import { type OpJson, opsFrom } from "../values/ops.ts";
 import type { RecordView } from "../values/record-view.ts";
+import { lifeFrom } from "../values/ttl.ts";
 import { contentFrom, shownView, sizeBytes } from "../values/values.ts";
 import { tokensOfWriter } from "./ack.ts";
-import { withMarks } from "./idempotency.ts";
 import { type OfflineTerms, withoutUndone } from "./seen.ts";
-import { lifeFrom } from "./ttl.ts";
 import { guardOf, retryOf } from "./write-terms.ts";
 
 // Batches at one replica: group commit, or one atomic transaction, and then a snapshot read by optimistic retry.

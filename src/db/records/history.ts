@@ -1,15 +1,14 @@
-import type { Content, Entry } from "../../../crdt/index.ts";
+import type { Content, DotKey, Entry } from "../../../crdt/index.ts";
 import { addedCells, dotKey } from "../../../crdt/index.ts";
-import { historyOf } from "../../core/conflicts/ancestry.ts";
+import { historyOf, type Walked, type Writes } from "../../core/conflicts/ancestry.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { walk } from "../conflicts/lineage.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
-import type { LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
 import type { View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";
-import { dotView } from "../values/views.ts";
+import { dotView } from "./views.ts";
 
 // The history of one record, found by walking from its values back through the log entries that they replaced.
 
@@ -39,6 +38,18 @@ export async function readHistory(
     historyOf(live, deletion ? [deletion] : [], writes, limit),
   );
   return { ...key, writes: entries.map((entry) => writeView(local, entry)), end };
+}
+
+/** Runs `step` until it has found its result. Each time it gets the log entries that it lacked before. */
+export async function walk<T>(local: LocalShard, partition: number, step: (writes: Writes) => Walked<T>): Promise<T> {
+  const writes = new Map<DotKey, Entry | null>();
+  for (;;) {
+    const walked = step(writes);
+    if ("found" in walked) return walked.found;
+    const { wanted } = walked;
+    const entries = await local.replica.writes(partition, wanted);
+    for (const [i, dot] of wanted.entries()) writes.set(dotKey(dot), entries[i] ?? null);
+  }
 }
 
 function writeView(local: LocalShard, entry: Entry): View {

@@ -16,16 +16,16 @@ import type { RowKey } from "../../storage/store.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
 import { catchesUp } from "../consistency/staleness.ts";
 import { followSession } from "../consistency/write-order.ts";
-import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { judgedBy, judgeOf } from "../rules/judge.ts";
+import type { Outcome } from "../shard/idempotency.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { wroteOf } from "../shard/write-position.ts";
 import { integerFrom } from "../values/values.ts";
 import { ACKS, type Ack, acknowledge, ackOf, outcomeOf, type RenderAck } from "./ack.ts";
 import { mustBeTogether } from "./colocation.ts";
 import { countedBefore } from "./derived-write.ts";
-import type { Outcome } from "./idempotency.ts";
 import { termsOf, type WriteOptions, type WriteTerms } from "./write-terms.ts";
 
 // Escrow with a lease. A hold takes an amount from a counter with bounds for some time, and is stored as a record of its own. It is then

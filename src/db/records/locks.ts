@@ -13,15 +13,15 @@ import { notMet, waitsFor } from "../consistency/durability.ts";
 import { writeLevel } from "../consistency/levels.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession } from "../consistency/session.ts";
-import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { checkKey } from "../keys.ts";
-import type { LocalShard } from "../local-shard.ts";
-import { livesHere, partitionOfKey } from "../local-shard.ts";
 import { atOneShard } from "../router/one-shard.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { livesHere, partitionOfKey } from "../shard/local-shard.ts";
+import { wroteOf } from "../shard/write-position.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 
 // A lock is a map of claims. A client writes its claim to a quorum, then reads a quorum, and has the lock if it finds no other claim.

@@ -5,12 +5,12 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import type { DurabilityStatus } from "../consistency/durability.ts";
 import { durabilityStatusOf } from "../consistency/durability.ts";
-import { byShardNumber } from "../consistency/vector-codec.ts";
 import type { Context } from "../context.ts";
 import { fromEach } from "../router/fan-out.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { jsonIn } from "../router/wire.ts";
+import { byShardNumber } from "../tokens/vector-codec.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { JSON_TYPE } from "../values/values.ts";
 

@@ -4,11 +4,12 @@ import { RefusedItem } from "../../replica/api.ts";
 import { durableText } from "../consistency/durability.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../consistency/session.ts";
-import { wroteOf } from "../consistency/write-position.ts";
 import type { Context } from "../context.ts";
 import { writeAllWithFiles } from "../files/file-writes.ts";
 import { checkReason } from "../keys.ts";
-import type { LocalShard } from "../local-shard.ts";
+import { withMarks } from "../shard/idempotency.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { wroteOf } from "../shard/write-position.ts";
 import type { View } from "../values/json.ts";
 import {
   awaitedBy,
@@ -20,7 +21,6 @@ import {
   untilDurable,
 } from "./batch.ts";
 import { HasCounted, markRequest, marksOf } from "./device-marks.ts";
-import { withMarks } from "./idempotency.ts";
 import type { OfflineItem } from "./offline-checks.ts";
 import { countingApart, withDatedResets } from "./offline-counts.ts";
 import { offlineRequest, sharedSums } from "./offline-items.ts";

@@ -9,12 +9,12 @@ import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api
 import { covers, rangesMark } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { isUnder, openCoverage, scopeFor, type TokenCoverage } from "../changes/feed-token.ts";
-import { fromFull, fromShort, readPlaces } from "../changes/shard-positions.ts";
 import { catchesUp, hearsAllOwners } from "../consistency/staleness.ts";
-import { joinSeen } from "../consistency/tokens.ts";
-import { readSeen } from "../consistency/vector-codec.ts";
-import { type LocalShard, partitionOfKey } from "../local-shard.ts";
+import { type LocalShard, partitionOfKey } from "../shard/local-shard.ts";
+import { isUnder, openCoverage, scopeFor, type TokenCoverage } from "../tokens/feed-token.ts";
+import { fromFull, fromShort, readPlaces } from "../tokens/shard-positions.ts";
+import { joinSeen } from "../tokens/tokens.ts";
+import { readSeen } from "../tokens/vector-codec.ts";
 
 // Writes of a client that follows changes. Its token says what it had been told, so one token is the context of all its records, also of
 // those that didn't exist. Where a node is in doubt, a value counts as unseen: it then stays beside the new one.

@@ -7,11 +7,11 @@ import { sessionOf } from "../consistency/session.ts";
 import { hearsAllOwners } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
 import { checkReason } from "../keys.ts";
-import { hashOf, type LocalShard } from "../local-shard.ts";
 import { judgeOf } from "../rules/judge.ts";
-import { matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../values/etag.ts";
+import { hashOf, type LocalShard } from "../shard/local-shard.ts";
+import { matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../tokens/etag.ts";
+import { lifeOf } from "../values/ttl.ts";
 import { meetClaim, type SeenClaim } from "./seen.ts";
-import { lifeOf } from "./ttl.ts";
 
 // What a write says besides its operations: the causal context that it replaces, its preconditions, its TTL and its consistency level.
 // Callers give these as data, so that they can travel to a holder. Only at the replica do they become dots and a guard.

@@ -9,8 +9,8 @@ import { homeOf, isInside } from "../../core/metadata/homes.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { type PartitionSeen, Unavailable } from "../../replica/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
-import { readSeen, writeSeen } from "../consistency/vector-codec.ts";
 import { problemOf } from "../problems.ts";
+import { readSeen, writeSeen } from "../tokens/vector-codec.ts";
 import { type Router, retryIfMoved } from "./router.ts";
 
 // Scatter-gather: which shards a call about many keys needs, and what it does if one is missing or its bucket moves.

@@ -7,11 +7,11 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { levelOf, type PartitionSeen, Unavailable } from "../../replica/api.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
-import { restamped } from "../consistency/follower-sessions.ts";
 import { orLast, sessionText } from "../consistency/session.ts";
-import { joinSeen } from "../consistency/tokens.ts";
-import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../consistency/vector-codec.ts";
-import type { LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { restamped } from "../tokens/follower-sessions.ts";
+import { joinSeen } from "../tokens/tokens.ts";
+import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../tokens/vector-codec.ts";
 
 // A session need not name writes that are *settled*: every holder of their shard has them. Only a holder knows which these are, and a
 // session that wanders over many shards seldom comes back to one. So the node that takes a request asks the holders.

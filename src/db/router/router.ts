@@ -12,8 +12,8 @@ import { LinkError } from "../../runtime/transport/link.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { clientAddressOf, urlOf } from "../addresses.ts";
 import type { Context } from "../context.ts";
-import { type LocalShard, openHeld } from "../local-shard.ts";
 import { INTERNAL, problemOf } from "../problems.ts";
+import { type LocalShard, openHeld } from "../shard/local-shard.ts";
 import { LongSessions } from "./long-sessions.ts";
 import type { ShardOp } from "./shard-op.ts";
 import {

@@ -5,12 +5,12 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { checkBucket } from "../keys.ts";
-import { parseExpiresMs, parseTtlMs } from "../records/ttl.ts";
 import { forReaders, type ValueForm } from "./file-values.ts";
 import { isObject, type JsonObject, member, toJson, type View } from "./json.ts";
 import { deeper } from "./ops.ts";
 import type { Found, RecordView, ViewOf } from "./record-view.ts";
 import { rfc3339 } from "./rfc3339.ts";
+import { parseExpiresMs, parseTtlMs } from "./ttl.ts";
 import { assignFrom, typedView, typeOf, writeTyped } from "./typed-values.ts";
 import { exactValue } from "./values.ts";
 

@@ -6,9 +6,9 @@ import { project, type Shown, typeShown } from "../../core/conflicts/projection.
 import { present } from "../../core/kernel/assert.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { idIn } from "../conflicts/ids.ts";
-import type { Tokens } from "../consistency/tokens.ts";
-import { etag, recordTag, rowMark, withRevision } from "./etag.ts";
+import { idIn } from "../tokens/conflict-ids.ts";
+import { etag, recordTag, rowMark, withRevision } from "../tokens/etag.ts";
+import type { Tokens } from "../tokens/tokens.ts";
 import { type Representation, representationOf } from "./representation.ts";
 import { rfc3339 } from "./rfc3339.ts";
 import { SetTexts } from "./set-json-cache.ts";

@@ -5,8 +5,8 @@ import { type Dot, dotKey, hashKey, type Row, rowDigest, VersionVector, writeDot
 import { toBase64Url, Writer } from "../../../src/core/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
 import { equalMacs, Mac } from "../../../src/core/kernel/mac.ts";
-import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/consistency/tokens.ts";
-import { rowMark } from "../../../src/db/values/etag.ts";
+import { rowMark } from "../../../src/db/tokens/etag.ts";
+import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/tokens/tokens.ts";
 import { makeNode, slugOf } from "./harness.ts";
 import { makeTestEnv } from "./test-env.ts";
 

@@ -5,15 +5,15 @@ import { allShards } from "../../../src/cluster/placement/shard-map.ts";
 import { present } from "../../../src/core/kernel/assert.ts";
 import { parseActorId } from "../../../src/core/kernel/ids.ts";
 import { SHARD_NUMBER_MAX, SHARDS_OF_HOME_MAX } from "../../../src/core/metadata/homes.ts";
-import { homeToken, openHomeToken } from "../../../src/db/changes/feed-token.ts";
+import { homeToken, openHomeToken } from "../../../src/db/tokens/feed-token.ts";
 import {
   formsOf,
   fromShort,
   type ReportedPosition,
   readPlaces,
   shardPositionOf,
-} from "../../../src/db/changes/shard-positions.ts";
-import { Tokens } from "../../../src/db/consistency/tokens.ts";
+} from "../../../src/db/tokens/shard-positions.ts";
+import { Tokens } from "../../../src/db/tokens/tokens.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { newestState, nodesIn, sendJson, settled } from "../../sim/homes.ts";
 import { del, Follower, put } from "../../sim/scenarios/kit.ts";

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
-import { REMEMBERED } from "../../../src/db/ranges/deletions.ts";
 import { SILENT_MS_MAX } from "../../../src/db/ranges/range-delete.ts";
+import { REMEMBERED } from "../../../src/db/shard/deletions.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { settled } from "../../sim/homes.ts";
 import { type Ask, clientAt, numbered, OUTSIDE, puts, withHome } from "./records-kit.ts";

@@ -1,8 +1,8 @@
 import { describe, expect, it, vi } from "vitest";
 import { VersionVector } from "../../../crdt/index.ts";
 import { ANSWER_SESSIONS_MAX, sessionList } from "../../../src/db/consistency/session.ts";
-import { MAX_TOKEN_CHARS } from "../../../src/db/consistency/tokens.ts";
 import { SHORT_CHARS } from "../../../src/db/router/long-sessions.ts";
+import { MAX_TOKEN_CHARS } from "../../../src/db/tokens/tokens.ts";
 import type { PartitionSeen } from "../../../src/replica/api.ts";
 import { put, ReplicaCluster } from "../../replica/cluster.ts";
 import type { SimCluster } from "../../sim/cluster.ts";

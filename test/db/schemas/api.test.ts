@@ -1,7 +1,7 @@
 import { describe, expect, test } from "vitest";
 import { SCHEMA_BYTES_MAX, SCHEMA_VERSIONS_MAX } from "../../../src/core/metadata/record-schemas.ts";
 import { keptOf } from "../../../src/db/ranges/drops.ts";
-import { PAGE_RECORDS } from "../../../src/db/schemas/invalid-records.ts";
+import { PAGE_RECORDS } from "../../../src/db/ranges/invalid-records.ts";
 import { validatorOf } from "../../../src/db/schemas/validator.ts";
 import { exchange, type Json, makeNode, type Node } from "../../api/http/harness.ts";
 import { Shop } from "../rules/shop.ts";

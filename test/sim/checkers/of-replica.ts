@@ -1,5 +1,5 @@
 import type { Shard } from "../../../src/cluster/placement/shard-map.ts";
-import { renumbered, SHARD_PARTITIONS } from "../../../src/db/consistency/vector-codec.ts";
+import { renumbered, SHARD_PARTITIONS } from "../../../src/db/tokens/vector-codec.ts";
 import type { PartitionSeen } from "../../../src/replica/api.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 import type { History, Seen } from "./history.ts";

@@ -1,7 +1,7 @@
 import type { SessionState } from "../../../db/consistency/session.ts";
 import type { Database } from "../../../db/database.ts";
-import type { LocalShard } from "../../../db/local-shard.ts";
 import type { SetBarrier } from "../../../db/mirror/set-barrier.ts";
+import type { LocalShard } from "../../../db/shard/local-shard.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
 import type { Access } from "../../../security/auth/access.ts";

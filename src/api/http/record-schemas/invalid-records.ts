@@ -1,7 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { mustNotBeOfGateway } from "../../../core/metadata/record-schema-commands.ts";
 import { checkBucket } from "../../../db/keys.ts";
-import type { InvalidRequest } from "../../../db/schemas/invalid-records.ts";
+import type { InvalidRequest } from "../../../db/ranges/invalid-records.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";

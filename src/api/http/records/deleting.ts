@@ -1,5 +1,5 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { Deletion, DeletionScope } from "../../../db/ranges/deletions.ts";
+import type { Deletion, DeletionScope } from "../../../db/shard/deletions.ts";
 import { toJson, type View } from "../../../db/values/json.ts";
 import { rfc3339 } from "../../../db/values/rfc3339.ts";
 import { JSON_TYPE } from "../../../db/values/values.ts";

@@ -1,7 +1,7 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { isReadable } from "../../../db/consistency/readiness.ts";
 import { checkKey } from "../../../db/keys.ts";
-import { partitionOfKey } from "../../../db/local-shard.ts";
+import { partitionOfKey } from "../../../db/shard/local-shard.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Principal, Verb } from "../../../security/auth/principal.ts";
 import type { HttpRequest } from "../../listener/request.ts";

@@ -1,10 +1,10 @@
 import { z } from "zod";
-import type { LocalShard } from "../../../db/local-shard.ts";
 import type { ObjectRouter } from "../../../db/objects/object-router.ts";
-import { jsonOfChange, type PlainChange, plainChangeSchema } from "../../../db/records/plain-changes.ts";
-import type { Writer } from "../../../db/records/rows.ts";
 import type { ShardOp } from "../../../db/router/shard-op.ts";
 import { asIs, type Codec, type JsonForm, jsonCodec } from "../../../db/router/wire.ts";
+import { jsonOfChange, type PlainChange, plainChangeSchema } from "../../../db/rows/plain-changes.ts";
+import type { Writer } from "../../../db/rows/rows.ts";
+import type { LocalShard } from "../../../db/shard/local-shard.ts";
 import { type Body, bodySchema } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { ConditionalWrites } from "./conditional-writes.ts";

@@ -1,7 +1,4 @@
 import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
-import { joinSeen } from "../../../db/consistency/tokens.ts";
-import { wroteOf } from "../../../db/consistency/write-position.ts";
-import type { LocalShard } from "../../../db/local-shard.ts";
 import { LocalBodies } from "../../../db/objects/local-bodies.ts";
 import type { ObjectRouter } from "../../../db/objects/object-router.ts";
 import {
@@ -11,7 +8,10 @@ import {
   Rows,
   type WriteResult,
   type Writer,
-} from "../../../db/records/rows.ts";
+} from "../../../db/rows/rows.ts";
+import type { LocalShard } from "../../../db/shard/local-shard.ts";
+import { wroteOf } from "../../../db/shard/write-position.ts";
+import { joinSeen } from "../../../db/tokens/tokens.ts";
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";

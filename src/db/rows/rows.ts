@@ -19,11 +19,11 @@ import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
 import { readLevel, type WriteLevel, writeLevel } from "../consistency/levels.ts";
 import { isReadable, mustBeReadable, untilReadable } from "../consistency/readiness.ts";
-import { joinSeen } from "../consistency/tokens.ts";
-import { wroteOf } from "../consistency/write-position.ts";
+import { joinSeen } from "../tokens/tokens.ts";
+import { wroteOf } from "../shard/write-position.ts";
 import type { Context } from "../context.ts";
-import type { LocalShard } from "../local-shard.ts";
-import { livesHere } from "../local-shard.ts";
+import type { LocalShard } from "../shard/local-shard.ts";
+import { livesHere } from "../shard/local-shard.ts";
 import { judgedBy, judgeOf } from "../rules/judge.ts";
 
 export type { Level, Page, PartitionSeen, WriteResult } from "../../replica/api.ts";

@@ -13,7 +13,7 @@ import {
 import { type RuleRange, rangesMark, under } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { Tokens } from "../consistency/tokens.ts";
+import type { Tokens } from "./tokens.ts";
 
 // A token of `/v1/changes` says for each partition up to where its changes were sent. A stream needs some more facts to go on.
 // The token holds them as if they belonged to partitions with numbers that no cluster has. Versions that don't know these facts

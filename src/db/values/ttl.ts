@@ -4,7 +4,7 @@ import { parseTimeMs } from "../../core/kernel/parse-time.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
-import type { LocalShard } from "../local-shard.ts";
+import type { DatabaseDeps } from "../deps.ts";
 
 /** The shortest lifetime: clocks may be half a second apart. */
 const TTL_MS_MIN = 1_000;
@@ -27,18 +27,18 @@ function checkTtlMs(ttlMs: number): number {
 }
 
 /** The lifetime that a write gives its record. Throws `level-not-final` if some nodes couldn't read it. */
-export function lifeFrom(local: Pick<LocalShard, "plane">, ttl: string | undefined): Pick<WriteRequest, "life"> {
+export function lifeFrom(local: Pick<DatabaseDeps, "plane">, ttl: string | undefined): Pick<WriteRequest, "life"> {
   return ttl === undefined ? {} : { life: lifeOf(local, ttl === "none" ? null : parseTtlMs(ttl)) };
 }
 
 /** The same for a number. Null: the record never expires. */
-export function lifeOf(local: Pick<LocalShard, "plane">, ttlMs: number | null): { readonly ttlMs: number } | null {
+export function lifeOf(local: Pick<DatabaseDeps, "plane">, ttlMs: number | null): { readonly ttlMs: number } | null {
   const life = ttlMs === null ? null : { ttlMs: checkTtlMs(ttlMs) };
   mayEnd(local);
   return life;
 }
 
-export function mayEnd({ plane }: Pick<LocalShard, "plane">): void {
+export function mayEnd({ plane }: Pick<DatabaseDeps, "plane">): void {
   needsLevel(plane.state, EXPIRY_LEVEL, "records that end");
 }
 

@@ -14,7 +14,7 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
 import { type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { rowMark } from "../values/etag.ts";
+import { rowMark } from "./etag.ts";
 import { withoutStamp } from "./follower-sessions.ts";
 import {
   BAD_SESSION,

@@ -7,7 +7,7 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
-import type { WritePosition } from "../consistency/write-position.ts";
+import type { WritePosition } from "./write-position.ts";
 import type { Context } from "../context.ts";
 import { fingerprintOf } from "./fingerprint.ts";
 
