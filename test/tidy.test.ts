@@ -95,6 +95,7 @@ describe("imports point one way", () => {
     ],
     ["an import of the chunks by S3", "src/api/s3/object-store.ts", "src/replica/chunks/chunks.ts", wrongImports],
     ["an import against the order in src/db", "src/db/router/router.ts", "src/db/records/read.ts", wrongImports],
+    ["an import past the entry of src/db", "src/api/hkp/uploads.ts", "src/db/rows/rows.ts", wrongImports],
     ["an import of a driver", "src/replica/replica.ts", "src/storage/sqlite/store.ts", wrongImports],
     ["an import of the real environment", "src/node/node.ts", "src/runtime/env/real/env.ts", wrongImports],
     ["an import of a test", "src/node/node.ts", "test/sim/cluster.ts", wrongImports],

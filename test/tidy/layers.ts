@@ -35,6 +35,7 @@ export const LAYERS: readonly string[] = [
   "src/db/mirror",
   "src/db/sql",
   "src/db/database.ts",
+  "src/db/api.ts",
   "src/client",
   "src/api",
   "src/node",
@@ -68,6 +69,12 @@ const ADAPTERS =
   /^src\/api\/(?:s3|hkp|consul|postgres|editors|http\/(?:records|buckets|conflicts|documents|services|sql))\//;
 const BELOW_DB = /^src\/(?:replica|cluster\/placement)\//;
 
+/** What src/api may import of src/db: its entry, and the SQL driver. */
+const DB_FOR_PROTOCOLS = /^src\/db\/(?:api\.ts$|sql\/sqlite\/)/;
+/** These serve clients while a node waits to start. The entry would load the whole database before their port opens. */
+const BEFORE_DB = /^src\/api\/(?:http\/startup\/|listener\/body\.ts$)/;
+const DB_BEFORE_START = /^src\/db\/(?:values\/|problems\.ts$)/;
+
 const isUnder = (path: string, name: string): boolean => path === name || path.startsWith(`${name}/`);
 
 /** The index in LAYERS; -1 for a file that is in none. */
@@ -81,6 +88,8 @@ export function mayImport(from: string, to: string): boolean {
   if (layerOf(to) < 0 || layerOf(to) > layerOf(from)) return false;
   if (BESIDE_HTTP.test(from) && isUnder(to, "src/api/http")) return false;
   if (ADAPTERS.test(from) && BELOW_DB.test(to)) return false;
+  if (isUnder(from, "src/api") && isUnder(to, "src/db"))
+    if (!(BEFORE_DB.test(from) ? DB_BEFORE_START : DB_FOR_PROTOCOLS).test(to)) return false;
   // The client library is bundled alone, for browsers.
   if (isUnder(from, "src/client")) return isUnder(to, "src/client");
   return Object.entries(DRIVERS).every(

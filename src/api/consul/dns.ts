@@ -1,7 +1,6 @@
 import { BinaryCursor, bigEndian } from "../../core/kernel/binary-cursor.ts";
 import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
-import { clientAddressOf } from "../../db/addresses.ts";
-import { isTransient } from "../../db/rows/rows.ts";
+import { clientAddressOf, isTransient } from "../../db/api.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import { isIn } from "../../runtime/config/networks.ts";
 import { type Address, type DatagramSocket, formatAddress, type Stream } from "../../runtime/env/env.ts";

@@ -1,4 +1,4 @@
-import { ignoreTransient } from "../../db/rows/rows.ts";
+import { ignoreTransient } from "../../db/api.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { type GatewayParts, inBackground } from "../gateway/gateway.ts";

@@ -1,8 +1,6 @@
 import { z } from "zod";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Problem } from "../../db/problems.ts";
-import { parseToStore } from "../../db/values/json.ts";
-import { check } from "../../db/values/validate.ts";
+import { check, type Problem, parseToStore } from "../../db/api.ts";
 import { Pace } from "../../runtime/async/pace.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";

@@ -1,8 +1,7 @@
 import { z } from "zod";
 import { compareHlc, type Row } from "../../../crdt/index.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
-import type { PlainOp } from "../../db/rows/routed-rows.ts";
-import { storedIn } from "../../db/rows/rows.ts";
+import { type PlainOp, storedIn } from "../../db/api.ts";
 
 // An instance of a service is one register with all its checks. In a map, a changed check would outlive a concurrent deregistration.
 

@@ -2,7 +2,7 @@ import { z } from "zod";
 import { InputError } from "../../core/kernel/assert.ts";
 import { splitHostPort } from "../../core/kernel/host-port.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { check } from "../../db/values/validate.ts";
+import { check } from "../../db/api.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { CHECKS_MAX, type Check, type Instance, isMaintenance, STATUSES } from "./instance.ts";
 

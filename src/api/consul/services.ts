@@ -1,5 +1,5 @@
 import { homeOf } from "../../core/metadata/homes.ts";
-import { ignoreTransient } from "../../db/rows/rows.ts";
+import { ignoreTransient } from "../../db/api.ts";
 import type { Closer } from "../../storage/close-all.ts";
 import { type Gateway, type GatewayParts, inBackground } from "../gateway/gateway.ts";
 import { GatewayRpc, type RpcHandler } from "../gateway/rpc.ts";

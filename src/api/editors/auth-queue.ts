@@ -1,4 +1,4 @@
-import { CLOSE } from "../../db/documents/message-socket.ts";
+import { CLOSE } from "../../db/api.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 
 /** What may arrive while a token is checked. A client sends little before it is let in. */

@@ -2,9 +2,16 @@ import { Decoder, Encoder } from "cbor-x";
 import { z } from "zod";
 import { ABORT_EARLY } from "../../core/kernel/abort-early.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { ShardSockets } from "../../db/documents/client-lanes.ts";
-import type { Caller, Hub, Relay, Room, Viewer } from "../../db/documents/documents.ts";
-import { CLOSE, sendBounded } from "../../db/documents/message-socket.ts";
+import {
+  type Caller,
+  CLOSE,
+  type Hub,
+  type Relay,
+  type Room,
+  type ShardSockets,
+  sendBounded,
+  type Viewer,
+} from "../../db/api.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { inOrder } from "./queue.ts";

@@ -1,8 +1,4 @@
-import type { Context } from "../../db/context.ts";
-import type { Database } from "../../db/database.ts";
-import type { ShardSockets } from "../../db/documents/client-lanes.ts";
-import type { Caller } from "../../db/documents/documents.ts";
-import { checkKey } from "../../db/keys.ts";
+import { type Caller, type Context, checkKey, type Database, type ShardSockets } from "../../db/api.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";

@@ -1,4 +1,4 @@
-import { CLOSE, WAITING_BYTES_MAX } from "../../db/documents/message-socket.ts";
+import { CLOSE, WAITING_BYTES_MAX } from "../../db/api.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 
 /** A message whose handling has begun. The next message may begin while the rest of this one goes on. */

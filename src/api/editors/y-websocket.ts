@@ -1,7 +1,6 @@
 import { readVarUint } from "lib0/decoding";
 import { createEncoder, toUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
-import type { Caller, Hub } from "../../db/documents/documents.ts";
-import { CLOSE, sendBounded } from "../../db/documents/message-socket.ts";
+import { type Caller, CLOSE, type Hub, sendBounded } from "../../db/api.ts";
 import type { MessageSocket } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { inOrder } from "./queue.ts";

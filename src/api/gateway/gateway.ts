@@ -1,6 +1,4 @@
-import type { Database } from "../../db/database.ts";
-import type { DatabaseDeps } from "../../db/deps.ts";
-import { isTransient } from "../../db/rows/rows.ts";
+import { type Database, type DatabaseDeps, isTransient } from "../../db/api.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Access } from "../../security/auth/access.ts";
 import type { Closer } from "../../storage/close-all.ts";

@@ -1,4 +1,4 @@
-import { rfc3339 } from "../../db/values/rfc3339.ts";
+import { rfc3339 } from "../../db/api.ts";
 import { detoursOf, type HealthReport, type ReplicaStatus } from "../../replica/api.ts";
 import type { Owner } from "../../replica/types/replica-set.ts";
 import { differingVoters } from "../../runtime/config/election.ts";

@@ -1,5 +1,4 @@
-import type { View } from "../../db/values/json.ts";
-import { rfc3339 } from "../../db/values/rfc3339.ts";
+import { rfc3339, type View } from "../../db/api.ts";
 import type { PeerSync, ReplicaStatus } from "../../replica/api.ts";
 import type { HttpDeps } from "../http/deps.ts";
 

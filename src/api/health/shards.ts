@@ -1,7 +1,7 @@
 import { type Advice, adviceFor } from "../../cluster/placement/balancer/capacity-advice.ts";
 import { allShardHealth, type ReportOf, type ShardHealth } from "../../cluster/placement/load/shard-health.ts";
 import { nameOfHome, namesOfHomes } from "../../core/metadata/generations.ts";
-import type { View } from "../../db/values/json.ts";
+import type { View } from "../../db/api.ts";
 import type { HttpDeps } from "../http/deps.ts";
 import type { HomeFigures } from "../metrics/sources.ts";
 import { type Finding, named, repairAdvice } from "./finding.ts";

@@ -1,8 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { equalBytes, utf8 } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
-import type { PlainOp } from "../../db/rows/routed-rows.ts";
-import { type Stored, storedIn } from "../../db/rows/rows.ts";
+import { type PlainOp, type Stored, storedIn } from "../../db/api.ts";
 import { addTo, type Certificate, PRIMARY } from "./certificate.ts";
 import { type Hashing, readKey } from "./keys.ts";
 import { encodePacket, type Packet, packetsOf, TAG } from "./packets.ts";

@@ -1,8 +1,7 @@
 import { isLoopbackHost } from "../../core/kernel/host-port.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { problemOf } from "../../db/problems.ts";
-import { Unavailable } from "../../db/rows/rows.ts";
+import { problemOf, Unavailable } from "../../db/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { textAnswer } from "../listener/gateway-port.ts";

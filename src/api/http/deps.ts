@@ -6,7 +6,7 @@ import type { Placement } from "../../cluster/placement/placement.ts";
 import type { NodeChunks } from "../../cluster/placement/shards/node-chunks.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import type { Security } from "../../core/metadata/schemas.ts";
-import type { QueriesApi } from "../../db/sql/api.ts";
+import type { QueriesApi } from "../../db/api.ts";
 import type { FollowerRpc, LoadHistoryView, ReadRequest, ReceivedHealthReport, ReplicaApi } from "../../replica/api.ts";
 import type { Documents } from "../../replica/documents/documents.ts";
 import type { Hub } from "../../replica/documents/hub.ts";

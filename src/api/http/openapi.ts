@@ -1,7 +1,6 @@
 import { OpenAPIHono, z } from "@hono/zod-openapi";
 import { SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
-import { PROBLEM_TYPE } from "../../db/problems.ts";
-import { JSON_TYPE } from "../../db/values/values.ts";
+import { JSON_TYPE, PROBLEM_TYPE } from "../../db/api.ts";
 import { CALLS } from "../../runtime/config/aliases.ts";
 import type { Api } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";

@@ -1,6 +1,5 @@
 import { homeOf, isInside } from "../../core/metadata/homes.ts";
-import type { DatabaseDeps } from "../../db/deps.ts";
-import { INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../../db/problems.ts";
+import { type DatabaseDeps, INTERNAL, PROBLEM_TYPE, type Problem, problemOf } from "../../db/api.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
 import type { AuditEvent } from "../../security/audit/line.ts";
 import { STRANGER } from "../../security/auth/principal.ts";

@@ -1,4 +1,4 @@
-import type { QueriesApi, Reads } from "../../db/sql/api.ts";
+import type { QueriesApi, Reads } from "../../db/api.ts";
 import type { Env, Stream, Timer } from "../../runtime/env/env.ts";
 import { Session } from "./session.ts";
 

@@ -1,4 +1,4 @@
-import type { QueriesApi } from "../../db/sql/api.ts";
+import type { QueriesApi } from "../../db/api.ts";
 import { type Address, type Env, formatAddress, type Stream } from "../../runtime/env/env.ts";
 import type { OpenPorts } from "../metrics/open-ports.ts";
 import type { Authenticator } from "./connection.ts";

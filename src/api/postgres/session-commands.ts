@@ -1,5 +1,5 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import type { QueryResult } from "../../db/sql/api.ts";
+import type { QueryResult } from "../../db/api.ts";
 import type { Status } from "./backend-messages.ts";
 import { refused } from "./dialect/terms.ts";
 import type { Token } from "./dialect/tokens.ts";

@@ -1,6 +1,6 @@
 import type { BufferReader } from "pg-protocol/dist/buffer-reader";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { QueriesApi, QueryResult, Reads, SqlValue } from "../../db/sql/api.ts";
+import type { QueriesApi, QueryResult, Reads, SqlValue } from "../../db/api.ts";
 import {
   askPassword,
   BOUND,

@@ -1,5 +1,5 @@
 import type { AgreedTable } from "../../core/metadata/tables.ts";
-import type { QueryResult } from "../../db/sql/api.ts";
+import type { QueryResult } from "../../db/api.ts";
 import { columnsOf } from "../../db/sql/sqlite/schema.ts";
 import { aliasOf, catalogueColumns, catalogueOf, DATABASE, TYPES } from "./catalogue.ts";
 import type { FunctionTranslations } from "./dialect/expressions.ts";

@@ -9,19 +9,19 @@ import { compareUtf8 } from "../../storage/key-order.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import type { Context } from "../context.ts";
-import { type LocalShard, stateOf } from "../shard/local-shard.ts";
-import { type KeyPrefix, rangeSchema, stretchSchema } from "./scan.ts";
-import { isEverywhere, mustLiveHere, readUnmoved } from "./shards.ts";
 import { homesLeftOut, noteMissing, type Refusal, shardsMissing, shardsOfPrefix } from "../router/fan-out.ts";
 import { type Entry, pagesOver, type Scan, type ScanPage } from "../router/merged-scan.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
-import { RawJson, toJson } from "../values/json.ts";
 import { STEPS_MAX, stepsSpent } from "../schemas/budget.ts";
 import { type RecordCheck, recordCheckOf } from "../schemas/record-check.ts";
 import { type ActiveSchema, schemasOf } from "../schemas/validator.ts";
 import { type Violation, violationText } from "../schemas/violation.ts";
+import { type LocalShard, stateOf } from "../shard/local-shard.ts";
+import { RawJson, toJson } from "../values/json.ts";
+import { type KeyPrefix, rangeSchema, stretchSchema } from "./scan.ts";
+import { isEverywhere, mustLiveHere, readUnmoved } from "./shards.ts";
 
 // Finds the stored records that fail their schema, or a schema that doesn't apply yet. No index has them, because merging checks
 // nothing: each page reads a stretch of records, so it may be empty although more follow.

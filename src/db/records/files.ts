@@ -4,12 +4,11 @@ import { concatBytes, toBase64Url, toHex } from "../../core/kernel/bytes.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
+import { digestOfParts, filesIn } from "../files/attach.ts";
+import { FILES_LEVEL, type Upload } from "../files/staging.ts";
+import { ADD_PART, ADMIT_PART, END_UPLOAD, LIST_PARTS } from "../files/upload-ops.ts";
 import type { ObjectBodies } from "../objects/object-bodies.ts";
 import { whileChangingHands } from "../objects/object-router.ts";
-import type { Ack } from "./ack.ts";
-import type { Read } from "./read.ts";
-import type { Records } from "./records.ts";
-import type { WriteOptions } from "./write-terms.ts";
 import { atOneShard } from "../router/one-shard.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
@@ -24,9 +23,10 @@ import {
   PARTS_MAX,
 } from "../values/file-values.ts";
 import { deeper } from "../values/ops.ts";
-import { digestOfParts, filesIn } from "../files/attach.ts";
-import { FILES_LEVEL, type Upload } from "../files/staging.ts";
-import { ADD_PART, ADMIT_PART, END_UPLOAD, LIST_PARTS } from "../files/upload-ops.ts";
+import type { Ack } from "./ack.ts";
+import type { Read } from "./read.ts";
+import type { Records } from "./records.ts";
+import type { WriteOptions } from "./write-terms.ts";
 
 const ID_BYTES = 16;
 const DIGEST_BYTES = 16;

@@ -19,12 +19,12 @@ import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
 import { readLevel, type WriteLevel, writeLevel } from "../consistency/levels.ts";
 import { isReadable, mustBeReadable, untilReadable } from "../consistency/readiness.ts";
-import { joinSeen } from "../tokens/tokens.ts";
-import { wroteOf } from "../shard/write-position.ts";
 import type { Context } from "../context.ts";
+import { judgedBy, judgeOf } from "../rules/judge.ts";
 import type { LocalShard } from "../shard/local-shard.ts";
 import { livesHere } from "../shard/local-shard.ts";
-import { judgedBy, judgeOf } from "../rules/judge.ts";
+import { wroteOf } from "../shard/write-position.ts";
+import { joinSeen } from "../tokens/tokens.ts";
 
 export type { Level, Page, PartitionSeen, WriteResult } from "../../replica/api.ts";
 export { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts";

@@ -6,9 +6,9 @@ import { StoreFailedError, Unavailable } from "../../replica/api.ts";
 import { HoldsPlaces } from "../../replica/escrow/hold.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
+import type { DatabaseDeps } from "../deps.ts";
 import { joinSeen } from "../tokens/tokens.ts";
 import { wroteOf } from "./write-position.ts";
-import type { DatabaseDeps } from "../deps.ts";
 
 /** The records to delete: all keys of a bucket that begin with the prefix. */
 export interface DeletionScope {

@@ -7,9 +7,9 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
-import type { WritePosition } from "./write-position.ts";
 import type { Context } from "../context.ts";
 import { fingerprintOf } from "./fingerprint.ts";
+import type { WritePosition } from "./write-position.ts";
 
 const NAME_CHARS_MAX = 128;
 /** Memory for answers that are repeated word for word. If an answer is no longer kept, or another node gave it, the record's

@@ -7,14 +7,14 @@ import { homeOf } from "../../core/metadata/homes.ts";
 import { type ControlState, needsLevel } from "../../core/metadata/state.ts";
 import { EVERYBODY } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { Tokens } from "../tokens/tokens.ts";
 import type { DatabaseDeps } from "../deps.ts";
-import { type LoadDocuments, makeDocumentLoader } from "./document-loader.ts";
-import { Deletions } from "./deletions.ts";
-import { Idempotency } from "./idempotency.ts";
 import { judgeOf } from "../rules/judge.ts";
+import { Tokens } from "../tokens/tokens.ts";
 import type { View } from "../values/json.ts";
 import { makeRecordViews, type ViewOf } from "../values/record-view.ts";
+import { Deletions } from "./deletions.ts";
+import { type LoadDocuments, makeDocumentLoader } from "./document-loader.ts";
+import { Idempotency } from "./idempotency.ts";
 
 /** One replica at this node, with what operations need around it. Operations run on a local shard and know of no other. The data without
  *  a home is such a shard, too. */

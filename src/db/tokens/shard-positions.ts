@@ -3,8 +3,8 @@ import { equalBytes, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import { fnv1a, type Sha256 } from "../../core/kernel/hashing.ts";
 import { dotsIn, type PartitionSeen } from "../../replica/api.ts";
 import { bytes, count } from "../../runtime/transport/frames.ts";
-import { readSeen, writeSeen } from "./vector-codec.ts";
 import type { FeedCheckpoint } from "./feed-token.ts";
+import { readSeen, writeSeen } from "./vector-codec.ts";
 
 // Pure: where a reader of changes is in each shard, and how one token holds all these places.
 //

@@ -2,7 +2,7 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { dropOf } from "../../../core/metadata/drops.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check } from "../../../db/api.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, stateOf, timeoutOf, wishOf } from "../handler/control.ts";

@@ -1,5 +1,5 @@
 import { bucketName } from "../../../core/metadata/schemas.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check } from "../../../db/api.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { change, get, REFUSED, type Route } from "../handler/route.ts";

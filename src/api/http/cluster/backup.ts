@@ -1,8 +1,7 @@
 import type { OwnerThen } from "../../../cluster/backup/archive/manifest.ts";
 import type { BackupRun, ShardsRun } from "../../../cluster/backup/create/runner.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, type View } from "../../../db/api.ts";
 import { formatDuration } from "../../../runtime/config/units.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, noteAct, rfc3339 } from "../handler/api.ts";

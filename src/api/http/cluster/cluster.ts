@@ -2,7 +2,7 @@ import { type RaftStatus, suffrageIn } from "../../../cluster/control-plane/api.
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Member } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
-import type { View } from "../../../db/values/json.ts";
+import type { View } from "../../../db/api.ts";
 import {
   type BackoffState,
   type CatchUpStatus,

@@ -2,8 +2,7 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { autopilotSchema } from "../../../core/metadata/schemas.ts";
 import { viewOf } from "../../../core/metadata/view.ts";
 import type { VersionEvent } from "../../../core/metadata/watch-feed.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, type View } from "../../../db/api.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {

@@ -1,8 +1,6 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { name as nodeName } from "../../../core/metadata/schemas.ts";
-import { clientAddressOf } from "../../../db/addresses.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, clientAddressOf, type View } from "../../../db/api.ts";
 import { formatAddress } from "../../../runtime/env/env.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, noteAct } from "../handler/api.ts";

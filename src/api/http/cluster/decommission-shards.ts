@@ -3,7 +3,7 @@ import { allShards, holdersOf } from "../../../cluster/placement/shard-map.ts";
 import { nodesOf } from "../../../core/metadata/homes.ts";
 import { mayLoseQuorumWrites } from "../../../core/metadata/quorum-overlap.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import type { View } from "../../../db/values/json.ts";
+import type { View } from "../../../db/api.ts";
 import { reportsAt } from "../../health/shards.ts";
 import type { Api } from "../handler/api.ts";
 import { outlook, transferView } from "./transfers.ts";

@@ -2,8 +2,7 @@ import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Going, Obstacle } from "../../../core/metadata/removal-checks.ts";
 import { name as nodeName } from "../../../core/metadata/schemas.ts";
 import { ownersOf } from "../../../core/metadata/state.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, type View } from "../../../db/api.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
 import {

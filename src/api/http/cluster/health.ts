@@ -1,5 +1,5 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { View } from "../../../db/values/json.ts";
+import type { View } from "../../../db/api.ts";
 import { SETTING_NAMES, toldValue } from "../../../runtime/config/settings.ts";
 import { asideFor, checksOf, stateOf, withProgress } from "../../health/checks.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";

@@ -1,8 +1,6 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { vectorView } from "../../../db/shard/local-shard.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, type View, vectorView } from "../../../db/api.ts";
 import type { PartitionStatus, RepairProgress, ReplicaStatus } from "../../../replica/api.ts";
 import { replicasOf } from "../../health/shards.ts";
 import { checkType, readJson } from "../../listener/body.ts";

@@ -1,4 +1,4 @@
-import type { View } from "../../../db/values/json.ts";
+import type { View } from "../../../db/api.ts";
 import type { Load } from "../../../replica/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";

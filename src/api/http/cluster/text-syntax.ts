@@ -1,7 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { AgreedContent } from "../../../core/metadata/texts.ts";
-import { parseJson } from "../../../db/values/json.ts";
+import { parseJson } from "../../../db/api.ts";
 
 /** Refuses a text that no reader could parse. Rejects with a ProblemError that has the line and column, both from 1. */
 export async function checkSyntax({ format, text }: AgreedContent): Promise<void> {

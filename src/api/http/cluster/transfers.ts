@@ -4,7 +4,7 @@ import {
   type RebalanceProgress,
   type TransferProgress,
 } from "../../../cluster/placement/balancer/progress.ts";
-import type { View } from "../../../db/values/json.ts";
+import type { View } from "../../../db/api.ts";
 import type { Api } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";
 

@@ -1,12 +1,14 @@
 import { policySchema } from "../../../core/metadata/schemas.ts";
-import type { Outcome } from "../../../db/conflicts/open-conflict.ts";
-import { queryFrom } from "../../../db/conflicts/shard-ops.ts";
-import { linesOfDifferences } from "../../../db/conflicts/simulation.ts";
-import type { Context } from "../../../db/context.ts";
-import { EventQueue } from "../../../db/event-queue.ts";
-import { checkReason } from "../../../db/keys.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import {
+  type Context,
+  check,
+  checkReason,
+  EventQueue,
+  linesOfDifferences,
+  type Outcome,
+  queryFrom,
+  type View,
+} from "../../../db/api.ts";
 import { checkType, readJson } from "../../listener/body.ts";
 import {
   checkParameters,

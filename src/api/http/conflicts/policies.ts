@@ -8,9 +8,7 @@ import {
   type SetPolicy,
 } from "../../../core/metadata/schemas.ts";
 import { type ControlState, placeOfPolicy, sorted } from "../../../core/metadata/state.ts";
-import { levelToKeep } from "../../../db/consistency/levels.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, levelToKeep, type View } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";
 import { agree, elsewhere, isUnchanged, notModified, readSmallJson, stateOf, versionTag } from "../handler/control.ts";

@@ -1,8 +1,6 @@
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { parseTimeMs, withPlusSign } from "../../../core/kernel/parse-time.ts";
-import { toJson } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
-import { JSON_TYPE } from "../../../db/values/values.ts";
+import { check, JSON_TYPE, toJson } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { type BodyLimit, checkType, readBody, readJson } from "../../listener/body.ts";

@@ -1,9 +1,7 @@
 import { ENGINES } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { EngineName } from "../../../db/documents/documents.ts";
-import type { Form, Selection } from "../../../db/documents/read.ts";
-import { fromBase64, JSON_TYPE } from "../../../db/values/values.ts";
+import { type EngineName, type Form, fromBase64, JSON_TYPE, type Selection } from "../../../db/api.ts";
 import type { HttpRequest, Query } from "../../listener/request.ts";
 
 /** The content type of each library's updates. */

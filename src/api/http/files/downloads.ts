@@ -1,7 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { FileManifest } from "../../../db/values/file-values.ts";
-import { BYTES_TYPE } from "../../../db/values/values.ts";
+import { BYTES_TYPE, type FileManifest } from "../../../db/api.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap, toResponse } from "../handler/api.ts";
 import { sendAbsence } from "../records/kv-read.ts";

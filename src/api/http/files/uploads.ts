@@ -1,7 +1,5 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { Upload } from "../../../db/files/staging.ts";
-import { checkUpload, FILE_BYTES_MAX, fileTooLarge, PART_BYTES } from "../../../db/values/file-values.ts";
-import { BYTES_TYPE } from "../../../db/values/values.ts";
+import { BYTES_TYPE, checkUpload, FILE_BYTES_MAX, fileTooLarge, PART_BYTES, type Upload } from "../../../db/api.ts";
 import { arrived, checkEncoding, readBody } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, toResponse } from "../handler/api.ts";

@@ -1,10 +1,7 @@
 import { type Shard, shardNamed } from "../../../cluster/placement/shard-map.ts";
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { RouteOptions } from "../../../db/router/router.ts";
-import type { View } from "../../../db/values/json.ts";
-import { toJson } from "../../../db/values/json.ts";
-import { JSON_TYPE } from "../../../db/values/values.ts";
+import { JSON_TYPE, type RouteOptions, toJson, type View } from "../../../db/api.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { reportsAt, standingsAt } from "../../health/shards.ts";
 import { type HttpRequest, parseQuery } from "../../listener/request.ts";

@@ -1,7 +1,7 @@
 import type { Placement } from "../../../cluster/placement/placement.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import { checkKey } from "../../../db/keys.ts";
+import { checkKey } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import type { Api } from "../handler/api.ts";

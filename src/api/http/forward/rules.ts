@@ -3,10 +3,7 @@ import { EVERYWHERE, holdersOf, type Shard, shardNumbered, shardsOf } from "../.
 import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import { shardOfConflict } from "../../../db/conflicts/scope.ts";
-import { onLeaving } from "../../../db/router/bucket-home.ts";
-import { type RouteOptions, retryIfMoved } from "../../../db/router/router.ts";
-import { LivesElsewhere } from "../../../db/sql/api.ts";
+import { LivesElsewhere, onLeaving, type RouteOptions, retryIfMoved, shardOfConflict } from "../../../db/api.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import { flagOf, parseQuery, percentDecode } from "../../listener/request.ts";

@@ -2,7 +2,7 @@ import type { Placement } from "../../../cluster/placement/placement.ts";
 import { EVERYWHERE, type Shard } from "../../../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../../../cluster/placement/shards/held-shard.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { Delivery, RouteOptions, Router } from "../../../db/router/router.ts";
+import type { Delivery, RouteOptions, Router } from "../../../db/api.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, apiOfShard, problemAnswer } from "../handler/api.ts";

@@ -8,7 +8,7 @@ import {
   streamOf,
   untilEnd as streamUntilEnd,
   WITHOUT_BODY,
-} from "../../../db/router/wire.ts";
+} from "../../../db/api.ts";
 import type { BufferedResponse, HeaderView } from "../../../runtime/env/env.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { parseBody } from "../../../runtime/transport/frames.ts";

@@ -1,9 +1,7 @@
 import type { Upstream } from "../../../cluster/followers/upstream.ts";
 import { EVERYWHERE } from "../../../cluster/placement/shard-map.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
-import { serveFollowers } from "../../../db/router/followers.ts";
-import { asUnknownOutcome } from "../../../db/router/router.ts";
-import { stamped, stampOf } from "../../../db/tokens/follower-sessions.ts";
+import { asUnknownOutcome, serveFollowers, stamped, stampOf } from "../../../db/api.ts";
 import { ignoreTransient } from "../../../replica/api.ts";
 import { within } from "../../../runtime/async/timeout.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";

@@ -1,9 +1,14 @@
-import type { SessionState } from "../../../db/consistency/session.ts";
-import type { Database } from "../../../db/database.ts";
-import type { SetBarrier } from "../../../db/mirror/set-barrier.ts";
-import type { LocalShard } from "../../../db/shard/local-shard.ts";
-import { toJson, type View } from "../../../db/values/json.ts";
-import { type RecordSummary, type RecordView, summaryOf } from "../../../db/values/record-view.ts";
+import {
+  type Database,
+  type LocalShard,
+  type RecordSummary,
+  type RecordView,
+  type SessionState,
+  type SetBarrier,
+  summaryOf,
+  toJson,
+  type View,
+} from "../../../db/api.ts";
 import type { Access } from "../../../security/auth/access.ts";
 import type { EditorsOf } from "../../editors/editors.ts";
 import type { Credentials } from "../../listener/credentials.ts";
@@ -17,7 +22,7 @@ import { SetWrites } from "./set-writes.ts";
 
 // The dependencies that each handler gets, and the helpers with which it builds a response.
 
-export { rfc3339 } from "../../../db/values/rfc3339.ts";
+export { rfc3339 } from "../../../db/api.ts";
 export { baseHeaders, type HeaderMap, noteAct, problemAnswer, toResponse } from "../../listener/responses.ts";
 
 /** The parts from which the HTTP API is built. The node opens them (src/node/protocol-parts.ts). */

@@ -1,10 +1,7 @@
 import type { CommandRequest } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { clientAddressOf, urlOf } from "../../../db/addresses.ts";
-import { stateOf } from "../../../db/shard/local-shard.ts";
-import { parseTags, whyTooWeak } from "../../../db/tokens/etag.ts";
-import { parseJson } from "../../../db/values/json.ts";
+import { clientAddressOf, parseJson, parseTags, stateOf, urlOf, whyTooWeak } from "../../../db/api.ts";
 import { checkType, mediaType, readBody } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { reasonOf } from "../request/context.ts";

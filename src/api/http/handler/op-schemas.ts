@@ -1,6 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { MAX_ADDS } from "../../../../crdt/index.ts";
-import type { OpJson } from "../../../db/values/ops.ts";
+import type { OpJson } from "../../../db/api.ts";
 
 // The schemas of the operations in request bodies.
 

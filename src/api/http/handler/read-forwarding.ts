@@ -1,4 +1,4 @@
-import { isReadable, untilReadable } from "../../../db/consistency/readiness.ts";
+import { isReadable, untilReadable } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { GRANTS_HEADER, grantsText } from "../../../security/auth/principal.ts";
 import type { HttpRequest } from "../../listener/request.ts";

@@ -12,7 +12,7 @@ import {
   policySchema,
   TOKEN_LIFE_MS_MAX,
 } from "../../../core/metadata/schemas.ts";
-import { DEVICE } from "../../../db/records/device-marks.ts";
+import { DEVICE } from "../../../db/api.ts";
 import { OPS_MAX, opSchema, valueSchema } from "./op-schemas.ts";
 
 // The schemas of request bodies. Requests are checked against them, and /openapi.json publishes them.

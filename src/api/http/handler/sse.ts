@@ -1,7 +1,7 @@
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "./api.ts";
 
-export { eventText, HEARTBEAT_MS, MAX_STREAMS } from "../../../db/event-queue.ts";
+export { eventText, HEARTBEAT_MS, MAX_STREAMS } from "../../../db/api.ts";
 
 /** @param body the events, as they happen */
 export function eventStream(api: Api, call: HttpRequest, body: ReadableStream<Uint8Array>): Response {

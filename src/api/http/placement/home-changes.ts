@@ -23,7 +23,7 @@ import {
 import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { name } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check } from "../../../db/api.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import {

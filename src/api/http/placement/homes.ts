@@ -4,8 +4,7 @@ import { nameOfHome, namesOfHomes } from "../../../core/metadata/generations.ts"
 import { type Home, homeName, homeOf } from "../../../core/metadata/homes.ts";
 import { generationsOf, homeNamed, reshardingOf } from "../../../core/metadata/resharding.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, type View } from "../../../db/api.ts";
 import { adviceAt, reportsAt } from "../../health/shards.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";

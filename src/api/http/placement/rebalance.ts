@@ -10,7 +10,7 @@ import { type Order, PLACING_LEVEL } from "../../../core/metadata/rebalancing.ts
 import { REFUSALS, Refusal } from "../../../core/metadata/refusals.ts";
 import { name } from "../../../core/metadata/schemas.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { outlook, type RebalanceForecast, transferView } from "../cluster/transfers.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";

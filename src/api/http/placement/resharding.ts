@@ -7,7 +7,7 @@ import { PINS_MAX } from "../../../core/metadata/moves.ts";
 import { tooManyBuckets } from "../../../core/metadata/reshard-commands.ts";
 import { bucketsPinnedTo, reshardingOf } from "../../../core/metadata/resharding.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
-import type { View } from "../../../db/values/json.ts";
+import type { View } from "../../../db/api.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 import { type Api, rfc3339 } from "../handler/api.ts";

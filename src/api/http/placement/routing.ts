@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
 import { READS_BY } from "../../../core/metadata/homes.ts";
 import { needsLevel } from "../../../core/metadata/state.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf } from "../handler/control.ts";

@@ -1,7 +1,7 @@
 import { publicSeedOf } from "../../../cluster/placement/public-hash.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import { checkBucket } from "../../../db/keys.ts";
+import { checkBucket } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { stateOf } from "../handler/control.ts";

@@ -1,7 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { mustNotBeOfGateway } from "../../../core/metadata/record-schema-commands.ts";
-import { checkBucket } from "../../../db/keys.ts";
-import type { InvalidRequest } from "../../../db/ranges/invalid-records.ts";
+import { checkBucket, type InvalidRequest } from "../../../db/api.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { contextOf } from "../request/context.ts";

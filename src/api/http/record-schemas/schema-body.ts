@@ -1,8 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 import { SCHEMA_BYTES_MAX } from "../../../core/metadata/record-schemas.ts";
-import { vetSchema } from "../../../db/schemas/compile.ts";
-import { parseJson } from "../../../db/values/json.ts";
+import { parseJson, vetSchema } from "../../../db/api.ts";
 import { checkType, readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
 

@@ -1,10 +1,16 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
-import { PROBLEM_TYPE, problemOf } from "../../../db/problems.ts";
-import { type Batch, tooManyItems } from "../../../db/records/batch.ts";
-import { seenTermsOf } from "../../../db/records/seen-batch.ts";
-import { RawJson, toJson, type View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
-import { JSON_TYPE } from "../../../db/values/values.ts";
+import {
+  type Batch,
+  check,
+  JSON_TYPE,
+  PROBLEM_TYPE,
+  problemOf,
+  RawJson,
+  seenTermsOf,
+  toJson,
+  tooManyItems,
+  type View,
+} from "../../../db/api.ts";
 import { checkType, readList } from "../../listener/body.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, addSessionState, baseHeaders, type HeaderMap } from "../handler/api.ts";

@@ -1,7 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
-import type { WatchRequest } from "../../../db/changes/changes.ts";
-import { EVENTS, LINES, type Texts } from "../../../db/changes/feed-forms.ts";
+import { EVENTS, LINES, type Texts, type WatchRequest } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { eventStream } from "../handler/sse.ts";

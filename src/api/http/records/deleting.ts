@@ -1,8 +1,5 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { Deletion, DeletionScope } from "../../../db/shard/deletions.ts";
-import { toJson, type View } from "../../../db/values/json.ts";
-import { rfc3339 } from "../../../db/values/rfc3339.ts";
-import { JSON_TYPE } from "../../../db/values/values.ts";
+import { type Deletion, type DeletionScope, JSON_TYPE, rfc3339, toJson, type View } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { checkParameters, flagOf, type HttpRequest, type Query } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";

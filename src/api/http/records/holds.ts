@@ -1,5 +1,5 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { checkType, readJson } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest } from "../../listener/request.ts";

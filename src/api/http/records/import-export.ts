@@ -1,5 +1,4 @@
-import type { Context } from "../../../db/context.ts";
-import { checkBucket } from "../../../db/keys.ts";
+import { type Context, checkBucket } from "../../../db/api.ts";
 import { checkEncoding, checkType } from "../../listener/body.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, type HeaderMap, jsonResponse } from "../handler/api.ts";

@@ -1,13 +1,23 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
 import { SIBLINGS_TYPE } from "../../../core/kernel/content-types.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { Read } from "../../../db/records/read.ts";
-import { recordSiblings, recordView } from "../../../db/records/views.ts";
-import { etag, matchesView, parseTags, type ViewName } from "../../../db/tokens/etag.ts";
-import { toJson, type View } from "../../../db/values/json.ts";
-import type { Found, RecordView } from "../../../db/values/record-view.ts";
-import type { Representation } from "../../../db/values/representation.ts";
-import { hasLargeInteger, JSON_TYPE, shownView } from "../../../db/values/values.ts";
+import {
+  etag,
+  type Found,
+  hasLargeInteger,
+  JSON_TYPE,
+  matchesView,
+  parseTags,
+  type Read,
+  type RecordView,
+  type Representation,
+  recordSiblings,
+  recordView,
+  shownView,
+  toJson,
+  type View,
+  type ViewName,
+} from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";

@@ -1,9 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { Write } from "../../../db/records/write.ts";
-import { opsFrom, tooManyOps } from "../../../db/values/ops.ts";
-import { check } from "../../../db/values/validate.ts";
-import { BYTES_TYPE, checkContentType } from "../../../db/values/values.ts";
+import { BYTES_TYPE, check, checkContentType, opsFrom, tooManyOps, type Write } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { bodyAtHand, checkType, readBody, readJson, readList } from "../../listener/body.ts";

@@ -1,7 +1,5 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { isReadable } from "../../../db/consistency/readiness.ts";
-import { checkKey } from "../../../db/keys.ts";
-import { partitionOfKey } from "../../../db/shard/local-shard.ts";
+import { checkKey, isReadable, partitionOfKey } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { Principal, Verb } from "../../../security/auth/principal.ts";
 import type { HttpRequest } from "../../listener/request.ts";

@@ -1,5 +1,4 @@
-import { toJson } from "../../../db/values/json.ts";
-import { JSON_TYPE } from "../../../db/values/values.ts";
+import { JSON_TYPE, toJson } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { checkParameters, flagOf, type HttpRequest, integerOf, type Query } from "../../listener/request.ts";
 import { type Api, addLate, baseHeaders, type HeaderMap, sendSession } from "../handler/api.ts";

@@ -1,10 +1,14 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { PartitionSeen } from "../../../db/consistency/session.ts";
-import { type Ack, ackOf, type Written } from "../../../db/records/ack.ts";
-import type { SeenClaim } from "../../../db/records/seen.ts";
-import type { Write } from "../../../db/records/write.ts";
-import { parseTtlMs } from "../../../db/values/ttl.ts";
+import {
+  type Ack,
+  ackOf,
+  type PartitionSeen,
+  parseTtlMs,
+  type SeenClaim,
+  type Write,
+  type Written,
+} from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { checkParameters, type HttpRequest, parseQuery, type Query } from "../../listener/request.ts";

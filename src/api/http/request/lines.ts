@@ -1,6 +1,6 @@
 import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
 import { TextTranscoder, withoutMark } from "../../../core/kernel/text-encoding.ts";
-import type { Line } from "../../../db/ranges/shard-import.ts";
+import type { Line } from "../../../db/api.ts";
 import { arrived } from "../../listener/body.ts";
 
 export type { Line };

@@ -10,8 +10,7 @@ import {
 } from "../../../core/metadata/default-key.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
-import { namesOfBuckets } from "../../../db/ranges/bucket-counts.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, namesOfBuckets } from "../../../db/api.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";

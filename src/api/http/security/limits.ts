@@ -1,6 +1,6 @@
 import { limited } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check } from "../../../db/api.ts";
 import { nameOf } from "../../../security/oidc/person.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";

@@ -7,8 +7,7 @@ import { newlyShared, type Rights } from "../../../core/metadata/issuer-overlap.
 import { REFUSALS } from "../../../core/metadata/refusals.ts";
 import { type AccessRole, accessRoleSchema, name } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, type View } from "../../../db/api.ts";
 import { type FilledGrant, type Grant, grantText, type Verb } from "../../../security/auth/key-rules.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse, rfc3339 } from "../handler/api.ts";

@@ -1,7 +1,7 @@
 import { z } from "@hono/zod-openapi";
 import { isEffect, UNCHANGED } from "../../../core/metadata/field-rules.ts";
 import { grantSchema } from "../../../core/metadata/schemas.ts";
-import { RawJson } from "../../../db/values/json.ts";
+import { RawJson } from "../../../db/api.ts";
 import { nextTurn } from "../../../runtime/async/sleep.ts";
 import type { Timers } from "../../../runtime/env/env.ts";
 import { isIn, rangeOf } from "../../../security/auth/covered-keys.ts";

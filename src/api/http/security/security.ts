@@ -8,8 +8,7 @@ import {
 } from "../../../core/metadata/key-rotation.ts";
 import type { AgreedSecurity, Security } from "../../../core/metadata/schemas.ts";
 import { sorted } from "../../../core/metadata/state.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, type View } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { issuerFor } from "../cluster/join.ts";
 import type { ClusterSecurity } from "../deps.ts";

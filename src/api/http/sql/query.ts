@@ -1,14 +1,22 @@
 import { z } from "@hono/zod-openapi";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
-import { mustBeReadable } from "../../../db/consistency/readiness.ts";
-import { BOUND_MS, mustOfferBound } from "../../../db/consistency/staleness.ts";
-import type { Context } from "../../../db/context.ts";
-import { problemOf } from "../../../db/problems.ts";
-import type { LiveEvent, LiveQuery, Query, QueryResult, SqlValue } from "../../../db/sql/api.ts";
-import { toJson, type View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
-import { toBase64 } from "../../../db/values/values.ts";
+import {
+  BOUND_MS,
+  type Context,
+  check,
+  type LiveEvent,
+  type LiveQuery,
+  mustBeReadable,
+  mustOfferBound,
+  problemOf,
+  type Query,
+  type QueryResult,
+  type SqlValue,
+  toBase64,
+  toJson,
+  type View,
+} from "../../../db/api.ts";
 import { nextTurn } from "../../../runtime/async/sleep.ts";
 import { withTimeout } from "../../../runtime/async/timeout.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";

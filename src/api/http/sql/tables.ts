@@ -1,8 +1,6 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Declaration, tableName, tableRequestSchema } from "../../../core/metadata/tables.ts";
-import { type Reads, seesProgress, type TableStatus } from "../../../db/sql/api.ts";
-import type { View } from "../../../db/values/json.ts";
-import { check } from "../../../db/values/validate.ts";
+import { check, type Reads, seesProgress, type TableStatus, type View } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
 import { agree, checkWrite, elsewhere, readSmallJson, stateOf, versionTag } from "../handler/control.ts";

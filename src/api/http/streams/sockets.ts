@@ -1,9 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { areSame } from "../../../core/kernel/key-ranges.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { Caller } from "../../../db/documents/documents.ts";
-import { CLOSE } from "../../../db/documents/message-socket.ts";
-import { checkBucket } from "../../../db/keys.ts";
+import { type Caller, CLOSE, checkBucket } from "../../../db/api.ts";
 import type { MessageSocket, SocketHandler } from "../../../runtime/env/env.ts";
 import type { Access, Credential, RecheckResult } from "../../../security/auth/access.ts";
 import type { Principal } from "../../../security/auth/principal.ts";

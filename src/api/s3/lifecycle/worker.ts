@@ -1,5 +1,4 @@
-import { problemOf } from "../../../db/problems.ts";
-import type { LocalShard } from "../../../db/shard/local-shard.ts";
+import { type LocalShard, problemOf } from "../../../db/api.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
 import { allKnowSettings } from "../operations/feature-level.ts";
 import type { S3Services } from "../operations/request-context.ts";

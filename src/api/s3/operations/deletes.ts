@@ -1,5 +1,5 @@
 import { groupBy } from "../../../core/kernel/group-by.ts";
-import { problemOf } from "../../../db/problems.ts";
+import { problemOf } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { Mutex } from "../../../storage/mutex.ts";
 import { conditionsOf } from "../records/conditions.ts";

@@ -1,7 +1,6 @@
 import { fromHex, toHex } from "../../../core/kernel/bytes.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
-import type { BodyLease } from "../../../db/objects/object-bodies.ts";
-import { ignoreTransient } from "../../../db/rows/rows.ts";
+import { type BodyLease, ignoreTransient } from "../../../db/api.ts";
 import { hashOf } from "../../../runtime/env/cryptography.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { type Facts, factsOf } from "../lifecycle/due.ts";

@@ -2,7 +2,7 @@ import { z } from "zod";
 import type { Cell, Row } from "../../../../crdt/index.ts";
 import { later } from "../../../core/conflicts/orderings.ts";
 import { groupBy } from "../../../core/kernel/group-by.ts";
-import type { PlainOp } from "../../../db/rows/routed-rows.ts";
+import type { PlainOp } from "../../../db/api.ts";
 import { type BucketSettings, MERGES } from "../settings/bucket-settings.ts";
 import { assign } from "./layout.ts";
 import type { Versioning } from "./object-changes.ts";

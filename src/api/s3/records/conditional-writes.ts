@@ -1,4 +1,4 @@
-import type { Writer } from "../../../db/rows/rows.ts";
+import type { Writer } from "../../../db/api.ts";
 import { s3Error } from "../wire/errors.ts";
 import { Claims } from "./claims.ts";
 import type { ObjectChange, Outcome } from "./object-changes.ts";

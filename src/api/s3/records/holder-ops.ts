@@ -1,10 +1,17 @@
 import { z } from "zod";
-import type { ObjectRouter } from "../../../db/objects/object-router.ts";
-import type { ShardOp } from "../../../db/router/shard-op.ts";
-import { asIs, type Codec, type JsonForm, jsonCodec } from "../../../db/router/wire.ts";
-import { jsonOfChange, type PlainChange, plainChangeSchema } from "../../../db/rows/plain-changes.ts";
-import type { Writer } from "../../../db/rows/rows.ts";
-import type { LocalShard } from "../../../db/shard/local-shard.ts";
+import {
+  asIs,
+  type Codec,
+  type JsonForm,
+  jsonCodec,
+  jsonOfChange,
+  type LocalShard,
+  type ObjectRouter,
+  type PlainChange,
+  plainChangeSchema,
+  type ShardOp,
+  type Writer,
+} from "../../../db/api.ts";
 import { type Body, bodySchema } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { ConditionalWrites } from "./conditional-writes.ts";

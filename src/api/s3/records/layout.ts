@@ -3,7 +3,7 @@ import type { Cell, Row } from "../../../../crdt/index.ts";
 import { later } from "../../../core/conflicts/orderings.ts";
 import { compareText, utf8 } from "../../../core/kernel/bytes.ts";
 import { groupBy } from "../../../core/kernel/group-by.ts";
-import type { PlainOp } from "../../../db/rows/plain-changes.ts";
+import type { PlainOp } from "../../../db/api.ts";
 import {
   annotatedBy,
   type Body,

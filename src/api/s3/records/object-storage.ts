@@ -1,7 +1,4 @@
-import type { BodyLease, ObjectBodies } from "../../../db/objects/object-bodies.ts";
-import { ObjectRouter } from "../../../db/objects/object-router.ts";
-import type { RoutedRows } from "../../../db/rows/routed-rows.ts";
-import type { Writer } from "../../../db/rows/rows.ts";
+import { type BodyLease, type ObjectBodies, ObjectRouter, type RoutedRows, type Writer } from "../../../db/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { HolderOps, type OwnWrite } from "./holder-ops.ts";
 import type { LookupScope } from "./shard-storage.ts";

@@ -1,4 +1,4 @@
-import type { Level } from "../../../db/rows/rows.ts";
+import type { Level } from "../../../db/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";
 import type { ShardStorage } from "./shard-storage.ts";

@@ -1,6 +1,4 @@
-import type { BodyLease } from "../../../db/objects/object-bodies.ts";
-import { problemOf } from "../../../db/problems.ts";
-import type { Writer } from "../../../db/rows/rows.ts";
+import { type BodyLease, problemOf, type Writer } from "../../../db/api.ts";
 import { Principal } from "../../../security/auth/principal.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import type { RpcHandler } from "../../gateway/rpc.ts";

@@ -1,17 +1,17 @@
 import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
-import { LocalBodies } from "../../../db/objects/local-bodies.ts";
-import type { ObjectRouter } from "../../../db/objects/object-router.ts";
 import {
   type Change,
+  joinSeen,
   type Level,
+  LocalBodies,
+  type LocalShard,
+  type ObjectRouter,
   type PartitionSeen,
   Rows,
   type WriteResult,
   type Writer,
-} from "../../../db/rows/rows.ts";
-import type { LocalShard } from "../../../db/shard/local-shard.ts";
-import { wroteOf } from "../../../db/shard/write-position.ts";
-import { joinSeen } from "../../../db/tokens/tokens.ts";
+  wroteOf,
+} from "../../../db/api.ts";
 import { OWN_KEYS } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";

@@ -1,8 +1,6 @@
 import { z } from "zod";
 import type { Row } from "../../../../crdt/index.ts";
-import type { BodyLease } from "../../../db/objects/object-bodies.ts";
-import type { RowPage } from "../../../db/rows/routed-rows.ts";
-import { REMOVE_ALL, type Writer } from "../../../db/rows/rows.ts";
+import { type BodyLease, REMOVE_ALL, type RowPage, type Writer } from "../../../db/api.ts";
 import { keySchema, MANIFEST_TYPE, manifestIn } from "../../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { s3Error } from "../wire/errors.ts";

@@ -1,5 +1,5 @@
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import type { Problem } from "../../../db/problems.ts";
+import type { Problem } from "../../../db/api.ts";
 import type { BufferedResponse } from "../../../runtime/env/env.ts";
 import { type Xml, xmlAnswer } from "./xml.ts";
 
