@@ -29,20 +29,20 @@ const hello = {
 const row = { bucket: "b", key: "k", body: bytes };
 /** What a request's or a response's body may be; the frame's id chooses. */
 const INSIDE: readonly Kind[] = [
-  { schema: bodies.entriesBody, body: { entries: [bytes, new Uint8Array(0)] } },
-  { schema: bodies.entriesReply, body: { gaps: [{ partition: 1, actor: "a@1.00000000", from: 2 }] } },
-  { schema: bodies.rangeBody, body: { partition: 1, actor: "a@1.00000000", from: 2 } },
-  { schema: bodies.rangeReply, body: { entries: [bytes], more: true } },
-  { schema: bodies.rowsBody, body: { partition: 1, leaves: [0, 255] } },
-  { schema: bodies.rowsReply, body: { vector: bytes, sound: [1], rows: [row] } },
-  { schema: bodies.copyOpenBody, body: { partition: 3 } },
-  { schema: bodies.copyOpenReply, body: { id: 1, rows: 2, vector: bytes, floor: bytes } },
-  { schema: bodies.copyReadBody, body: { id: 1, offset: 512 } },
-  { schema: bodies.copyReadReply, body: { rows: [row, row] } },
-  { schema: bodies.copyCloseBody, body: { id: 1 } },
-  { schema: bodies.vectorsReply, body: { vectors: [bytes] } },
+  { schema: bodies.ENTRIES.request, body: { entries: [bytes, new Uint8Array(0)] } },
+  { schema: bodies.ENTRIES.response, body: { gaps: [{ partition: 1, actor: "a@1.00000000", from: 2 }] } },
+  { schema: bodies.RANGE.request, body: { partition: 1, actor: "a@1.00000000", from: 2 } },
+  { schema: bodies.RANGE.response, body: { entries: [bytes], more: true } },
+  { schema: bodies.ROWS.request, body: { partition: 1, leaves: [0, 255] } },
+  { schema: bodies.ROWS.response, body: { vector: bytes, sound: [1], rows: [row] } },
+  { schema: bodies.COPY_OPEN.request, body: { partition: 3 } },
+  { schema: bodies.COPY_OPEN.response, body: { id: 1, rows: 2, vector: bytes, floor: bytes } },
+  { schema: bodies.COPY_READ.request, body: { id: 1, offset: 512 } },
+  { schema: bodies.COPY_READ.response, body: { rows: [row, row] } },
+  { schema: bodies.COPY_CLOSE.request, body: { id: 1 } },
+  { schema: bodies.VECTORS.response, body: { vectors: [bytes] } },
   {
-    schema: bodies.conditionBody,
+    schema: bodies.CONDITION.request,
     body: {
       ready: true,
       checks: [{ name: "disk", detail: "" }],
@@ -51,8 +51,8 @@ const INSIDE: readonly Kind[] = [
       load: { requestsPerSecond: 9, writesPerSecond: 1.5, answeredMs: null, conflicts: 0, diskFreeBytes: 2 ** 40 },
     },
   },
-  { schema: bodies.readBody, body: { target: "/v1/kv", headers: { "if-none-match": "*" }, vectors: [bytes] } },
-  { schema: bodies.readReply, body: { status: 200, headers: { etag: "x" }, body: bytes } },
+  { schema: bodies.READ_HTTP.request, body: { target: "/v1/kv", headers: { "if-none-match": "*" }, vectors: [bytes] } },
+  { schema: bodies.READ_HTTP.response, body: { status: 200, headers: { etag: "x" }, body: bytes } },
   ...[
     { kind: "start", vectors: bytes, sums: bytes },
     { kind: "same" },
@@ -61,7 +61,7 @@ const INSIDE: readonly Kind[] = [
     { kind: "vectors", items: [{ partition: 1, vector: bytes, floor: bytes }] },
     { kind: "want-sums", partition: 1, level: 0, index: 0 },
     { kind: "sums", partition: 1, level: 1, index: 15, sums: bytes },
-  ].map((body) => ({ schema: bodies.syncMessage, body })),
+  ].map((body) => ({ schema: bodies.SYNC.request, body })),
 ];
 const OUTSIDE = new Map<number, Kind>([
   [FRAME.hello, { schema: frames.helloBody, body: hello }],
@@ -124,7 +124,7 @@ function accepts({ type, body }: frames.Frame): boolean {
   const found = checkBody(outside.schema, body);
   if (!found || (type !== FRAME.request && type !== FRAME.response)) return found !== undefined;
   const { id, body: inner } = found.parsed as { id: number; body: unknown };
-  return checkBody(INSIDE[id % INSIDE.length]?.schema ?? bodies.anyBody, inner) !== undefined;
+  return checkBody(INSIDE[id % INSIDE.length]?.schema ?? bodies.VECTORS.request, inner) !== undefined;
 }
 
 function parseFrames(input: Uint8Array): boolean {

@@ -3,6 +3,7 @@ import type { Replica } from "../../src/replica/replica.ts";
 import { FRESH_PEERS_MAX, HealthReports } from "../../src/replica/status/health-reports.ts";
 import type { HealthReport } from "../../src/replica/types/status.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
+import { RpcHandlers } from "../../src/runtime/transport/rpc.ts";
 import { makeTestEnv } from "../api/http/test-env.ts";
 
 const HEARTBEAT_MS = 1_000;
@@ -11,12 +12,10 @@ const WELL: HealthReport = { ready: true, checks: [], disk: "ample", behindEntri
 /** A node that counts the reports which it makes. */
 function nodeWith(peers: number) {
   const { env, advance } = makeTestEnv();
-  const node = { made: 0, isReady: true, advance, ask: async (): Promise<unknown> => null };
-  const answerTo = (_: string, answer: (body: unknown, hello: object) => Promise<unknown>): void => {
-    node.ask = () => answer(WELL, { node: "other" });
-  };
+  const rpc = new RpcHandlers<object>();
+  const node = { made: 0, isReady: true, advance, ask: () => rpc.dispatch("condition", WELL, { node: "other" }) };
   const replica = {
-    peerListener: { heartbeatMs: HEARTBEAT_MS, answerTo },
+    peerListener: { heartbeatMs: HEARTBEAT_MS, rpc },
     owners: { others: Array(peers) },
     readiness: { check: () => ({ ready: node.isReady }) },
     subscribe: () => {},

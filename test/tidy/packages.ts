@@ -144,6 +144,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/cluster/placement",
       "src/db/sql/homes",
       "src/runtime/transport/frames.ts",
+      "src/runtime/transport/rpc.ts",
       "src/replica/sync/messages.ts",
       "src/replica/relay/messages.ts",
       "src/cluster/followers/member-feed.ts",

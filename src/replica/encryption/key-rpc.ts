@@ -1,9 +1,9 @@
 import { z } from "zod";
 import { InputError } from "../../core/kernel/assert.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
+import { callRpc, defineRpc, type Outgoing, type Rpc } from "../../runtime/transport/rpc.ts";
 import type { Replica } from "../replica.ts";
-import { bucketKeyBody, bucketKeyReply, type KeyResponse } from "../sync/messages.ts";
+import { bucketKeyBody, KEY_STATE, type KeyResponse } from "../sync/messages.ts";
 import { type AgreedKey, type KeyWrapping, subjectOf, type Wrapped } from "./key-wrapping.ts";
 
 // RPC between nodes about bucket keys, so that one node can tell how far all of them have encrypted a bucket.
@@ -29,15 +29,14 @@ export interface KeyStateOf extends Omit<KeyState, "state"> {
 /** The nodes that a question is about. Null: all nodes. */
 export type Among = readonly string[] | null;
 
-const STATE = "bucket-key";
-const WRAP = "wrap-key";
-const OPEN = "open-key";
 const ASK_MS = 5_000;
 
 const agreedKey = bucketKeyBody.extend({ fingerprint: z.string().max(64), wrapped: z.string().max(256).nullable() });
 const wrapBody = bucketKeyBody.extend({ agreed: agreedKey.nullable() });
 /** Null if the node has no wrapping key for the bucket. */
 const wrapReply = z.object({ key: agreedKey, wrapping: z.string().max(64) }).nullable();
+const WRAP = defineRpc("wrap-key", wrapBody, wrapReply);
+const OPEN = defineRpc("open-key", agreedKey, z.boolean());
 
 type Host = Pick<Replica, "peerListener" | "owners" | "readiness" | "followerRpc">;
 
@@ -51,16 +50,12 @@ export class KeyRpc {
     this.#host = host;
     this.#wrapping = wrapping;
     this.#stateOf = stateOf;
-    const answerAlsoAsFollower = (op: string, answer: (body: unknown) => Promise<unknown>): void => {
-      host.peerListener.answerTo(op, answer);
-      host.peerListener.answersToCalled.set(op, answer);
-    };
-    answerAlsoAsFollower(STATE, (body) => this.#tell(parseBody(bucketKeyBody, body).bucket));
-    host.peerListener.answerTo(WRAP, (body) => {
-      const { bucket, agreed } = parseBody(wrapBody, body);
-      return wrapping.wrap(bucket, agreed ?? undefined).catch(asNull);
-    });
-    answerAlsoAsFollower(OPEN, (body) => this.#opens(parseBody(agreedKey, body)));
+    const { rpc, reverseRpc } = host.peerListener;
+    rpc.handle(WRAP, ({ bucket, agreed }) => wrapping.wrap(bucket, agreed ?? undefined).catch(asNull));
+    for (const handlers of [rpc, reverseRpc]) {
+      handlers.handle(KEY_STATE, ({ bucket }) => this.#tell(bucket));
+      handlers.handle(OPEN, (key) => this.#opens(key));
+    }
   }
 
   get #self(): string {
@@ -74,7 +69,7 @@ export class KeyRpc {
     const made: Wrapped | null =
       first === this.#self
         ? await this.#wrapping.wrap(bucket, agreed)
-        : await this.#ask(first, WRAP, { bucket, agreed: agreed ?? null }, wrapReply);
+        : await this.#ask(first, WRAP, { bucket, agreed: agreed ?? null });
     if (made === null) throw lacking([first], bucket, among);
     const told = await this.#askOthers(bucket, among);
     const without = [...told]
@@ -88,7 +83,7 @@ export class KeyRpc {
   async mustOpen(key: AgreedKey, nodes: readonly string[]): Promise<void> {
     const { bucket, fingerprint, wrapped } = key;
     const ask = (node: string): Promise<boolean | null> =>
-      node === this.#self ? this.#opens(key) : this.#ask(node, OPEN, { bucket, fingerprint, wrapped }, z.boolean());
+      node === this.#self ? this.#opens(key) : this.#ask(node, OPEN, { bucket, fingerprint, wrapped });
     const answers = await Promise.all(nodes.map(ask));
     const without = nodes.filter((node, i) => answers[i] === false || (answers[i] === null && this.#isWaitedFor(node)));
     if (without.length > 0) throw lacking(without, bucket, nodes);
@@ -122,16 +117,20 @@ export class KeyRpc {
   async #askOthers(bucket: string, among: Among): Promise<Map<string, KeyResponse | null>> {
     const { others, followers } = this.#host.owners;
     const nodes = (among ?? [...others.map(({ id }) => id), ...followers.keys()]).filter((node) => node !== this.#self);
-    const ask = async (node: string) => [node, await this.#ask(node, STATE, { bucket }, bucketKeyReply)] as const;
+    const ask = async (node: string) => [node, await this.#ask(node, KEY_STATE, { bucket })] as const;
     return new Map(await Promise.all(nodes.map(ask)));
   }
 
   /** Null if the node doesn't answer. */
-  async #ask<T>(node: string, question: string, body: unknown, reply: z.ZodType<T>): Promise<T | null> {
+  async #ask<Request, Response>(
+    node: string,
+    rpc: Rpc<Request, Response>,
+    request: Outgoing<Request>,
+  ): Promise<Response | null> {
     const peer = this.#host.readiness.peers().find((one) => one.node === node);
     try {
-      if (this.#isWaitedFor(node)) return parseBody(reply, await peer?.ask(question, body, ASK_MS));
-      return parseBody(reply, await this.#host.followerRpc.ask(node, question, body));
+      if (this.#isWaitedFor(node)) return peer ? await callRpc(peer, rpc, request, ASK_MS) : null;
+      return await this.#host.followerRpc.call(node, rpc, request);
     } catch (error) {
       return asNull(error);
     }

@@ -3,15 +3,15 @@ import { boundedIn, dotKey, lastSeq, OutOfBounds, parseDotKey, samePath, Version
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
+import { callRpc, type Outgoing, type RequestOf } from "../../runtime/transport/rpc.ts";
 import type { RowKey, Store, StoreState } from "../../storage/store.ts";
 import type { DiskSpaceMonitor } from "../limits/disk-space.ts";
 import type { Peers } from "../peers/peers.ts";
 import { SyncBarrier } from "../peers/sync-barrier.ts";
 import type { RowReader } from "../read/reader.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
-import { shareBody, shareReply, takeBody } from "../sync/messages.ts";
+import { SHARE, TAKE_SHARE } from "../sync/messages.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { WriteRequest } from "../types/records.ts";
 import { RefusedItem } from "../types/records.ts";
@@ -82,10 +82,10 @@ export class EscrowTransfers {
       sharesIn: (row) => this.#passedIn(row),
       pass: (share) => this.#pass(share),
     });
-    options.peers.peerListener.answerTo("take-share", (body, { node }) => this.#take(body, parseNodeId(node)));
+    options.peers.peerListener.rpc.handle(TAKE_SHARE, (request, { node }) => this.#take(request, parseNodeId(node)));
     options.pipeline.runs.others = () => (options.owners.notServing === null ? options.peers.outgoing : null);
     options.pipeline.runs.mayBeMore = () => options.owners.mayBeMore();
-    options.peers.peerListener.answerTo("share", (body) => this.#give(body));
+    options.peers.peerListener.rpc.handle(SHARE, (request) => this.#give(request));
   }
 
   /** Like `Pipeline.write`. A request that is refused because others hold the rest is tried again with what they give. */
@@ -234,9 +234,9 @@ export class EscrowTransfers {
     return heldAt(result.row, counter.path).find(this.#isOwn)?.name ?? null;
   }
 
-  async #hasGiven(peer: OutboundPeer, counter: Counter, body: unknown): Promise<boolean> {
+  async #hasGiven(peer: OutboundPeer, counter: Counter, body: Outgoing<RequestOf<typeof SHARE>>): Promise<boolean> {
     try {
-      const given = parseBody(shareReply, await peer.ask("share", body, ASK_MS));
+      const given = await callRpc(peer, SHARE, body, ASK_MS);
       if (!given) return false;
       const { actor, seq } = parseDotKey(given.dot);
       const { partition } = this.#o.pipeline.place(counter);
@@ -250,8 +250,15 @@ export class EscrowTransfers {
 
   // ---- giving
 
-  async #give(body: unknown): Promise<unknown> {
-    const { bucket, key, path, to, side, least, wished } = parseBody(shareBody, body);
+  async #give({
+    bucket,
+    key,
+    path,
+    to,
+    side,
+    least,
+    wished,
+  }: RequestOf<typeof SHARE>): Promise<{ dot: string } | null> {
     this.#o.owners.mustServe();
     const { actor, seq } = parseDotKey(to);
     const { partition } = this.#o.pipeline.place({ bucket, key });
@@ -302,7 +309,7 @@ export class EscrowTransfers {
     for (const peer of this.#o.peers.outgoing) {
       if (!peer.isUp) continue;
       try {
-        if ((await peer.ask("take-share", { bucket, key, path, side }, FIND_MS)) === true) return true;
+        if (await callRpc(peer, TAKE_SHARE, { bucket, key, path, side }, FIND_MS)) return true;
       } catch (error) {
         if (!isTransient(error)) throw error;
       }
@@ -311,9 +318,8 @@ export class EscrowTransfers {
   }
 
   /** Called by a node that is leaving. This node then asks it for all that it holds. */
-  async #take(body: unknown, from: NodeId): Promise<boolean> {
+  async #take({ side, ...counter }: RequestOf<typeof TAKE_SHARE>, from: NodeId): Promise<boolean> {
     if (this.handoff.isGoing) return false;
-    const { side, ...counter } = parseBody(takeBody, body);
     const row = await this.#o.pipeline.rows.read(counter);
     const held = row ? heldAt(row, counter.path) : [];
     const theirs = held.filter(({ node }) => node === from);

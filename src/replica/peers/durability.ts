@@ -3,8 +3,10 @@ import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
+import { ENTRIES } from "../sync/messages.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import type { Owner, ReplicaSet } from "../types/replica-set.ts";
@@ -168,7 +170,7 @@ export class Durability {
         const { store } = this.#o;
         const records = await store.readLogOf(partition, actor, from + 1, CARRY_RECORDS, CARRY_BYTES);
         if (records.length > 0)
-          await peer.ask("entries", { entries: records.map(({ body }) => body) }, CARRY_EVERY_MS * 50);
+          await callRpc(peer, ENTRIES, { entries: records.map(({ body }) => body) }, CARRY_EVERY_MS * 50);
       }
   }
 

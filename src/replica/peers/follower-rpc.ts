@@ -2,15 +2,14 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import type { PeerListener } from "../../runtime/transport/listener.ts";
-import { askFollowerBody, linkedFollowersReply } from "../sync/messages.ts";
+import { callRpc, type Outgoing, type Rpc } from "../../runtime/transport/rpc.ts";
+import { CALL_FOLLOWER, LINKED_FOLLOWERS } from "../sync/messages.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
 
 // Requests to followers. Nobody can dial one, and it may reach a single owner. So a request goes through an owner that has its link.
 
-const LINKED = "linked-followers";
-const FORWARD = "ask-follower";
 const SURVEY_MS = 2_000;
 const ASK_MS = 5_000;
 
@@ -28,10 +27,9 @@ export class FollowerRpc {
   constructor(host: Host) {
     this.#host = host;
     const { peerListener, owners } = host;
-    peerListener.answerTo(LINKED, async () => [...owners.followers.keys()].filter((id) => this.isLinkedHere(id)));
-    peerListener.answerTo(FORWARD, async (asked) => {
-      const { follower, op, body } = parseBody(askFollowerBody, asked);
-      if (!peerListener.answersToCalled.has(op)) throw new InputError("unknown-op", `no follower answers ${op}`);
+    peerListener.rpc.handle(LINKED_FOLLOWERS, () => [...owners.followers.keys()].filter((id) => this.isLinkedHere(id)));
+    peerListener.rpc.handle(CALL_FOLLOWER, ({ follower, op, body }) => {
+      if (!peerListener.reverseRpc.has(op)) throw new InputError("unknown-op", `no follower answers ${op}`);
       return this.#askDirectly(follower, op, body).catch((error: unknown) => {
         throw error instanceof LinkError ? new InputError("no-link", error.message) : error;
       });
@@ -48,9 +46,16 @@ export class FollowerRpc {
   }
 
   /** Rejects with LinkError if the follower doesn't answer. */
-  async ask(follower: string, op: string, body: unknown): Promise<unknown> {
+  async call<Request, Response>(
+    follower: string,
+    rpc: Rpc<Request, Response>,
+    body: Outgoing<Request>,
+  ): Promise<Response> {
     const peer = this.isLinkedHere(follower) ? undefined : await this.#peerOf(follower);
-    return peer ? peer.ask(FORWARD, { follower, op, body }, 2 * ASK_MS) : this.#askDirectly(follower, op, body);
+    const response = peer
+      ? callRpc(peer, CALL_FOLLOWER, { follower, op: rpc.name, body }, 2 * ASK_MS)
+      : this.#askDirectly(follower, rpc.name, body);
+    return parseBody(rpc.response, await response);
   }
 
   async #askDirectly(follower: string, op: string, body: unknown): Promise<unknown> {
@@ -69,8 +74,7 @@ export class FollowerRpc {
   async #askPeers(): Promise<Map<string, OutboundPeer>> {
     const found = new Map<string, OutboundPeer>();
     const ask = async (peer: OutboundPeer): Promise<void> => {
-      for (const follower of parseBody(linkedFollowersReply, await peer.ask(LINKED, {}, SURVEY_MS)))
-        found.set(follower, peer);
+      for (const follower of await callRpc(peer, LINKED_FOLLOWERS, {}, SURVEY_MS)) found.set(follower, peer);
     };
     const peers = this.#host.readiness.peers().filter(({ isUp }) => isUp);
     await Promise.all(peers.map((peer) => ask(peer).catch(ignoreTransient)));

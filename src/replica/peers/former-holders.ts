@@ -3,23 +3,20 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { dial } from "../../runtime/transport/dial.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import type { PeerListener } from "../../runtime/transport/listener.ts";
 import type { CatchUp } from "../snapshot/catch-up.ts";
 import { BulkLink } from "../sync/bulk-link.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
-import { copyOfferBody } from "../sync/messages.ts";
+import { COPY_OFFER } from "../sync/messages.ts";
 
 // Recovery of writes that only a former holder of a shard has, by a snapshot from that node.
 
-/** The request by which a former holder offers its rows. */
-export const COPY_OFFER = "copy-offer";
 /** A former holder repeats its offer every few seconds for as long as the holders lack something. */
 const OFFER_MS = 30_000;
 
 type Host = Pick<PeerHost, "env" | "node" | "partitions" | "heartbeatMs" | "hello" | "addressOf" | "isOwner"> & {
-  readonly peerListener: Pick<PeerListener, "answerTo">;
+  readonly peerListener: Pick<PeerListener, "rpc">;
 };
 
 interface Offer {
@@ -37,8 +34,8 @@ export class FormerHolders {
   constructor(host: Host, catchUp: Pick<CatchUp, "offer" | "forget">) {
     this.#host = host;
     this.#catchUp = catchUp;
-    host.peerListener.answerTo(COPY_OFFER, async (body, { node }) => {
-      this.#take(node as NodeId, parseBody(copyOfferBody, body).floors);
+    host.peerListener.rpc.handle(COPY_OFFER, ({ floors }, { node }) => {
+      this.#take(node as NodeId, floors);
       return null;
     });
   }

@@ -25,8 +25,8 @@ import type { DeltaPush } from "../sync/delta-push.ts";
 import { checkGroup, decodeInParts } from "../sync/entries.ts";
 import { Gaps } from "../sync/gaps.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
-import type { PeerHandlers } from "../sync/inbound-peers.ts";
 import { InboundPeers } from "../sync/inbound-peers.ts";
+import { COPY_CLOSE, COPY_OPEN, COPY_READ, REPAIR, ROWS } from "../sync/messages.ts";
 import { OutboundPeer } from "../sync/outbound-peer.ts";
 import { RoundSchedule } from "../sync/round-schedule.ts";
 import type { WanCompression } from "../sync/wan-compression.ts";
@@ -151,7 +151,7 @@ export class Peers implements PeerHost {
     this.#sources = new Sources({ ...shared, heartbeatMs, runs, canRelay: () => this.#quorumFence.isCaughtUp });
     this.rounds = new RoundSchedule({ ...shared, syncIntervalMs: this.syncIntervalMs, region: node.region });
     this.peerListener = new PeerListener({ env, mine: this.#mine, heartbeatMs, attribute });
-    this.peerListener.serve(["delta", "bulk"], new InboundPeers(this, this.#answers()));
+    this.peerListener.serve(["delta", "bulk"], this.#inbound());
     this.formerHolders = new FormerHolders(this, options.catchUp);
     this.#follow();
     options.owners.onChange(() => this.#follow());
@@ -273,15 +273,10 @@ export class Peers implements PeerHost {
     });
   }
 
-  #answers(): PeerHandlers {
+  #inbound(): InboundPeers {
     const { repair, copies, startRepair, onHint, owners, waiting } = this.#o;
-    return {
+    const inbound = new InboundPeers(this, {
       sync: (message) => this.comparison.answer(message),
-      rows: repair.answerRows,
-      copyOpen: (asked) => copies.open(asked),
-      copyRead: (asked) => copies.read(asked),
-      copyClose: (id) => copies.close(id),
-      repair: startRepair,
       hint: onHint,
       watermarks: ({ node }) => this.#watermarksFor(node as NodeId),
       linked: (link, caller) => this.#relay.linked(link, caller),
@@ -290,7 +285,16 @@ export class Peers implements PeerHost {
         owners.mustTakeEntries();
         return lacking;
       },
-    };
+    });
+    inbound.rpc.handle(ROWS, repair.answerRows);
+    inbound.rpc.handle(COPY_OPEN, (request) => copies.open(request));
+    inbound.rpc.handle(COPY_READ, (request) => copies.read(request));
+    inbound.rpc.handle(COPY_CLOSE, ({ id }) => copies.close(id).then(() => null));
+    inbound.rpc.handle(REPAIR, () => {
+      startRepair();
+      return null;
+    });
+    return inbound;
   }
 
   /** Returns the function that makes each next watermark of a new link. */

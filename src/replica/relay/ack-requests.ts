@@ -1,9 +1,8 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
-import type { ProbeTransport } from "../sync/vector-probe.ts";
+import { callRpc, type Requester } from "../../runtime/transport/rpc.ts";
 import type { PartitionSeen } from "../types/records.ts";
-import { awaitReply } from "./messages.ts";
+import { AWAIT_ENTRIES } from "./messages.ts";
 
 // Acknowledgements from a node that takes this node's entries from a relay. A write that waits for other regions asks their nodes
 // directly to answer when they have it, and its entry still crosses once.
@@ -22,11 +21,11 @@ interface Request {
 
 export class AckRequests {
   readonly #timers: Env["timers"];
-  readonly #peer: ProbeTransport;
+  readonly #peer: Requester;
   #next: Request | null = null;
   #inFlight = 0;
 
-  constructor({ timers }: Pick<Env, "timers">, peer: ProbeTransport) {
+  constructor({ timers }: Pick<Env, "timers">, peer: Requester) {
     this.#timers = timers;
     this.#peer = peer;
   }
@@ -63,8 +62,8 @@ export class AckRequests {
   async #send(vectors: ReadonlyMap<number, VersionVector>): Promise<PartitionSeen[]> {
     this.#inFlight += 1;
     try {
-      const seen = [...vectors].map(([partition, vector]) => [partition, vector.encode()]);
-      const { lacking } = parseBody(awaitReply, await this.#peer.ask("await", { seen }, TIMEOUT_MS));
+      const seen = [...vectors].map(([partition, vector]) => [partition, vector.encode()] as const);
+      const { lacking } = await callRpc(this.#peer, AWAIT_ENTRIES, { seen }, TIMEOUT_MS);
       return [...vectors].filter(([at]) => !lacking.includes(at)).map(([partition, vector]) => ({ partition, vector }));
     } finally {
       this.#inFlight -= 1;

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
 import { bytes, count, MAX_PARTITIONS, text } from "../../runtime/transport/frames.ts";
+import { defineRpc } from "../../runtime/transport/rpc.ts";
 import { OWNERS_MAX, type Owner } from "../types/replica-set.ts";
 
 // The schemas of the relay protocol. All of it travels on the link that the receiver has opened, so a receiver needs no open port.
@@ -12,7 +13,7 @@ export const subscriptionNote = z.object({ entries: nodes, watermarks: nodes });
 export type Subscription = z.infer<typeof subscriptionNote>;
 
 /** The source asks where the receiver stands (sync/vector-diff.ts). */
-export const streamStartBody = z.object({ writers: nodes, question: bytes });
+export const STREAM_START = defineRpc("stream-start", z.object({ writers: nodes, question: bytes }), bytes);
 
 export const sourceNote = z.union([
   /** A bit for each owner, in the order of their names: the writers that the sender can relay. */
@@ -21,10 +22,13 @@ export const sourceNote = z.union([
   z.object({ sincePingMs: count, watermarks: z.array(z.tuple([text, count, bytes])).max(OWNERS_MAX) }),
 ]);
 
-/** The caller wants an answer as soon as the node has these entries, which come to it over a relay. */
-export const awaitBody = z.object({ seen: z.array(z.tuple([count, bytes])).max(MAX_PARTITIONS) });
-/** The partitions in which they did not come in time. */
-export const awaitReply = z.object({ lacking: z.array(count).max(MAX_PARTITIONS) });
+/** The node responds as soon as it has these entries, which come to it over a relay. `lacking`: the partitions in which they did not come
+ *  in time. */
+export const AWAIT_ENTRIES = defineRpc(
+  "await",
+  z.object({ seen: z.array(z.tuple([count, bytes])).max(MAX_PARTITIONS) }),
+  z.object({ lacking: z.array(count).max(MAX_PARTITIONS) }),
+);
 
 function namesInOrder(owners: readonly Owner[]): NodeId[] {
   return owners.map(({ id }) => id).sort();

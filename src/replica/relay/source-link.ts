@@ -3,11 +3,13 @@ import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
 import { FRAME, parseBody } from "../../runtime/transport/frames.ts";
 import { type Instant, shifted } from "../../runtime/transport/instant.ts";
 import type { Link } from "../../runtime/transport/link.ts";
+import { RpcHandlers } from "../../runtime/transport/rpc.ts";
 import type { PeerHost } from "../sync/host.ts";
 import { takePushed } from "../sync/inbound-peers.ts";
+import { ENTRIES } from "../sync/messages.ts";
 import { answerVectors } from "../sync/vector-diff.ts";
 import { WatermarkCodec } from "../watermarks/codec.ts";
-import { type Subscription, sourceNote, streamStartBody } from "./messages.ts";
+import { STREAM_START, type Subscription, sourceNote } from "./messages.ts";
 
 // The receiver's side of a relay: what a peer sends on the link that this node has opened to it.
 
@@ -21,6 +23,7 @@ export class SourceLink {
   readonly #codecs = new Map<NodeId, WatermarkCodec>();
   readonly #ofPeer: WatermarkCodec;
   readonly #peer: NodeId;
+  readonly #rpc = new RpcHandlers();
   #subscribed = NOTHING;
   /** The writers that the peer can relay, as it sent them. */
   offered: { readonly owners: number; readonly offers: Uint8Array } | null = null;
@@ -32,6 +35,11 @@ export class SourceLink {
     this.#host = host;
     this.#peer = peer;
     this.#ofPeer = new WatermarkCodec(peer, host.runs.partitions);
+    this.#rpc.handle(ENTRIES, (request) => {
+      this.streamedFrames += 1;
+      return takePushed(host, request);
+    });
+    this.#rpc.handle(STREAM_START, ({ writers, question }) => answerVectors(host.runs, question, writers));
   }
 
   subscribe(link: Link, subscription: Subscription): void {
@@ -69,15 +77,7 @@ export class SourceLink {
     return codec;
   }
 
-  async answer(op: string, body: unknown): Promise<unknown> {
-    if (op === "entries") {
-      this.streamedFrames += 1;
-      return takePushed(this.#host, body);
-    }
-    const answer = this.#host.peerListener.answersToCalled.get(op);
-    if (answer) return answer(body);
-    if (op !== "stream-start") throw new InputError("unknown-op", `unknown request: ${op}`);
-    const { writers, question } = parseBody(streamStartBody, body);
-    return answerVectors(this.#host.runs, question, writers);
+  answer(op: string, body: unknown): Promise<unknown> {
+    return (this.#rpc.has(op) ? this.#rpc : this.#host.peerListener.reverseRpc).dispatch(op, body);
   }
 }

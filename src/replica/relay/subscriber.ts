@@ -1,14 +1,15 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Timer } from "../../runtime/env/env.ts";
-import { bytes, FRAME, type Hello, parseBody } from "../../runtime/transport/frames.ts";
+import { FRAME, type Hello, parseBody } from "../../runtime/transport/frames.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import type { LinkUser } from "../../runtime/transport/listener.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
 import { DeltaPush } from "../sync/delta-push.ts";
 import type { PeerHost } from "../sync/host.ts";
 import { VectorQuestion } from "../sync/vector-diff.ts";
 import { WatermarkCodec } from "../watermarks/codec.ts";
-import { subscriptionNote } from "./messages.ts";
+import { STREAM_START, subscriptionNote } from "./messages.ts";
 
 // The source's side of a relay: it streams the entries and watermarks that one receiver has asked for.
 
@@ -89,12 +90,8 @@ export class Subscriber implements LinkUser {
     if (writers.length === 0) return this.stream.close();
     const question = new VectorQuestion(this.#host.runs, writers);
     try {
-      const answer = await this.#link.request(
-        "stream-start",
-        { writers, question: question.bytes },
-        REQUEST_TIMEOUT_MS,
-      );
-      if (opening === this.#openings) this.stream.open(this.#link, question.read(parseBody(bytes, answer)), writers);
+      const answer = await callRpc(this.#link, STREAM_START, { writers, question: question.bytes }, REQUEST_TIMEOUT_MS);
+      if (opening === this.#openings) this.stream.open(this.#link, question.read(answer), writers);
     } catch (error) {
       if (!(error instanceof LinkError || error instanceof InputError)) throw error;
       if (opening === this.#openings) this.stream.stalled = true;

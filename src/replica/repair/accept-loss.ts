@@ -1,7 +1,7 @@
 import type { PartitionState, Row } from "../../../crdt/index.ts";
 import { EMPTY_ROW, isEmptyRow, openRow, repairRow, VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
 import { isReceipt } from "../idempotency/receipts.ts";
@@ -9,7 +9,7 @@ import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { BulkSource } from "../sync/host.ts";
-import { rowsReply, type WireRow } from "../sync/messages.ts";
+import { ROWS, type WireRow } from "../sync/messages.ts";
 import { type Loss, totalLoss } from "../types/status.ts";
 import { isTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -71,7 +71,7 @@ export class LossAcceptance {
     const all: Remains[] = [];
     for (let left = leaves; left.length > 0; ) {
       const asked = { partition, leaves: left, evenDamaged: true };
-      const reply = parseBody(rowsReply, await (await peer.bulk()).request("rows", asked, ROWS_TIMEOUT_MS));
+      const reply = await callRpc(await peer.bulk(), ROWS, asked, ROWS_TIMEOUT_MS);
       if (!left.some((leaf) => reply.sound.includes(leaf)))
         throw new Unavailable("damaged", "it runs an earlier release, still adopts a copy, or has too large a leaf");
       const beside: WireRow[] = [];

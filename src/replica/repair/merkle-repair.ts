@@ -19,7 +19,7 @@ import {
 import { InputError } from "../../core/kernel/assert.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
@@ -27,9 +27,7 @@ import type { Partition } from "../rows/partitions.ts";
 import { rowId } from "../rows/row-ids.ts";
 import { rowPages, slotRanges } from "../rows/row-pages.ts";
 import type { BulkSource } from "../sync/host.ts";
-import type { PeerHandlers } from "../sync/inbound-peers.ts";
-import type { WireRow } from "../sync/messages.ts";
-import { rowsReply } from "../sync/messages.ts";
+import { ROWS, type RowsRequest, type RowsResponse, type WireRow } from "../sync/messages.ts";
 import type { SnapshotSizes } from "../sync/snapshot-reader.ts";
 import { SnapshotReader } from "../sync/snapshot-reader.ts";
 import type { Pipeline } from "../write/pipeline.ts";
@@ -152,7 +150,7 @@ export class MerkleRepair {
     this.#o.pipeline.noteDamage(p.id, leaf, vector);
   }
 
-  readonly answerRows: PeerHandlers["rows"] = (asked) =>
+  readonly answerRows = (asked: RowsRequest): Promise<RowsResponse> =>
     this.#o.pipeline.alone(() => answerRows(this.#o, asked, (p, leaf) => this.scrubNow(p, [leaf])));
 
   // ---- rows from a peer
@@ -172,7 +170,7 @@ export class MerkleRepair {
       await this.#count(partition, left);
       const link = await peer.bulk();
       const asked = { partition, leaves: left, maxBytes: ROWS_BYTES };
-      const reply = parseBody(rowsReply, await link.request("rows", asked, BULK_TIMEOUT_MS));
+      const reply = await callRpc(link, ROWS, asked, BULK_TIMEOUT_MS);
       const told = left.filter((leaf) => reply.sound.includes(leaf));
       const large = left.filter((leaf) => reply.large?.includes(leaf));
       if (told.length + large.length === 0) break;

@@ -1,11 +1,12 @@
 import { addDigest, readSum, VersionVector, wantsCopy } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES, equalBytes } from "../../core/kernel/bytes.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { StagedLeaf } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { BulkSource } from "../sync/host.ts";
-import type { WireRow } from "../sync/messages.ts";
+import { ROWS, type WireRow } from "../sync/messages.ts";
 import { SnapshotReader } from "../sync/snapshot-reader.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { SUM_BYTES, sumAt, UNKNOWN_SUM } from "./server.ts";
@@ -154,7 +155,7 @@ export class SnapshotFetcher {
   async #refuse(leaf: number): Promise<never> {
     const link = await this.#peer.bulk();
     // Who is asked for rows looks at them first, and finds the damage.
-    await link.request("rows", { partition: this.#p.id, leaves: [leaf], maxBytes: 1 }, ROWS_TIMEOUT_MS);
+    await callRpc(link, ROWS, { partition: this.#p.id, leaves: [leaf], maxBytes: 1 }, ROWS_TIMEOUT_MS);
     throw new Unavailable("damaged", `leaf ${leaf} doesn't add up at ${this.#peer.node}`);
   }
 }

@@ -1,11 +1,11 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
 import { AnsweredError, LinkError } from "../../runtime/transport/link.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
 import { isRelayed } from "../relay/topology.ts";
 import type { Replica } from "../replica.ts";
-import { CHECK_CHARS, CHECKS_MAX, conditionBody } from "../sync/messages.ts";
+import { CHECK_CHARS, CHECKS_MAX, CONDITION } from "../sync/messages.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { HealthReport, ReceivedHealthReport } from "../types/status.ts";
 import { LoadHistory } from "./load-history.ts";
@@ -50,8 +50,8 @@ export class HealthReports {
     this.#replica = replica;
     this.#ownNow = ownNow;
     this.lastHour = new LoadHistory(env.clock);
-    replica.peerListener.answerTo("condition", async (body, { node, follows }) => {
-      this.#keep(node, body, follows !== undefined);
+    replica.peerListener.rpc.handle(CONDITION, (report, { node, follows }) => {
+      this.#keep(node, report, follows !== undefined);
       return this.#own();
     });
     replica.subscribe((event) => {
@@ -112,7 +112,7 @@ export class HealthReports {
     const { clock } = this.#env;
     if ((this.#deafUntilMs.get(peer.node) ?? 0) > clock.monotonicMs()) return;
     try {
-      this.#keep(peer.node, await peer.ask("condition", this.#own(), TIMEOUT_MS));
+      this.#keep(peer.node, await callRpc(peer, CONDITION, this.#own(), TIMEOUT_MS));
     } catch (error) {
       if (!(error instanceof LinkError || error instanceof InputError)) throw error;
       if (error instanceof AnsweredError || error instanceof InputError)
@@ -136,8 +136,7 @@ export class HealthReports {
     return { ...rest, checks: checks.slice(0, CHECKS_MAX).map(({ name, detail }) => ({ name, detail: cut(detail) })) };
   }
 
-  #keep(node: string, body: unknown, isFollower = false): void {
-    const condition = parseBody(conditionBody, body);
+  #keep(node: string, condition: HealthReport, isFollower = false): void {
     this.#saidReady.set(node, condition.ready);
     this.onTold(node, condition);
     if (!isFollower) this.lastHour.note(node, condition);

@@ -2,10 +2,10 @@ import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, utf8 } from "../../core/kernel/bytes.ts";
 import type { BufferedResponse } from "../../runtime/env/env.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
+import { callRpc, type RequestOf, type ResponseOf } from "../../runtime/transport/rpc.ts";
 import type { Replica } from "../replica.ts";
-import { readBody, readReply } from "../sync/messages.ts";
+import { READ_HTTP } from "../sync/messages.ts";
 import { ANSWER_BYTES_MAX, type ReadRequest } from "../types/records.ts";
 
 // Read forwarding, so that clients get answers from a node that is still catching up.
@@ -23,7 +23,7 @@ export class ReadForwarder {
   constructor(replica: Replica, answerHere: (request: ReadRequest, from: string) => Promise<BufferedResponse>) {
     this.#replica = replica;
     this.#answerHere = answerHere;
-    replica.peerListener.answerTo("read-http", (body, { node }) => this.#answer(body, node));
+    replica.peerListener.rpc.handle(READ_HTTP, (request, { node }) => this.#answer(request, node));
   }
 
   /** Asks any ready node, or a certain one. */
@@ -39,7 +39,7 @@ export class ReadForwarder {
       try {
         // Pushes must not wait behind answers, which may be long.
         const link = await peer.bulk();
-        const answer = parseBody(readReply, await link.request("read-http", { ...request, vectors }, TIMEOUT_MS));
+        const answer = await callRpc(link, READ_HTTP, { ...request, vectors }, TIMEOUT_MS);
         if (answer) return { ...answer, body: answer.body.length === 0 ? null : answer.body };
       } catch (error) {
         // The next one may be better to reach, or know this question.
@@ -55,13 +55,15 @@ export class ReadForwarder {
     const peer = this.#replica.readiness.peers().find((one) => one.node === node);
     if (!peer?.isUp) throw new LinkError(`there is no link to ${node}`);
     const link = await peer.bulk();
-    const answer = parseBody(readReply, await link.request("read-http", { ...request, vectors: [] }, timeoutMs));
+    const answer = await callRpc(link, READ_HTTP, { ...request, vectors: [] }, timeoutMs);
     if (!answer) throw new LinkError(`${node} can't answer now`);
     return answer;
   }
 
-  async #answer(body: unknown, from: string): Promise<ReturnType<typeof readReply.parse>> {
-    const { vectors, ...request } = parseBody(readBody, body);
+  async #answer(
+    { vectors, ...request }: RequestOf<typeof READ_HTTP>,
+    from: string,
+  ): Promise<ResponseOf<typeof READ_HTTP>> {
     // Who sends no vectors asks about this node, and not for its data.
     if (vectors.length > 0 && !this.#replica.readiness.check().ready) return null;
     const theirs = vectors.map((vector, partition) => ({ partition, vector: VersionVector.decode(vector) }));

@@ -2,11 +2,11 @@ import type { VersionVector } from "../../../crdt/index.ts";
 import { firstToAsk } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { type ActorId, type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
 import { Gaps } from "./gaps.ts";
 import type { PeerHost } from "./host.ts";
-import { rangeReply } from "./messages.ts";
+import { RANGE } from "./messages.ts";
 
 // The pull half of anti-entropy: it fetches the log entries that delta push has missed.
 
@@ -87,8 +87,7 @@ export class AntiEntropy {
       // No progress: a gap there too, or it waits for what other partitions lack.
       if (from === null || from === asked || from > to || !link) return;
       asked = from;
-      const reply = await link.request("range", { partition, actor, from }, REQUEST_TIMEOUT_MS);
-      const { entries } = parseBody(rangeReply, reply);
+      const { entries } = await callRpc(link, RANGE, { partition, actor, from }, REQUEST_TIMEOUT_MS);
       if (entries.length === 0) return; // its log was cut meanwhile: the next round sees that
       await this.#host.takeEntries(entries);
     }

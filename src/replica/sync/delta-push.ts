@@ -9,7 +9,7 @@ import { AnsweredError, LinkError } from "../../runtime/transport/link.ts";
 import type { LogRecord } from "../../storage/store.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { PeerHost } from "./host.ts";
-import { entriesReply } from "./messages.ts";
+import { ENTRIES } from "./messages.ts";
 import type { Receiver } from "./wan-compression.ts";
 
 // Delta push, the fast path of replication: a write goes to each peer right after its commit.
@@ -215,7 +215,8 @@ export class DeltaPush {
     if (bytes <= FRAME_BYTES) this.#frameDueMs = this.#host.env.clock.monotonicMs() + FRAME_EVERY_MS;
     this.#inFlightBytes += bytes;
     this.#inFlightFrames += 1;
-    link.request("entries", body, PUSH_TIMEOUT_MS).then(
+    // Not `callRpc`: the body may be compressed.
+    link.request(ENTRIES.name, body, PUSH_TIMEOUT_MS).then(
       (answer) => {
         traced?.end();
         if (generation !== this.#generation) return;
@@ -258,7 +259,7 @@ export class DeltaPush {
 
   #parse(answer: unknown): { gaps: readonly { partition: number; actor: string; from: number }[] } {
     try {
-      return parseBody(entriesReply, answer);
+      return parseBody(ENTRIES.response, answer);
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
       this.#link?.close(error.message);

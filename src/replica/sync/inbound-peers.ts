@@ -2,23 +2,14 @@ import { VersionVector } from "../../../crdt/index.ts";
 import type { SyncMessage } from "../../../gossip/antientropy/session.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { parseActorId } from "../../core/kernel/ids.ts";
-import { bytes, type Hello, parseBody } from "../../runtime/transport/frames.ts";
+import { type Hello, parseBody } from "../../runtime/transport/frames.ts";
 import type { Link } from "../../runtime/transport/link.ts";
 import type { LinkUser, PeerService } from "../../runtime/transport/listener.ts";
-import { awaitBody } from "../relay/messages.ts";
+import { type RequestOf, type ResponseOf, RpcHandlers } from "../../runtime/transport/rpc.ts";
+import { AWAIT_ENTRIES } from "../relay/messages.ts";
 import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { PeerHost } from "./host.ts";
-import type { CopiedRows, CopyOpen, CopyOpened, CopyRead, RowsRequest, RowsResponse } from "./messages.ts";
-import {
-  copyCloseBody,
-  copyOpenBody,
-  copyReadBody,
-  entriesBody,
-  hintBody,
-  rangeBody,
-  rowsBody,
-  syncMessage,
-} from "./messages.ts";
+import { ENTRIES, hintBody, RANGE, RUNS, SYNC, VECTORS } from "./messages.ts";
 import { answerVectors } from "./vector-diff.ts";
 import type { Urgency } from "./wan-throttle.ts";
 
@@ -27,11 +18,6 @@ import type { Urgency } from "./wan-throttle.ts";
 /** What a replica answers to peers, in addition to what `PeerHost` gives. */
 export interface PeerHandlers {
   sync(message: SyncMessage): SyncMessage;
-  rows(asked: RowsRequest): Promise<RowsResponse>;
-  copyOpen(asked: CopyOpen): Promise<CopyOpened>;
-  copyRead(asked: CopyRead): Promise<CopiedRows>;
-  copyClose(id: number): Promise<void>;
-  repair(): void;
   hint(hint: PeerHint): void;
   watermarks(caller: Hello): () => Uint8Array | undefined;
   linked(link: Link, caller: Hello): LinkUser;
@@ -47,12 +33,23 @@ const LARGE: Readonly<Record<string, Urgency>> = { range: "push", rows: "copy", 
 
 /** Answers what peers ask about this node's data. They ask over links that they opened. */
 export class InboundPeers implements PeerService {
+  /** The replica adds the calls that its other parts handle. */
+  readonly rpc: RpcHandlers<Hello> = new RpcHandlers();
   readonly #host: PeerHost;
   readonly #answers: PeerHandlers;
 
   constructor(host: PeerHost, answers: PeerHandlers) {
     this.#host = host;
     this.#answers = answers;
+    this.rpc.handle(ENTRIES, (request, caller) => {
+      host.keysTold(caller);
+      return takePushed(host, request);
+    });
+    this.rpc.handle(AWAIT_ENTRIES, (request) => this.#await(request));
+    this.rpc.handle(RUNS, (request) => this.runs(request));
+    this.rpc.handle(SYNC, (message) => this.#sync(message));
+    this.rpc.handle(RANGE, (request) => this.#range(request));
+    this.rpc.handle(VECTORS, () => ({ vectors: this.vectors() }));
   }
 
   vectors(): Uint8Array[] {
@@ -82,60 +79,27 @@ export class InboundPeers implements PeerService {
         "not-holder",
         `${caller.node} doesn't hold this shard, and is outside the regions of its home`,
       );
-    const answer = await this.#answer(op, body, caller);
+    const answer = await this.rpc.dispatch(op, body, caller);
     const { wanCompression } = this.#host;
     return urgency && wanCompression.concerns(caller) ? wanCompression.prepare(answer, caller, urgency) : answer;
   }
 
-  async #answer(op: string, body: unknown, caller: Hello): Promise<unknown> {
-    switch (op) {
-      case "entries":
-        this.#host.keysTold(caller);
-        return takePushed(this.#host, body);
-      case "await":
-        return this.#await(body);
-      case "runs":
-        return this.runs(parseBody(bytes, body));
-      case "sync":
-        return this.#sync(body);
-      case "range":
-        return this.#range(body);
-      case "vectors":
-        return { vectors: this.vectors() };
-      case "rows":
-        return this.#answers.rows(parseBody(rowsBody, body));
-      case "copy-open":
-        return this.#answers.copyOpen(parseBody(copyOpenBody, body));
-      case "copy-read":
-        return this.#answers.copyRead(parseBody(copyReadBody, body));
-      case "copy-close":
-        await this.#answers.copyClose(parseBody(copyCloseBody, body).id);
-        return null;
-      case "repair":
-        this.#answers.repair();
-        return null;
-      default:
-        throw new InputError("unknown-op", `unknown request: ${op}`);
-    }
-  }
-
-  async #await(body: unknown): Promise<{ lacking: number[] }> {
-    const seen = parseBody(awaitBody, body).seen.map(([partition, vector]) => {
+  async #await(request: RequestOf<typeof AWAIT_ENTRIES>): Promise<{ lacking: number[] }> {
+    const seen = request.seen.map(([partition, vector]) => {
       if (partition >= this.#host.partitions.length) throw new InputError("bad-frame", "there is no such partition");
       return { partition, vector: VersionVector.decode(vector) };
     });
     return { lacking: (await this.#answers.awaitEntries(seen)).map(({ partition }) => partition) };
   }
 
-  #sync(body: unknown): SyncMessage & { readonly levelled?: boolean } {
-    const answer = this.#answers.sync(parseBody(syncMessage, body));
+  #sync(message: SyncMessage): SyncMessage & { readonly levelled?: boolean } {
+    const answer = this.#answers.sync(message);
     if (answer.kind !== "vectors") return answer;
     return { ...answer, levelled: this.#host.countsIn(answer.items.map(({ partition }) => partition)) };
   }
 
   /** Entries of one actor from a seq on, as many as one answer holds. Only committed entries are in the log (I1). */
-  async #range(body: unknown): Promise<{ entries: Uint8Array[]; more: boolean }> {
-    const { partition, actor, from } = parseBody(rangeBody, body);
+  async #range({ partition, actor, from }: RequestOf<typeof RANGE>): Promise<ResponseOf<typeof RANGE>> {
     const records = await this.#host.store.readLogOf(partition, parseActorId(actor), from, RANGE_RECORDS, RANGE_BYTES);
     // A cut log may begin above what was asked for: then there is nothing to give, and a copy is the way.
     const contiguous = records[0] !== undefined && records[0].first <= from;
@@ -145,9 +109,8 @@ export class InboundPeers implements PeerService {
   }
 }
 
-/** Takes the body of a request `entries`. */
-export function takePushed(host: PeerHost, body: unknown): ReturnType<PeerHost["takeEntries"]> {
-  const { entries, traces } = parseBody(entriesBody, body);
+export function takePushed(host: PeerHost, request: RequestOf<typeof ENTRIES>): ReturnType<PeerHost["takeEntries"]> {
+  const { entries, traces } = request;
   const take = (): ReturnType<PeerHost["takeEntries"]> => host.takeEntries(entries);
   return traces && host.traces ? host.traces.applying(traces, take) : take();
 }

@@ -3,10 +3,11 @@ import { MAX_DEPTH } from "../../../crdt/index.ts";
 import { FOLLOWERS_MAX } from "../../core/metadata/followers.ts";
 import { LABELS_BYTES_MAX } from "../../runtime/config/node-labels.ts";
 import { bytes, count, MAX_PARTITIONS, text } from "../../runtime/transport/frames.ts";
+import { defineRpc } from "../../runtime/transport/rpc.ts";
 
-// The schemas of the replication protocol: bodies of requests and responses (src/runtime/transport/frames.ts).
+// The calls of the replication protocol, with the schemas of their requests and responses (src/runtime/transport/rpc.ts).
 
-export const entriesBody = z.object({
+const entriesBody = z.object({
   entries: z.array(bytes).max(4096),
   /** Of traced writes: the place in `entries`, and the span that pushes it. */
   traces: z
@@ -14,12 +15,11 @@ export const entriesBody = z.object({
     .max(4096)
     .optional(),
 });
-export const entriesReply = z.object({
-  gaps: z.array(z.object({ partition: count, actor: text, from: count })).max(4096),
-});
+const gap = z.object({ partition: count, actor: text, from: count });
+export const ENTRIES = defineRpc("entries", entriesBody, z.object({ gaps: z.array(gap).max(4096) }));
 
 const partitionList = z.array(count).max(MAX_PARTITIONS);
-export const syncMessage = z.discriminatedUnion("kind", [
+const syncMessage = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("start"), vectors: bytes, sums: bytes }),
   z.object({ kind: z.literal("same") }),
   z.object({ kind: z.literal("hashes"), hashes: bytes }),
@@ -33,13 +33,16 @@ export const syncMessage = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("want-sums"), partition: count, level: count.max(8), index: count.max(65_536) }),
   z.object({ kind: z.literal("sums"), partition: count, level: count.max(8), index: count.max(65_536), sums: bytes }),
 ]);
-
-export const rangeBody = z.object({ partition: count, actor: text, from: count });
-export const rangeReply = z.object({ entries: z.array(bytes).max(4096), more: z.boolean() });
+export const SYNC = defineRpc("sync", syncMessage, syncMessage);
+export const VECTORS = defineRpc("vectors", z.unknown(), z.object({ vectors: z.array(bytes).max(MAX_PARTITIONS) }));
+/** The vectors in their short form (vector-diff.ts). */
+export const RUNS = defineRpc("runs", bytes, bytes);
+export const RANGE = defineRpc("range", gap, z.object({ entries: z.array(bytes).max(4096), more: z.boolean() }));
+export const REPAIR = defineRpc("repair", z.unknown(), z.null());
 
 const travellingRow = z.object({ bucket: text, key: text, body: bytes });
 export type WireRow = z.infer<typeof travellingRow>;
-export const rowsBody = z.object({
+const rowsBody = z.object({
   partition: count,
   leaves: z.array(count).max(1024),
   /** A leaf with more bytes is only named in the answer (`large`), and can be fetched as a copy. Absent: the asker takes what a frame
@@ -49,19 +52,19 @@ export const rowsBody = z.object({
   evenDamaged: z.boolean().optional(),
 });
 export type RowsRequest = z.infer<typeof rowsBody>;
-export const rowsReply = z.object({
+const rowsReply = z.object({
   vector: bytes,
   /** Leaves whose rows add up and are all sent. The others are damaged, or have to be asked for again. */
   sound: z.array(count).max(1024),
   rows: z.array(travellingRow),
   large: z.array(count).max(1024).optional(),
 });
-
 export type RowsResponse = z.infer<typeof rowsReply>;
+export const ROWS = defineRpc("rows", rowsBody, rowsReply);
 
 const leafList = z.array(count).max(65_536);
 
-export const copyOpenBody = z.object({
+const copyOpenBody = z.object({
   partition: count,
   /** Copy exactly these leaves, whatever the asker has. */
   leaves: leafList.optional(),
@@ -74,7 +77,7 @@ export const copyOpenBody = z.object({
   whole: z.boolean().optional(),
 });
 export type CopyOpen = z.infer<typeof copyOpenBody>;
-export const copyOpenReply = z.object({
+const copyOpenReply = z.object({
   id: count,
   rows: count,
   vector: bytes,
@@ -88,8 +91,9 @@ export const copyOpenReply = z.object({
   more: count.optional(),
 });
 export type CopyOpened = z.infer<typeof copyOpenReply>;
+export const COPY_OPEN = defineRpc("copy-open", copyOpenBody, copyOpenReply);
 /** A row larger than `maxBytes` comes in pieces; `skip` says where the next piece begins. Without `maxBytes`, rows come whole. */
-export const copyReadBody = z.object({
+const copyReadBody = z.object({
   id: count,
   offset: count,
   maxBytes: count.optional(),
@@ -97,15 +101,14 @@ export const copyReadBody = z.object({
 });
 export type CopyRead = z.infer<typeof copyReadBody>;
 /** `left`: how many bytes are still to come of a row that comes in pieces. It is the only row of its answer. */
-export const copyReadReply = z.object({ rows: z.array(travellingRow), left: count.optional() });
+const copyReadReply = z.object({ rows: z.array(travellingRow), left: count.optional() });
 export type CopiedRows = z.infer<typeof copyReadReply>;
+export const COPY_READ = defineRpc("copy-read", copyReadBody, copyReadReply);
+export const COPY_CLOSE = defineRpc("copy-close", z.object({ id: count }), z.null());
 /** A former holder offers its rows: the floor of its log in each partition. */
-export const copyOfferBody = z.object({ floors: z.array(bytes).max(MAX_PARTITIONS) });
-export const copyCloseBody = z.object({ id: count });
-export const vectorsReply = z.object({ vectors: z.array(bytes).max(MAX_PARTITIONS) });
+export const COPY_OFFER = defineRpc("copy-offer", z.object({ floors: z.array(bytes).max(MAX_PARTITIONS) }), z.null());
 /** Who is looking at a document at the sender, in the form of the clients' protocol. Null asks for it. */
 export const hintBody = z.object({ bucket: text, key: text, presence: bytes.nullable() });
-export const anyBody = z.unknown();
 
 /** The most characters in a text of a condition, and the most checks. */
 export const CHECK_CHARS = 300;
@@ -113,7 +116,7 @@ export const CHECKS_MAX = 16;
 export const DETOURS_MAX = 64;
 const short = z.string().max(CHECK_CHARS);
 const amountOrNull = z.number().min(0).nullable();
-export const conditionBody = z.object({
+const conditionBody = z.object({
   ready: z.boolean(),
   checks: z.array(z.object({ name: short, detail: short })).max(CHECKS_MAX),
   disk: z.enum(["ample", "low", "scarce", "full"]),
@@ -138,9 +141,10 @@ export const conditionBody = z.object({
     .optional()
     .catch(undefined),
 });
+export const CONDITION = defineRpc("condition", conditionBody, conditionBody);
 
 export const bucketKeyBody = z.object({ bucket: z.string().max(64) });
-export const bucketKeyReply = z.object({
+const bucketKeyReply = z.object({
   state: z.enum(["plain", "encrypting", "encrypted", "destroyed"]),
   keyIsLeft: z.string().max(1_000).nullable(),
   plainIsLeft: z.boolean(),
@@ -150,11 +154,12 @@ export const bucketKeyReply = z.object({
   wrapping: z.array(z.string().max(64)).max(64),
 });
 export type KeyResponse = z.infer<typeof bucketKeyReply>;
+export const KEY_STATE = defineRpc("bucket-key", bucketKeyBody, bucketKeyReply);
 
 const amount = z.string().regex(/^\d{1,39}$/);
 /** Asks the node to give the share `to` of a counter with bounds at least `least`, if it has that much, and `wished`, if that isn't too
  *  much. */
-export const shareBody = z.object({
+const shareBody = z.object({
   bucket: text,
   key: text,
   path: z.array(text).max(MAX_DEPTH),
@@ -163,21 +168,23 @@ export const shareBody = z.object({
   least: amount,
   wished: amount,
 });
-/** The asking node is leaving, and holds something that the other node is to take. */
-export const takeBody = shareBody.pick({ bucket: true, key: true, path: true, side: true });
-/** The dot of the value that gives; null if there is nothing to give. */
-export const shareReply = z.object({ dot: text }).nullable();
+/** The response names the dot of the value that gives; null if there is nothing to give. */
+export const SHARE = defineRpc("share", shareBody, z.object({ dot: text }).nullable());
+const takeBody = shareBody.pick({ bucket: true, key: true, path: true, side: true });
+/** The caller is leaving, and holds something that the other node is to take. */
+export const TAKE_SHARE = defineRpc("take-share", takeBody, z.boolean());
 
 const headers = z.record(z.string().max(64), z.string().max(65_536));
-export const readBody = z.object({
+const readBody = z.object({
   target: z.string().max(65_536),
   headers,
   body: bytes.optional(),
   /** By partition: what the asking node has, as its clients may have written some of it just now. */
   vectors: z.array(bytes).max(MAX_PARTITIONS),
 });
-/** Null if this node isn't ready, either. */
-export const readReply = z.object({ status: count, headers, body: bytes }).nullable();
+/** The response is null if that node isn't ready, either. */
+export const READ_HTTP = defineRpc("read-http", readBody, z.object({ status: count, headers, body: bytes }).nullable());
 
-export const linkedFollowersReply = z.array(short).max(FOLLOWERS_MAX);
-export const askFollowerBody = z.object({ follower: short, op: short, body: z.unknown() });
+export const LINKED_FOLLOWERS = defineRpc("linked-followers", z.unknown(), z.array(short).max(FOLLOWERS_MAX));
+const forwardedCall = z.object({ follower: short, op: short, body: z.unknown() });
+export const CALL_FOLLOWER = defineRpc("ask-follower", forwardedCall, z.unknown());

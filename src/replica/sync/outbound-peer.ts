@@ -6,9 +6,10 @@ import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import type { Address, Env, Timer } from "../../runtime/env/env.ts";
 import { formatAddress } from "../../runtime/env/env.ts";
 import { dial } from "../../runtime/transport/dial.ts";
-import { bytes, FRAME, parseBody } from "../../runtime/transport/frames.ts";
+import { FRAME } from "../../runtime/transport/frames.ts";
 import { instantOf } from "../../runtime/transport/instant.ts";
 import { type ClockExchange, type Link, LinkError } from "../../runtime/transport/link.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
 import { AckRequests } from "../relay/ack-requests.ts";
 import type { Subscription } from "../relay/messages.ts";
 import { SourceLink } from "../relay/source-link.ts";
@@ -19,7 +20,7 @@ import { AntiEntropy } from "./anti-entropy.ts";
 import { BulkLink } from "./bulk-link.ts";
 import { DeltaPush } from "./delta-push.ts";
 import type { BulkSource, PeerHost } from "./host.ts";
-import { syncMessage, vectorsReply } from "./messages.ts";
+import { RUNS, SYNC, VECTORS } from "./messages.ts";
 import { PhiAccrual } from "./phi-accrual.ts";
 import { VectorQuestion } from "./vector-diff.ts";
 import { VectorProbe } from "./vector-probe.ts";
@@ -224,7 +225,7 @@ export class OutboundPeer implements BulkSource {
   }
 
   /** Sends a small request. Rejects with LinkError. */
-  ask(op: string, body: unknown, timeoutMs: number): Promise<unknown> {
+  request(op: string, body: unknown, timeoutMs: number): Promise<unknown> {
     return this.#delta?.request(op, body, timeoutMs) ?? Promise.reject(new LinkError(`no link to ${this.node}`));
   }
 
@@ -346,8 +347,7 @@ export class OutboundPeer implements BulkSource {
 
   /** In a large cluster the vectors come as a difference. Whole ones, with the log's floor, are asked for only where this node pulls. */
   async #send(link: Link, message: SyncMessage, eager: boolean): Promise<SyncMessage> {
-    const send = async (asked: SyncMessage): Promise<SyncMessage> =>
-      parseBody(syncMessage, await link.request("sync", asked, REQUEST_TIMEOUT_MS));
+    const send = (request: SyncMessage): Promise<SyncMessage> => callRpc(link, SYNC, request, REQUEST_TIMEOUT_MS);
     if (message.kind !== "want-vectors" || eager || !this.#host.sharedGaps) return send(message);
     const askedMs = this.#env.clock.monotonicMs();
     const vectors = await this.#askVectors(link);
@@ -365,10 +365,9 @@ export class OutboundPeer implements BulkSource {
   }
 
   async #askVectors(link: Link): Promise<VersionVector[]> {
-    if (!this.#host.hasVectorDiffs)
-      return decodeAll(parseBody(vectorsReply, await link.request("vectors", null, REQUEST_TIMEOUT_MS)).vectors);
+    if (!this.#host.hasVectorDiffs) return decodeAll((await callRpc(link, VECTORS, null, REQUEST_TIMEOUT_MS)).vectors);
     const question = new VectorQuestion(this.#host.runs);
-    return question.read(parseBody(bytes, await link.request("runs", question.bytes, REQUEST_TIMEOUT_MS)));
+    return question.read(await callRpc(link, RUNS, question.bytes, REQUEST_TIMEOUT_MS));
   }
 
   #noteEnd(differences: number, sumDifferences: number): void {

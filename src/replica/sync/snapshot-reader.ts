@@ -1,10 +1,17 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes } from "../../core/kernel/bytes.ts";
 import type { Clock, Env } from "../../runtime/env/env.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
 import type { Link } from "../../runtime/transport/link.ts";
-import type { CopiedRows, CopyOpen, CopyOpened, WireRow } from "./messages.ts";
-import { copyOpenReply, copyReadReply } from "./messages.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
+import {
+  COPY_CLOSE,
+  COPY_OPEN,
+  COPY_READ,
+  type CopiedRows,
+  type CopyOpen,
+  type CopyOpened,
+  type WireRow,
+} from "./messages.ts";
 
 // The client side of snapshot transfer: it reads the pages that snapshot/server.ts serves. The batch sizes of a transfer bound its memory.
 
@@ -56,7 +63,7 @@ export class SnapshotReader {
 
   /** Rejects with LinkError if the peer can't serve the copy. */
   static async open(link: Link, options: ReadingOptions, asked: CopyOpen): Promise<SnapshotReader> {
-    const opened = parseBody(copyOpenReply, await link.request("copy-open", asked, OPEN_TIMEOUT_MS));
+    const opened = await callRpc(link, COPY_OPEN, asked, OPEN_TIMEOUT_MS);
     return new SnapshotReader(link, options, opened);
   }
 
@@ -90,7 +97,7 @@ export class SnapshotReader {
 
   /** Tells the peer to close the copy, and doesn't wait for the answer. If the link broke, the peer closes the copy after a while. */
   close(): void {
-    this.#link.request("copy-close", { id: this.#opened.id }, READ_TIMEOUT_MS).catch(() => {});
+    callRpc(this.#link, COPY_CLOSE, { id: this.#opened.id }, READ_TIMEOUT_MS).catch(() => {});
   }
 
   #read(offset: number): Promise<readonly WireRow[]> {
@@ -120,7 +127,7 @@ export class SnapshotReader {
   async #ask(offset: number, skip: number): Promise<CopiedRows> {
     const body = { id: this.#opened.id, offset, maxBytes: this.#bytes, skip };
     const askedMs = this.#clock.monotonicMs();
-    const answer = parseBody(copyReadReply, await this.#link.request("copy-read", body, READ_TIMEOUT_MS));
+    const answer = await callRpc(this.#link, COPY_READ, body, READ_TIMEOUT_MS);
     const tookMs = this.#clock.monotonicMs() - askedMs;
     if (tookMs < ANSWER_MS / 2) this.#bytes = Math.min(this.#maxBytes, 2 * this.#bytes);
     if (tookMs > 2 * ANSWER_MS) this.#bytes = Math.max(Math.min(MIN_BYTES, this.#maxBytes), this.#bytes / 2);

@@ -1,14 +1,9 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
-import { syncMessage } from "./messages.ts";
+import { callRpc, type Requester } from "../../runtime/transport/rpc.ts";
+import { SYNC } from "./messages.ts";
 
 // Probes a peer's version vectors with request coalescing (single flight), so that many readers cost one round trip.
-
-/** How to ask the peer. */
-export interface ProbeTransport {
-  ask(op: string, body: unknown, timeoutMs: number): Promise<unknown>;
-}
 
 export interface PeerVectors {
   /** By partition, what the peer has. */
@@ -30,11 +25,11 @@ const TIMEOUT_MS = 5_000;
 /** Fetches a peer's version vectors. Concurrent callers share one request. */
 export class VectorProbe {
   readonly #env: Env;
-  readonly #peer: ProbeTransport;
+  readonly #peer: Requester;
   #next: Question | null = null;
   #inFlight = 0;
 
-  constructor(env: Env, peer: ProbeTransport) {
+  constructor(env: Env, peer: Requester) {
     this.#env = env;
     this.#peer = peer;
   }
@@ -67,8 +62,7 @@ export class VectorProbe {
   async #send(partitions: ReadonlySet<number>): Promise<PeerVectors> {
     this.#inFlight += 1;
     try {
-      const message = { kind: "want-vectors", partitions: [...partitions] };
-      const told = parseBody(syncMessage, await this.#peer.ask("sync", message, TIMEOUT_MS));
+      const told = await callRpc(this.#peer, SYNC, { kind: "want-vectors", partitions: [...partitions] }, TIMEOUT_MS);
       const { items, levelled = true } = told.kind === "vectors" ? told : { items: [] };
       const vectors = new Map(items.map(({ partition, vector }) => [partition, VersionVector.decode(vector)]));
       return { vectors, isCaughtUp: levelled };

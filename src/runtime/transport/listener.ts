@@ -4,6 +4,7 @@ import type { Env, Stream } from "../env/env.ts";
 import { FRAME, type Frame, type Hello, helloBody, MAX_HELLO_BYTES, parseBody, type Traffic } from "./frames.ts";
 import { PROTOCOL, USUAL_LEAF_BITS } from "./handshake.ts";
 import { Link, type LinkHandlers } from "./link.ts";
+import { RpcHandlers } from "./rpc.ts";
 
 // The server side of the peer handshake, so that all protocols between nodes share one port.
 
@@ -67,11 +68,12 @@ export class PeerListener {
   readonly #strangers = new Set<Link>();
   readonly #links = new Map<Link, Hello>();
   readonly #services = new Map<Traffic, PeerService>();
-  readonly #answers = new Map<string, PeerService["answer"]>();
+  /** The handlers of calls that may come on any kind of link. They take precedence over the link's service. */
+  readonly rpc: RpcHandlers<Hello> = new RpcHandlers();
   /** The doors of this node's shards, by number. Their links come through this port, too. */
   readonly #shards = new Map<number, PeerListener>();
-  /** The answers to requests that may also come on links that this node has opened, by operation. */
-  readonly answersToCalled: Map<string, (body: unknown) => Promise<unknown>> = new Map();
+  /** The handlers of calls that may also come on links that this node has opened. Nobody can dial a follower. */
+  readonly reverseRpc: RpcHandlers = new RpcHandlers();
   refused = 0;
   /** Why a caller is refused although its hello matches this cluster; null if it is accepted. */
   judge: (caller: Hello) => string | null = () => null;
@@ -101,12 +103,6 @@ export class PeerListener {
   /** Sets the service for these kinds of traffic. Links of a kind without a service are refused. */
   serve(traffic: readonly Traffic[], service: PeerService): void {
     for (const kind of traffic) this.#services.set(kind, service);
-  }
-
-  /** Sets the answer to one kind of request, whatever the traffic of the link that it comes on. */
-  answerTo(op: string, answer: (body: unknown, caller: Hello) => Promise<unknown>): void {
-    assert(!this.#answers.has(op), `two answer to ${op}`);
-    this.#answers.set(op, (_, body, caller) => answer(body, caller));
   }
 
   /** What a hello or a welcome says of the agreed state: a node must know this much before it takes data. */
@@ -148,8 +144,8 @@ export class PeerListener {
       onRequest: (op, body) => {
         const { peerListener, service, hello } = present(caller, "requests come after the hello");
         // Who comes late with an old certificate gets a new one, and nothing else.
-        const answer = hello.traffic === "security" ? undefined : peerListener.#answers.get(op);
-        return answer ? answer(op, body, hello) : service.answer(op, body, hello);
+        const isShared = hello.traffic !== "security" && peerListener.rpc.has(op);
+        return isShared ? peerListener.rpc.dispatch(op, body, hello) : service.answer(op, body, hello);
       },
       watermark: () => watermark?.(),
       onNote: (body) => {

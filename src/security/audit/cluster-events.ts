@@ -4,8 +4,8 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import type { VersionEvent, WatchFeed } from "../../core/metadata/watch-feed.ts";
 import type { ConflictChange, HealthReport, ReplicaApi } from "../../replica/api.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
-import { parseBody } from "../../runtime/transport/frames.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
+import { callRpc, defineRpc, type Requester, type RpcHandlers } from "../../runtime/transport/rpc.ts";
 import { type AuditEvent, type Head, timeText } from "./line.ts";
 import { type AuditLog, WITNESSED } from "./log.ts";
 import { begunIn } from "./placement-details.ts";
@@ -20,12 +20,10 @@ import { LOST_END } from "./verify.ts";
 const WITNESS_MS = 3_600_000;
 const PLACES_MAX = 8;
 
-/** The request by which a node asks the others what they know about its own log. */
-const HEADS = "audit-heads";
 const TIMEOUT_MS = 5_000;
-const headsBody = z.object({
-  heads: z.array(z.object({ line: z.int().min(1), hash: z.string().length(64) })).max(64),
-});
+const headSchema = z.object({ line: z.int().min(1), hash: z.string().length(64) });
+/** The call by which a node asks the others what they know about its own log. */
+const HEADS = defineRpc("audit-heads", z.unknown(), z.object({ heads: z.array(headSchema).max(64) }));
 
 export interface ClusterEventSources {
   /** The agreed configuration, and a call after each change. */
@@ -37,10 +35,8 @@ export interface ClusterEventSources {
   /** What other nodes say about themselves. */
   readonly healthReports: { onTold: (node: string, condition: HealthReport) => void };
   readonly replica: Pick<ReplicaApi, "node" | "subscribe"> & {
-    readonly peerListener: {
-      answerTo(op: string, answer: (body: unknown, caller: { node: string }) => Promise<unknown>): void;
-    };
-    readonly readiness: { peers(): readonly Asked[] };
+    readonly peerListener: { readonly rpc: Pick<RpcHandlers<{ readonly node: string }>, "handle"> };
+    readonly readiness: { peers(): readonly Peer[] };
   };
   readonly placement?: { readonly shards: { onConflict(listener: (change: ConflictChange) => void): () => void } };
   readonly env: Pick<Env, "timers" | "log">;
@@ -48,10 +44,7 @@ export interface ClusterEventSources {
   readonly extras: { readonly auditFiles?: unknown };
 }
 
-interface Asked {
-  readonly node: string;
-  ask(op: string, body: unknown, timeoutMs: number): Promise<unknown>;
-}
+type Peer = Requester & { readonly node: string };
 
 /** Notes what every node writes down: all versions of the configuration, and the heads of the other nodes' logs. So the logs of
  *  other nodes reveal a log that has lost its end or was rewritten. Returns a function that ends this. */
@@ -64,7 +57,7 @@ export function listen(log: AuditLog, heard: ClusterEventSources): () => Promise
   healthReports.onTold = (node, { audit }) => {
     if (audit) witness.hear(node, audit);
   };
-  replica.peerListener.answerTo(HEADS, async (_, { node }) => ({ heads: witness.headsOf(node) }));
+  replica.peerListener.rpc.handle(HEADS, (_, { node }) => ({ heads: witness.headsOf(node) }));
   const write = (): void => {
     const heads = witness.takeNews();
     if (heads.length > 0) log.note({ what: WITNESSED, by: null, heads });
@@ -102,10 +95,10 @@ export function listen(log: AuditLog, heard: ClusterEventSources): () => Promise
 
 /** Finds lines that were removed from the end of the log while this node was off, by what the node had told the others. Returns
  *  false if the peer didn't answer. */
-async function compare(log: AuditLog, peer: Asked, diary: Pick<Env["log"], "warn">): Promise<boolean> {
+async function compare(log: AuditLog, peer: Peer, diary: Pick<Env["log"], "warn">): Promise<boolean> {
   let heads: readonly Head[];
   try {
-    ({ heads } = parseBody(headsBody, await peer.ask(HEADS, {}, TIMEOUT_MS)));
+    ({ heads } = await callRpc(peer, HEADS, {}, TIMEOUT_MS));
   } catch (error) {
     if (error instanceof LinkError || error instanceof InputError) return false; // it is gone again, or of an earlier version
     throw error;

@@ -5,6 +5,7 @@ import type { Address, Env } from "../../runtime/env/env.ts";
 import { dial } from "../../runtime/transport/dial.ts";
 import { bytes, parseBody } from "../../runtime/transport/frames.ts";
 import type { PeerListener } from "../../runtime/transport/listener.ts";
+import { callRpc, defineRpc } from "../../runtime/transport/rpc.ts";
 import { openSealed, sealFor } from "./key-exchange.ts";
 
 // The RPC by which members get certificates and keys from each other. They use separate links, which even a member may open that missed
@@ -36,7 +37,7 @@ const secretsSchema = z.object({
 });
 export type Secrets = z.infer<typeof secretsSchema>;
 
-const OP = "security";
+const CREDENTIALS = defineRpc("security", askBody, answerBody);
 const TIMEOUT_MS = 5_000;
 
 /** Rejects with LinkError if the member doesn't answer, and with InputError if it refuses. */
@@ -54,7 +55,7 @@ export async function askMember(
     handlers: { onClose() {} },
   });
   try {
-    return parseBody(answerBody, await link.request(OP, ask, TIMEOUT_MS));
+    return await callRpc(link, CREDENTIALS, ask, TIMEOUT_MS);
   } finally {
     link.close("it was answered");
   }
@@ -65,9 +66,9 @@ export function answerMembers(
   peerListener: PeerListener,
   answer: (ask: CredentialRequest, node: string) => Promise<CredentialResponse>,
 ): void {
-  peerListener.serve([OP], {
+  peerListener.serve(["security"], {
     vectors: () => [],
-    answer: (_, body, { node }) => answer(parseBody(askBody, body), node),
+    answer: (_, body, { node }) => answer(parseBody(CREDENTIALS.request, body), node),
   });
 }
 

@@ -3,7 +3,7 @@ import { opsSchema } from "../../../src/api/http/handler/op-schemas.ts";
 import { utf8 } from "../../../src/core/kernel/bytes.ts";
 import { hasLongList } from "../../../src/db/values/json.ts";
 import { check } from "../../../src/db/values/validate.ts";
-import { entriesReply } from "../../../src/replica/sync/messages.ts";
+import { ENTRIES } from "../../../src/replica/sync/messages.ts";
 import { parseBody } from "../../../src/runtime/transport/frames.ts";
 import { type Json, makeNode, slugOf } from "./harness.ts";
 
@@ -51,7 +51,7 @@ test.each([
     { partition: 1, from: 1 },
     "actor",
     "a",
-    (items: unknown) => parseBody(entriesReply, { gaps: items }),
+    (items: unknown) => parseBody(ENTRIES.response, { gaps: items }),
     /gaps\.2\.actor/,
   ],
 ])("a list in %s is looked at up to its first wrong item", (_, others, name, good, parse, place) => {

@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { WatchFeed } from "../../../src/core/metadata/watch-feed.ts";
 import type { HealthReport, ReplicaApi } from "../../../src/replica/api.ts";
+import { RpcHandlers } from "../../../src/runtime/transport/rpc.ts";
 import { listen } from "../../../src/security/audit/cluster-events.ts";
 import { AuditLog } from "../../../src/security/audit/log.ts";
 import { MemoryFiles } from "../../../src/security/audit/memory-files.ts";
@@ -51,11 +52,11 @@ class Listener {
   readonly end: () => Promise<void>;
   tell: Parameters<ReplicaApi["subscribe"]>[0] = () => {};
   change: () => void = () => {};
-  answer: (body: unknown, caller: { node: string }) => Promise<unknown> = async () => ({});
+  readonly rpc = new RpcHandlers<{ node: string }>();
 
   constructor(log: AuditLog, feed: WatchFeed, other?: Listener) {
     this.log = log;
-    const peer = { node: "us", ask: async () => other?.answer({}, { node: "eu" }) };
+    const peer = { node: "us", request: async (op: string) => other?.rpc.dispatch(op, {}, { node: "eu" }) };
     this.end = listen(log, {
       plane: {
         feed,
@@ -71,11 +72,7 @@ class Listener {
           this.tell = call;
           return () => {};
         },
-        peerListener: {
-          answerTo: (_, answer) => {
-            this.answer = answer;
-          },
-        },
+        peerListener: { rpc: this.rpc },
         readiness: { peers: () => [peer] },
       },
       env: this.env,

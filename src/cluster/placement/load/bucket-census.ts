@@ -6,8 +6,9 @@ import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import { within } from "../../../runtime/async/timeout.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
-import { count, parseBody, text } from "../../../runtime/transport/frames.ts";
+import { count, text } from "../../../runtime/transport/frames.ts";
 import { LinkError } from "../../../runtime/transport/link.ts";
+import { callOnChannel, inHead, serveOnChannel } from "../../../runtime/transport/rpc.ts";
 import type { ClientLinks } from "../rpc/client-links.ts";
 import { EVERYWHERE } from "../shard-map.ts";
 import type { Shards } from "../shards/shards.ts";
@@ -15,12 +16,11 @@ import type { Reports } from "./reports.ts";
 
 // A scatter-gather count of buckets, for changes of homes that must know whether a bucket has records anywhere.
 
-const KIND = "census";
 const LEARN_MS = 2_000;
 const LOOK_MS = 50;
 
-const questionHead = z.object({ version: count, waitMs: count.max(30_000) });
-const answerHead = z.object({
+const requestSchema = z.object({ version: count, waitMs: count.max(30_000) });
+const resultSchema = z.object({
   /** The version of the member's state. */
   version: count,
   /** True if all shards that the member holds are ready. */
@@ -32,7 +32,8 @@ const answerHead = z.object({
   /** Those of GATEWAY_PORTS that the member has set. Earlier versions don't tell them. */
   ports: z.array(text).max(64).exactOptional(),
 });
-export type CensusResult = z.infer<typeof answerHead>;
+export type CensusResult = z.infer<typeof resultSchema>;
+const CENSUS = { channel: "census", request: inHead(requestSchema), response: inHead(resultSchema) };
 
 export interface BucketCensusOptions {
   readonly env: Env;
@@ -51,11 +52,10 @@ export class BucketCensus {
 
   constructor(options: BucketCensusOptions) {
     this.#o = options;
-    options.links.serve(KIND, async (channel, first, from) => {
-      const { version, waitMs } = parseBody(questionHead, first.head);
+    serveOnChannel(options.links, CENSUS, async ({ version, waitMs }, from) => {
       const { plane, env } = options;
       if ((plane.state?.version ?? 0) < version) await within(env, LEARN_MS, plane.learnFrom(from));
-      channel.send({ head: await this.#count(waitMs), isLast: true });
+      return this.#count(waitMs);
     });
   }
 
@@ -71,8 +71,7 @@ export class BucketCensus {
   async #ask(node: string, version: number, waitMs: number): Promise<CensusResult | null> {
     if (node === this.#o.everywhere.node) return this.#count(waitMs);
     try {
-      const channel = await this.#o.links.open(node, KIND, { head: { version, waitMs }, isLast: true });
-      return parseBody(answerHead, (await channel.next()).head);
+      return await callOnChannel(this.#o.links, node, CENSUS, { version, waitMs });
     } catch (error) {
       if (!(error instanceof LinkError)) throw error;
       return null;

@@ -3,7 +3,8 @@ import { SHARDS_MAX } from "../../../core/metadata/homes.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import type { Env, Timer } from "../../../runtime/env/env.ts";
-import { count, parseBody } from "../../../runtime/transport/frames.ts";
+import { count } from "../../../runtime/transport/frames.ts";
+import { callRpc, defineRpc } from "../../../runtime/transport/rpc.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
 import type { HeldShard } from "../shards/held-shard.ts";
 import type { Shards } from "../shards/shards.ts";
@@ -11,7 +12,6 @@ import { Utilization } from "./utilization.ts";
 
 // The exchange of load reports, which are the input of the balancer and of the shards' health.
 
-const QUESTION = "shards";
 /** How many heartbeats lie between two reports. Longer: the balancer and operators see changes later; shorter: more small messages. */
 const TELL_EVERY = 5;
 const TIMEOUT_MS = 5_000;
@@ -50,6 +50,7 @@ const reportBody = z.object({
   shards: z.array(shardReport).max(SHARDS_MAX),
 });
 type ReportBody = z.infer<typeof reportBody>;
+const EXCHANGE_REPORTS = defineRpc("shards", reportBody, reportBody);
 
 /** What a node has said about its disk and its shards. It names no key, so it may leave a home's regions. */
 export interface NodeReport extends Omit<ReportBody, "shards"> {
@@ -90,8 +91,8 @@ export class Reports {
   constructor(options: ReportsOptions) {
     this.#o = options;
     const { everywhere, plane } = options;
-    everywhere.peerListener.answerTo(QUESTION, async (body, { node }) => {
-      this.#keep(node, parseBody(reportBody, body));
+    everywhere.peerListener.rpc.handle(EXCHANGE_REPORTS, (report, { node }) => {
+      this.#keep(node, report);
       return this.#own;
     });
     this.#stopFollowing = plane.onChange(() => this.#begin(0));
@@ -149,9 +150,8 @@ export class Reports {
       .peers()
       .filter(({ isUp, node }) => isUp && (this.#reports.get(node)?.atMs ?? sinceMs) <= sinceMs);
     const answers = due.map((peer) =>
-      peer
-        .ask(QUESTION, this.#own, TIMEOUT_MS)
-        .then((body) => this.#keep(peer.node, parseBody(reportBody, body)))
+      callRpc(peer, EXCHANGE_REPORTS, this.#own, TIMEOUT_MS)
+        .then((report) => this.#keep(peer.node, report))
         .catch(ignoreTransient),
     );
     await Promise.all(answers);

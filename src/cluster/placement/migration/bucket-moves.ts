@@ -84,7 +84,7 @@ export class BucketMoves {
     const handlers: MigrationRpcHandlers = {
       ...ofRecords,
       progress,
-      strays: (ask) => chunkTransfer.withChunksOf(ask, () => ofRecords.strays(ask)),
+      strays: (ask, from) => chunkTransfer.withChunksOf(ask, () => ofRecords.strays(ask, from)),
       chunk: (ask) => chunkTransfer.chunk(ask),
       "chunks-held": (ask) => chunkTransfer.mustHoldAll(ask),
       buckets: (ask) => bucketsHere(this.replicas, options.shards, ask),

@@ -3,6 +3,7 @@ import { decodePart, dotKey, encodePart, parseDotKey, VersionVector } from "../.
 import { encodeReceipt, readReceipt } from "../../../replica/idempotency/receipts.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import { bytes, count, text } from "../../../runtime/transport/frames.ts";
+import type { RequestOf, ResponseOf } from "../../../runtime/transport/rpc.ts";
 import { BLOB_NAME } from "../../../storage/blobs/blob-store.ts";
 
 // The schemas of the migration RPC, for bucket moves and stray records.
@@ -28,59 +29,59 @@ const ofShard = { bucket: text, shard: count };
 /** The holder answers only if it has `atLeast`, so that no answer is older than the changes that were followed. */
 const reading = { ...ofShard, atLeast: vectors };
 
-function question<A extends z.ZodRawShape, R extends z.ZodType>(ask: A, answer: R) {
-  return { ask: z.object(ask), answer };
+function call<Shape extends z.ZodRawShape, Response extends z.ZodType>(request: Shape, response: Response) {
+  return { request: z.object(request), response };
 }
 
-export const QUESTIONS = {
+export const CALLS = {
   /** Where a member stands in each of the move's shards, once it follows the move's present phase. */
-  stand: question(
+  stand: call(
     { bucket: text, phaseSince: count },
     z.array(
       z.object({ shard: count, vectors, hasRecords: z.boolean(), stopped: vectors.nullable(), selling, mayHaveChunks }),
     ),
   ),
   /** Answered once the node has these vectors. `stoppedIn`: they are where all members stopped in this move. */
-  level: question(
+  level: call(
     { bucket: text, shards: z.array(z.object({ shard: count, vectors })), stoppedIn: count.nullable() },
     nothing,
   ),
-  begin: question(ofShard, z.object({ vectors, actor: text, records: count, selling })),
+  begin: call(ofShard, z.object({ vectors, actor: text, records: count, selling })),
   /** `among`: a bucket of receipts; null for the records themselves. */
-  page: question({ ...reading, among: text.nullable(), after }, z.object({ records, next: after })),
-  read: question({ ...reading, keys: z.array(key) }, records),
-  holds: question({ ...reading, after }, z.object({ holds, next: after })),
+  page: call({ ...reading, among: text.nullable(), after }, z.object({ records, next: after })),
+  read: call({ ...reading, keys: z.array(key) }, records),
+  holds: call({ ...reading, after }, z.object({ holds, next: after })),
   /** Null if the log no longer has all changes since `atLeast`. */
-  changes: question(
+  changes: call(
     { ...reading, except: text.nullable() },
     z.object({ records, holds, told: vectors, isEnd: z.boolean() }).nullable(),
   ),
   /** `serial` rises with each write of an attempt. */
-  write: question({ ...ofShard, attempt: count, serial: count, records, ended }, nothing),
-  clear: question(
+  write: call({ ...ofShard, attempt: count, serial: count, records, ended }, nothing),
+  clear: call(
     { ...ofShard, attempt: count, after, upTo: vectors.nullable() },
     z.object({ removed: count, next: after }),
   ),
   /** `chunksIn`: the shard that has the chunks of these records. */
-  strays: question({ ...ofShard, records, ended, chunksIn: count.optional() }, nothing),
+  strays: call({ ...ofShard, records, ended, chunksIn: count.optional() }, nothing),
   /** Null if the node has no sound copy. From feature level 4 on, like the next one. */
-  chunk: question({ shard: count, name: z.string().regex(BLOB_NAME) }, bytes.nullable()),
+  chunk: call({ shard: count, name: z.string().regex(BLOB_NAME) }, bytes.nullable()),
   /** Answered once the node has all chunks that the bucket's records name in these shards. */
-  "chunks-held": question({ bucket: text, shards: z.array(count) }, nothing),
-  ping: question({}, nothing),
-  progress: question(
+  "chunks-held": call({ bucket: text, shards: z.array(count) }, nothing),
+  ping: call({}, nothing),
+  progress: call(
     { bucket: text },
     z.object({ done: count, total: count.nullable(), lastRoundMs: count.nullable(), waitsFor: text.nullable() }),
   ),
   /** The buckets that a member has in one generation of a home. From feature level 4 on, like `resharding`. */
-  buckets: question({ home: text, withReceipts: z.boolean() }, z.array(text)),
+  buckets: call({ home: text, withReceipts: z.boolean() }, z.array(text)),
   /** What the leader's resharding waits for. */
-  resharding: question({}, z.string().nullable()),
+  resharding: call({}, z.string().nullable()),
 };
 
-export type Kind = keyof typeof QUESTIONS;
-export type MigrationRequest<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["ask"]>;
-export type MigrationResponse<K extends Kind> = z.infer<(typeof QUESTIONS)[K]["answer"]>;
+export type Kind = keyof typeof CALLS;
+export type MigrationRequest<K extends Kind> = RequestOf<(typeof CALLS)[K]>;
+export type MigrationResponse<K extends Kind> = ResponseOf<(typeof CALLS)[K]>;
 export type MigrationProgress = MigrationResponse<"progress">;
 /** A record on its way. The coordinator reads only its first member, the key. */
 export type Packed = z.infer<typeof record>;

@@ -1,11 +1,13 @@
+import { z } from "zod";
 import type { NodeId } from "../../../core/kernel/ids.ts";
-import { COPY_OFFER } from "../../../replica/peers/former-holders.ts";
 import type { Replica } from "../../../replica/replica.ts";
+import { COPY_OFFER } from "../../../replica/sync/messages.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
+import { callRpc, defineRpc } from "../../../runtime/transport/rpc.ts";
 
 // Non-blocking probes of a shard's other holders, which handoff.ts goes by.
 
-const QUESTION = "is-ready";
+const IS_READY = defineRpc("is-ready", z.unknown(), z.boolean());
 const ASK_MS = 2_000;
 /** How long one try to hand over waits. The next look tries again. */
 const HAND_OVER_MS = 2_000;
@@ -29,7 +31,7 @@ export class OtherHolders {
     this.#replica = replica;
     const isReady = (node: NodeId): boolean => this.#ready.has(node);
     replica.readiness.hearsay = { isAlive, isReady, isOtherReady: () => [...this.#ready].some(isAlive) };
-    replica.peerListener.answerTo(QUESTION, async () => replica.readiness.check().ready);
+    replica.peerListener.rpc.handle(IS_READY, () => replica.readiness.check().ready);
   }
 
   /** Compares with the other holders now, and asks whether they are ready. By itself a shard compares only seldom. */
@@ -37,7 +39,7 @@ export class OtherHolders {
     if (this.#isAsking) return;
     this.#isAsking = true;
     const asked = this.#replica.readiness.peers().map(async (peer) => {
-      if ((await peer.ask(QUESTION, null, ASK_MS).catch(ignoreTransient)) === true) this.#ready.add(peer.node);
+      if (await callRpc(peer, IS_READY, null, ASK_MS).catch(ignoreTransient)) this.#ready.add(peer.node);
       else this.#ready.delete(peer.node);
     });
     void Promise.all([...asked, this.#replica.syncNow()]).then(() => {
@@ -51,7 +53,8 @@ export class OtherHolders {
     this.#isOffering = true;
     const floors = this.#replica.status().partitions.map(({ floor }) => floor.encode());
     const peers = this.#replica.readiness.peers();
-    void Promise.all(peers.map((peer) => peer.ask(COPY_OFFER, { floors }, ASK_MS).catch(ignoreTransient))).then(() => {
+    const offers = peers.map((peer) => callRpc(peer, COPY_OFFER, { floors }, ASK_MS).catch(ignoreTransient));
+    void Promise.all(offers).then(() => {
       this.#isOffering = false;
     });
   }

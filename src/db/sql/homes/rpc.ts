@@ -6,13 +6,12 @@ import { columnSchema } from "../../../core/metadata/tables.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { count, encodeBody } from "../../../runtime/transport/frames.ts";
+import { type Codec, callOnChannel, inBytes, inHead, serveOnChannel } from "../../../runtime/transport/rpc.ts";
 import { type LiveQuery, type Query, type QueryResult, TableMissing, type TableState } from "../api.ts";
 import type { Queries } from "../queries.ts";
-import { bodyOf, boundSchema, errorOf, progressShape, refusalOf, refusalShape, sqlValues } from "./feed-messages.ts";
+import { boundSchema, errorOf, progressShape, refusalOf, refusalShape, sqlValues } from "./feed-messages.ts";
 
 // The RPC by which one node lets another one run a statement. That node uses only its own tables, so a statement goes one hop.
-
-const KINDS = { run: "statement", follow: "live-statement", states: "table-states" } as const;
 
 const rangesSchema = z.array(z.object({ prefix: z.string(), isExact: z.boolean() })).readonly();
 const statementSchema = z.object({
@@ -44,6 +43,11 @@ const refusalSchema = z.object({ ...refusalShape, table: z.string().nullable() }
 /** The head of a message whose body is a refusal. */
 const REFUSED = "refused";
 
+const RUN = { channel: "statement", request: inBytes(statementSchema), response: orRefusal(resultSchema) };
+const STATES = { channel: "table-states", request: inHead(z.unknown()), response: orRefusal(statesSchema) };
+/** A stream, with one response for each event. */
+const FOLLOW = { channel: "live-statement", request: RUN.request, response: orRefusal(eventSchema) };
+
 /** The keys of a bucket that a statement's caller may read. */
 export function keysSent({ buckets, parts }: SentStatement, bucket: string): RuleRanges {
   return buckets.includes(bucket) ? null : (parts.find((part) => part.bucket === bucket)?.ranges ?? []);
@@ -57,22 +61,19 @@ export function serveStatements(
   mayPass: (bucket: string, node: string) => boolean,
 ): void {
   const queryOf = (first: Message, from: string): Query => {
-    const statement = bodyOf(statementSchema, first);
+    const statement = RUN.request.decode(first);
     const { sql, params, bound } = statement;
     return { sql, params, bound, reads: (bucket) => (mayPass(bucket, from) ? keysSent(statement, bucket) : []) };
   };
-  links.serve(KINDS.run, (channel, first, from) =>
+  links.serve(RUN.channel, (channel, first, from) =>
     orRefuse(channel, async () => {
-      channel.send({ bytes: encodeBody(await queries.run(queryOf(first, from))), isLast: true });
+      channel.send({ ...RUN.response.encode(await queries.run(queryOf(first, from))), isLast: true });
     }),
   );
-  links.serve(KINDS.follow, (channel, first, from) =>
+  links.serve(FOLLOW.channel, (channel, first, from) =>
     orRefuse(channel, async () => sendEvents(channel, await queries.subscribe(queryOf(first, from)))),
   );
-  links.serve(KINDS.states, async (channel) => {
-    const states = queries.tables().map(({ declaration: _, ...state }) => state);
-    channel.send({ bytes: encodeBody(states), isLast: true });
-  });
+  serveOnChannel(links, STATES, () => queries.tables().map(({ declaration: _, ...state }) => state));
 }
 
 async function orRefuse(channel: Channel, answer: () => Promise<void>): Promise<void> {
@@ -92,7 +93,7 @@ async function sendEvents(channel: Channel, live: LiveQuery): Promise<void> {
     while (!channel.isEnded) {
       const event = await live.next();
       if (event === null) break;
-      channel.send({ bytes: encodeBody(event) });
+      channel.send(FOLLOW.response.encode(event));
       await channel.next();
     }
     channel.close("the live query has ended");
@@ -101,30 +102,33 @@ async function sendEvents(channel: Channel, live: LiveQuery): Promise<void> {
   }
 }
 
-function answerIn<T>(schema: z.ZodType<T>, message: Message): T {
-  if (message.head !== REFUSED) return bodyOf(schema, message);
-  const { table, ...refusal } = bodyOf(refusalSchema, message);
-  throw table === null ? errorOf(refusal) : new TableMissing(refusal.slug, refusal.message, table);
+function orRefusal<T>(schema: z.ZodType<T>): Codec<T> {
+  const codec = inBytes(schema);
+  const decode = (message: Message): T => {
+    if (message.head !== REFUSED) return codec.decode(message);
+    const { table, ...refusal } = inBytes(refusalSchema).decode(message);
+    throw table === null ? errorOf(refusal) : new TableMissing(refusal.slug, refusal.message, table);
+  };
+  return { ...codec, decode };
 }
 
 type Links = Pick<ClientLinks, "open">;
 
 /** Rejects as `Queries.run` does at that node, or with LinkError. */
-export async function runAt(links: Links, node: string, statement: SentStatement): Promise<QueryResult> {
-  const channel = await links.open(node, KINDS.run, { bytes: encodeBody(statement), isLast: true });
-  return answerIn(resultSchema, await channel.next());
+export function runAt(links: Links, node: string, statement: SentStatement): Promise<QueryResult> {
+  return callOnChannel(links, node, RUN, statement);
 }
 
 /** Rejects as `runAt` does, and so does the query's `next`. */
 export async function followAt(links: Links, node: string, statement: SentStatement): Promise<LiveQuery> {
-  const channel = await links.open(node, KINDS.follow, { bytes: encodeBody(statement) });
-  const unread = [answerIn(eventSchema, await channel.next())];
+  const channel = await links.open(node, FOLLOW.channel, FOLLOW.request.encode(statement));
+  const unread = [FOLLOW.response.decode(await channel.next())];
   return {
     async next() {
       const first = unread.pop();
       if (first) return first;
       channel.send({});
-      return answerIn(eventSchema, await channel.next());
+      return FOLLOW.response.decode(await channel.next());
     },
     end: () => channel.close("the reader has left"),
   };
@@ -133,7 +137,6 @@ export async function followAt(links: Links, node: string, statement: SentStatem
 export type NamedState = TableState & { readonly table: string; readonly version: number };
 
 /** The tables that a node keeps. Rejects with LinkError. */
-export async function statesAt(links: Links, node: string): Promise<readonly NamedState[]> {
-  const channel = await links.open(node, KINDS.states, { isLast: true });
-  return answerIn(statesSchema, await channel.next());
+export function statesAt(links: Links, node: string): Promise<readonly NamedState[]> {
+  return callOnChannel(links, node, STATES, undefined);
 }
