@@ -145,6 +145,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/db/sql/homes",
       "src/runtime/transport/frames.ts",
       "src/runtime/transport/rpc.ts",
+      "test/runtime/transport/rpc.test.ts",
       "src/replica/sync/messages.ts",
       "src/replica/relay/messages.ts",
       "src/cluster/followers/member-feed.ts",

@@ -128,7 +128,7 @@ export class RaftLinks {
   stop(): void {
     this.#isStopped = true;
     for (const peer of this.#peers.values()) peer.stop("this node is stopping");
-    this.#asks.stop("this node is stopping");
+    this.#asks.stop();
   }
 }
 

@@ -127,6 +127,10 @@ export class Link {
     return this.#closed;
   }
 
+  get pendingRequests(): number {
+    return this.#pending.size;
+  }
+
   /** For how long no byte has come. */
   get silentMs(): number {
     return this.#env.clock.monotonicMs() - this.#lastHeardMs;
