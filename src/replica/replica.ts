@@ -1,6 +1,7 @@
 import type { Dot, Entry, Layout, VersionVector } from "../../crdt/index.ts";
 import { isMarkKey } from "../core/kernel/device-mark-keys.ts";
 import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
+import { nextTurn } from "../runtime/async/sleep.ts";
 import { pollUntil } from "../runtime/async/timeout.ts";
 import type { PeerListener } from "../runtime/transport/listener.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
@@ -158,7 +159,7 @@ export class Replica implements ReplicaApi {
       // The caller may have refused this node's link a moment ago, because it had not opened the shard yet.
       if (options.shard) this.seen(node as NodeId);
     };
-    const pause = (): Promise<void> => new Promise((resolve) => options.env.timers.soon(resolve));
+    const pause = (): Promise<void> => nextTurn(options.env.timers);
     this.documents = new DocumentStore({
       store: options.store,
       owners: this.owners,

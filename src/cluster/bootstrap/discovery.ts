@@ -1,5 +1,6 @@
 import { toHex } from "../../core/kernel/bytes.ts";
-import { type Address, type Clock, type Env, formatAddress } from "../../runtime/env/env.ts";
+import { Backoff } from "../../runtime/async/backoff.ts";
+import { type Address, type Env, formatAddress } from "../../runtime/env/env.ts";
 import { decide, type Situation } from "./decision.ts";
 import { type BootstrapRequest, type BootstrapResponse, NONCE_BYTES } from "./messages.ts";
 import { SharedSecret } from "./shared-secret.ts";
@@ -16,6 +17,12 @@ export interface Expected {
 
 /** A token takes an agreement of the cluster. */
 const ASK_MS = { news: 3_000, token: 10_000 } as const;
+/** An operator who has removed the cause of a failure waits at most `maxMs`. */
+const BACKOFF_MS = { firstMs: 2_000, maxMs: 60_000 };
+
+/** Both are costly. A look into the archive lists all its files, and S3 charges for that. A join token takes an agreement of the cluster,
+ *  and a member makes only a few in a minute for all nodes together. */
+type Attempt = "look-back" | "join";
 
 /** What a node can do to get a cluster. `join` and `found` reject with an Error that says why it didn't work. */
 export interface BootstrapActions {
@@ -39,10 +46,7 @@ export interface ClusterDiscoveryOptions
 /** Looks for the cluster of a node that has none yet, by asking the nodes that it expects. */
 export class ClusterDiscovery {
   readonly #o: ClusterDiscoveryOptions;
-  /** A look into the archive lists all its files, and S3 charges for that. */
-  readonly #lookingBack: BootstrapBackoff;
-  /** Each token takes an agreement of the cluster, and a member makes only a few in a minute for all nodes together. */
-  readonly #joining: BootstrapBackoff;
+  readonly #backoff: Backoff<Attempt>;
   /** The names of the expected nodes in the last round; null for one that has not told its name. */
   #names: readonly (string | null)[];
   /** The nonces of open questions that have not come back to this node. They tell it from another node with the same id. */
@@ -53,8 +57,7 @@ export class ClusterDiscovery {
   constructor(options: ClusterDiscoveryOptions) {
     this.#o = options;
     this.#names = options.expected.map(({ name }) => name);
-    this.#lookingBack = new BootstrapBackoff(options.env.clock);
-    this.#joining = new BootstrapBackoff(options.env.clock);
+    this.#backoff = new Backoff({ clock: options.env.clock }, BACKOFF_MS);
   }
 
   /** What this node tells one that looks for a cluster, too. Nobody founds one while a name is missing in `expects`. */
@@ -91,7 +94,7 @@ export class ClusterDiscovery {
           break;
         }
         case "look-back":
-          objection = this.#lookingBack.reason ?? (await this.#lookBack());
+          objection = this.#pauseReason("look-back") ?? (await this.#lookBack());
           break;
         case "join":
         case "replace":
@@ -127,14 +130,14 @@ export class ClusterDiscovery {
   }
 
   async #lookBack(): Promise<string | null> {
-    const objection = await this.#lookingBack.afterFailure(this.#o.ways.lookBack());
-    if (objection !== null) this.#lookingBack.begin(objection);
+    const objection = await this.#backOffOnError("look-back", this.#o.ways.lookBack());
+    if (objection !== null) this.#backoff.failed("look-back", objection);
     return objection;
   }
 
   async #join(through: string, isReplacing: boolean): Promise<boolean> {
     const { self, expected, ways, env } = this.#o;
-    const { reason } = this.#joining;
+    const reason = this.#pauseReason("join");
     if (reason !== null) {
       this.why = reason;
       return false;
@@ -143,7 +146,7 @@ export class ClusterDiscovery {
     const invited = member && (await this.#ask(member.address, "token"));
     if (member && invited?.state === "token") {
       env.log.info("joining.joins", { through, replaces: isReplacing });
-      await this.#joining.afterFailure(ways.join(member.address, invited.token, isReplacing ? self : null));
+      await this.#backOffOnError("join", ways.join(member.address, invited.token, isReplacing ? self : null));
       return true;
     }
     this.why = `${through} can't let this node in${invited?.state === "unable" ? `: ${invited.why}` : " now"}`;
@@ -172,39 +175,16 @@ export class ClusterDiscovery {
   #isUnnamed(at: Address): boolean {
     return this.#o.expected.some(({ name, address }) => name === null && address === at);
   }
-}
-
-const BACKOFF_FIRST_MS = 2_000;
-/** An operator who has removed the cause waits at most this long. */
-const BACKOFF_LONGEST_MS = 60_000;
-
-/** The pauses between attempts that are costly and keep failing. Each pause is twice as long as the one before it. */
-class BootstrapBackoff {
-  readonly #clock: Clock;
-  #nextMs = BACKOFF_FIRST_MS;
-  #pause: { readonly untilMs: number; readonly reason: string } | null = null;
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
 
   /** Why the last attempt failed, while its pause lasts. Null if the next attempt may begin. */
-  get reason(): string | null {
-    return this.#pause && this.#clock.monotonicMs() < this.#pause.untilMs ? this.#pause.reason : null;
+  #pauseReason(attempt: Attempt): string | null {
+    return this.#backoff.leftMs(attempt) > 0 ? (this.#backoff.waiting(attempt)?.reason ?? null) : null;
   }
 
-  begin(reason: string): void {
-    this.#pause = { untilMs: this.#clock.monotonicMs() + this.#nextMs, reason };
-    this.#nextMs = Math.min(2 * this.#nextMs, BACKOFF_LONGEST_MS);
-  }
-
-  /** Ends like the attempt, and begins a pause if the attempt rejects. */
-  async afterFailure<T>(attempt: Promise<T>): Promise<T> {
-    try {
-      return await attempt;
-    } catch (error) {
-      if (error instanceof Error) this.begin(error.message);
+  #backOffOnError<T>(attempt: Attempt, work: Promise<T>): Promise<T> {
+    return work.catch((error: unknown) => {
+      if (error instanceof Error) this.#backoff.failed(attempt, error.message);
       throw error;
-    }
+    });
   }
 }

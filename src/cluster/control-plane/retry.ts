@@ -1,3 +1,4 @@
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { OutcomeUnknown, RaftRefusal } from "../raft-driver/refusal.ts";
 
@@ -27,8 +28,6 @@ export async function retryProposal<T>(
       else if (!(error instanceof RaftRefusal) || error.retryAfterMs === null) throw unknown ?? error;
       if (isOver() || clock.monotonicMs() + RETRY_MS >= untilMs) throw unknown ?? error;
     }
-    await new Promise<void>((resolve) => {
-      timers.after(RETRY_MS, resolve);
-    });
+    await sleep(timers, RETRY_MS);
   }
 }

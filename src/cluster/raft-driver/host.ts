@@ -5,6 +5,7 @@ import { founded, NOTHING_SAVED, type Saved } from "../../core/raft/core.ts";
 import type { LostLogError } from "../../core/raft/log.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { closeAll } from "../../storage/close-all.ts";
 import { Mutex } from "../../storage/mutex.ts";
@@ -196,9 +197,7 @@ export class RaftHost<Result> {
           isDone = true;
         } catch (error) {
           if (!(error instanceof DiskFullError)) throw error;
-          await new Promise<void>((resolve) => {
-            env.timers.after(ROOM_RETRY_MS, resolve);
-          });
+          await sleep(env.timers, ROOM_RETRY_MS);
         }
       }
     });

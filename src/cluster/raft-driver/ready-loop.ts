@@ -7,6 +7,7 @@ import { sizeOf } from "../../core/raft/log.ts";
 import type { Message } from "../../core/raft/messages.ts";
 import type { Id } from "../../core/raft/quorum.ts";
 import type { Raft, Ready } from "../../core/raft/raft.ts";
+import { nextTurn, sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RaftSave, RaftStore } from "../../storage/raft-store.ts";
 import { DiskFullError } from "../../storage/store.ts";
@@ -120,7 +121,7 @@ export class ReadyLoop<Result> {
 
   async #drain(): Promise<void> {
     const { raft, onFailure, env } = this.#o;
-    await new Promise<void>((resolve) => env.timers.soon(resolve));
+    await nextTurn(env.timers);
     try {
       for (;;) {
         this.#watch();
@@ -174,9 +175,7 @@ export class ReadyLoop<Result> {
         if (!(error instanceof DiskFullError)) throw error;
         if (tries === 0) env.log.warn("raft.no-room", { retryMs: ROOM_RETRY_MS });
       }
-      await new Promise<void>((resolve) => {
-        env.timers.after(ROOM_RETRY_MS, resolve);
-      });
+      await sleep(env.timers, ROOM_RETRY_MS);
     }
   }
 

@@ -1,6 +1,7 @@
 import { FILES_MARKS } from "../../core/kernel/device-mark-keys.ts";
+import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Config } from "../../runtime/config/types.ts";
-import type { BufferedResponse, Env, Timer } from "../../runtime/env/env.ts";
+import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
 import { BLOB_NAME, type BlobStore } from "../../storage/blobs/blob-store.ts";
 import { bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
 import { Mutex, Semaphore } from "../../storage/mutex.ts";
@@ -65,10 +66,9 @@ export class Chunks {
   #goal: readonly string[] | null = null;
   /** Null until the cluster is known to have objects. */
   #unfollow: (() => void) | null = null;
-  #timer: Timer | null = null;
+  readonly #task: PeriodicTask;
   #sweptMs: number | null = null;
   #swept: ChunkGcResult | null = null;
-  #isStopped = false;
   onBegin: () => void = () => {};
 
   constructor(parts: ChunksParts) {
@@ -77,12 +77,13 @@ export class Chunks {
     this.#fetches = everywhere ? everywhere.#fetches : new Semaphore(FETCHES_AT_ONCE);
     this.#parts = parts;
     this.chunkStore = new ChunkStore(parts.blobs, env, replica.node);
+    this.#task = new PeriodicTask(env, () => this.#look().then(() => this.#everyMs));
     this.neighbours = new ChunkPeers(replica, parts.askNode);
     this.fetcher = new ChunkFetcher(this.chunkStore, this.neighbours, this.#fetches);
     const { chunkStore, neighbours, fetcher } = this;
-    const shared = { env, replica, chunkStore, neighbours, fetcher, isStopped: () => this.#isStopped };
+    const shared = { env, replica, chunkStore, neighbours, fetcher, isStopped: () => this.#task.isStopped };
     this.leases = new ChunkLeases(shared);
-    this.#resync = new ChunkResync({ ...shared, isStopped: () => this.#isStopped || replica.owners.isLeft });
+    this.#resync = new ChunkResync({ ...shared, isStopped: () => this.#task.isStopped || replica.owners.isLeft });
     this.durability = new ChunkDurability({ ...shared, resync: this.#resync });
     this.restore = new ChunkRestore({ ...shared, resync: this.#resync });
     this.#gc = new ChunkGc({ ...shared, keepMs: () => config.settings["s3.keep"] });
@@ -105,18 +106,17 @@ export class Chunks {
 
   /** From now on this node fetches and sweeps chunks. */
   begin(): void {
-    if (this.#unfollow || this.#isStopped) return;
+    if (this.#unfollow || this.#task.isStopped) return;
     this.#unfollow = this.#parts.replica.subscribe((event) => this.#hear(event), true);
     // A start must not cost a look at all ordinary records.
     this.#resync.wantAll("of-objects");
-    this.#lookLater();
+    this.#task.within(this.#everyMs);
     this.onBegin();
   }
 
   stop(): Promise<void> {
-    this.#isStopped = true;
+    this.#task.stop();
     this.#unfollow?.();
-    this.#timer?.cancel();
     this.#resync.stop();
     this.restore.stop();
     return this.chunkStore.close();
@@ -174,10 +174,8 @@ export class Chunks {
     } else if (event.kind === "link") this.#resync.hurry();
   }
 
-  #lookLater(): void {
-    const { env, config } = this.#parts;
-    const delayMs = Math.min(LOOK_EVERY_MS, config.settings["s3.sweep_every"]);
-    if (!this.#isStopped) this.#timer = env.timers.after(delayMs, () => void this.#look());
+  get #everyMs(): number {
+    return Math.min(LOOK_EVERY_MS, this.#parts.config.settings["s3.sweep_every"]);
   }
 
   async #look(): Promise<void> {
@@ -194,7 +192,6 @@ export class Chunks {
       if (!isTransient(error)) throw error;
       env.log.warn("chunks.not-swept", { reason: error.message });
     }
-    this.#lookLater();
   }
 
   static asksForBytes({ target }: ReadRequest): boolean {

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { VersionVector } from "../../../crdt/index.ts";
 import { fromBase64, toBase64 } from "../../core/kernel/bytes.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -71,8 +72,7 @@ export class ChunkDurability {
     let isOver = isEnough();
     const enough = new Promise<void>((resolve) => {
       const ask = async (node: NodeId): Promise<void> => {
-        while (!isOver && !(await neighbours.ask(node, question)))
-          await new Promise<void>((resume) => void env.timers.after(ASK_AGAIN_MS, resume));
+        while (!isOver && !(await neighbours.ask(node, question))) await sleep(env.timers, ASK_AGAIN_MS);
         if (!isOver) have.add(node);
         if (isEnough()) resolve();
       };

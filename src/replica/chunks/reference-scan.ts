@@ -1,4 +1,5 @@
 import { FILES_MARKS } from "../../core/kernel/device-mark-keys.ts";
+import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -58,7 +59,7 @@ async function isOfObjects(parts: SurveyParts, bucket: string): Promise<boolean>
 }
 
 async function pause(parts: SurveyParts): Promise<void> {
-  await new Promise<void>((resume) => parts.env.timers.soon(resume));
+  await nextTurn(parts.env.timers);
   mustGoOn(parts);
 }
 

@@ -1,7 +1,9 @@
 import type { Dot, DotKey, Part, VersionVector } from "../../../crdt/index.ts";
 import { dotKey, foldChain } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Clock, Log, Timer, Timers } from "../../runtime/env/env.ts";
+import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
+import { nextTurn, sleep } from "../../runtime/async/sleep.ts";
+import type { Clock, Log, Timers } from "../../runtime/env/env.ts";
 import { finishInTurns } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ReplicaApi } from "../api.ts";
@@ -43,41 +45,33 @@ interface Deleted {
  *  again. */
 export class DocumentCompaction {
   readonly #o: DocumentCompactionOptions;
-  #timer: Timer | null = null;
-  #stopped = false;
+  readonly #task: PeriodicTask;
   readonly #tooHeavy = new Set<string>();
   readonly #deleted = new Map<string, Deleted>();
   folded = 0;
 
   constructor(options: DocumentCompactionOptions) {
     this.#o = options;
-    this.#later();
-  }
-
-  #later(): void {
-    const everyMs = Math.min(EVERY_MS, Math.max(250, this.#o.replication.historyMs / 4));
-    this.#timer = this.#o.timers.after(everyMs, () => {
-      void this.round().then(() => {
-        if (!this.#stopped) this.#later();
-      });
-    });
+    const everyMs = (): number => Math.min(EVERY_MS, Math.max(250, options.replication.historyMs / 4));
+    this.#task = new PeriodicTask(options, () => this.round().then(everyMs));
+    this.#task.within(everyMs());
   }
 
   /** Goes over all documents. Errors that pass, or that come with the node's end, don't make it reject. */
   async round(): Promise<void> {
     try {
-      for (let after: string | null = null; !this.#stopped; ) {
+      for (let after: string | null = null; !this.#task.isStopped; ) {
         const { documents, next } = await this.#o.replica.documents.list(after);
         for (const key of documents) {
-          if (this.#stopped) return;
+          if (this.#task.isStopped) return;
           if (!this.#tooHeavy.has(idOf(key))) await this.fold(key).catch((error: unknown) => this.#leave(key, error));
-          await new Promise<void>((resolve) => this.#o.timers.after(PAUSE_MS, resolve));
+          await sleep(this.#o.timers, PAUSE_MS);
         }
         if (next === null) return;
         after = next;
       }
     } catch (error) {
-      if (!this.#stopped && !(error instanceof Unavailable || error instanceof StoreFailedError)) throw error;
+      if (!this.#task.isStopped && !(error instanceof Unavailable || error instanceof StoreFailedError)) throw error;
     }
   }
 
@@ -101,7 +95,7 @@ export class DocumentCompaction {
     const deletion = live.length === 0 ? await replica.deletion(key) : undefined;
     if (deletion && deletion.atMs >= historyFromMs) return; // the deletion can still be undone, however old the text is
     const steps = planCompaction(parts, live, { isSettled: replica.documents.settled(key), historyFromMs });
-    const plan = await finishInTurns(steps, () => this.#pause());
+    const plan = await finishInTurns(steps, () => nextTurn(this.#o.timers));
     const put: Part[] = [];
     for (const chain of plan.merge) put.push(await this.#fold(chain, "merge"));
     for (const chain of plan.compact) put.push(await this.#fold(chain, "compact"));
@@ -117,13 +111,9 @@ export class DocumentCompaction {
     const { documents } = this.#o.replica;
     for (let i = 0; i < drop.length; i += DROPPED_AT_ONCE) {
       if (!(await documents.replace(key, i === 0 ? put : [], drop.slice(i, i + DROPPED_AT_ONCE)))) return false;
-      await this.#pause();
+      await nextTurn(this.#o.timers);
     }
     return true;
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => this.#o.timers.soon(resolve));
   }
 
   /** Returns these parts once all owners know of their deletion: an owner that was cut off may have gone on writing. */
@@ -133,7 +123,7 @@ export class DocumentCompaction {
     const keys = new Set<DotKey>();
     let isSame = before !== undefined;
     for (const [i, dot] of dots.entries()) {
-      if (i % DROPPED_AT_ONCE === 0) await this.#pause();
+      if (i % DROPPED_AT_ONCE === 0) await nextTurn(this.#o.timers);
       const name = dotKey(dot);
       keys.add(name);
       isSame &&= before?.dots.has(name) === true;
@@ -151,8 +141,7 @@ export class DocumentCompaction {
   }
 
   stop(): void {
-    this.#stopped = true;
-    this.#timer?.cancel();
+    this.#task.stop();
   }
 }
 

@@ -1,5 +1,6 @@
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { DEFAULT_KEY } from "../../core/metadata/default-key.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store, StoredRow } from "../../storage/store.ts";
 import { StoreFailedError } from "../../storage/store.ts";
@@ -195,9 +196,7 @@ export class BucketKeys {
   }
 
   async #pause(ms: number): Promise<void> {
-    await new Promise<void>((resolve) => {
-      this.#env.timers.after(ms, resolve);
-    });
+    await sleep(this.#env.timers, ms);
     if (this.#isStopped) throw new Unavailable("stopping", "this replica is closed");
   }
 

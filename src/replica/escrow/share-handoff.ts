@@ -1,4 +1,5 @@
 import type { Side } from "../../../crdt/index.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { RowReader } from "../read/reader.ts";
@@ -74,9 +75,7 @@ export class EscrowHandoff {
     const untilMs = clock.monotonicMs() + MOST_MS;
     let left = await this.#round();
     while (left > 0 && clock.monotonicMs() < untilMs && this.isGoing) {
-      await new Promise<void>((resolve) => {
-        timers.after(AGAIN_MS, resolve);
-      });
+      await sleep(timers, AGAIN_MS);
       left = await this.#round();
     }
     if (left > 0) log.warn("counters.not-handed-on", { shares: left });

@@ -2,6 +2,7 @@ import type { Dot, GivenSince, Held, Op, Row, Side } from "../../../crdt/index.t
 import { boundedIn, dotKey, lastSeq, OutOfBounds, parseDotKey, samePath, VersionVector } from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callRpc, type Outgoing, type RequestOf } from "../../runtime/transport/rpc.ts";
@@ -220,10 +221,7 @@ export class EscrowTransfers {
     const mayCome = (): boolean =>
       env.clock.monotonicMs() < untilMs &&
       peers.outgoing.every(({ shownAtStart, failedDials }) => shownAtStart !== null || failedDials < DIALS_UNTIL_AWAY);
-    while (!pipeline.runs.isLevel() && mayCome())
-      await new Promise<void>((resolve) => {
-        env.timers.after(LOOK_MS, resolve);
-      });
+    while (!pipeline.runs.isLevel() && mayCome()) await sleep(env.timers, LOOK_MS);
     return own.some(this.#isOwn);
   }
 

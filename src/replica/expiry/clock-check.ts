@@ -1,4 +1,5 @@
 import { hasKind, type Row } from "../../../crdt/index.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
 import type { WriteRequest } from "../types/records.ts";
@@ -73,7 +74,7 @@ export class ClockCheck {
           "catching-up",
           "this node has just started and has not compared its clock yet, so it can't tell what has expired: ask again, or ask another node",
         );
-      await new Promise<void>((resolve) => timers.after(LOOK_EVERY_MS, resolve));
+      await sleep(timers, LOOK_EVERY_MS);
     }
   }
 }

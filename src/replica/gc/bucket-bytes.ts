@@ -1,5 +1,6 @@
 import { decodeRow, type Row } from "../../../crdt/index.ts";
 import { utf8Length } from "../../core/kernel/bytes.ts";
+import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
@@ -117,11 +118,11 @@ export class BucketBytes {
     for await (const rows of pagesOf(store, { bucket, prefix: "", ...STEP })) {
       for (const { key, body } of rows)
         bytes += utf8Length(key) + (body ? body.length + fileBytesOf(decodeRow(body)) : 0);
-      await this.#pause();
+      await nextTurn(this.#o.env.timers);
     }
     for await (const parts of pagesOf(store, { bucket: partsBucket, prefix: `${bucket}/`, ...STEP })) {
       bytes += await this.#ofLiveDocuments(bucket, parts);
-      await this.#pause();
+      await nextTurn(this.#o.env.timers);
     }
     return bytes;
   }
@@ -171,9 +172,5 @@ export class BucketBytes {
     this.#tallies.set(bucket, tally);
     this.#due.add(bucket);
     return tally;
-  }
-
-  #pause(): Promise<void> {
-    return new Promise((resolve) => this.#o.env.timers.soon(resolve));
   }
 }

@@ -1,5 +1,6 @@
 import { decodeRow, endsOf, type Row } from "../../../crdt/index.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { Commit, RowKey, RowRead, Store } from "../../storage/store.ts";
 import { commitOf, StoreFailedError } from "../../storage/store.ts";
@@ -119,7 +120,7 @@ export class ExpiryReaper {
         after = last.key;
         if (due.length < STEP.limit) break;
         // Half of the time is for others.
-        await this.#pause(env.clock.monotonicMs() - stepMs);
+        await sleep(env.timers, Math.max(1, Math.ceil(env.clock.monotonicMs() - stepMs)));
       }
       this.#toldMs = nowMs;
       this.#lookedAtMs = startedMs;
@@ -130,12 +131,6 @@ export class ExpiryReaper {
     }
     const restMs = REST * (env.clock.monotonicMs() - startedMs);
     if (stay > 0) this.#nextMs = Math.min(this.#nextMs, nowMs + Math.max(AGAIN_MS, restMs));
-  }
-
-  #pause(ms: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#o.env.timers.after(Math.max(1, Math.ceil(ms)), resolve);
-    });
   }
 
   async #dueAfter(after: string | undefined, nowMs: number): Promise<RowRead[]> {

@@ -1,4 +1,5 @@
-import type { Env, Timer } from "../../runtime/env/env.ts";
+import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import { StoreFailedError } from "../../storage/store.ts";
 import type { ExpiryHorizonOptions } from "../expiry/expiry-horizon.ts";
@@ -39,8 +40,7 @@ export class GcScheduler {
   readonly #o: GcSchedulerOptions;
   readonly #receiptGc: ReceiptGc;
   readonly #stranded: StrandedEntries;
-  #timer: Timer | null = null;
-  #stopped = false;
+  readonly #task: PeriodicTask;
   /** Bytes that the log got since it was last cut for a disk with little room. */
   #grownBytes = 0;
   /** A regular run and a cut for the disk's sake take turns: both would cut the same records. */
@@ -51,18 +51,18 @@ export class GcScheduler {
     this.#o = options;
     this.#receiptGc = new ReceiptGc(options);
     this.#stranded = new StrandedEntries(options);
+    this.#task = new PeriodicTask(options.env, () => this.#inTurn(() => this.#tend()).then(() => this.#everyMs()));
   }
 
   start(): void {
     const isDamaged = this.#o.partitions.some(({ damaged }) => damaged.size > 0);
-    this.#schedule(isDamaged ? FIRST_HEAL_MS : this.#everyMs());
+    this.#task.within(isDamaged ? FIRST_HEAL_MS : this.#everyMs());
     this.#o.expiryReaper.start();
   }
 
   stop(): void {
     this.#o.expiryReaper.stop();
-    this.#stopped = true;
-    this.#timer?.cancel();
+    this.#task.stop();
   }
 
   /** On a disk with little room, the log can't wait for the next regular run: an import fills such a disk within seconds. */
@@ -80,14 +80,6 @@ export class GcScheduler {
 
   #everyMs(): number {
     return Math.min(SAVE_INTERVAL_MS, Math.max(250, this.#o.replication.historyMs / 4));
-  }
-
-  #schedule(afterMs: number): void {
-    this.#timer = this.#o.env.timers.after(afterMs, () => {
-      void this.#inTurn(() => this.#tend()).then(() => {
-        if (!this.#stopped) this.#schedule(this.#everyMs());
-      });
-    });
   }
 
   async #tend(): Promise<void> {
@@ -112,7 +104,7 @@ export class GcScheduler {
       await this.#turns.run(work);
     } catch (error) {
       // A stopping node closes its store under this; a failure of storage is reported where it happened.
-      if (!this.#stopped && !(error instanceof Unavailable || error instanceof StoreFailedError)) throw error;
+      if (!this.#task.isStopped && !(error instanceof Unavailable || error instanceof StoreFailedError)) throw error;
     }
   }
 

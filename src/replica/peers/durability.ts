@@ -1,6 +1,8 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
+import { within } from "../../runtime/async/timeout.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
@@ -140,7 +142,7 @@ export class Durability {
     const relayed = peers.outgoing.filter(({ node }) => peers.isRelayed(node));
     if (relayed.length === 0) return;
     const near = peers.outgoing.filter(({ node, isUp }) => isUp && !peers.isRelayed(node)).map(({ node }) => node);
-    if (this.#isMet(level, [this.#self, ...near])) await this.#pause(NEAR_FIRST_MS);
+    if (this.#isMet(level, [this.#self, ...near])) await sleep(this.#o.env.timers, NEAR_FIRST_MS);
     if (!isOver()) for (const peer of relayed) void this.#askUntilThere(peer, seen, isOver);
   }
 
@@ -149,7 +151,7 @@ export class Durability {
       const there = peer.isUp ? await peer.ackRequests.ask(seen).catch(ignoreTransient) : [];
       for (const { partition, vector } of there ?? []) this.#o.peers.acknowledge(peer.node, partition, vector);
       if (this.#has(peer.node, seen)) return;
-      await this.#pause(ASK_AGAIN_MS);
+      await sleep(this.#o.env.timers, ASK_AGAIN_MS);
     } while (!isOver());
   }
 
@@ -159,7 +161,7 @@ export class Durability {
     while (!isOver()) {
       const lacking = this.#o.peers.outgoing.filter((peer) => peer.isUp && !this.#has(peer.node, seen));
       await Promise.all(lacking.map((peer) => this.#carryTo(peer, seen).catch(ignoreTransient)));
-      if (!isOver()) await this.#pause(CARRY_EVERY_MS);
+      if (!isOver()) await sleep(this.#o.env.timers, CARRY_EVERY_MS);
     }
   }
 
@@ -183,17 +185,8 @@ export class Durability {
   /** Asks every owner that can be reached what it has of these partitions now. After that `holders` knows. */
   async refresh(seen: readonly PartitionSeen[], timeoutMs: number): Promise<void> {
     const lacking = this.#o.peers.outgoing.filter((peer) => peer.isUp && !this.#has(peer.node, seen));
-    await this.#within(Promise.all(lacking.map((peer) => this.#ask(peer, seen).catch(ignoreTransient))), timeoutMs);
-  }
-
-  async #within(work: Promise<unknown>, timeoutMs: number): Promise<void> {
-    await new Promise<void>((done) => {
-      const timer = this.#o.env.timers.after(timeoutMs, done);
-      void work.then(() => {
-        timer.cancel();
-        done();
-      });
-    });
+    const probes = lacking.map((peer) => this.#ask(peer, seen).catch(ignoreTransient));
+    await within(this.#o.env, timeoutMs, Promise.all(probes));
   }
 
   /** Resolves when this node has all that enough owners for the level had when this was called. Returns the owners that the level lacks:
@@ -222,7 +215,7 @@ export class Durability {
       const levelling = this.#whenLevelled(partitions, untilMs).then(() => {
         if (isEnough()) done();
       });
-      void this.#within(Promise.all([...asking, levelling]), timeoutMs).then(done);
+      void within(this.#o.env, timeoutMs, Promise.all([...asking, levelling])).then(done);
       if (isEnough()) done();
     });
     if (!isEnough()) return owners.all.map(({ id }) => id).filter((id) => !answered().includes(id));
@@ -248,7 +241,7 @@ export class Durability {
       const { vectors, isCaughtUp } = await this.#ask(peer, asked);
       if (isCaughtUp) return vectors;
       if (this.#isAfter(untilMs - ASK_AGAIN_MS)) break;
-      await this.#pause(ASK_AGAIN_MS);
+      await sleep(this.#o.env.timers, ASK_AGAIN_MS);
     }
     return null;
   }
@@ -256,11 +249,7 @@ export class Durability {
   /** Waits until this node's own copy counts, or until `untilMs`. */
   async #whenLevelled(partitions: readonly number[], untilMs: number): Promise<void> {
     while (!this.#o.peers.countsIn(partitions) && !this.#isStopped && !this.#isAfter(untilMs))
-      await this.#pause(ASK_AGAIN_MS);
-  }
-
-  #pause(ms: number): Promise<void> {
-    return new Promise((resume) => void this.#o.env.timers.after(ms, resume));
+      await sleep(this.#o.env.timers, ASK_AGAIN_MS);
   }
 
   /** Fetches what no push is bringing: the peer may have it from a node that can't reach this one. */

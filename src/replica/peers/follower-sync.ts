@@ -1,5 +1,6 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import { AWAIT_MS } from "../relay/ack-requests.ts";
@@ -102,7 +103,7 @@ export class FollowerSync {
     this.#comparing ??= this.#askOwner()
       .catch(ignoreTransient)
       .then(async (isComplete) => {
-        if (!isComplete) await new Promise<void>((resume) => this.#o.env.timers.after(RETRY_MS, resume));
+        if (!isComplete) await sleep(this.#o.env.timers, RETRY_MS);
         this.#comparing = null;
       });
     return this.#comparing;

@@ -1,4 +1,5 @@
 import type { Region } from "../../core/kernel/ids.ts";
+import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { PartitionSeen } from "../types/records.ts";
@@ -72,7 +73,7 @@ export class SecondCopy {
   async #wait(hurried: OutboundPeer, wrote: readonly PartitionSeen[]): Promise<readonly Owner[] | null> {
     const { env, waiters, holders, peers } = this.#o;
     const untilMs = env.clock.monotonicMs() + AUTO_MS;
-    await new Promise<void>((resume) => env.timers.soon(resume));
+    await nextTurn(env.timers);
     this.#open = null;
     // Another commit may have ended in this turn.
     hurried.deltaPush.hurry();

@@ -1,5 +1,7 @@
 import type { Dot } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
+import { within } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
@@ -43,7 +45,8 @@ export class SyncBarrier {
     const { pipeline, peers, env } = this.#o;
     const untilMs = env.clock.monotonicMs() + timeoutMs;
     if (peers.outgoing.every(this.#isThere))
-      await this.#within(
+      await within(
+        env,
         timeoutMs,
         Promise.all(peers.outgoing.map((peer) => this.#of(peer, partition, requests, untilMs).catch(ignoreTransient))),
       );
@@ -56,7 +59,7 @@ export class SyncBarrier {
     const hasHeard = (): boolean => requests.every((dot) => levelled.get(peer.node)?.covers(dot));
     while (!hasHeard() && this.#isThere(peer) && env.clock.monotonicMs() < untilMs) {
       if (!peer.isUp) {
-        await this.#within(LOOK_MS, null);
+        await sleep(env.timers, LOOK_MS);
         continue;
       }
       const askedMs = env.clock.monotonicMs();
@@ -66,7 +69,7 @@ export class SyncBarrier {
       const lacking = await waiting.wait([{ partition, vector }], PUSHED_MS);
       if (lacking.length > 0) await peer.sync(true);
       peers.showed(peer.node, partition, vector, askedMs);
-      if (!hasHeard()) await this.#within(AGAIN_MS, null);
+      if (!hasHeard()) await sleep(env.timers, AGAIN_MS);
     }
   }
 
@@ -80,15 +83,4 @@ export class SyncBarrier {
     this.#downSinceMs.set(node, sinceMs);
     return nowMs - sinceMs < AWAY_MS;
   };
-
-  /** Resolves when the work is done, or after `timeoutMs`. */
-  #within(timeoutMs: number, work: Promise<unknown> | null): Promise<void> {
-    return new Promise((done) => {
-      const timer = this.#o.env.timers.after(timeoutMs, done);
-      void work?.then(() => {
-        timer.cancel();
-        done();
-      });
-    });
-  }
 }

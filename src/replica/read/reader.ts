@@ -11,6 +11,7 @@ import {
 import { equalBytes } from "../../core/kernel/bytes.ts";
 import { isMarkKey, PAST_MARKS } from "../../core/kernel/device-mark-keys.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { KeyRange, OpenedRead, OpeningPlace, OpeningRange, RowKey, RowRead, Store } from "../../storage/store.ts";
 import { OVER, withEnd } from "../expiry/expiry-filter.ts";
@@ -133,7 +134,7 @@ export class RowReader {
     while (clock.monotonicMs() < untilMs) {
       await ask();
       if (await isDone()) return;
-      await new Promise<void>((resolve) => timers.after(HEAL_RETRY_MS, resolve));
+      await sleep(timers, HEAL_RETRY_MS);
     }
   }
 

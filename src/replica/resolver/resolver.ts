@@ -8,7 +8,8 @@ import { POLICY_AUTHOR } from "../../core/conflicts/settled.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { compareText } from "../../core/kernel/bytes.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
-import type { Env, Timer } from "../../runtime/env/env.ts";
+import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { type ReadResult, type ReplicaApi, StoreFailedError, Unavailable, type WriteRequest } from "../api.ts";
 import type { ConflictChange } from "../write/conflict-tracker.ts";
@@ -65,32 +66,26 @@ export class ConflictResolver {
   /** Conflicts that began, or changed, a short time ago: the oldest first. */
   readonly #new = new Map<string, { readonly key: RowKey; readonly sinceMs: number }>();
   readonly #unsubscribe: () => void;
-  #timer: Timer | null = null;
+  readonly #task: PeriodicTask;
   #tickMs = Number.NEGATIVE_INFINITY;
-  #stopped = false;
 
   constructor(options: ConflictResolverOptions) {
     this.#o = options;
     this.#unsubscribe = options.replica.subscribe((event) => {
       if (event.kind === "conflict") this.#changed(event.change);
     });
-    this.#later(EVERY_MS);
+    const { clock } = options.env;
+    this.#task = new PeriodicTask(options.env, async () => {
+      const startedMs = clock.monotonicMs();
+      const isUrgent = await this.#round();
+      return isUrgent ? Math.max(REST_MS, clock.monotonicMs() - startedMs) : EVERY_MS;
+    });
+    this.#task.within(EVERY_MS);
   }
 
   stop(): void {
-    this.#stopped = true;
-    this.#timer?.cancel();
+    this.#task.stop();
     this.#unsubscribe();
-  }
-
-  #later(afterMs: number): void {
-    const { clock, timers } = this.#o.env;
-    this.#timer = timers.after(afterMs, () => {
-      const startedMs = clock.monotonicMs();
-      void this.#round().then((isUrgent) => {
-        if (!this.#stopped) this.#later(isUrgent ? Math.max(REST_MS, clock.monotonicMs() - startedMs) : EVERY_MS);
-      });
-    });
   }
 
   #changed({ bucket, key, id, by }: ConflictChange): void {
@@ -122,7 +117,7 @@ export class ConflictResolver {
         if (isTick || list.isUrgent) await this.#settle(list, await this.#dueIn(bucket, list));
       return [...this.#lists.values()].some((list) => list.isUrgent);
     } catch (error) {
-      if (!this.#stopped && !(error instanceof Unavailable || error instanceof StoreFailedError)) throw error;
+      if (!this.#task.isStopped && !(error instanceof Unavailable || error instanceof StoreFailedError)) throw error;
       return false;
     }
   }
@@ -146,7 +141,7 @@ export class ConflictResolver {
   }
 
   async #settle(list: Listed | null, due: readonly WriteRequest[]): Promise<void> {
-    if (due.length === 0 || this.#stopped) return;
+    if (due.length === 0 || this.#task.isStopped) return;
     const results = await this.#o.replica.writeAll(due);
     const settled = results.filter((result) => !(result instanceof Error)).length;
     if (settled === 0) return;
@@ -158,7 +153,7 @@ export class ConflictResolver {
     const untilMs = this.#o.env.clock.monotonicMs() - SETTLE_AFTER_MS;
     const due: WriteRequest[] = [];
     for (const [name, { key, sinceMs }] of this.#new) {
-      if (sinceMs > untilMs || due.length === PAGE.limit || this.#stopped) break;
+      if (sinceMs > untilMs || due.length === PAGE.limit || this.#task.isStopped) break;
       this.#new.delete(name);
       const request = this.#settling({ ...key, ...(await this.#o.replica.read(key)) });
       if (request && this.#before(request.keyHash).length === 0) due.push(request.write);

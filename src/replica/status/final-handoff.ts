@@ -1,3 +1,4 @@
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Replica } from "../replica.ts";
 
@@ -13,13 +14,10 @@ const POLL_MS = 100;
 export async function finalHandoff(env: Env, replica: Replica, why: string): Promise<string> {
   env.log.warn("node.gone", { why });
   replica.owners.notServing ??= `${why}: use another node`;
-  if (replica.owners.isFollower) return new Promise((resolve) => env.timers.after(LAST_ANSWERS_MS, () => resolve(why)));
+  if (replica.owners.isFollower) return sleep(env.timers, LAST_ANSWERS_MS).then(() => why);
   const untilMs = env.clock.monotonicMs() + HAND_OVER_MS;
   const comesTrue = async (isSo: () => boolean): Promise<boolean> => {
-    while (!isSo() && env.clock.monotonicMs() < untilMs)
-      await new Promise<void>((resolve) => {
-        env.timers.after(POLL_MS, resolve);
-      });
+    while (!isSo() && env.clock.monotonicMs() < untilMs) await sleep(env.timers, POLL_MS);
     return isSo();
   };
   const isWritten = await comesTrue(() => replica.status().queueDepth === 0);

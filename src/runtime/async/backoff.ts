@@ -14,13 +14,16 @@ interface Pause extends BackoffState {
   readonly untilMs: number;
 }
 
-/** Pauses between attempts at something that failed. Each further failure doubles the pause, up to `maxMs`. */
+type BackoffEnv = Pick<Env, "clock"> & Partial<Pick<Env, "rng">>;
+
+/** Pauses between attempts at something that failed. Each further failure doubles the pause, up to `maxMs`. With an `rng`, up to a
+ *  quarter is added as jitter. */
 export class Backoff<Key> {
-  readonly #env: Env;
+  readonly #env: BackoffEnv;
   readonly #bounds: { readonly firstMs: number; readonly maxMs: number };
   readonly #pauses = new Map<Key, Pause>();
 
-  constructor(env: Env, bounds: { readonly firstMs: number; readonly maxMs: number }) {
+  constructor(env: BackoffEnv, bounds: { readonly firstMs: number; readonly maxMs: number }) {
     this.#env = env;
     this.#bounds = bounds;
   }
@@ -29,7 +32,7 @@ export class Backoff<Key> {
     const { clock, rng } = this.#env;
     const before = this.#pauses.get(key);
     const lengthMs = Math.min(this.#bounds.maxMs, before ? 2 * before.lengthMs : this.#bounds.firstMs);
-    const untilMs = clock.monotonicMs() + lengthMs + rng.below(Math.ceil(lengthMs / 4));
+    const untilMs = clock.monotonicMs() + lengthMs + (rng?.below(Math.ceil(lengthMs / 4)) ?? 0);
     const pause = { reason, sinceMs: before?.sinceMs ?? clock.wallMs(), lengthMs, untilMs };
     this.#pauses.set(key, pause);
     return pause;

@@ -17,6 +17,10 @@ export class PeriodicTask {
     this.#check = check;
   }
 
+  get isStopped(): boolean {
+    return this.#isStopped;
+  }
+
   /** Makes the next check start within this many ms. */
   within(ms: number): void {
     if (this.#isStopped) return;

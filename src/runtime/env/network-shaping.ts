@@ -1,5 +1,6 @@
 import { InputError, InternalError } from "../../core/kernel/assert.ts";
 import type { Rng } from "../../core/kernel/rng.ts";
+import { sleep } from "../async/sleep.ts";
 import {
   type Address,
   type Env,
@@ -147,14 +148,13 @@ async function connectShaped(
   use: StreamUse | undefined,
 ): Promise<Stream> {
   const { regionOf, timers } = parts;
-  const pass = (ms: number): Promise<void> => new Promise((resolve) => void timers.after(ms, resolve));
   const roundTripMs = Math.min(timeoutMs, 2 * rulebook.delayMs(regionOf(to)));
-  if (roundTripMs > 0) await pass(roundTripMs);
+  if (roundTripMs > 0) await sleep(timers, roundTripMs);
   const leftMs = timeoutMs - roundTripMs;
   if (leftMs > 0 && !rulebook.isCut(regionOf(to))) {
     return rulebook.shape(await network.connect(to, leftMs, use), () => regionOf(to));
   }
-  await pass(leftMs);
+  await sleep(timers, leftMs);
   throw new Error(`cannot connect to ${formatAddress(to)}: no answer within ${timeoutMs} ms`);
 }
 

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES } from "../../core/kernel/bytes.ts";
+import { Signal } from "../async/signal.ts";
 import { bytes, count, FRAME, parseBody, text } from "./frames.ts";
 import { type Link, LinkError } from "./link.ts";
 
@@ -54,7 +55,7 @@ export class Channel {
   #readBytes = 0;
   #sentBytes = 0;
   #end: LinkError | null = null;
-  #wakers: (() => void)[] = [];
+  readonly #changed = new Signal();
   /** Called once, when the channel has ended for whatever reason. */
   onEnd: () => void = () => {};
 
@@ -86,7 +87,7 @@ export class Channel {
 
   /** Resolves when the other side has read enough. Rejects with LinkError once the channel has ended. */
   async room(): Promise<void> {
-    while (!this.#end && this.#sentBytes >= WINDOW_BYTES) await this.#change();
+    while (!this.#end && this.#sentBytes >= WINDOW_BYTES) await this.#changed.wait();
     if (this.#end) throw this.#end;
   }
 
@@ -96,7 +97,7 @@ export class Channel {
       const message = this.#unread.shift();
       if (message) return this.#taken(message);
       if (this.#end) throw this.#end;
-      await this.#change();
+      await this.#changed.wait();
     }
   }
 
@@ -130,7 +131,7 @@ export class Channel {
         if (isLast && !this.#isAnswering) this.ended(new LinkError("the answer is complete"));
       }
     }
-    this.#wake();
+    this.#changed.notify();
   }
 
   /** To be called when nothing can be sent or received any more. */
@@ -138,7 +139,7 @@ export class Channel {
     if (this.#end) return;
     this.#end = why;
     this.#forget();
-    this.#wake();
+    this.#changed.notify();
     this.onEnd();
   }
 
@@ -151,14 +152,6 @@ export class Channel {
       this.#readBytes = 0;
     }
     return message;
-  }
-
-  #change(): Promise<void> {
-    return new Promise((resolve) => void this.#wakers.push(resolve));
-  }
-
-  #wake(): void {
-    if (this.#wakers.length > 0) for (const wake of this.#wakers.splice(0)) wake();
   }
 }
 

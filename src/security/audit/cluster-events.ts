@@ -3,7 +3,8 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { VersionEvent, WatchFeed } from "../../core/metadata/watch-feed.ts";
 import type { ConflictChange, HealthReport, ReplicaApi } from "../../replica/api.ts";
-import type { Env, Timer } from "../../runtime/env/env.ts";
+import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callRpc, defineRpc, type Requester, type RpcHandlers } from "../../runtime/transport/rpc.ts";
 import { type AuditEvent, type Head, timeText } from "./line.ts";
@@ -39,7 +40,7 @@ export interface ClusterEventSources {
     readonly readiness: { peers(): readonly Peer[] };
   };
   readonly placement?: { readonly shards: { onConflict(listener: (change: ConflictChange) => void): () => void } };
-  readonly env: Pick<Env, "timers" | "log">;
+  readonly env: Pick<Env, "clock" | "timers" | "log">;
   /** Without files, each start begins a new log. */
   readonly extras: { readonly auditFiles?: unknown };
 }
@@ -75,20 +76,17 @@ export function listen(log: AuditLog, heard: ClusterEventSources): () => Promise
   const endOfShards = heard.placement?.shards.onConflict((change) => noteSettled(settled, replica.node, change));
   const end = plane.onChange(() => noteVersions(log, plane));
   noteVersions(log, plane);
-  let timer: Timer;
-  const writeOften = (): void => {
-    timer = env.timers.after(WITNESS_MS, () => {
-      write();
-      writeOften();
-    });
-  };
-  writeOften();
+  const witnessing = new PeriodicTask(env, async () => {
+    write();
+    return WITNESS_MS;
+  });
+  witnessing.within(WITNESS_MS);
   return async () => {
     end();
     endOfReplica();
     endOfShards?.();
     settled.end();
-    timer.cancel();
+    witnessing.stop();
     write();
   };
 }

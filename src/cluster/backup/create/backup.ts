@@ -6,6 +6,7 @@ import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { writtenMsOf } from "../../../replica/encryption/envelope.ts";
 import type { RawData, RawRows, RawSnapshot } from "../../../replica/snapshot/raw-data.ts";
+import { nextTurn, sleep } from "../../../runtime/async/sleep.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Control, encodeControl } from "../archive/contents.ts";
@@ -303,13 +304,9 @@ export class BackupThrottle {
     this.#bytes = 0;
     const { clock, timers } = this.#env;
     const fromMs = clock.monotonicMs();
-    await new Promise<void>((resolve) => {
-      timers.soon(resolve);
-    });
+    await nextTurn(timers);
     const turnMs = clock.monotonicMs() - fromMs;
     if (turnMs < IDLE_MS) return;
-    await new Promise<void>((resolve) => {
-      timers.after(Math.min(REST_TURNS * turnMs, REST_MS_MAX), resolve);
-    });
+    await sleep(timers, Math.min(REST_TURNS * turnMs, REST_MS_MAX));
   }
 }

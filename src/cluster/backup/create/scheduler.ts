@@ -1,5 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { isLoopbackHost } from "../../../core/kernel/host-port.ts";
+import { within } from "../../../runtime/async/timeout.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Timer } from "../../../runtime/env/env.ts";
 import { type Archive, timeOfManifest } from "../archive/archive.ts";
@@ -125,13 +126,7 @@ export class BackupScheduler {
     this.#timer?.cancel();
     this.#measuring?.cancel();
     this.#runs.stop();
-    if (!this.#runs.isRunning) return;
-    let timer: Timer | undefined;
-    const late = new Promise<void>((resolve) => {
-      timer = this.#env.timers.after(STOP_MS, resolve);
-    });
-    await Promise.race([this.#runs.idle, late]);
-    timer?.cancel();
+    if (this.#runs.isRunning) await within(this.#env, STOP_MS, this.#runs.idle);
   }
 
   view(): BackupsView {

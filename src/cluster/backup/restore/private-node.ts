@@ -1,4 +1,5 @@
 import { present } from "../../../core/kernel/assert.ts";
+import { sleep } from "../../../runtime/async/sleep.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Address, Env, HttpHandler, Network } from "../../../runtime/env/env.ts";
 
@@ -31,9 +32,7 @@ export async function startPrivately(config: Config, env: Env, start: StartNode)
       await node.stop();
       throw new Error("a node on the restored data didn't get ready");
     }
-    await new Promise<void>((resolve) => {
-      env.timers.after(LOOK_MS, resolve);
-    });
+    await sleep(env.timers, LOOK_MS);
   }
   return { ask, stop: () => node.stop() };
 }

@@ -5,6 +5,7 @@ import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
 import { type ReadResult, Unavailable, type WriteRequest } from "../../../replica/api.ts";
 import { ending, holdsIn } from "../../../replica/escrow/hold.ts";
 import type { Replica } from "../../../replica/replica.ts";
+import { sleep } from "../../../runtime/async/sleep.ts";
 import { within } from "../../../runtime/async/timeout.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { RowKey } from "../../../storage/store.ts";
@@ -84,7 +85,7 @@ export class BucketPurge {
       const nowMs = env.clock.monotonicMs();
       if (nowMs >= untilMs) break;
       // A pause as long as the work leaves half of the time to other requests.
-      await new Promise<void>((resolve) => void env.timers.after(Math.ceil(nowMs - startedMs), resolve));
+      await sleep(env.timers, Math.ceil(nowMs - startedMs));
     }
     return null;
   }

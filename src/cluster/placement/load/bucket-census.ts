@@ -3,6 +3,7 @@ import { GATEWAY_PORTS } from "../../../core/metadata/gateway-buckets.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
+import { sleep } from "../../../runtime/async/sleep.ts";
 import { within } from "../../../runtime/async/timeout.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
@@ -81,8 +82,7 @@ export class BucketCensus {
   async #count(waitMs: number): Promise<CensusResult> {
     const { env, config, everywhere, shards, plane } = this.#o;
     const untilMs = env.clock.monotonicMs() + waitMs;
-    while (shards.notReady().length > 0 && env.clock.monotonicMs() < untilMs)
-      await new Promise<void>((resume) => void env.timers.after(LOOK_MS, resume));
+    while (shards.notReady().length > 0 && env.clock.monotonicMs() < untilMs) await sleep(env.timers, LOOK_MS);
     // Else the status of a new home would say for some seconds that no holder is ready.
     if (shards.all.length > 0) await this.#o.reports.tellNow();
     const version = plane.state?.version ?? 0;

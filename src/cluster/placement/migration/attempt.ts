@@ -3,6 +3,7 @@ import type { Move } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import { isTransient } from "../../../replica/types/transient-errors.ts";
+import { sleep } from "../../../runtime/async/sleep.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { CommandRequest, PlaneApi } from "../../control-plane/api.ts";
 import { OutcomeUnknown } from "../../control-plane/api.ts";
@@ -159,7 +160,7 @@ export class Attempt {
   async rest(ms: number): Promise<void> {
     const { move } = this.now;
     for (const untilMs = this.nowMs + ms; this.nowMs < untilMs && this.now.move === move; )
-      await new Promise<void>((resume) => void this.tools.env.timers.after(WAKE_MS, resume));
+      await sleep(this.tools.env.timers, WAKE_MS);
   }
 
   askAny<K extends Kind>(shard: Shard, kind: K, ask: MigrationRequest<K>): Promise<MigrationResponse<K>> {

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { Unavailable } from "../../../replica/api.ts";
+import { sleep } from "../../../runtime/async/sleep.ts";
 import { within } from "../../../runtime/async/timeout.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { type Channel, ChannelRefused, type Message } from "../../../runtime/transport/channels.ts";
@@ -102,7 +103,7 @@ export class ShardRpc {
       const isHopeless = question.node !== undefined || holds.every(isAway);
       if (isHopeless || env.clock.monotonicMs() >= untilMs)
         throw noHolder(shard, question.node ? [question.node] : holds);
-      await new Promise<void>((resume) => void env.timers.after(AGAIN_MS, resume));
+      await sleep(env.timers, AGAIN_MS);
     }
   }
 
