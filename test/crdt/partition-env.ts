@@ -46,6 +46,8 @@ interface QuorumRead {
   readonly key: string;
   readonly client: Client;
   readonly due: readonly Entry[];
+  /** The version of the configuration at the read's start. */
+  readonly config: number;
   readonly answers: (TravellingRow & { from: number })[];
 }
 
@@ -135,7 +137,7 @@ export class Env {
   get owners(): number[] {
     return [...new Set([...this.config.old, ...this.config.new])].filter((id) => !this.node(id).gone);
   }
-  isQuorum(node: EnvNode, ids: readonly number[]): boolean {
+  isQuorum(node: Pick<EnvNode, "config">, ids: readonly number[]): boolean {
     const { old, new: next } = present(this.configs[node.config], "a node knows a configuration");
     return [old, next].every((owners) => owners.filter((id) => ids.includes(id)).length > owners.length / 2);
   }
@@ -328,7 +330,14 @@ export class Env {
     this.#reads += 1;
     const id = this.#reads;
     const own = { from: node.id, row: node.disk.row(key), vector: node.disk.at(leafOfKey(key)).vector.copy() };
-    node.reads.push({ id, key, client: this.client(c), due: this.oracle.onQuorum(key), answers: [own] });
+    node.reads.push({
+      id,
+      key,
+      client: this.client(c),
+      due: this.oracle.onQuorum(key),
+      config: node.config,
+      answers: [own],
+    });
     for (const o of this.ownersSeenBy(node)) if (o !== node.id) this.send(node, this.node(o), { type: "get", key, id });
     if (c % 3)
       this.#hurry(
@@ -358,13 +367,8 @@ export class Env {
     const read = node.reads.find((r) => r.id === id && !r.answers.some((a) => a.from === from.id));
     if (!read) return;
     read.answers.push({ from: from.id, row, vector });
-    if (
-      !this.isQuorum(
-        node,
-        read.answers.map((a) => a.from),
-      )
-    )
-      return;
+    const answered = read.answers.map((a) => a.from);
+    if (!this.isQuorum(node, answered) || !this.isQuorum(read, answered)) return;
     node.reads = node.reads.filter((r) => r !== read);
     const known = new VersionVector();
     for (const answer of read.answers) known.join(answer.vector);

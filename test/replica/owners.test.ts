@@ -128,3 +128,29 @@ describe("the list of owners", () => {
     expect(owners.others).toHaveLength(OWNERS_MAX);
   });
 });
+
+it("a quorum read that is in flight while two of five owners leave does not miss a write that a quorum had", async () => {
+  const cluster = new ReplicaCluster(4, ["a", "b", "c", "d", "e"]);
+  const { kernel } = cluster;
+  const quorum = { among: "owners", amount: "majority" } as const;
+  await kernel.run(async () => {
+    await cluster.startAll();
+    await kernel.sleep(10_000);
+    const [a, b, c] = [cluster.at("a"), cluster.at("b"), cluster.at("c")];
+    for (const near of ["a", "b"]) for (const far of ["c", "d", "e"]) kernel.cut(near, far);
+    await cluster.at("e").write(put("order", "paid"));
+    await cluster.until(() => ["c", "d"].every((name) => cluster.at(name).status().records === 1), "a quorum has it");
+
+    const partitions = Array.from({ length: 2 ** b.layout.partitionBits }, (_, partition) => partition);
+    const read = b.durability.join(partitions, quorum, 30_000);
+    await kernel.sleep(500);
+    // `a` has responded without the write, and gets it only now, so that `d` and `e` may leave.
+    kernel.heal();
+    for (const other of ["a", "c", "d", "e"]) kernel.cut("b", other);
+    await cluster.until(() => a.status().records === 1, "a has it");
+    const staying = b.owners.all.slice(0, 3);
+    for (const replica of [a, b, c]) replica.owners.set(staying);
+
+    expect({ missing: await read, records: b.status().records }).toEqual({ missing: ["c", "d", "e"], records: 0 });
+  });
+});

@@ -81,9 +81,9 @@ export class Durability {
     );
   }
 
-  #isMet(level: Level, have: readonly NodeId[]): boolean {
+  #isMet(level: Level, have: readonly NodeId[], placed: Placed = this.#placed): boolean {
     const having = new Set(have);
-    return isMet(level, this.#placed, (id) => having.has(id));
+    return isMet(level, placed, (id) => having.has(id));
   }
 
   #knownOf(node: NodeId, partition: number): VersionVector | undefined {
@@ -201,7 +201,10 @@ export class Durability {
       ...(peers.countsIn(partitions) ? [this.#self] : []),
       ...[...answers.keys()].map((peer) => peer.node),
     ];
-    const isEnough = (): boolean => this.#isMet(level, answered());
+    // An owner that has responded may afterwards receive a write from an owner that leaves. So the responses must also meet the level
+    // among the owners of the read's start.
+    const atStart = this.#placed;
+    const isEnough = (): boolean => this.#isMet(level, answered()) && this.#isMet(level, answered(), atStart);
     await new Promise<void>((done) => {
       const asking = this.#o.peers.outgoing.map(async (peer) => {
         const vectors = await this.#askLevelled(peer, asked, untilMs).catch(ignoreTransient);
@@ -218,7 +221,10 @@ export class Durability {
       void within(this.#o.env, timeoutMs, Promise.all([...asking, levelling])).then(done);
       if (isEnough()) done();
     });
-    if (!isEnough()) return owners.all.map(({ id }) => id).filter((id) => !answered().includes(id));
+    if (!isEnough())
+      return [...new Set([...atStart.owners, ...owners.all].map(({ id }) => id))].filter(
+        (id) => !answered().includes(id),
+      );
     const leftMs = (): number => untilMs - env.clock.monotonicMs();
     const late = await Promise.all(
       [...answers].map(async ([peer, seen]) => {
