@@ -23,6 +23,14 @@ describe("item 7: an ack", () => {
     }
   });
 
+  it("with another number does not count, even from the probed member", () => {
+    const me = new OneMember().meet(2, 3);
+    const { n, message } = nextPing(me);
+    me.hear(n, ack(message.seq + 1));
+    me.pass(1_050);
+    expect(me.stateOf(`m${n}`)).toBe("suspect");
+  });
+
   it("from the probed member counts, also late in the period, and so does one from a relay that was asked", () => {
     for (const viaRelay of [false, true]) {
       const me = new OneMember().meet(2, 3);
