@@ -1,7 +1,5 @@
-// What looks for a planted bug: bundled together with the patched rules, and run in a worker so that a bug which never
-// ends can be stopped.
+// Looks for a planted bug of the CRDT rules with laws and random schedules. The runner starts this program in its patched copy.
 
-import { parentPort, workerData } from "node:worker_threads";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import { lawsOf } from "../../crdt/contract.test-kit.ts";
 import { kernelLaws } from "../crdt/kernel-laws.ts";
@@ -59,4 +57,4 @@ function violated(finder: Extract<RulesFinder, { env: unknown }>, isOver: () => 
   return found && `world: ${found.kind} (schedule ${found.schedule})`;
 }
 
-parentPort?.postMessage(find(workerData as Order));
+console.log(JSON.stringify(find(JSON.parse(process.argv[2] ?? "") as Order)));

@@ -1,38 +1,32 @@
 import { existsSync } from "node:fs";
 import { afterAll, describe, expect, it } from "vitest";
+import { rngFor, SEED } from "../seed.ts";
+import type { Mutant } from "./mutant.ts";
 import { MODEL_NAMES, MUTANTS } from "./mutants.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
 import { NOT_EXPRESSIBLE } from "./of-the-rules.ts";
-import { MutantRunner } from "./runner.ts";
+import { controlsOf, MutantRunner, patchedSources } from "./runner.ts";
 
-// One planted bug for each kind of finder: that finders can find. All bugs: npm run -s mutants.
-const SAMPLE = [
-  "stub-dropped-early",
-  "close-without-buffers",
-  "body-without-senders-vector",
-  "answers-before-commit",
-  "item-13-buddy-not-told",
-  "plane-removed-voter-falls-silent",
-  "raft-ack-before-durable",
-  "raft-applies-before-durable",
-];
+// Each commit tries other planted bugs, chosen by its seed. All of them: npm run -s mutants.
+const rng = rngFor("mutants");
+const SAMPLE = Array.from({ length: 4 }, () => MUTANTS[rng.below(MUTANTS.length)] as Mutant);
 
-describe("planted bugs", () => {
-  const runner = new MutantRunner(60_000);
+describe(`a sample of planted bugs (seed ${SEED})`, { timeout: 900_000 }, () => {
+  const runner = new MutantRunner();
   afterAll(() => runner.close());
 
-  it("are found by nobody in the code as it is", { timeout: 300_000 }, async () => {
-    const asItIs = { name: "the code as it is", patches: [], finder: { laws: "counter" } } as const;
-    expect(await runner.run(asItIs, false)).toMatchObject({ found: false });
+  it("has finders that find nothing in the unchanged code", async () => {
+    for (const finder of controlsOf(SAMPLE)) expect(await runner.control(finder, 15_000)).toBeNull();
   });
 
-  it.each(SAMPLE)("are found: %s", { timeout: 300_000 }, async (name) => {
-    const mutant = MUTANTS.find((m) => m.name === name);
-    expect(mutant && (await runner.run(mutant, false))).toMatchObject({ mutant: name, found: true });
+  it.each(SAMPLE)("is found: $name", async (mutant) => {
+    expect(await runner.run(mutant, 120_000)).toMatchObject({ mutant: mutant.name, found: true });
   });
+});
 
+describe("planted bugs", () => {
   it("stand in the source as they say, each under its own name", async () => {
-    for (const mutant of MUTANTS) runner.check(mutant);
+    for (const mutant of MUTANTS) patchedSources(mutant);
     const files = MUTANTS.flatMap(({ finder }) => ("tests" in finder ? [finder.tests] : []));
     expect(files.filter((path) => !existsSync(path))).toEqual([]);
     expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);

@@ -7,6 +7,7 @@ const loop = inFile("src/cluster/raft-driver/ready-loop.ts");
 const host = inFile("src/cluster/raft-driver/host.ts");
 const run = inFile("src/cluster/raft-driver/raft-node.ts");
 const core = inFile("src/core/raft/raft.ts");
+const pool = inFile("src/runtime/transport/pool.ts");
 const asks = inFile("src/cluster/raft-driver/rpc.ts");
 const proposals = inFile("src/cluster/raft-driver/proposals.ts");
 const reads = inFile("src/cluster/raft-driver/linearizable-reads.ts");
@@ -57,7 +58,7 @@ export const ofTheDriver: readonly Mutant[] = [
     "data.length > 1e9 ? data.length : null",
   ]),
   loop("driver-writes-each-alone", BY_GROUP, [
-    "    await new Promise<void>((resolve) => env.timers.soon(resolve));\n",
+    "    await nextTurn(env.timers);\n",
     "    void env;\n",
   ]),
   sender("driver-joins-over-a-gap", BY_JOINS, ["after.prevIndex !== last.index || ", ""]),
@@ -199,19 +200,19 @@ export const ofTheDriver: readonly Mutant[] = [
     "    if (epoch !== this.#o.epoch()) {\n",
     "    if (epoch < 0) {\n",
   ]),
-  asks("driver-asks-without-bound", BY_LINKS, ["this.#inFlight >= ASKS_MAX", "this.#inFlight >= 1e9"]),
+  asks("driver-asks-without-bound", BY_LINKS, ["inFlight >= ASKS_MAX", "inFlight >= 1e9"]),
   asks("driver-asks-for-ever", BY_LINKS, ["Math.max(1, untilMs - clock.monotonicMs())", "Math.max(9e9, untilMs)"]),
   asks("driver-asks-wait-for-links-for-ever", BY_LINKS, [
-    "timers.after(timeoutMs, () => reject(late))",
-    "timers.after(9e8 + timeoutMs, () => reject(late))",
+    "withTimeout(timers, timeoutMs,",
+    "withTimeout(timers, 9e8 + timeoutMs,",
   ]),
-  asks("driver-question-links-stay", BY_LINKS, [
-    "      (link) => link.close(reason),\n",
-    "      (link) => void link,\n",
+  pool("driver-question-links-stay", BY_LINKS, [
+    'entry.link.close("it is not needed any more")',
+    "void entry",
   ]),
-  asks("driver-asks-on-a-dead-link", BY_LINKS, [
-    "      if (this.#link === dialing) this.#link = null;\n",
-    "      void dialing;\n",
+  pool("driver-asks-on-a-dead-link", BY_LINKS, [
+    "      this.#open.delete(node);\n",
+    "",
   ]),
   save("driver-half-a-save", BY_STORE, [
     "  await connection.run(\n",

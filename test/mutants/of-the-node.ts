@@ -39,6 +39,10 @@ const ofTheWritePath: readonly Mutant[] = [
     "      sums.add(leaf, record.digestDelta, record.inventoryDelta, record.recordDelta);\n",
     "      if (record.recordDelta >= 0) sums.add(leaf, record.digestDelta, record.inventoryDelta, record.recordDelta);\n",
   ]),
+  inFile("src/replica/peers/durability.ts")("quorum-of-the-later-owners-only", byTest("owners", /in flight/), [
+    " && this.#isMet(level, answered(), atStart)",
+    "",
+  ]),
   rows("cache-not-renewed", BY_SIM, [
     "      else this.cache.putCommitted(id, working);",
     "      else if (working.beforeBytes === 0) this.cache.putCommitted(id, working);",
@@ -67,8 +71,8 @@ const ofTheWritePath: readonly Mutant[] = [
 
 const ofReplication: readonly Mutant[] = [
   inFile("src/replica/sync/delta-push.ts")("acknowledged-when-sent", BY_SIM, [
-    '    link.request("entries", body, PUSH_TIMEOUT_MS).then(',
-    '    this.#onAnswer(records, { gaps: [] });\n    link.request("entries", body, PUSH_TIMEOUT_MS).then(',
+    '    link.request(ENTRIES.name, body, PUSH_TIMEOUT_MS).then(',
+    '    this.#onAnswer(records, { gaps: [] });\n    link.request(ENTRIES.name, body, PUSH_TIMEOUT_MS).then(',
   ]),
   session("differing-partitions-called-even", BY_SIM, [
     "      (isEven ? even : differing).push(partition);",

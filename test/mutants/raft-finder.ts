@@ -1,9 +1,7 @@
-// Looks for a planted bug of the Raft core in its stories and in simulated groups: bundled together with the patched core,
-// run in a worker.
+// Looks for a planted bug of the Raft core in its stories and in simulated groups. The runner starts this program in its patched copy.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { parentPort, workerData } from "node:worker_threads";
 import { simulate } from "../core/raft/cluster.ts";
 import { told } from "../core/raft/story.ts";
 import type { RaftFinder } from "./mutant.ts";
@@ -12,12 +10,10 @@ export interface RaftOrder {
   readonly finder: RaftFinder;
   readonly others: boolean;
   readonly budgetMs: number;
-  /** Where the stories are. */
-  readonly stories: string;
 }
 
-function find({ finder, others, budgetMs, stories }: RaftOrder): string | null {
-  const byStories = (): string | null => changedStory(stories);
+function find({ finder, others, budgetMs }: RaftOrder): string | null {
+  const byStories = (): string | null => changedStory("test/core/raft/stories");
   const bySeeds = (): string | null => failedSeed(budgetMs);
   const first = finder.raft === "stories" ? byStories : bySeeds;
   const second = finder.raft === "stories" ? bySeeds : byStories;
@@ -54,4 +50,4 @@ function failedSeed(budgetMs: number): string | null {
   return null;
 }
 
-parentPort?.postMessage(find(workerData as RaftOrder));
+console.log(JSON.stringify(find(JSON.parse(process.argv[2] ?? "") as RaftOrder)));

@@ -1,24 +1,24 @@
-// Plants a bug: copies the sources and their tests to a temporary folder, patches, bundles, and lets the finders look for it.
+// Plants a bug in a temporary copy of the built project, and lets a finder look for it in a process of its own.
 
-import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { Worker } from "node:worker_threads";
-import { rolldown } from "rolldown";
+import { transformSync } from "rolldown/utils";
+import { groupBy } from "../../src/core/kernel/group-by.ts";
 import type { Order } from "./finders.ts";
-import type { Finder, Mutant } from "./mutant.ts";
+import type { Finder, Mutant, SimFinder } from "./mutant.ts";
+import { runNode } from "./node-process.ts";
 import type { RaftOrder } from "./raft-finder.ts";
 import type { SimOrder } from "./sim-finder.ts";
-import { redTest } from "./trap-finder.ts";
+import { patternOf, redTest } from "./trap-finder.ts";
 
 export interface Outcome {
   readonly mutant: string;
   readonly found: boolean;
   /** Which law or what violation; "never ends" when it had to be stopped. */
   readonly by: string | null;
-  /** Ours; tests of traps run in processes of their own. */
-  readonly cpuSeconds: number;
+  readonly seconds: number;
 }
 
 /** The repository: the folder above this file that holds crdt/, from the sources and from dist alike. */
@@ -31,104 +31,104 @@ function findRoot(): string {
   return folder;
 }
 
-const PARTS = ["crdt", "src", "gossip", "test"];
+const ROOT = findRoot();
+/** src/package.ts finds its folder by the name in package.json. */
+const COPIED = ["package.json", "test", "dist/crdt", "dist/gossip", "dist/src", "dist/test"];
+
+/** The patched sources by their paths. Throws if a text to be replaced is not exactly once in its file. */
+export function patchedSources({ name, patches }: Mutant): Map<string, string> {
+  const sources = new Map<string, string>();
+  for (const { file, find, replace } of patches) {
+    const parts = (sources.get(file) ?? readFileSync(join(ROOT, file), "utf8")).split(find);
+    if (parts.length !== 2)
+      throw new Error(`mutant ${name}: its text is ${parts.length - 1} times in ${file}: ${find}`);
+    sources.set(file, parts.join(replace));
+  }
+  return sources;
+}
+
+/** What must find nothing in the unchanged code, or it would "find" any bug: all laws and random schedules, Raft's stories, and the
+ *  tests and seeds that these mutants name. Tests of one file share a process, and so do seeds with the same faults. */
+export function controlsOf(mutants: readonly Mutant[]): Finder[] {
+  const finders = mutants.map(({ finder }) => finder);
+  const tests = finders.filter((finder) => "tests" in finder);
+  const sims = finders.filter((finder) => "sim" in finder).filter(({ seeds }) => seeds);
+  return [
+    { laws: "partition" },
+    { raft: "stories" },
+    ...[...groupBy(tests, (finder) => finder.tests)].map(([file, group]) => ({
+      tests: file,
+      named: new RegExp([...new Set(group.map(patternOf))].join("|")),
+    })),
+    ...[...groupBy(sims, ({ sim, homes, moves }) => JSON.stringify([sim, homes, moves])).values()].map((group) => ({
+      ...(group[0] as SimFinder),
+      seeds: [...new Set(group.flatMap(({ seeds = [] }) => seeds))],
+    })),
+  ];
+}
 
 export class MutantRunner {
   readonly #folder: string = mkdtempSync(join(tmpdir(), "starling-mutants-"));
-  readonly #budgetMs: number;
-  #bundles = 0;
 
-  /** @param budgetMs of CPU time for the search of one mutant */
-  constructor(budgetMs: number) {
-    this.#budgetMs = budgetMs;
-    const root = findRoot();
-    for (const part of PARTS)
-      cpSync(join(root, part), join(this.#folder, part), {
+  constructor() {
+    for (const part of COPIED)
+      cpSync(join(ROOT, part), join(this.#folder, part), {
         recursive: true,
-        filter: (path) => !path.endsWith(".json"),
+        filter: (path) => !/\.(?:d\.ts|map)$/.test(path),
       });
-    // src/package.ts finds its folder by the package's own name.
-    cpSync(join(root, "package.json"), join(this.#folder, "package.json"));
-    mkdirSync(join(this.#folder, "out"));
-    symlinkSync(join(root, "node_modules"), join(this.#folder, "node_modules"));
+    symlinkSync(join(ROOT, "node_modules"), join(this.#folder, "node_modules"));
   }
 
   close(): void {
     rmSync(this.#folder, { recursive: true });
   }
 
-  /** @param others ask the other finders when the expected one finds nothing */
-  async run(mutant: Mutant, others = true): Promise<Outcome> {
-    const before = process.cpuUsage();
+  /** Looks for the bug for at most `budgetMs` of CPU time. If the expected finder finds nothing, related ones go on. */
+  async run(mutant: Mutant, budgetMs: number): Promise<Outcome> {
+    const startedMs = performance.now();
     const undo = this.#plant(mutant);
-    let by: string | null;
-    try {
-      by = await this.#ask(mutant.finder, others);
-    } finally {
-      undo();
-    }
-    const used = process.cpuUsage(before);
-    const cpuSeconds = Math.round((used.user + used.system) / 1e4) / 100;
-    return { mutant: mutant.name, found: by !== null, by, cpuSeconds };
-  }
-
-  async #ask(finder: Finder, others: boolean): Promise<string | null> {
-    const budgetMs = this.#budgetMs;
-    if ("tests" in finder) return redTest(this.#folder, finder, 4 * budgetMs);
-    if ("sim" in finder) return this.#find(await this.#bundle("sim-finder"), { finder, others, budgetMs });
-    if ("raft" in finder) {
-      const stories = join(this.#folder, "test/core/raft/stories");
-      return this.#find(await this.#bundle("raft-finder"), { finder, others, budgetMs, stories });
-    }
-    return this.#find(await this.#bundle("finders"), { finder, others, budgetMs });
-  }
-
-  /** Throws when a text to be replaced doesn't stand exactly once in its file. */
-  check(mutant: Mutant): void {
-    this.#plant(mutant)();
-  }
-
-  #plant({ name, patches }: Mutant): () => void {
-    const originals = new Map<string, string>();
-    for (const { file, find, replace } of patches) {
-      const path = join(this.#folder, file);
-      const source = readFileSync(path, "utf8");
-      if (!originals.has(path)) originals.set(path, source);
-      const times = source.split(find).length - 1;
-      if (times !== 1) throw new Error(`mutant ${name}: its text stands ${times} times in ${file}: ${find}`);
-      writeFileSync(
-        path,
-        source.replace(find, () => replace),
-      );
-    }
-    return () => {
-      for (const [path, source] of originals) writeFileSync(path, source);
+    const by = await this.#find(mutant.finder, true, budgetMs).finally(undo);
+    return {
+      mutant: mutant.name,
+      found: by !== null,
+      by,
+      seconds: Math.round((performance.now() - startedMs) / 100) / 10,
     };
   }
 
-  async #bundle(finder: string): Promise<string> {
-    this.#bundles += 1;
-    const file = join(this.#folder, "out", `${this.#bundles}.mjs`);
-    const input = join(this.#folder, `test/mutants/${finder}.ts`);
-    const external = (id: string): boolean => !id.startsWith(".") && !id.startsWith("/");
-    const bundle = await rolldown({ input, platform: "node", external, logLevel: "silent" });
-    await bundle.write({ file, format: "esm", codeSplitting: false });
-    await bundle.close();
-    return file;
+  /** What this finder reports about the unchanged code; null, as it should be, if nothing. */
+  control(finder: Finder, budgetMs: number): Promise<string | null> {
+    return this.#find(finder, "laws" in finder, budgetMs);
   }
 
-  /** A bug that never ends is found, too: it is stopped some time after the budget is spent. */
-  #find(file: string, order: Order | SimOrder | RaftOrder): Promise<string | null> {
-    return new Promise((resolve, reject) => {
-      const worker = new Worker(file, { workerData: order });
-      const end = (by: string | null): void => {
-        clearTimeout(timer);
-        worker.terminate().catch(reject);
-        resolve(by);
-      };
-      const timer = setTimeout(() => end("never ends"), 4 * order.budgetMs + 20_000);
-      worker.once("message", end);
-      worker.once("error", (error) => end(`crash: ${error.message}`));
-    });
+  #find(finder: Finder, others: boolean, budgetMs: number): Promise<string | null> {
+    if ("tests" in finder) return redTest(this.#folder, finder);
+    if ("sim" in finder) return this.#search("sim-finder", { finder, others, budgetMs });
+    if ("raft" in finder) return this.#search("raft-finder", { finder, others, budgetMs });
+    return this.#search("finders", { finder, others, budgetMs });
+  }
+
+  /** Compiles the patched files into the copy. Returns the function that restores them. */
+  #plant(mutant: Mutant): () => void {
+    const written: string[] = [];
+    for (const [file, source] of patchedSources(mutant)) {
+      const typescript = { onlyRemoveTypeImports: true, rewriteImportExtensions: "rewrite" } as const;
+      const { code, errors } = transformSync(file, source, { typescript, tsconfig: false });
+      if (errors.length > 0) throw new Error(`mutant ${mutant.name}: ${errors[0]?.message}`);
+      const compiled = join("dist", file.replace(/\.ts$/, ".js"));
+      writeFileSync(join(this.#folder, compiled), code);
+      written.push(compiled);
+    }
+    return () => {
+      for (const path of written) cpSync(join(ROOT, path), join(this.#folder, path));
+    };
+  }
+
+  /** A bug that crashes the finder, or never ends, is found too. */
+  async #search(finder: string, order: Order | SimOrder | RaftOrder): Promise<string | null> {
+    const args = [`dist/test/mutants/${finder}.js`, JSON.stringify(order)];
+    const { isLate, stdout, stderr } = await runNode(args, this.#folder, 4 * order.budgetMs + 60_000);
+    if (isLate) return "never ends";
+    return stdout === "" ? `crash: ${/^\w*Error\b.*/m.exec(stderr)?.[0] ?? stderr}` : JSON.parse(stdout);
   }
 }

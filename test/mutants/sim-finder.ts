@@ -1,6 +1,5 @@
-// Looks for a planted bug in whole simulated clusters: bundled together with the patched node, run in a worker.
+// Looks for a planted bug in whole simulated clusters. The runner starts this program in its patched copy.
 
-import { parentPort, workerData } from "node:worker_threads";
 import { simulate } from "../sim/simulate.ts";
 import type { SimFinder } from "./mutant.ts";
 
@@ -26,4 +25,4 @@ async function find({ finder, others, budgetMs }: SimOrder): Promise<string | nu
   return null;
 }
 
-parentPort?.postMessage(await find(workerData as SimOrder));
+console.log(JSON.stringify(await find(JSON.parse(process.argv[2] ?? "") as SimOrder)));

@@ -1,0 +1,23 @@
+import { existsSync, readFileSync } from "node:fs";
+import fc from "fast-check";
+import { afterAll } from "vitest";
+import { SEED } from "./seed.ts";
+
+// Vitest runs this before each test file. It seeds fast-check, and measures the file's CPU time for .ci/count.reporter.mjs.
+
+fc.configureGlobal({ seed: SEED });
+
+/** The CPU time of this process and of its children that have ended. Only Linux reports that of children. */
+function cpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  const stat = existsSync("/proc/self/stat") ? readFileSync("/proc/self/stat", "utf8") : "";
+  // After the program's name, fields 14 and 15 are cutime and cstime, in ticks of 10 ms.
+  const [childUser = 0, childSystem = 0] = (stat.split(") ").at(-1) ?? "").split(" ").slice(13, 15).map(Number);
+  return (user + system) / 1000 + 10 * (childUser + childSystem);
+}
+
+const before = cpuMs();
+// biome-ignore lint/correctness/noEmptyPattern: vitest requires a pattern as the first parameter
+afterAll(({}, file) => {
+  Object.assign(file.meta, { cpuMs: cpuMs() - before });
+});

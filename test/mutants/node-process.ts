@@ -1,0 +1,19 @@
+import { execFile } from "node:child_process";
+import { V8_FLAGS } from "../v8-flags.ts";
+
+export interface Ended {
+  /** True if the process was killed at the timeout. */
+  readonly isLate: boolean;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+/** Runs a program with this Node. The seed is fixed, so that a bug which was found once is found on each commit. */
+export function runNode(args: readonly string[], cwd: string, timeoutMs: number): Promise<Ended> {
+  const options = { cwd, timeout: timeoutMs, killSignal: "SIGKILL", env: { ...process.env, TEST_SEED: "1" } } as const;
+  return new Promise((resolve) => {
+    execFile(process.execPath, [...V8_FLAGS, ...args], options, (error, stdout, stderr) =>
+      resolve({ isLate: error?.killed === true, stdout, stderr }),
+    );
+  });
+}
