@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 
-/** Writes what a run of vitest came to into the file that CI_COUNTS names, for summary.mjs: what ran and what was skipped, how
- *  long each file took, and what failed with its first reason. What failed outside of tests counts too: a file or a hook
+/** Writes what a run of vitest came to into the file that CI_COUNTS names, for summary.mjs: what ran and what was skipped, the
+ *  wall time and CPU time of each file, and what failed with its first reason. What failed outside of tests counts too: a file or a hook
  *  that threw, an error that nobody caught. */
 export default class CountReporter {
   onTestRunEnd(modules, unhandledErrors) {
@@ -16,8 +16,15 @@ export default class CountReporter {
     const isRun = (test) => ["passed", "failed"].includes(test.result().state);
     const ran = tests.filter(isRun).map(nameOf);
     const skipped = tests.filter((test) => !isRun(test)).map(nameOf);
-    const files = modules.map((module) => ({ path: module.relativeModuleId, ms: timeOf(module.diagnostic()) }));
-    writeFileSync(process.env.CI_COUNTS, JSON.stringify({ passed, failures, ran, skipped, files }));
+    const files = modules.map((module) => ({
+      path: module.relativeModuleId,
+      ms: timeOf(module.diagnostic()),
+      cpuMs: module.meta().cpuMs ?? 0,
+    }));
+    writeFileSync(
+      process.env.CI_COUNTS,
+      JSON.stringify({ passed, failures, ran, skipped, files, seed: process.env.TEST_SEED }),
+    );
   }
 }
 

@@ -1,22 +1,38 @@
-// node .ci/summary.mjs FOLDER PART…: prints the slowest files, what failed, and `N passed, N failed` over all parts of a run, and exits
+// node .ci/summary.mjs FOLDER PART…: prints the most expensive files, what failed, and `N passed, N failed` over all parts of a run, and exits
 // as it should. FOLDER/PART is what count.reporter.mjs wrote, and FOLDER/PART.status how the part's command ended. What did not run is a
 // failure: a part, a test file of the repository, or a test that each part has skipped.
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-const SLOWEST = 25;
+const PRINTED_FILES = 25;
 
 const [folder, ...names] = process.argv.slice(2);
 const parts = names.map(partNamed);
-const files = parts.flatMap((part) => part.files.map((file) => ({ ...file, part: part.name })));
+const files = parts.flatMap((part) => part.files);
 const failures = [...parts.flatMap((part) => part.failures), ...filesLeftOut(), ...testsLeftOut()];
 
-console.log("ci: the slowest files:");
-for (const { path, ms, part } of files.sort((a, b) => b.ms - a.ms).slice(0, SLOWEST))
-  console.log(`ci: ${String(Math.round(ms / 1000)).padStart(5)} s  ${path} (${part})`);
+const table = timesTable();
+mkdirSync("dist", { recursive: true });
+writeFileSync("dist/cpu-times.tsv", `${table.join("\n")}\n`);
+console.log("ci: the most expensive files (dist/cpu-times.tsv has all):");
+for (const row of table.slice(0, 1 + PRINTED_FILES)) console.log(`ci: ${row}`);
+console.log(`ci: TEST_SEED=${parts[0].seed} repeats the random cases of this run`);
 for (const failure of failures) console.log(`ci: failed: ${failure.slice(0, 1000)}`);
 console.log(`${parts.reduce((sum, { passed }) => sum + passed, 0)} passed, ${failures.length} failed`);
 process.exitCode = failures.length > 0 ? 1 : 0;
+
+/** A heading, and a row for each file with the sum of all parts that ran it. CPU time includes the file's child processes. */
+function timesTable() {
+  const sums = new Map();
+  for (const { path, ms, cpuMs } of files) {
+    const sum = sums.get(path) ?? { cpuMs: 0, ms: 0 };
+    sums.set(path, { cpuMs: sum.cpuMs + cpuMs, ms: sum.ms + ms });
+  }
+  const rows = [...sums]
+    .sort(([, a], [, b]) => b.cpuMs - a.cpuMs)
+    .map(([path, { cpuMs, ms }]) => `${path}\t${(cpuMs / 1000).toFixed(1)}\t${(ms / 1000).toFixed(1)}`);
+  return ["file\tCPU seconds\twall seconds", ...rows];
+}
 
 function partNamed(name) {
   const path = join(folder, name);

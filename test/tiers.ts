@@ -1,4 +1,4 @@
-// Which test files run when. vitest.config.ts makes a project of each list; what no list names is in the project `parts`.
+// Which test files run when. vitest.config.ts makes a project of each list; what no list names is in the project `in-process`.
 
 /** What `npm test` runs, by the folder of the product that it tries. Set-up, build and lint leave these tests 100 s of processor time, so
  *  who adds a file measures what it costs. A name is a path below test/, without `.test.ts`. */
@@ -59,41 +59,12 @@ const files = (...names: readonly string[]): string[] => names.map((name) => `te
 
 export const QUICK: readonly string[] = files("tidy", ...new Set(Object.values(QUICK_BY_FOLDER).flat()));
 
-/** Tests that start processes, or measure their own: what such a test leaves behind ends with its file. */
+/** Tests that start processes, or use the machine's sockets and disks. Each file gets a process of its own. */
 export const ISOLATED: readonly string[] = files("{e2e,mutants,fuzz,storage,runtime/env}/**/*");
 
-/** Tests that need the machine for themselves. One counts how much a node bears. The other adds and removes network interfaces,
+/** Tests that need the machine for themselves. One counts how much load a node bears. The other adds and removes network interfaces,
  *  at which Chromium ends the requests of all its pages with ERR_NETWORK_CHANGED. */
 export const ALONE: readonly string[] = files("e2e/flood", "e2e/faults-network");
 
-/** Tests that make the package anew, or measure time and memory. They run when no cluster does. */
+/** Tests that rebuild the package, or measure time and memory. They run when no cluster does. */
 export const LAST: readonly string[] = files("e2e/package", "fuzz/fuzz");
-
-/** Tests that only compute, of the simulator's seeds and of the tools that test. */
-export const CAMPAIGNS: readonly string[] = files(
-  "sim/{campaign,seeds,seeds-2,shrink}",
-  "e2e/replay",
-  "mutants/mutants",
-);
-
-/** Long scenarios in virtual time. */
-export const SIMULATIONS: readonly string[] = files(
-  "sim/**/*",
-  "gossip/{goals,pool}",
-  "api/consul/services",
-  "cluster/placement/{backups,bucket-settings,changes,holders,migration,tables}",
-  "cluster/placement/balancer/members",
-  "cluster/control-plane/{campaign,quorum,watchers}",
-  "replica/{copies,lost-sums}",
-  "core/metadata/{autopilot-laws,machine}",
-  "cluster/raft-driver/driver-seeds",
-  "core/raft/seeds",
-);
-
-/** Other tests that use nothing of the machine, so that CI may give them the fastest Node. */
-export const PURE: readonly string[] = files(
-  "{core/metadata,cluster/placement,api/s3,cluster/control-plane,crdt}/**/*",
-  "replica/!(large-leaves)",
-  "api/{hkp/key-server,gateway/locks}",
-  "wire/homes",
-);

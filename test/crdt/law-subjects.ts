@@ -1,5 +1,4 @@
 import { createHash } from "node:crypto";
-import fc from "fast-check";
 import type { Cell, Op, Row, SlotOp } from "../../crdt/index.ts";
 import {
   bounded,
@@ -19,9 +18,6 @@ import { NaiveTwin } from "./twin.ts";
 
 /** Cases for each law. The long run: LAW_RUNS=10000 npx vitest run test/crdt */
 export const RUNS = Number(process.env.LAW_RUNS ?? 300);
-
-// A law that fails prints its seed: LAW_SEED=… repeats the same cases.
-if (process.env.LAW_SEED) fc.configureGlobal({ seed: Number(process.env.LAW_SEED) });
 
 type Draw = (n: number) => number;
 

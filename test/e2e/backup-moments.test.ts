@@ -8,8 +8,11 @@ import { planRestore } from "../../src/cluster/backup/restore/plan.ts";
 import { configFor } from "../../src/cluster/backup/restore/restorer.ts";
 import { realArchives } from "../../src/runtime/env/real/backup-targets/targets.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
+import { rngFor } from "../seed.ts";
 import { ANSWER_MS, json, RealCluster, until } from "./cluster.ts";
 import { pause } from "./faults.ts";
+
+const rng = rngFor("backup-moments");
 
 // Three nodes take writes, also on both sides of cuts, while changing nodes make backups. The data as of each moment must have the digest
 // that the nodes agreed on once they had all writes up to that moment.
@@ -42,7 +45,7 @@ afterAll(async () => {
   rmSync(home, { recursive: true, force: true });
 });
 
-const below = (count: number): number => Math.floor(Math.random() * count);
+const { below } = rng;
 const any = <T>(list: readonly T[]): T => list[below(list.length)] as T;
 
 async function write(): Promise<void> {

@@ -1,5 +1,8 @@
+import { rngFor } from "../seed.ts";
 import { json } from "./cluster.ts";
 import type { LifeCluster, LifeNode } from "./life.ts";
+
+const rng = rngFor("balanced");
 
 const CLIENTS = 10;
 /** Of each client between two requests: some 200 a second together. */
@@ -90,7 +93,7 @@ export class Balanced {
           keys.push(key);
         }
       } else await this.#ask(client, keys[i % keys.length] ?? key, {});
-      await pause(Math.random() * 2 * PAUSE_MS);
+      await pause(rng.unit() * 2 * PAUSE_MS);
     }
   }
 
@@ -114,7 +117,7 @@ export class Balanced {
 
   #order(client: number): LifeNode[] {
     const ready = this.nodes.filter(({ id }) => this.#ready.has(id));
-    const from = Math.floor(Math.random() * ready.length);
+    const from = rng.below(ready.length);
     const turned = [...ready.slice(from), ...ready.slice(0, from)];
     if (client % 2 === 0) return turned;
     const isAway = (this.#awayUntilMs.get(`${client} ${this.#preferred}`) ?? 0) > Date.now();

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Bookings, openDay } from "../../examples/booking/bookings.ts";
 import { connect } from "../../src/client/index.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
+import { SEED } from "../seed.ts";
 import { Customers, regionsOf, surely } from "./booking-customers.ts";
 import { MailWorker } from "./booking-worker.ts";
 import { RealCluster, until } from "./cluster.ts";
@@ -11,7 +12,6 @@ import { pause } from "./faults.ts";
 
 /** E2E_BOOKINGS=1000 is the acceptance run. CI has a minute for it: 200 took 55 s on two busy cores. */
 const BOOKINGS = Number(process.env.E2E_BOOKINGS ?? 180);
-const SEED = Number(process.env.E2E_BOOKINGS_SEED ?? Date.now() % 1_000_000);
 /** At a time. */
 const CUSTOMERS = 6;
 /** In the middle of each the worker is killed, and a fault begins. */

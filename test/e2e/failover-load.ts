@@ -1,7 +1,10 @@
 import { type Bucket, type Counter, connect, type Register, StarlingError } from "../../src/client/index.ts";
+import { rngFor } from "../seed.ts";
 import { ANSWER_MS, until } from "./cluster.ts";
 import { pause } from "./faults.ts";
 import { BUCKET, Ledger } from "./ledger.ts";
+
+const rng = rngFor("failover");
 
 interface Records {
   readonly [value: `value/${string}`]: Register<string>;
@@ -59,7 +62,7 @@ export class FailoverLoad {
   async #round(bucket: Bucket<Records>, key: `value/${string}`, round: number): Promise<void> {
     const counter = `count/${round % 10}` as const;
     // A random number of reads keeps the clients from writing in step.
-    for (let left = Math.round(2 * Math.random() * this.#counterReads); left > 0 && !this.#isStopping; left--)
+    for (let left = Math.round(2 * rng.unit() * this.#counterReads); left > 0 && !this.#isStopping; left--)
       await this.#request(`get-${left}:${key}`, () => bucket.at(counter).get());
     if (this.#isStopping) return;
     const record = bucket.at(key);
@@ -83,7 +86,7 @@ export class FailoverLoad {
 
   /** A lost request is repeated under its name until it is answered, because the ledger must know its outcome. */
   async #request<T>(name: string, send: (idempotencyKey: string) => Promise<T>): Promise<T> {
-    const due = pause(2 * Math.random() * this.#intervalMs);
+    const due = pause(2 * rng.unit() * this.#intervalMs);
     const startedMs = this.ledger.nowMs();
     const answer = await send(name)
       .finally(() => this.latenciesMs.push(this.ledger.nowMs() - startedMs))

@@ -2,13 +2,13 @@ import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { expect } from "vitest";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { SEED } from "../seed.ts";
 import { type RealCluster, type RealNode, until } from "./cluster.ts";
 import type { MayBeLost } from "./history.ts";
 import { Load } from "./load.ts";
 
 /** Rounds of each fault; E2E_FAULT_ROUNDS=10 is the acceptance run. */
 export const ROUNDS = Number(process.env.E2E_FAULT_ROUNDS ?? 1);
-const SEED = Number(process.env.E2E_FAULT_SEED ?? Date.now() % 1_000_000);
 // Where Debian has ip, iptables and mount; not every shell looks there.
 process.env.PATH = `${process.env.PATH ?? ""}:/usr/sbin:/sbin`;
 /** Each load has a name of its own, so that rounds can share a cluster. */
@@ -47,7 +47,7 @@ export async function underLoad(
       const said = stopped
         .map((node) => `\n${node.name} had stopped: ${cluster.log(node.name).slice(-2_000)}`)
         .join("");
-      throw new Error(`${name}, round ${number} (E2E_FAULT_SEED=${seed}): ${String(error)}${said}`, { cause: error });
+      throw new Error(`${name}, round ${number} (TEST_SEED=${SEED}): ${String(error)}${said}`, { cause: error });
     }
   }
   console.log(

@@ -1,5 +1,8 @@
 import { afterAll, expect, it } from "vitest";
+import { rngFor } from "../seed.ts";
 import { json, RealCluster, until } from "./cluster.ts";
+
+const rng = rngFor("kill-import");
 
 const KILLS = Number(process.env.E2E_KILLS ?? 1);
 const clusters: RealCluster[] = [];
@@ -47,8 +50,8 @@ it(`after kill -9 at ${KILLS} random moments of an import no acknowledged record
   const writers = cluster.nodes.map((): Writer => ({ acknowledged: new Set(), stop: false }));
   const running = cluster.nodes.map(({ url, name }, i) => importInto(url, name, writers[i] as Writer));
   for (let kill = 0; kill < KILLS; kill++) {
-    const victim = cluster.nodes[Math.floor(Math.random() * 3)] as (typeof cluster.nodes)[number];
-    await new Promise((resolve) => setTimeout(resolve, 100 + Math.random() * 700));
+    const victim = cluster.nodes[rng.below(3)] as (typeof cluster.nodes)[number];
+    await new Promise((resolve) => setTimeout(resolve, 100 + rng.unit() * 700));
     await cluster.kill(victim.name);
     await cluster.start(victim.name);
   }

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
+import { SEED } from "../seed.ts";
 import { freePorts, RealCluster } from "./cluster.ts";
 import { pause } from "./faults.ts";
 import { Ledger } from "./ledger.ts";
@@ -12,7 +13,6 @@ import { Sender } from "./ledger-sender.ts";
 // E2E_LEDGER_MS=1200000 E2E_LEDGER_CLIENTS=200 is the acceptance run.
 const LENGTH_MS = Number(process.env.E2E_LEDGER_MS ?? 25_000);
 const CLIENTS = Number(process.env.E2E_LEDGER_CLIENTS ?? 40);
-const SEED = Number(process.env.E2E_LEDGER_SEED ?? Date.now() % 1_000_000);
 /** Of a client between two requests, for each client there is: more clients load the machine no more. */
 const PAUSE_MS = 10;
 /** Whoever has no answer so long after the last fault never gets one. */

@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { seededRng } from "../../src/core/kernel/rng.ts";
+import { SEED } from "../seed.ts";
 import { RealCluster } from "./cluster.ts";
 import { wrongRecords, wrongRepetitions } from "./crash-judge.ts";
 import { Caller, CrashLoad, HOME } from "./crash-load.ts";
@@ -10,7 +11,6 @@ import { makeHome } from "./homes-kit.ts";
 
 /** E2E_KILLS=200 is the acceptance run. */
 const KILLS = Number(process.env.E2E_KILLS ?? 4);
-const SEED = Number(process.env.E2E_KILL_SEED ?? Date.now() % 1_000_000);
 const LOAD_MS = { min: 50, max: 600 };
 
 let cluster: RealCluster;

@@ -9,6 +9,7 @@ import { openOn } from "../../src/client/offline/offline.ts";
 import type { Offline } from "../../src/client/offline/types.ts";
 import { PART_BYTES as PART_BYTES_OF_NODES } from "../../src/db/values/file-values.ts";
 import { MemoryDevice } from "../client/offline/memory-device.ts";
+import { rngFor } from "../seed.ts";
 import { json, RealCluster } from "./cluster.ts";
 import { BROWSER, bundled, openProfile, serveFiles, wayTo } from "./offline-browser.ts";
 
@@ -57,7 +58,7 @@ function clientOf(bucket: string, region = "eu") {
     asked: [] as string[],
     fate: (() => undefined) as Fate,
     bucket: starling.bucket<Reports>(bucket),
-    device: new MemoryDevice({ nowMs: Date.now, after, random: Math.random }),
+    device: new MemoryDevice({ nowMs: Date.now, after, random: rngFor("offline-files").unit }),
     async open(): Promise<Offline<Reports>> {
       copies.push(await openOn(client.device.tab(), client.bucket, { person: "ada" }));
       return copies.at(-1) as Offline<Reports>;

@@ -6,8 +6,11 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { connect } from "../../src/client/index.ts";
+import { rngFor } from "../seed.ts";
 import { RealCluster, until } from "./cluster.ts";
 import type { Kills } from "./offline-sqlite.child.ts";
+
+const rng = rngFor("offline-sqlite");
 
 // A program with a copy in SQLite, a real node, and kill -9.
 
@@ -29,13 +32,13 @@ test(`each edit counts once through ${KILLS} kills`, { timeout: 120_000 + KILLS 
     const ended = once(child, "close");
     let printed = "";
     child.stdout.on("data", (part) => (printed += part));
-    const edits = 1 + Math.random() * 20;
+    const edits = 1 + rng.unit() * 20;
     const isSending = (): boolean => printed.split("live").length > edits;
     try {
       // Every fourth kill may come while the program starts, or repairs the file.
       if (run % 4 < 3) await until("the copy sends", async () => isSending() || child.exitCode !== null, 60_000);
       if (run === 0) await expect(finish()).rejects.toThrow("has this file open");
-      await sleep(Math.random() * 300);
+      await sleep(rng.unit() * 300);
     } finally {
       child.kill("SIGKILL");
     }

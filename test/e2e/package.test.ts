@@ -71,6 +71,7 @@ describe("the package", () => {
 
   it("is one package of at most 3.3 MB, without tests, and with the notices of what is in it", () => {
     expect(readdirSync(join(app, "node_modules")).filter((name) => !name.startsWith("."))).toEqual(["starlingdb"]);
+    console.log(`the package: ${statSync(tarball).size} bytes`);
     expect(statSync(tarball).size).toBeLessThan(3_300_000);
     const files = filesOf(app);
     expect(files.filter((file) => /(?:^|\/)(?:test|bench)\/|\.test|\.map$/.test(file))).toEqual([]);

@@ -10,6 +10,7 @@ import { formatAddress } from "../../src/runtime/env/env.ts";
 import { makeRealEnv } from "../../src/runtime/env/real/env.ts";
 import { realLineFiles } from "../../src/runtime/env/real/line-files.ts";
 import { makeLog } from "../../src/runtime/logging/log.ts";
+import { SEED } from "../seed.ts";
 import { until } from "./cluster.ts";
 import { wrongRecords, wrongRepetitions } from "./crash-judge.ts";
 import { Caller, textOf, type Write } from "./crash-load.ts";
@@ -21,7 +22,6 @@ import { type Period, type Recording, record } from "./power-loss-recording.ts";
 
 /** E2E_POWER_SEEDS=2000 is the acceptance run. */
 const SEEDS = Number(process.env.E2E_POWER_SEEDS ?? 12);
-const FIRST_SEED = Number(process.env.E2E_POWER_FIRST_SEED ?? Date.now() % 1_000_000);
 const SEEDS_OF_RECORDING = 200;
 /** One seed of so many repeats each named write and has the node check all its rows, which costs more than all the rest. */
 const THOROUGH_EVERY = 10;
@@ -33,7 +33,7 @@ const lacking = missing("Linux", "cc");
 if (lacking) console.warn(`losses of power are skipped: ${lacking} missing`);
 
 const batches = Array.from({ length: Math.ceil(SEEDS / SEEDS_OF_RECORDING) }, (_, i) => ({
-  first: FIRST_SEED + i * SEEDS_OF_RECORDING,
+  first: SEED + i * SEEDS_OF_RECORDING,
   count: Math.min(SEEDS_OF_RECORDING, SEEDS - i * SEEDS_OF_RECORDING),
 }));
 
