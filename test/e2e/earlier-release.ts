@@ -3,14 +3,14 @@ import { existsSync, mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync }
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
+import { bundleProgram, PROGRAM } from "./bundle-program.ts";
 
-// Builds earlier releases from the git history, with today's compiler and packages.
+// Builds earlier releases from the git history, with today's bundler and packages.
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 /** Below the root, so that a release finds `node_modules` there. */
 const CACHE = join(ROOT, "dist/earlier");
-const PROGRAM = "dist/src/main.js";
-const SOURCES = ["package.json", "tsconfig.json", "src", "crdt", "gossip", "assets"];
+const SOURCES = ["package.json", "src", "crdt", "gossip", "assets"];
 
 /** By name: stand-ins for packages that are no longer installed. Releases need these only for tables on a terminal, and to answer `/metrics`. */
 const STAND_INS: Readonly<Record<string, string>> = {
@@ -67,6 +67,5 @@ async function build(commit: string, folder: string): Promise<void> {
     writeFileSync(join(home, "package.json"), JSON.stringify({ name, type: "module", main: "index.js" }));
     writeFileSync(join(home, "index.js"), text);
   }
-  // Its types were checked against the packages of its time.
-  await run(join(ROOT, "node_modules/.bin/tsc"), ["-b", "src", "--noCheck"], { cwd: folder });
+  await bundleProgram(folder, folder);
 }

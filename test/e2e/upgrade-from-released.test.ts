@@ -1,12 +1,10 @@
 import { execFile } from "node:child_process";
-import { once } from "node:events";
-import { createServer, type Server } from "node:http";
-import type { AddressInfo } from "node:net";
 import { afterAll, describe, expect, test } from "vitest";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
-import { json, MAIN, until } from "./cluster.ts";
-import type { Ended } from "./command.ts";
+import { ANSWER_MS, json, MAIN, until } from "./cluster.ts";
+import { type Ended, starlingWith } from "./command.ts";
 import { earlierRelease, whyNotBuildable } from "./earlier-release.ts";
+import { Installer } from "./installer.ts";
 import { expectEqual } from "./ledger-judge.ts";
 import { LifeCluster, type LifeNode, setPolicy } from "./life.ts";
 import { expectBoundedReads, untilRelayed } from "./relays.ts";
@@ -59,28 +57,6 @@ async function growWithFormerVoter(cluster: LifeCluster): Promise<LifeNode> {
   return former;
 }
 
-/** Stands for whatever installs this build on a machine and restarts its node. */
-function machinesOf(cluster: LifeCluster): Server {
-  return createServer((request, response) => {
-    const id = request.url?.slice(1) ?? "";
-    const restart = async (): Promise<void> => {
-      await cluster.kill(id, "SIGTERM");
-      cluster.main = MAIN;
-      await cluster.start(id);
-    };
-    restart().then(
-      () => response.end(),
-      (error: unknown) => response.writeHead(500).end(String(error)),
-    );
-  });
-}
-
-function commandFor(machines: Server): string {
-  const { port } = machines.address() as AddressInfo;
-  const script = `fetch("http://127.0.0.1:${port}/" + process.env.UPGRADE_NODE).then((r) => process.exit(r.ok ? 0 : 1))`;
-  return `"${process.execPath}" -e '${script}'`;
-}
-
 /** A token that counts at all nodes, also after their restarts. */
 async function tokenOf(cluster: LifeCluster, { url }: LifeNode): Promise<string> {
   let secret = "";
@@ -120,11 +96,11 @@ async function isHealthy({ url }: LifeNode): Promise<boolean> {
 
 describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
   const cluster = new SecuredCluster();
-  const machines = machinesOf(cluster);
+  const installer = new Installer(cluster);
   let load: UpgradeLoad | undefined;
   afterAll(async () => {
     await load?.stop();
-    machines.close();
+    installer.close();
     await cluster.stopAll();
   });
 
@@ -132,12 +108,11 @@ describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
     const why = whyNotBuildable(commit);
     if (why !== null) skip(`no upgrade from ${commit} is tried: ${why}`);
     cluster.main = await earlierRelease(commit);
-    await once(machines.listen(0, "127.0.0.1"), "listening");
     const former = await growWithFormerVoter(cluster);
     const asked = cluster.node("us2");
     const token = await tokenOf(cluster, asked);
     const env = { STARLING_NODE: asked.url, STARLING_TOKEN: token, STARLING_CA: cluster.authority };
-    const starling = (...args: string[]): Promise<Ended> => starlingProcess(env, args);
+    const starling = (...args: string[]): Promise<Ended> => starlingWith(env, args, ANSWER_MS);
     if (level < 3)
       expect((await starling("home", "set", "eu", "--regions", "eu=1")).stderr).toContain("needs the upgrade");
     else await until("a home with one copy is made", () => isHomeMade(asked), 30_000);
@@ -147,7 +122,7 @@ describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
       token,
     );
     await load.rounds(3);
-    const run = await starling("upgrade", "run", "--with", commandFor(machines), "--pause", "200ms");
+    const run = await starlingProcess(env, ["upgrade", "run", "--with", await installer.command(), "--pause", "200ms"]);
     expect(run, run.stderr).toMatchObject({ code: 0, stdout: expect.stringContaining(`${NODES} nodes are upgraded`) });
     if (level >= 3) expect(run.stderr).toMatch(/eu\d is the only holder of solo\.\d/);
     const mayRise = level < LEVEL_KNOWN;
