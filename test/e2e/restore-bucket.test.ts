@@ -8,7 +8,8 @@ import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { BUCKET_KEY } from "../../src/storage/blobs/manifest.ts";
 import { freePorts, json, MAIN, RealCluster, until } from "./cluster.ts";
-import { starlingWith } from "./command.ts";
+import { type Ended, starlingWith } from "./command.ts";
+import { restoreInProcess } from "./restore-command.ts";
 
 // An operator makes mistakes with `restore --bucket`, and the command protects the data.
 
@@ -29,13 +30,11 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stopAll());
 
-async function printed(...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await starlingWith({ STARLING_NODE: url }, args, COMMAND_MS);
-  return `${code} ${stdout}${stderr}`;
-}
-
-const restore = (bucket: string, ...more: string[]): Promise<string> =>
-  printed("restore", "--from", backups, "--bucket", bucket, ...more);
+const textOf = ({ code, stdout, stderr }: Ended): string => `${code} ${stdout}${stderr}`;
+const printed = async (...args: string[]): Promise<string> =>
+  textOf(await starlingWith({ STARLING_NODE: url }, args, COMMAND_MS));
+const restore = async (bucket: string, ...more: string[]): Promise<string> =>
+  textOf(await restoreInProcess({ STARLING_NODE: url }, ["--from", backups, "--bucket", bucket, ...more]));
 const textAt = async (address: string, request?: RequestInit): Promise<string> =>
   (await fetch(address, request)).text();
 const countOf = async (bucket: string): Promise<number> =>
