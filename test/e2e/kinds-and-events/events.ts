@@ -30,7 +30,7 @@ async function restoreAfter(site: Site, lose: (bucket: string) => Promise<unknow
     await until(`${bucket} is empty`, isEmpty, ANSWER_MS);
   }
   await site.run("backup", "now");
-  for (const bucket of BUCKETS) await site.run("restore", "--from", site.backups, "--at", at, "--bucket", bucket);
+  for (const bucket of BUCKETS) await site.restoreBucket(bucket, at);
   return site;
 }
 

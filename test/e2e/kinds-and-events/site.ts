@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { ANSWER_MS, freePorts, until } from "../cluster.ts";
 import type { LifeCluster, LifeNode } from "../life.ts";
+import { restoreInProcess } from "../restore-command.ts";
 
 const GATEWAYS = ["s3", "consul", "hkp"] as const;
 type Port = "client" | (typeof GATEWAYS)[number];
@@ -89,6 +90,13 @@ export class Site {
     const { code, stdout, stderr } = await this.cluster.starling(this.node, ...args);
     this.said += stdout + stderr;
     return code;
+  }
+
+  async restoreBucket(bucket: string, at: string): Promise<void> {
+    const args = ["--from", this.backups, "--at", at, "--bucket", bucket];
+    const { code, stdout, stderr } = await restoreInProcess({ STARLING_NODE: this.node.url }, args);
+    this.said += stdout + stderr;
+    expect(code, `restore of ${bucket}: ${stdout}${stderr}`).toBe(0);
   }
 
   async run(...args: string[]): Promise<void> {
