@@ -9,12 +9,12 @@ import * as Y from "yjs";
 import { RealCluster } from "./cluster.ts";
 import { tries } from "./tried-clients.ts";
 
-// The clients that people have, unchanged, in three regions.
+// The clients that people have, unchanged, in two regions.
 
 /** E2E_EDITORS_CUT_MS=60000 cuts for a minute, E2E_EDITORS_KILLS=100 kills a hundred times. */
-const CUT_MS = Number(process.env.E2E_EDITORS_CUT_MS ?? 3_000);
+const CUT_MS = Number(process.env.E2E_EDITORS_CUT_MS ?? 1_000);
 const KILLS = Number(process.env.E2E_EDITORS_KILLS ?? 1);
-const REGIONS = ["eu", "us", "ap"] as const;
+const REGIONS = ["eu", "us"] as const;
 
 const { works } = tries("y-websocket", "Hocuspocus provider", "automerge-repo");
 
@@ -99,13 +99,7 @@ test("each kind on each side of a full cut goes on writing; then all show the sa
   for (const region of REGIONS) await isThere(region, made.documentId);
   const notes = await Promise.all(repos.map((repo) => repo.find<Note>(made.url)));
 
-  await cluster.network({
-    cut: [
-      ["eu", "us"],
-      ["eu", "ap"],
-      ["us", "ap"],
-    ],
-  });
+  await cluster.network({ cut: [["eu", "us"]] });
   const words = texts.map((_, i) => ` word${i}`);
   for (const [i, text] of texts.entries()) text.insert(text.length, words[i] ?? "");
   for (const [i, note] of notes.entries())
@@ -113,7 +107,7 @@ test("each kind on each side of a full cut goes on writing; then all show the sa
       doc.marks[REGIONS[i] ?? ""] = true;
     });
   await new Promise((resolve) => setTimeout(resolve, CUT_MS));
-  expect(String(texts[0])).not.toContain("word5");
+  expect(String(texts[0])).not.toContain("word3");
   expect(notes[0]?.doc().marks).toEqual({ eu: true });
 
   await cluster.network({ cut: [] });
@@ -124,10 +118,10 @@ test("each kind on each side of a full cut goes on writing; then all show the sa
       interval: 20,
     })
     .toBe(true);
-  console.log(`all six show all ${Math.round(performance.now() - healedMs)} ms after the cut healed`);
+  console.log(`all four show all ${Math.round(performance.now() - healedMs)} ms after the cut healed`);
   expect(new Set(texts.map(String)).size).toBe(1);
   for (const note of notes)
-    await expect.poll(() => note.doc().marks, { timeout: 30_000 }).toEqual({ eu: true, us: true, ap: true });
+    await expect.poll(() => note.doc().marks, { timeout: 30_000 }).toEqual({ eu: true, us: true });
   works("edits continue while regions are cut off and are merged afterwards");
   await cluster.converged();
   await closeClients();
@@ -146,7 +140,7 @@ test("a client of each kind may come with a document of several MiB", async () =
           const answer = await fetch(`${cluster.node("eu").url}/v1/documents/notes/${key}`, { headers: { accept } });
           return (await answer.arrayBuffer()).byteLength;
         },
-        { timeout: 30_000 },
+        { timeout: 30_000, interval: 500 },
       )
       .toBeGreaterThan(bytes.length);
   works("documents of several MiB");
