@@ -11,6 +11,8 @@ const DISK_MB = Number(process.env.E2E_HOMES_DISK_MB ?? 64);
 const DATA_MB = Number(process.env.E2E_HOMES_DATA_MB ?? 66);
 const SHARDS = Number(process.env.E2E_HOMES_SHARDS ?? 8);
 const COPIES = Number(process.env.E2E_HOMES_COPIES ?? 1);
+/** The acceptance run reads each record at each node. By default, the nodes take turns. */
+const READS_EVERYWHERE = process.env.E2E_HOMES_DATA_MB !== undefined;
 const VALUE_BYTES = 100_000;
 const RECORDS = (DATA_MB * 1e6) / VALUE_BYTES;
 const RECORDS_OF_IMPORT = 10;
@@ -46,7 +48,7 @@ describe.skipIf(lacking)("a home that is larger than each disk (skipped without 
 
   const used = (): number[] => mounted.map((dir) => statfsSync(dir)).map(({ bavail, blocks }) => 1 - bavail / blocks);
 
-  it("gives each record back at each node, and fills no disk above 85 %", { timeout: 900_000 }, async () => {
+  it("gives each record back, answers at each node, and fills no disk above 85 %", { timeout: 900_000 }, async () => {
     let fullest = 0;
     for (let from = 0; from < RECORDS; from += RECORDS_OF_IMPORT) {
       const numbers = Array.from({ length: Math.min(RECORDS_OF_IMPORT, RECORDS - from) }, (_, i) => from + i);
@@ -58,7 +60,8 @@ describe.skipIf(lacking)("a home that is larger than each disk (skipped without 
     }
     await shardsConverged(cluster);
     for (let n = 0; n < RECORDS; n++) {
-      const texts = await Promise.all(cluster.nodes.map(({ url }) => must(fetch(`${url}/v1/kv/big/r${n}`))));
+      const asked = cluster.nodes.filter((_, i, all) => READS_EVERYWHERE || i === n % all.length);
+      const texts = await Promise.all(asked.map(({ url }) => must(fetch(`${url}/v1/kv/big/r${n}`))));
       const wanted = JSON.stringify(textOf(n));
       expect(
         texts.every((text) => text === wanted),
