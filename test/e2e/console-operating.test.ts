@@ -1,18 +1,18 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Browser, chromium, type Locator, type Page } from "playwright-core";
+import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
-import { json, MAIN, RealCluster } from "./cluster.ts";
-import { credentialsFor } from "./secured.ts";
+import { CHROMIUM, openBrowser, violationsOf } from "./browser.ts";
+import { json, RealCluster } from "./cluster.ts";
+import { starlingWith } from "./command.ts";
 
 // An operator ends forgotten states, changes and moves a bucket, and makes a backup, in a browser.
 
-const CHROMIUM = spawnSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).stdout.trim();
-const SLOW = { timeout: 30_000 };
-const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+const SLOW = { timeout: 30_000, interval: 150 };
+/** At least 1,000. E2E_CONSOLE_BUCKETS=10000 is the acceptance run. */
+const BUCKETS = Number(process.env.E2E_CONSOLE_BUCKETS ?? 1_000);
 const HOSTILE = "<img src=x onerror=alert(1)>";
 
 describe.skipIf(CHROMIUM === "")("operating from the console (skipped without chromium)", () => {
@@ -51,9 +51,7 @@ describe.skipIf(CHROMIUM === "")("operating from the console (skipped without ch
     url = cluster.node("eu").url;
     await api("PUT /cluster/homes/europe", { buckets: ["eu-"], regions: { eu: 1 }, shards: 2 });
     for (const bucket of ["orders", "carts"]) await api(`PUT /v1/kv/${bucket}/1?w=all`, { total: 12 });
-    // Its sandbox needs what containers don't have; it opens nothing here but our own pages.
-    const args = ["--no-sandbox", "--disable-background-networking"];
-    browser = await chromium.launch({ executablePath: CHROMIUM, args });
+    browser = await openBrowser();
     [page, reader] = [await pageOf("admin"), await pageOf("reader")];
   });
   afterAll(async () => {
@@ -66,13 +64,7 @@ describe.skipIf(CHROMIUM === "")("operating from the console (skipped without ch
   const shows = (text: string, at: Page = page): Promise<void> =>
     expect.poll(() => at.innerText("main"), SLOW).toContain(text);
 
-  async function violationsOf(at: Page): Promise<unknown[]> {
-    const { violations } = (await at.evaluate("axe.run()")) as { violations: { id: string; nodes: unknown[] }[] };
-    return violations.map(({ id, nodes }) => JSON.stringify([id, nodes[0]]));
-  }
-
   async function expectAccessible(at: Page = page): Promise<void> {
-    await at.evaluate(AXE);
     for (const colorScheme of ["dark", "light"] as const) {
       await at.emulateMedia({ colorScheme });
       // The page renders while axe reads it, and axe may then pair a button's old text with its new background.
@@ -119,11 +111,9 @@ describe.skipIf(CHROMIUM === "")("operating from the console (skipped without ch
     await expect.poll(() => api("GET /v1/buckets/carts/move"), SLOW).toMatchObject({ state: "cancelled" });
     await api("PUT /cluster/nodes/us/maintenance");
     await api("POST /cluster/rebalance/pause");
-    const env = { ...process.env, ...credentialsFor(url) };
-    const health = (): unknown =>
-      spawnSync(process.execPath, [MAIN, "--node", url, "health"], { env, encoding: "utf8" });
+    const health = (): unknown => starlingWith({ STARLING_NODE: url }, ["health"], SLOW.timeout);
     const stdout = expect.stringContaining("warning: us is in maintenance: `starling maintenance off us`");
-    await expect.poll(health, { ...SLOW, interval: 1_000 }).toMatchObject({ status: 0, stdout });
+    await expect.poll(health, { ...SLOW, interval: 1_000 }).toMatchObject({ code: 0, stdout });
 
     await open("homes");
     for (const name of ["Resume rebalancing", "Cancel the move of orders"]) await button(name).waitFor();
@@ -144,6 +134,7 @@ describe.skipIf(CHROMIUM === "")("operating from the console (skipped without ch
     await open("backups", reader);
     await shows('"reader" lacks the right to admin', reader);
     await expectAccessible(reader);
+    await reader.close();
     await open("backups");
     await shows("No backups are made on schedule");
     const place = join(cluster.dir, HOSTILE);
@@ -161,12 +152,12 @@ describe.skipIf(CHROMIUM === "")("operating from the console (skipped without ch
     await expectAccessible();
   });
 
-  test("10,000 buckets are paged and searched", async () => {
-    const lines = Array.from({ length: 9_998 }, (_, i) => `{"bucket":"t${10_000 + i}","key":"k","value":1}\n`);
+  test(`${BUCKETS} buckets are paged and searched`, async () => {
+    const lines = Array.from({ length: BUCKETS - 2 }, (_, i) => `{"bucket":"t${10_000 + i}","key":"k","value":1}\n`);
     const headers = { "content-type": "application/x-ndjson" };
     await (await fetch(`${url}/v1/import`, { method: "POST", headers, body: lines.join("") })).text();
     await open("buckets");
-    await shows("10\u202f000 buckets");
+    await shows(`${BUCKETS.toLocaleString("en").replaceAll(",", "\u202f")} buckets`);
     const names = (): Promise<string[]> => page.locator('[aria-label="Buckets"] tbody th').allInnerTexts();
     expect(await names()).toHaveLength(100);
     await button("More").click();
