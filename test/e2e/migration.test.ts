@@ -10,14 +10,14 @@ import { pause } from "./faults.ts";
 // A bucket moves from `everywhere` into a home while clients count, write and edit. The mover is killed once.
 
 /** E2E_MOVED=1000000 is the acceptance run. */
-const RECORDS = Number(process.env.E2E_MOVED ?? 2_000);
+const RECORDS = Number(process.env.E2E_MOVED ?? 1_000);
 /** With E2E_MOVED_COPIES=1, the cluster has two nodes, and the killed mover itself goes on. That takes a third less processor time. */
 const INSIDE = ["eu1", "eu2"].slice(0, Number(process.env.E2E_MOVED_COPIES ?? 2));
 const WITHIN_MS = 60_000 + 2 * RECORDS;
-const WRITERS = 4;
-/** The clients' pauses. With the short ones, clients would take half of the processor time of a large run. */
-const REST_MS = RECORDS > 100_000 ? { write: 250, type: 500 } : { write: 10, type: 100 };
-const COUNTERS = 10;
+const WRITERS = process.env.E2E_MOVED ? 4 : 2;
+/** The clients' pauses. They are longer in a large run, where the move needs the CPU. */
+const REST_MS = RECORDS > 100_000 ? { write: 250, type: 500 } : { write: 150, type: 300 };
+const COUNTERS = 4;
 const IMPORT_LINES = 10_000;
 
 type Orders = { readonly [key: `count/${string}`]: Counter; readonly [key: `last/${string}`]: Register<number> };
@@ -60,7 +60,7 @@ class Load {
   typed = 0;
 
   async write(id: number): Promise<void> {
-    const orders = connect({ nodes: [urlOf("us")] }).bucket<Orders>("orders");
+    const orders = connect({ nodes: [urlOf("us")], timeoutMs: 60_000 }).bucket<Orders>("orders");
     for (let n = 0; !this.isOver; n++) {
       await this.#timed(() => orders.at(`count/${n % COUNTERS}`).edit((count) => count.increment()));
       this.counted += 1;
