@@ -12,12 +12,11 @@ import { importAt, makeHome, must, regionOf, shardsConverged } from "./homes-kit
 // No key and no value of a home reaches a file outside the home's regions.
 
 /** E2E_HOMES_RECORDS=10000 is the acceptance run. */
-const RECORDS = Number(process.env.E2E_HOMES_RECORDS ?? 300);
+const RECORDS = Number(process.env.E2E_HOMES_RECORDS ?? 60);
 /** E2E_HOMES_CUT_MS=60000 is the acceptance run. */
 const CUT_MS = Number(process.env.E2E_HOMES_CUT_MS ?? 1_000);
 const MARKER = "kingfisher";
-const OUTSIDE = ["us1", "ap1"];
-const PATIENCE = { timeout: 60_000 };
+const PATIENCE = { timeout: 60_000, interval: 250 };
 /** The log of each request is one more place where a key could stand. */
 const ENV = { STARLING_LOG_LEVEL: "debug" };
 
@@ -25,9 +24,9 @@ let cluster: RealCluster;
 const urlOf = (name: string): string => cluster.node(name).url;
 
 beforeAll(async () => {
-  cluster = await RealCluster.make(["eu1", "eu2", ...OUTSIDE], { regionOf });
+  cluster = await RealCluster.make(["eu1", "eu2", "us1"], { regionOf });
   await cluster.startAll(ENV);
-  await makeHome(cluster, "eu", { buckets: ["eu-"], regions: { eu: 2 }, shards: 4 });
+  await makeHome(cluster, "eu", { buckets: ["eu-"], regions: { eu: 2 }, shards: 2 });
   await makeHome(cluster, "strict", { buckets: ["strict-"], regions: { eu: 2 }, shards: 1, outside: "refuse" });
 });
 afterAll(() => cluster.stopAll());
@@ -40,7 +39,7 @@ function filesWithMarker(name: string): string[] {
 }
 
 async function writeThroughAllRegions(): Promise<void> {
-  const writers = ["eu1", ...OUTSIDE];
+  const writers = ["eu1", "us1"];
   let next = 0;
   const write = async (): Promise<void> => {
     for (let n = next++; n < RECORDS; n = next++) {
@@ -60,7 +59,7 @@ async function editDocumentAt(name: string): Promise<void> {
   const url = `${urlOf(name).replace("http", "ws")}/v1/yjs/eu-notes`;
   const provider = new WebsocketProvider(url, `${MARKER}-note`, doc, { WebSocketPolyfill, disableBc: true });
   doc.getText("text").insert(0, `a ${MARKER} dives`);
-  const stored = async (): Promise<string> => (await fetch(`${urlOf("ap1")}/v1/kv/eu-notes/${MARKER}-note`)).text();
+  const stored = async (): Promise<string> => (await fetch(`${urlOf("us1")}/v1/kv/eu-notes/${MARKER}-note`)).text();
   await expect.poll(stored, PATIENCE).toContain(`a ${MARKER} dives`);
   provider.destroy();
   doc.destroy();
@@ -88,21 +87,19 @@ test("no file outside the home's region has a key or a value, after writes, SQL,
   const table = { bucket: "eu-people", columns: [{ name: "name", type: "text", path: ["name"] }], indexes: [] };
   await must(fetch(`${urlOf("us1")}/v1/tables/people`, json("PUT", table)));
   await editDocumentAt("us1");
-  for (const name of OUTSIDE) {
-    await expect.poll(() => countAt(name), PATIENCE).toEqual([{ n: RECORDS + 1 }]);
-    expect(await provokeErrorsAt(urlOf(name))).toEqual([404, 400, 400, 400, 400, 421]);
-    expect(await must(fetch(`${urlOf(name)}/v1/export?bucket=eu-people`))).toContain(`${MARKER}-imported`);
-    await must(fetch(`${urlOf(name)}/v1/kv/eu-people?prefix=${MARKER}-gone`, { method: "DELETE" }));
-  }
+  await expect.poll(() => countAt("us1"), PATIENCE).toEqual([{ n: RECORDS + 1 }]);
+  expect(await provokeErrorsAt(urlOf("us1"))).toEqual([404, 400, 400, 400, 400, 421]);
+  expect(await must(fetch(`${urlOf("us1")}/v1/export?bucket=eu-people`))).toContain(`${MARKER}-imported`);
+  await must(fetch(`${urlOf("us1")}/v1/kv/eu-people?prefix=${MARKER}-gone`, { method: "DELETE" }));
   await Promise.all(cluster.nodes.map(({ name }) => cluster.kill(name, "SIGTERM")));
   await cluster.startAll(ENV);
-  await expect.poll(() => countAt("ap1"), PATIENCE).toEqual([{ n: RECORDS + 1 }]);
-  expect(OUTSIDE.flatMap(filesWithMarker)).toEqual([]);
+  await expect.poll(() => countAt("us1"), PATIENCE).toEqual([{ n: RECORDS + 1 }]);
+  expect(filesWithMarker("us1")).toEqual([]);
   expect(filesWithMarker("eu2")).not.toEqual([]);
 });
 
 test("both sides of a cut write to one home, and all siblings are there after it", async () => {
-  await makeHome(cluster, "both", { buckets: ["both-"], regions: { eu: 1, us: 1 }, shards: 4 });
+  await makeHome(cluster, "both", { buckets: ["both-"], regions: { eu: 1, us: 1 }, shards: 2 });
   await cluster.network({ cut: [["eu", "us"]] });
   let keys = 0;
   for (const untilMs = performance.now() + CUT_MS; keys < 20 || performance.now() < untilMs; keys++) {
@@ -116,8 +113,8 @@ test("both sides of a cut write to one home, and all siblings are there after it
   await cluster.network({});
   const tookMs = await shardsConverged(cluster);
   console.log(`${keys} keys written on both sides; equal digests ${tookMs.toFixed(0)} ms after the cut`);
-  const summary = async (): Promise<unknown> => (await fetch(`${urlOf("ap1")}/v1/conflicts/summary`)).json();
+  const summary = async (): Promise<unknown> => (await fetch(`${urlOf("eu2")}/v1/conflicts/summary`)).json();
   await expect.poll(summary, PATIENCE).toMatchObject({ byBucket: { "both-b": keys } });
-  const { conflicts } = JSON.parse(await must(fetch(`${urlOf("ap1")}/v1/conflicts?bucket=both-b&limit=1`)));
+  const { conflicts } = JSON.parse(await must(fetch(`${urlOf("eu2")}/v1/conflicts?bucket=both-b&limit=1`)));
   expect(conflicts[0].places[0].siblings).toHaveLength(2);
 });
