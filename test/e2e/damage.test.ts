@@ -9,15 +9,6 @@ import { json, RealCluster, until } from "./cluster.ts";
 const SHORT_HISTORY = '[replication]\nhistory = "2s"\nsync_interval = "500ms"\n';
 
 let cluster: RealCluster;
-const started: RealCluster[] = [];
-afterAll(() => Promise.all(started.map((one) => one.stopAll())));
-
-async function make(extra = ""): Promise<RealCluster> {
-  const made = await RealCluster.make(["eu", "us", "ap"], extra);
-  started.push(made);
-  await made.startAll();
-  return made;
-}
 
 async function put(name: string, keys: readonly string[], value: string): Promise<void> {
   await batch(
@@ -92,40 +83,42 @@ const keys = (from: number, to: number): string[] => Array.from({ length: to - f
 const all = (from: number, to: number, value: string): [string, string][] => keys(from, to).map((key) => [key, value]);
 /** The number in a row's key. A flush doesn't write rows in the order of their commits, so ids don't tell it. */
 const N = "CAST(substr(CAST(key AS TEXT), 2) AS INTEGER)";
-const DAMAGE = `UPDATE rows SET sealed = zeroblob(length(sealed)) WHERE bucket = 'b' AND ${N} % 3 = 0 AND ${N} < 300`;
-const REMOVE = `DELETE FROM rows WHERE bucket = 'b' AND ${N} % 3 = 1 AND ${N} < 300`;
+const DAMAGE = `UPDATE rows SET sealed = zeroblob(length(sealed)) WHERE bucket = 'b' AND ${N} % 3 = 0 AND ${N} < 60`;
+const REMOVE = `DELETE FROM rows WHERE bucket = 'b' AND ${N} % 3 = 1 AND ${N} < 60`;
 
 describe("rows damaged or removed directly in one node's SQLite file", () => {
   beforeAll(async () => {
-    cluster = await make();
-    await put("eu", keys(0, 500), "sound");
+    cluster = await RealCluster.make(["us", "ap"]);
+    await cluster.startAll();
+    await put("us", keys(0, 100), "sound");
     await cluster.converged();
     // A clean stop flushes the rows to the file.
     await cluster.kill("ap", "SIGTERM");
     await cluster.start("ap");
     await cluster.converged();
   });
+  afterAll(() => cluster.stopAll());
 
   it("are found and healed by POST /cluster/repair on the running node, and never spread", async () => {
     const [sound] = await cluster.digests();
-    expect(await sql("ap", DAMAGE)).toBe(100);
-    expect(await sql("ap", REMOVE)).toBe(100);
+    expect(await sql("ap", DAMAGE)).toBe(20);
+    expect(await sql("ap", REMOVE)).toBe(20);
     const done = await repair("ap");
     expect(done).toMatchObject({ state: "done", problems: [] });
-    expect(done.damagedLeaves).toBeGreaterThan(150);
+    expect(done.damagedLeaves).toBeGreaterThan(30);
     expect(done.healedLeaves).toBe(done.damagedLeaves);
     for (const { digest, records } of await cluster.digests())
-      expect({ digest, records }).toEqual({ digest: sound?.digest, records: 500 });
+      expect({ digest, records }).toEqual({ digest: sound?.digest, records: 100 });
     await cluster.kill("ap", "SIGTERM"); // so that nothing is answered from memory
     await cluster.start("ap");
-    for (const name of ["ap", "us"]) expect(await allAt(name)).toEqual(new Map(all(0, 500, "sound")));
+    for (const name of ["ap", "us"]) expect(await allAt(name)).toEqual(new Map(all(0, 100, "sound")));
   });
 
   it("are healed by a read where the checksum tells", async () => {
     await cluster.kill("ap", "SIGTERM");
-    expect(await sql("ap", DAMAGE)).toBeGreaterThan(50);
+    expect(await sql("ap", DAMAGE)).toBeGreaterThan(10);
     await cluster.start("ap");
-    for (const key of keys(0, 300)) expect(await valueAt("ap", key)).toBe("sound");
+    for (const key of keys(0, 60)) expect(await valueAt("ap", key)).toBe("sound");
     expect(await repair("ap")).toMatchObject({ state: "done", problems: [] });
   });
 
@@ -133,23 +126,34 @@ describe("rows damaged or removed directly in one node's SQLite file", () => {
     await cluster.kill("ap", "SIGTERM");
     await sql("ap", DAMAGE);
     await cluster.start("ap");
-    for (const key of keys(0, 60)) {
+    for (const key of keys(0, 12)) {
       const response = await fetch(
         `${cluster.node("ap").url}/v1/ops/sets/${key}`,
         json("POST", { ops: [{ op: "add", elements: [1] }] }),
       );
       expect([200, 503]).toContain(response.status);
     }
+    // The writes above meet a damaged leaf only by chance. This one names a damaged row, and must replace its value.
+    const replace = async (): Promise<boolean> => {
+      const { status } = await fetch(`${cluster.node("ap").url}/v1/kv/b/k0`, json("PUT", "new"));
+      expect([204, 503]).toContain(status);
+      return status === 204;
+    };
+    await until("the damaged row is replaced", replace, 20_000);
     await repair("ap");
     await cluster.converged();
-    for (const key of keys(0, 300)) expect(await valueAt("ap", key)).toBe("sound");
+    for (const key of keys(1, 60)) expect(await valueAt("ap", key)).toBe("sound");
+    const replaced = await fetch(`${cluster.node("us").url}/v1/kv/b/k0?siblings`);
+    expect(await replaced.json()).toMatchObject({ siblings: [{ value: "new" }] });
   });
 });
 
 describe("a node that was away, or came back with old data, while logs were cut", () => {
   beforeAll(async () => {
-    cluster = await make(SHORT_HISTORY);
+    cluster = await RealCluster.make(["eu", "us", "ap"], SHORT_HISTORY);
+    await cluster.startAll();
   });
+  afterAll(() => cluster.stopAll());
 
   /** All of them, up to what was written last. */
   async function logsAreCut(): Promise<void> {
@@ -162,34 +166,34 @@ describe("a node that was away, or came back with old data, while logs were cut"
   }
 
   it("catches up by a copy, and nothing deleted returns", async () => {
-    await put("eu", keys(0, 200), "first");
+    await put("eu", keys(0, 12), "first");
     await cluster.converged();
     await cluster.kill("ap");
-    await del("eu", keys(0, 150));
-    await put("us", keys(0, 50), "again");
+    await del("eu", keys(0, 9));
+    await put("us", keys(0, 3), "again");
     await until(
       "eu and us equal",
-      async () => (await valueAt("eu", "k49")) === "again" && (await valueAt("us", "k149")) === 404,
+      async () => (await valueAt("eu", "k2")) === "again" && (await valueAt("us", "k8")) === 404,
       10_000,
     );
     await logsAreCut();
     await cluster.start("ap");
     await cluster.converged();
     expect(cluster.log("ap")).toContain("catch-up.adopted");
-    expect(await allAt("ap")).toEqual(new Map([...all(0, 50, "again"), ...all(150, 200, "first")]));
+    expect(await allAt("ap")).toEqual(new Map([...all(0, 3, "again"), ...all(9, 12, "first")]));
   });
 
   it("an older copy of its data directory, put back, behaves the same", async () => {
     const { dataDir } = cluster.node("eu");
-    await put("eu", keys(300, 400), "old");
+    await put("eu", keys(30, 40), "old");
     await cluster.converged();
     await cluster.kill("eu", "SIGTERM");
     cpSync(dataDir, `${dataDir}.old`, { recursive: true });
     await cluster.start("eu");
-    await put("eu", keys(400, 450), "made after the copy");
+    await put("eu", keys(40, 45), "made after the copy");
     await cluster.converged();
-    await del("us", keys(300, 380));
-    await put("ap", keys(300, 320), "again");
+    await del("us", keys(30, 38));
+    await put("ap", keys(30, 32), "again");
     await cluster.converged();
     await logsAreCut();
     await cluster.kill("eu");
@@ -198,10 +202,10 @@ describe("a node that was away, or came back with old data, while logs were cut"
     await cluster.start("eu");
     await put("eu", ["fresh"], "after the roll-back");
     await cluster.converged();
-    const copied = [...all(300, 320, "again"), ...all(380, 400, "old"), ...all(400, 450, "made after the copy")];
+    const copied = [...all(30, 32, "again"), ...all(38, 40, "old"), ...all(40, 45, "made after the copy")];
     for (const name of ["eu", "us", "ap"]) {
       const there = await allAt(name);
-      for (const key of keys(0, 200)) there.delete(key); // of the test before
+      for (const key of keys(0, 12)) there.delete(key); // of the test before
       expect(there).toEqual(new Map([...copied, ["fresh", "after the roll-back"]]));
     }
   });

@@ -1,15 +1,24 @@
-import { execFile } from "node:child_process";
 import { closeSync, cpSync, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
+import { isDeepStrictEqual } from "node:util";
 import sqlite3 from "sqlite3";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { emptyAsAdvised, json, MAIN, RealCluster, type RealNode, until } from "./cluster.ts";
+import { emptyAsAdvised, json, RealCluster, type RealNode, until } from "./cluster.ts";
+import { starlingWith } from "./command.ts";
 
 const PAGE_BYTES = 4_096;
 /** Logs are cut within the test: sums can then not be worked out from them. */
 const SHORT_HISTORY = '[replication]\nhistory = "2s"\nsync_interval = "500ms"\n';
-const KEYS = 300;
+/** Few, because a node that was emptied copies each partition that has one. */
+const KEYS = 12;
+
+interface Partition {
+  readonly partition: number;
+  readonly vector: object;
+  readonly floor: object;
+}
+
+const isCut = ({ floor, vector }: Partition): boolean => isDeepStrictEqual(floor, vector);
 
 function sql<Row>({ dataDir }: RealNode, statement: string): Promise<Row[]> {
   return new Promise((resolve, reject) => {
@@ -37,15 +46,13 @@ describe("damage in one node's file, outside its rows", () => {
     const put = await fetch(`${cluster.node("eu").url}/v1/batch`, json("POST", { items }));
     expect(put.status).toBe(200);
     await cluster.converged();
-    await until("ap's log is cut", async () => (await cutPartitions()) > 40, 60_000);
+    await until("ap's log is cut", async () => (await partitionsWithData()).every(isCut), 60_000);
   });
   afterAll(() => cluster.stopAll());
 
-  async function cutPartitions(): Promise<number> {
-    const { partitions } = (await (await fetch(`${ap.url}/v1/partitions`)).json()) as {
-      partitions: { floor: object }[];
-    };
-    return partitions.filter(({ floor }) => Object.keys(floor).length > 0).length;
+  async function partitionsWithData(): Promise<Partition[]> {
+    const { partitions } = (await (await fetch(`${ap.url}/v1/partitions`)).json()) as { partitions: Partition[] };
+    return partitions.filter(({ vector }) => Object.keys(vector).length > 0);
   }
 
   /** What the node said since, once it has ended. */
@@ -66,11 +73,13 @@ describe("damage in one node's file, outside its rows", () => {
     await cluster.converged();
   }
 
+  // Each test stops ap first, so none has to start it again at its end.
   it("of saved sums: the node starts with the digest it had, and asks its peers", async () => {
     const [sound] = await cluster.digests();
+    const [first, second, third] = (await partitionsWithData()).map(({ partition }) => partition);
     await cluster.kill("ap", "SIGTERM");
-    await sql(ap, "UPDATE sums SET sealed = zeroblob(length(sealed)) WHERE partition IN (3, 5)");
-    await sql(ap, "UPDATE sums SET pos = pos + 1 WHERE partition = 8");
+    await sql(ap, `UPDATE sums SET sealed = zeroblob(length(sealed)) WHERE partition IN (${first}, ${second})`);
+    await sql(ap, `UPDATE sums SET pos = pos + 1 WHERE partition = ${third}`);
     await cluster.start("ap");
     for (const { digest, records } of await cluster.digests())
       expect({ digest, records }).toEqual({ digest: sound?.digest, records: KEYS });
@@ -84,7 +93,6 @@ describe("damage in one node's file, outside its rows", () => {
     expect(child?.exitCode, "the links that healed it are closed with the others").toBe(0);
     // Only the file of a stopped node has all commits.
     expect(await sql(ap, "SELECT count(*) AS marks FROM damaged")).toEqual([{ marks: 0 }]);
-    await cluster.start("ap");
   });
 
   it("of an index: the node builds it again, and goes on", async () => {
@@ -111,7 +119,6 @@ describe("damage in one node's file, outside its rows", () => {
     emptyAsAdvised(ap.dataDir);
     cpSync(`${ap.dataDir}.kept`, ap.dataDir, { recursive: true });
     rmSync(`${ap.dataDir}.kept`, { recursive: true });
-    await cluster.start("ap");
   });
 
   it.each([
@@ -151,7 +158,11 @@ describe("damage in the file of a node that is alone", () => {
   it("is named and given up by `starling repair --accept`, which the audit log notes", async () => {
     const eu = cluster.node("eu");
     const statusOf = async (key: string): Promise<number> => (await fetch(`${eu.url}/v1/kv/b/${key}`)).status;
-    const starling = (...words: string[]) => promisify(execFile)(process.execPath, [MAIN, "--node", eu.url, ...words]);
+    const starling = async (...words: string[]) => {
+      const ended = await starlingWith({ STARLING_NODE: eu.url }, words, 60_000);
+      expect(ended.code, ended.stderr).toBe(0);
+      return ended;
+    };
     for (const key of ["lost", "kept"]) await fetch(`${eu.url}/v1/kv/b/${key}`, json("PUT", 1));
     await cluster.kill("eu", "SIGTERM");
     await sql(eu, "UPDATE rows SET sealed = zeroblob(length(sealed)) WHERE key = CAST('lost' AS BLOB)");
