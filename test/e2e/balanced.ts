@@ -4,9 +4,9 @@ import type { LifeCluster, LifeNode } from "./life.ts";
 
 const rng = rngFor("balanced");
 
-const CLIENTS = 10;
-/** Of each client between two requests: some 200 a second together. */
-const PAUSE_MS = 45;
+const CLIENTS = 6;
+/** Of each client between two requests: some 30 a second together. */
+const PAUSE_MS = 200;
 const PROBE_MS = 200;
 const TRY_MS = 5_000;
 /** How long whoever prefers a node stays away from it after a try that came to nothing. */

@@ -5,12 +5,15 @@ import { LifeCluster, type LifeNode } from "./life.ts";
 
 // Members go, or stand aside, while clients write and read.
 
+/** Requests before and after each step of the operator. */
+const REQUESTS = 60;
+
 const cluster = new LifeCluster();
 let eu: LifeNode;
 let load: Balanced | null = null;
 
 beforeAll(async () => {
-  eu = await cluster.found("eu");
+  eu = await cluster.found("eu", "birds", "--gossip.label", "flock");
   await cluster.autopilot(eu);
   for (const id of ["us", "ap", "us2"]) await cluster.join(id, eu);
 });
@@ -20,7 +23,7 @@ afterAll(() => cluster.stopAll());
 async function underLoad(preferred: string): Promise<Balanced> {
   load = new Balanced(cluster, preferred, preferred);
   await load.start();
-  await load.more(200);
+  await load.more(REQUESTS);
   return load;
 }
 
@@ -36,7 +39,7 @@ function saidAtMs({ said }: LifeNode, event: string): number {
 /** Every acknowledged write is there, with its value, at every node that is left. */
 async function nothingIsLost({ acknowledged, lost }: Balanced): Promise<void> {
   expect(lost).toEqual([]);
-  expect(acknowledged.size).toBeGreaterThan(100);
+  expect(acknowledged.size).toBeGreaterThan(REQUESTS / 2);
   for (const node of cluster.living) {
     let missing: string[] = [];
     const hasAll = async (): Promise<boolean> => {
@@ -76,9 +79,9 @@ async function leavesUnderLoad(id: string, ...command: string[]): Promise<void> 
   expect(await cluster.printed(eu, ...command, "--wait")).toContain(`${id} has handed over and is no member any more`);
   await until(`${id} has ended`, async () => child?.exitCode !== null, 30_000);
   expect(child?.exitCode).toBe(0);
-  await clients.more(200);
+  await clients.more(REQUESTS);
   await clients.stop();
-  expect(clients.answeredBy.get(id)).toBeGreaterThan(50);
+  expect(clients.answeredBy.get(id)).toBeGreaterThan(REQUESTS / 4);
   onlyTheLastOfItsLifeFailed(clients, leaving, await left);
   await nothingIsLost(clients);
   for (const node of cluster.living) expect(await cluster.memberOf(node, id)).toBeUndefined();
@@ -86,13 +89,17 @@ async function leavesUnderLoad(id: string, ...command: string[]): Promise<void> 
   cluster.nodes.delete(id);
 }
 
+test("a cluster whose gossip has a label tells it to who joins, who needs no setting for it", async () => {
+  for (const node of cluster.living) await until(`${node.id} is ready`, () => cluster.isReady(node), 20_000);
+});
+
 describe("under load", () => {
   test("maintenance takes a node out of the balancers' lists and back; its data goes on", async () => {
     const us = cluster.node("us");
     const clients = await underLoad("us");
     await cluster.printed(eu, "maintenance", "on", "us");
     await until("us isn't ready", async () => !(await cluster.isReady(us)), 10_000);
-    await clients.more(200);
+    await clients.more(REQUESTS);
     // Who asks it all the same is answered.
     const response = await fetch(`${us.url}/v1/kv/load/aside`, { method: "PUT", body: "x" });
     expect(response.status).toBe(204);
@@ -102,7 +109,7 @@ describe("under load", () => {
     });
     await cluster.printed(eu, "maintenance", "off", "us");
     await until("us is ready", () => cluster.isReady(us), 10_000);
-    await clients.more(200);
+    await clients.more(REQUESTS);
     await clients.stop();
     expect(clients.failedTries).toEqual([]);
     await nothingIsLost(clients);

@@ -1,10 +1,10 @@
-import { cpSync, rmSync } from "node:fs";
+import { cpSync, existsSync, renameSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { afterAll, beforeAll, expect, test } from "vitest";
-import { json, until } from "./cluster.ts";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { emptyAsAdvised, json, until } from "./cluster.ts";
 import { get, LifeCluster, type LifeNode, put, setPolicy } from "./life.ts";
 
-// Two of three voters are lost for good, with their disks: what one operator does about it, told in order.
+// One cluster of three voters loses disks: first one at a time, then two for good. The tests run in order.
 
 const KEYS = 20;
 const cluster = new LifeCluster();
@@ -30,6 +30,64 @@ async function recoveriesIn(node: LifeNode): Promise<unknown[]> {
 const copyOf = (id: string): string => join(cluster.dir, `found-again-${id}`);
 
 const recover = (...more: string[]) => cluster.starling(null, "recover", "--cluster", "birds", ...eu.flags, ...more);
+
+describe("a data directory that was emptied but for cluster.json", () => {
+  test("is filled again from the peers, also the founder's", async () => {
+    const us = cluster.node("us");
+    const { cluster: before } = (await cluster.config(us)).config;
+    expect(await put(us, "k", "kept")).toBe(204);
+    for (const node of [us, eu]) {
+      await until(`${node.id} has it`, async () => (await get(node, "k")) === '"kept"', 10_000);
+      await cluster.kill(node.id);
+      emptyAsAdvised(node.dataDir);
+      await cluster.start(node.id);
+      await until(`${node.id} has it again`, async () => (await get(node, "k")) === '"kept"', 30_000);
+      await until(
+        `${node.id} is back in its cluster`,
+        async () => (await cluster.config(node)).config.cluster.id === before.id && (await cluster.isReady(node)),
+        30_000,
+      );
+      await cluster.voters(3);
+    }
+  });
+});
+
+describe("a member whose whole data directory is gone", () => {
+  const waitsFor = async ({ url }: LifeNode): Promise<string> =>
+    ((await (await fetch(`${url}/health/ready`)).json()) as { waitsFor?: string }).waitsFor ?? "";
+  const waits = async (member: LifeNode): Promise<void> => {
+    cluster.spawn(member);
+    // A secured one has lost its certificate, too.
+    const node = { ...member, url: member.url.replace("https:", "http:") };
+    await until(`${node.id} waits`, async () => (await waitsFor(node)).includes("a member of birds"), 20_000);
+    expect([await put(node, "lost", "v"), await get(node, "k-of-us")]).toEqual([503, null]);
+    expect(existsSync(node.dataDir)).toBe(false);
+  };
+
+  test("founds nothing, the founder neither: it waits for its disk, or to be let in again", async () => {
+    const us = cluster.node("us");
+    expect(await put(us, "k-of-us", "kept")).toBe(204);
+    await until("eu has it", async () => (await get(eu, "k-of-us")) === '"kept"', 10_000);
+    await cluster.kill("eu");
+    renameSync(eu.dataDir, `${eu.dataDir}.elsewhere`);
+    await waits(eu);
+    renameSync(`${eu.dataDir}.elsewhere`, eu.dataDir);
+    await until("eu is ready", () => cluster.isReady(eu), 30_000);
+    expect(await get(eu, "k-of-us")).toBe('"kept"');
+
+    await cluster.kill("us");
+    rmSync(us.dataDir, { recursive: true });
+    await waits(us);
+    const again = ["join", eu.url, "--replace", "us", "--token", await cluster.token(eu), ...us.flags];
+    const isIn = async (): Promise<boolean> => (await cluster.starling(null, ...again)).code === 0;
+    await until("us is let in again", isIn, 30_000);
+    await until("us is ready", () => cluster.isReady(us), 30_000);
+    expect(await get(us, "k-of-us")).toBe('"kept"');
+    expect((await cluster.config(us)).config.cluster).toEqual((await cluster.config(eu)).config.cluster);
+    await cluster.isActive("us", eu);
+    await cluster.voters(3);
+  });
+});
 
 test("without a quorum data goes on, and a change of the configuration is refused with when to ask again", async () => {
   for (let i = 0; i < KEYS; i++) expect(await put(eu, `k${i}`, i)).toBe(204);
