@@ -14,9 +14,11 @@ const REGIONS = ["eu", "us", "ap", "sa", "af", "au", "in", "ca"].slice(
 );
 /** At least six, and two for each region. */
 const NODES = Number(process.env.E2E_FAILOVER_NODES ?? 6);
-const LENGTH_MS = Number(process.env.E2E_FAILOVER_MS ?? 15_000);
+const LENGTH_MS = Number(process.env.E2E_FAILOVER_MS ?? 5_000);
+/** The short default run has half the load. */
+const LOAD = process.env.E2E_FAILOVER_MS === undefined ? 0.5 : 1;
 /** All nodes share one machine, and each write costs each of them a commit. So more nodes get fewer writes. */
-const RATE = { requestsPerSecond: 25, writesPerSecond: 60 / NODES };
+const RATE = { requestsPerSecond: 25 * LOAD, writesPerSecond: (60 * LOAD) / NODES };
 /** Autopilot takes the spare founders out of the Raft group one by one, and all nodes gossip about each step. */
 const SETTLE_MS = 5_500 * (NODES - 6);
 const LOST_SHARE_MAX = 1 / 10_000;

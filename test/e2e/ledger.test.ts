@@ -11,16 +11,17 @@ import { Matters, SHORT_MS, SOLD_OUT } from "./ledger-matters.ts";
 import { Sender } from "./ledger-sender.ts";
 
 // E2E_LEDGER_MS=1200000 E2E_LEDGER_CLIENTS=200 is the acceptance run.
-const LENGTH_MS = Number(process.env.E2E_LEDGER_MS ?? 25_000);
-const CLIENTS = Number(process.env.E2E_LEDGER_CLIENTS ?? 40);
-/** Of a client between two requests, for each client there is: more clients load the machine no more. */
-const PAUSE_MS = 10;
+const LENGTH_MS = Number(process.env.E2E_LEDGER_MS ?? 15_000);
+const CLIENTS = Number(process.env.E2E_LEDGER_CLIENTS ?? 16);
+/** Of a client between two requests, for each client there is: more clients load the machine no more. The default
+ *  run has up to 40 requests a second, and a campaign 100. */
+const PAUSE_MS = process.env.E2E_LEDGER_MS === undefined ? 25 : 10;
 /** Whoever has no answer so long after the last fault never gets one. */
 const PATIENCE_MS = 180_000;
 /** Within which late repetitions arrive: in the same cut, and after it. */
 const LATE_MS = Math.min(LENGTH_MS / 5, PATIENCE_MS / 3);
 /** Requests that are repeated when all is over, and change nothing. */
-const REPEATED_AT_END = 300;
+const REPEATED_AT_END = Math.min(300, LENGTH_MS / 150);
 
 if (lackingClock) console.warn(`the trial runs without a wrong clock: ${lackingClock} missing (Debian: faketime)`);
 
