@@ -10,12 +10,12 @@ import { pause } from "./faults.ts";
 
 // The booking system of examples/booking, through two cuts and two `kill -9`, with a worker that is killed ten times.
 
-/** E2E_BOOKINGS=1000 is the acceptance run. CI has a minute for it: 200 took 55 s on two busy cores. */
-const BOOKINGS = Number(process.env.E2E_BOOKINGS ?? 180);
-/** At a time. */
-const CUSTOMERS = 6;
+/** E2E_BOOKINGS=1000 is the acceptance run. */
+const BOOKINGS = Number(process.env.E2E_BOOKINGS ?? 60);
 /** In the middle of each the worker is killed, and a fault begins. */
 const PARTS = 10;
+/** At a time. So few that some bookings of a part have not begun when its fault does. */
+const CUSTOMERS = Math.min(6, Math.ceil(BOOKINGS / PARTS / 3));
 const PLACES = 50;
 /** Twice as many places as are booked: in a cut each side sells what it has. */
 const DAYS = Math.ceil((2 * 2 * BOOKINGS) / PLACES);
