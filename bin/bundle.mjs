@@ -116,6 +116,7 @@ function bundleProgram() {
     transform: { define: { __dirname: "import.meta.dirname", __filename: "import.meta.filename" } },
     plugins: [
       { name: "replaced modules", load: (id) => REPLACED.find(([file]) => id.endsWith(file))?.[1] ?? null },
+      { name: "llhttp as a default export", load: llhttpAsModule },
       { name: "compressed files", transform: unpackWhenRead },
       { name: "required packages", transform: bundleWhatIsRequired },
       { name: "unused parts of zod", transform: extendOnlyZodType },
@@ -130,6 +131,12 @@ function bundleProgram() {
       minify: { compress: true, mangle: { toplevel: true, keepNames: true }, codegen: { removeWhitespace: true } },
     },
   });
+}
+
+/** This CommonJS module exports a Buffer. The bundler would define a getter for each of its bytes, which slows each start of a node. */
+function llhttpAsModule(id) {
+  if (!id.endsWith(join("llhttp", "llhttp-wasm.js"))) return null;
+  return `export default Buffer.from("${createRequire(import.meta.url)(id).toString("base64")}", "base64");`;
 }
 
 function unpackWhenRead(code, id) {
