@@ -3,9 +3,11 @@ import fc from "fast-check";
 import { afterAll } from "vitest";
 import { SEED } from "./seed.ts";
 
-// Vitest runs this before each test file. It seeds fast-check, and measures the file's CPU time for .ci/count.reporter.mjs.
+// Vitest runs this before each test file. It sets defaults, and measures the file's CPU time for .ci/count.reporter.mjs.
 
 fc.configureGlobal({ seed: SEED });
+// Simulated nodes have 8 partitions. With the 64 of real nodes (SIM_PARTITION_BITS=6), an idle cluster costs more than twice as much.
+process.env.SIM_PARTITION_BITS ??= "3";
 
 /** The CPU time of this process and of its children that have ended. Only Linux reports that of children. */
 function cpuMs(): number {

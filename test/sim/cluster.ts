@@ -5,7 +5,7 @@ import type { Sha256 } from "../../src/core/kernel/hashing.ts";
 import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
 import type { Engine, TableFiles } from "../../src/db/sql/backend.ts";
 import { type NodeExtras, type RunningNode, startNode } from "../../src/node/node.ts";
-import type { Replica } from "../../src/replica/replica.ts";
+import { LAYOUT, type Replica } from "../../src/replica/replica.ts";
 import type { Tuning } from "../../src/replica/wiring.ts";
 import type { Config, Following } from "../../src/runtime/config/types.ts";
 import type { Disk, Env, Log, WrappingKeys } from "../../src/runtime/env/env.ts";
@@ -180,7 +180,9 @@ export class SimCluster {
     const { raft, tables, extras } = this.#options;
     const queries = tables &&
       this.members.has(name) && { queries: { files: tables(name), engine: this.#options.engine?.(name) ?? null } };
-    const tuning = this.#options.tuning?.(name) ?? {};
+    // Tests use fewer partitions than real nodes (test/each-file.setup.ts).
+    const partitionBits = Number(process.env.SIM_PARTITION_BITS ?? LAYOUT.partitionBits);
+    const tuning = { layout: { ...LAYOUT, partitionBits }, ...this.#options.tuning?.(name) };
     const parts = {
       tuning,
       diskTokenHash: () => sha256(utf8(DISK_TOKEN)),

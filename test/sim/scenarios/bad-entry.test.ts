@@ -5,6 +5,9 @@ import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { clientAt, numbered } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded } from "../homes.ts";
+import { useRealLayout } from "../real-layout.ts";
+
+useRealLayout();
 
 // A bug in applying one entry, which every node but its writer meets.
 

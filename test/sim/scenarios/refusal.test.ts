@@ -3,6 +3,7 @@ import { utf8 } from "../../../src/core/kernel/bytes.ts";
 import type { Tuning } from "../../../src/replica/wiring.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { type LogLine, SimCluster } from "../cluster.ts";
+import { useRealLayout } from "../real-layout.ts";
 
 interface Stranger {
   readonly change?: Partial<Config["cluster"]>;
@@ -10,6 +11,8 @@ interface Stranger {
   /** As either side says it. */
   readonly reason: RegExp;
 }
+
+useRealLayout();
 
 const STRANGERS: Record<string, Stranger> = {
   "another cluster id": {
