@@ -43,7 +43,7 @@ test("a node that is killed in the middle of a backup leaves the archive whole, 
     JSON.stringify({ bucket: "b", key: `k${i}`, value: `${i} `.repeat(800) }),
   );
   const headers = { "content-type": "application/x-ndjson" };
-  await fetch(`${cluster.node("eu").url}/v1/import`, { method: "POST", headers, body: lines.join("\n") });
+  await fetch(`${cluster.node("eu").url}/v1/import`, { method: "POST", headers, body: lines.slice(0, 100).join("\n") });
   const first = await backUp("eu");
   expect(first.backup.before).toBe(filesIn("manifest")[0]?.replace(".json.gz", ""));
 

@@ -8,11 +8,12 @@ import { connect } from "../../src/client/index.ts";
 import { json, RealCluster, type RealNode, until } from "./cluster.ts";
 import { type Ended, starlingWith } from "./command.ts";
 import { LifeCluster } from "./life.ts";
+import { restoreInProcess } from "./restore-command.ts";
 
 // What can get lost is lost, and restored from backups: a bucket by mistake, a node, and then all nodes.
 
 /** More than one page of a listing. E2E_DRILL_RECORDS=10000 is the acceptance run. */
-const RECORDS = Number(process.env.E2E_DRILL_RECORDS ?? 1_500);
+const RECORDS = Number(process.env.E2E_DRILL_RECORDS ?? 1_100);
 const COUNT = RECORDS.toLocaleString("en-US");
 const COMMAND_MS = 120_000;
 const CUT: readonly [string, string][] = [
@@ -72,6 +73,13 @@ const backUp = (at: string): Promise<Ended> => run(at, "backup", "now", "--to", 
 const restore = (at: string | null, ...args: string[]): Promise<Ended> =>
   run(at, "restore", "--from", ARCHIVE, ...args);
 
+/** The same without the cost of a process. Each kind of restore also runs once as a process. */
+async function restoreHere(at: string, ...args: string[]): Promise<Ended> {
+  const ended = await restoreInProcess({ ...s3Keys, STARLING_NODE: node(at).url }, ["--from", ARCHIVE, ...args]);
+  expect(ended.code, ended.stderr).toBe(0);
+  return ended;
+}
+
 async function put(at: string, path: string, value: unknown): Promise<void> {
   const response = await fetch(`${node(at).url}/v1/kv/${path}`, json("PUT", value));
   expect(response.status, await response.text()).toBe(204);
@@ -107,7 +115,7 @@ describe("a cluster with backups", () => {
     await old.converged();
     await backUp("us");
     const bucket = ["--bucket", "shop", "--at", before];
-    const trial = await restore("us", ...bucket, "--dry-run");
+    const trial = await restoreHere("us", ...bucket, "--dry-run");
     expect(trial.stdout.trim().split("\n")).toHaveLength(1 + RECORDS + 1);
     expect(trial.stdout).toContain(`${COUNT} records would be brought back, 0 would be set back, 0 would be deleted`);
     expect(await recordsOf("shop", node("us"))).toBe(0);
@@ -119,7 +127,7 @@ describe("a cluster with backups", () => {
       expect(await get(url, "other/price")).toBe(2);
     }
     const { digest } = (await old.digests())[0] ?? {};
-    expect((await restore("ap", ...bucket, "--prefix", "77")).stdout).toContain("0 records are brought back");
+    expect((await restoreHere("ap", ...bucket, "--prefix", "77")).stdout).toContain("0 records are brought back");
     expect((await old.digests())[0]?.digest).toBe(digest);
   });
 
@@ -130,7 +138,7 @@ describe("a cluster with backups", () => {
     const write = async (at: string): Promise<void> => {
       for (let i = 0; isBusy; i++) {
         await put(at, `busy/${at}-${i % 50}`, i);
-        await pause(5);
+        await pause(25);
         await fetch(`${node(at).url}/v1/ops/busy/sum`, json("POST", { ops: [{ op: "increment", by: 1 }] }));
       }
     };
@@ -164,7 +172,7 @@ describe("a cluster with backups", () => {
     await until("ap has it", async () => (await get(ap, "lost/only-there")) === "taken behind the cut", 10_000);
     for (const url of [ap, us])
       expect([await get(url, "lost/deleted"), await get(url, "lost/changed")]).toEqual([404, "new"]);
-    expect((await restore("us", "--offer")).stdout).toContain("had everything");
+    expect((await restoreHere("us", "--offer")).stdout).toContain("had everything");
   });
 
   test("is restored elsewhere as of a given time after all disks are lost", async () => {

@@ -5,6 +5,9 @@ import { json, RealCluster, until } from "./cluster.ts";
 const rng = rngFor("kill-import");
 
 const KILLS = Number(process.env.E2E_KILLS ?? 1);
+/** Between two batches of a writer: short before a kill, which must hit an import, and long while the node starts again. */
+const PAUSE_MS = { beforeKill: 20, duringStart: 400 };
+let pauseMs = PAUSE_MS.beforeKill;
 const clusters: RealCluster[] = [];
 afterAll(() => Promise.all(clusters.map((cluster) => cluster.stopAll())));
 
@@ -37,7 +40,7 @@ async function importInto(url: string, name: string, writer: Writer): Promise<vo
     } catch {
       // Killed under us: these lines may or may not be there.
     }
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
 
@@ -53,7 +56,12 @@ it(`after kill -9 at ${KILLS} random moments of an import no acknowledged record
     const victim = cluster.nodes[rng.below(3)] as (typeof cluster.nodes)[number];
     await new Promise((resolve) => setTimeout(resolve, 100 + rng.unit() * 700));
     await cluster.kill(victim.name);
+    pauseMs = PAUSE_MS.duringStart;
     await cluster.start(victim.name);
+    if (kill === KILLS - 1) break;
+    // All writers must have ended their long pause before the next kill.
+    pauseMs = PAUSE_MS.beforeKill;
+    await new Promise((resolve) => setTimeout(resolve, PAUSE_MS.duringStart));
   }
   for (const writer of writers) writer.stop = true;
   await Promise.all(running);

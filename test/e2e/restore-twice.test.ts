@@ -1,7 +1,8 @@
 import { join } from "node:path";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { RealCluster } from "./cluster.ts";
-import { starlingWith } from "./command.ts";
+import { type Ended, starlingWith } from "./command.ts";
+import { restoreInProcess } from "./restore-command.ts";
 
 const COMMAND_MS = 120_000;
 let cluster: RealCluster;
@@ -13,10 +14,11 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.stopAll());
 
-async function printed(node: string, ...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await starlingWith({ STARLING_NODE: cluster.node(node).url }, args, COMMAND_MS);
-  return `${code} ${stdout}${stderr}`;
-}
+const textOf = ({ code, stdout, stderr }: Ended): string => `${code} ${stdout}${stderr}`;
+const printed = async (node: string, ...args: string[]): Promise<string> =>
+  textOf(await starlingWith({ STARLING_NODE: cluster.node(node).url }, args, COMMAND_MS));
+const restoreAtEu = async (...args: string[]): Promise<string> =>
+  textOf(await restoreInProcess({ STARLING_NODE: cluster.node("eu").url }, args));
 
 async function ask(method: string, path: string, body?: string, type = "application/x-ndjson"): Promise<string> {
   const headers = { "content-type": type };
@@ -54,12 +56,11 @@ test("two restores on both sides of a cut count once, also when they repeat an e
     ]);
     await cluster.converged();
   };
-  const restore = (node: string): Promise<string> =>
-    printed(node, "restore", "--from", backups, "--bucket", "shop", "--changed");
+  const options = ["--from", backups, "--bucket", "shop", "--changed"];
   const done = (gone: number): unknown => expect.stringMatching(`^0 ${gone} records are brought back, 2 are set back`);
 
   await lose();
-  expect([await restore("eu"), await ask("GET", "/v1/export?bucket=shop")]).toEqual([done(4), before]);
+  expect([await restoreAtEu(...options), await ask("GET", "/v1/export?bucket=shop")]).toEqual([done(4), before]);
   await lose();
   await cluster.network({
     cut: [
@@ -69,7 +70,10 @@ test("two restores on both sides of a cut count once, also when they repeat an e
   });
   // The plans differ: only that of us has the first record, which is no counter.
   await importing([{ key: "a", type: "set", value: [1] }]);
-  expect(await Promise.all([restore("eu"), restore("us")])).toEqual([done(3), done(4)]);
+  expect(await Promise.all([printed("us", "restore", ...options), restoreAtEu(...options)])).toEqual([
+    done(4),
+    done(3),
+  ]);
   await cluster.network({});
   await cluster.converged();
   expect(await ask("GET", "/v1/export?bucket=shop")).toBe(before);
@@ -87,7 +91,7 @@ test("a restore that is refused one record still warns of those that it wrote, a
   const at = new Date().toISOString();
   expect(await printed("eu", "bucket", "drop", "gear", "--confirm", "gear")).toMatch(/^0 /);
   await ask("PUT", "/v1/schemas/gear?prefix=loan", '{"type":"object"}', "application/json");
-  const restore = (): Promise<string> => printed("eu", "restore", "--from", backups, "--bucket", "gear", "--at", at);
+  const restore = (): Promise<string> => restoreAtEu("--from", backups, "--bucket", "gear", "--at", at);
 
   const refused = await restore();
   expect(refused).toMatch(/^1 .*1 records were refused \(loan\), 1 are back/s);

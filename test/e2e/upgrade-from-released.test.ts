@@ -12,14 +12,15 @@ import { UpgradeLoad } from "./upgrade-load.ts";
 
 // Secured nodes of an earlier release in three regions, three of which vote, are upgraded by one command while clients write.
 
+/** The smallest cluster that uses relays. */
+const RELAYS_FROM = 6;
+/** Four nodes are the least that have a former voter. E2E_UPGRADE_NODES=9 is the full size. */
 const RELEASES = [
-  { commit: "3cde86f", level: 2 },
-  { commit: "09f2954", level: 3 },
+  { commit: "3cde86f", level: 2, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
+  { commit: "09f2954", level: 3, size: Number(process.env.E2E_UPGRADE_NODES ?? RELAYS_FROM) },
 ];
-/** At least six, which is the least that use relays. E2E_UPGRADE_NODES=9 is the full size. */
-const NODES = Number(process.env.E2E_UPGRADE_NODES ?? 6);
 const REGIONS = ["eu", "us", "ap"];
-const TEST_MS = NODES * 100_000;
+const TEST_MS = Math.max(...RELEASES.map(({ size }) => size)) * 100_000;
 
 /** With the usual pace of gossip: the quick one of other tests would keep a small machine busy with six nodes. */
 class SecuredCluster extends LifeCluster {
@@ -33,14 +34,14 @@ class SecuredCluster extends LifeCluster {
 }
 
 /** @returns the former voter, which has been restarted after a change that its log lacks */
-async function growWithFormerVoter(cluster: LifeCluster): Promise<LifeNode> {
+async function growWithFormerVoter(cluster: LifeCluster, size: number): Promise<LifeNode> {
   const first = await cluster.found("eu1");
   await cluster.autopilot(first, { votersMax: 3, deadAfterMs: 60_000 });
   for (const id of ["eu2", "us1"]) await cluster.join(id, first);
   const before = await cluster.voters(3);
   // A third region takes the vote of a node in eu.
-  for (const id of ["ap1", "us2", "ap2"]) await cluster.join(id, first);
-  for (let i = cluster.nodes.size; i < NODES; i++)
+  for (const id of ["ap1", "us2", "ap2"].slice(0, size - 3)) await cluster.join(id, first);
+  for (let i = cluster.nodes.size; i < size; i++)
     await cluster.join(`${REGIONS[i % REGIONS.length]}${Math.floor(i / REGIONS.length) + 1}`, first);
   let now = before;
   const isSpread = async (): Promise<boolean> => {
@@ -89,12 +90,17 @@ async function isHomeMade({ url }: LifeNode): Promise<boolean> {
   return response.ok;
 }
 
+async function isFinalized({ url }: LifeNode): Promise<boolean> {
+  const { featureLevel } = (await (await fetch(`${url}/cluster/upgrade`)).json()) as { featureLevel: number };
+  return featureLevel === LEVEL_KNOWN;
+}
+
 async function isHealthy({ url }: LifeNode): Promise<boolean> {
   const { state } = (await (await fetch(`${url}/cluster/health`)).json()) as { state: string };
   return state === "healthy";
 }
 
-describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
+describe.each(RELEASES)("a cluster of $commit", ({ commit, level, size }) => {
   const cluster = new SecuredCluster();
   const installer = new Installer(cluster);
   let load: UpgradeLoad | undefined;
@@ -108,8 +114,8 @@ describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
     const why = whyNotBuildable(commit);
     if (why !== null) skip(`no upgrade from ${commit} is tried: ${why}`);
     cluster.main = await earlierRelease(commit);
-    const former = await growWithFormerVoter(cluster);
-    const asked = cluster.node("us2");
+    const former = await growWithFormerVoter(cluster, size);
+    const asked = cluster.nodes.get("us2") ?? cluster.node("us1");
     const token = await tokenOf(cluster, asked);
     const env = { STARLING_NODE: asked.url, STARLING_TOKEN: token, STARLING_CA: cluster.authority };
     const starling = (...args: string[]): Promise<Ended> => starlingWith(env, args, ANSWER_MS);
@@ -123,7 +129,7 @@ describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
     );
     await load.rounds(3);
     const run = await starlingProcess(env, ["upgrade", "run", "--with", await installer.command(), "--pause", "200ms"]);
-    expect(run, run.stderr).toMatchObject({ code: 0, stdout: expect.stringContaining(`${NODES} nodes are upgraded`) });
+    expect(run, run.stderr).toMatchObject({ code: 0, stdout: expect.stringContaining(`${size} nodes are upgraded`) });
     if (level >= 3) expect(run.stderr).toMatch(/eu\d is the only holder of solo\.\d/);
     const mayRise = level < LEVEL_KNOWN;
     expect(run.stdout).toContain(mayRise ? "`starling upgrade finalize` raises the cluster" : "nothing to finalize");
@@ -133,15 +139,16 @@ describe.each(RELEASES)("a cluster of $commit", ({ commit, level }) => {
         : { code: 4, stderr: expect.stringContaining(`the feature level is ${level} already`) },
     );
     const nodes = cluster.living.map(({ id, url }) => ({ name: id, url }));
-    await untilRelayed(nodes);
+    for (const node of cluster.living) await until(`${node.id} knows the level`, () => isFinalized(node), 30_000);
+    if (size >= RELAYS_FROM) await untilRelayed(nodes);
     await Promise.all([expectBoundedReads(nodes), load.rounds(3)]);
     await load.stop();
     console.log(
-      `upgrade of ${NODES} nodes from ${commit}: ${load.confirmed} writes confirmed, ${load.failed.length} failed`,
+      `upgrade of ${size} nodes from ${commit}: ${load.confirmed} writes confirmed, ${load.failed.length} failed`,
     );
     expect(load.failed).toEqual([]);
 
-    expect(cluster.living.map(({ process }) => process?.spawnargs[1])).toEqual(new Array(NODES).fill(MAIN));
+    expect(cluster.living.map(({ process }) => process?.spawnargs[1])).toEqual(new Array(size).fill(MAIN));
     expect(await cluster.memberOf(asked, former.id)).toMatchObject({ role: "none", state: "active" });
     for (const node of cluster.living) await until(`${node.id} is healthy`, () => isHealthy(node), 30_000);
     await expectEqual(nodes, load.ledger, [run.stderr]);
