@@ -1,10 +1,10 @@
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
-import { createRequire } from "node:module";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Browser, chromium, type Page } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { CHROMIUM, openBrowser, violationsOf } from "./browser.ts";
 import { RealCluster, until } from "./cluster.ts";
 import { ALL_SECURED, browsing } from "./secured.ts";
 import { tries } from "./tried-clients.ts";
@@ -13,9 +13,7 @@ import { tries } from "./tried-clients.ts";
 
 const { works } = tries("Chromium");
 
-const CHROMIUM = spawnSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).stdout.trim();
-const SLOW = { timeout: 30_000 };
-const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+const SLOW = { timeout: 30_000, interval: 150 };
 const CUT = {
   cut: [
     ["eu", "us"],
@@ -54,8 +52,7 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
       spawnSync(process.execPath, [join(root, "bin/setup.mjs")], { stdio: "inherit" });
     cluster = await RealCluster.make(["eu", "us", "ap"]);
     await cluster.startAll();
-    // Its sandbox needs what containers don't have; it opens nothing here but our own pages.
-    browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--no-sandbox"] });
+    browser = await openBrowser();
     const { url } = cluster.node("eu");
     page = await browser.newPage((await browsing(url)) ?? {});
     page.setDefaultTimeout(SLOW.timeout);
@@ -272,12 +269,7 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
       await expect.poll(() => page.locator("main h1").count(), SLOW).toBe(1);
       await page.waitForLoadState("networkidle").catch(() => {});
       expect(await page.locator("main img").count()).toBe(0);
-      await page.evaluate(AXE);
-      const { violations } = (await page.evaluate("axe.run()")) as { violations: { id: string; nodes: unknown[] }[] };
-      expect({ place, violations: violations.map(({ id, nodes }) => [id, nodes[0]]) }).toEqual({
-        place,
-        violations: [],
-      });
+      expect(await violationsOf(page), place).toEqual([]);
     }
   });
 

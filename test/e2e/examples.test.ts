@@ -3,16 +3,16 @@ import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { type Browser, chromium, type Locator, type Page } from "playwright-core";
+import type { Browser, Locator, Page } from "playwright-core";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { CHROMIUM, openBrowser } from "./browser.ts";
 import { MAIN } from "./cluster.ts";
 import { type DevCluster, freeBase, startDev } from "./dev-cluster.ts";
 
 // People touch the pages that `npm start` serves: on both sides of a cut, and after it.
 
-const CHROMIUM = spawnSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).stdout.trim();
 const PHOTO = fileURLToPath(new URL("../../docs/images/shop-cut.png", import.meta.url));
-const SLOW = { timeout: 60_000 };
+const SLOW = { timeout: 60_000, interval: 150 };
 
 describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () => {
   const folder = mkdtempSync(join(tmpdir(), "starling-examples-"));
@@ -28,8 +28,7 @@ describe.skipIf(CHROMIUM === "")("in a browser (skipped without chromium)", () =
       spawnSync(process.execPath, [join(root, "bin/setup.mjs")], { stdio: "inherit" });
     const ports = String(await freeBase());
     cluster = await startDev(process.execPath, [MAIN, "dev", "--data", join(folder, "data"), "--ports", ports]);
-    // Its sandbox needs what containers don't have; it opens nothing here but our own pages.
-    browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--no-sandbox"] });
+    browser = await openBrowser();
     page = await browser.newPage();
     page.setDefaultTimeout(SLOW.timeout);
     page.on("pageerror", (error) => complaints.push(String(error)));

@@ -1,18 +1,9 @@
-import { spawnSync } from "node:child_process";
 import { createServer, request, type Server } from "node:http";
 import type { AddressInfo, Socket } from "node:net";
 import { fileURLToPath } from "node:url";
-import { type BrowserContext, chromium } from "playwright-core";
 import { build } from "rolldown";
 
-// A browser with a profile on disk, and ways to nodes that can be cut.
-
-export const BROWSER = spawnSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).stdout.trim();
-
-export function openProfile(folder: string): Promise<BrowserContext> {
-  // Its sandbox needs what containers don't have; it opens nothing here but our own pages.
-  return chromium.launchPersistentContext(folder, { executablePath: BROWSER, args: ["--no-sandbox"] });
-}
+// Pages for a browser, and proxies to nodes that can be cut.
 
 export interface Served {
   readonly url: string;

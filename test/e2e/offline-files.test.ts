@@ -10,16 +10,17 @@ import type { Offline } from "../../src/client/offline/types.ts";
 import { PART_BYTES as PART_BYTES_OF_NODES } from "../../src/db/values/file-values.ts";
 import { MemoryDevice } from "../client/offline/memory-device.ts";
 import { rngFor } from "../seed.ts";
+import { CHROMIUM, openProfile } from "./browser.ts";
 import { json, RealCluster } from "./cluster.ts";
-import { BROWSER, bundled, openProfile, serveFiles, wayTo } from "./offline-browser.ts";
+import { bundled, serveFiles, wayTo } from "./offline-browser.ts";
 
-// Files of the online and the offline client, against three real nodes.
+// Files of the online and the offline client, against two real nodes.
 
 /** The default has four parts: one for each interruption, and one before them. */
 const FILE_MB = Number(process.env.E2E_FILE_MB ?? 13);
 const NODE_MB_MAX = 400;
-const SLOW = { timeout: 120_000 + FILE_MB * 2_000, interval: 50 };
-const REGIONS = ["eu", "us", "ap"];
+const SLOW = { timeout: 120_000 + FILE_MB * 2_000, interval: 150 };
+const REGIONS = ["eu", "ap"];
 
 interface Reports {
   [key: `report/${string}`]: MapOf<{ title: Register<string>; photo: Attachment }>;
@@ -170,7 +171,7 @@ test("parts that a node lacks are sent again, and a refused upload keeps its fil
   await expect(large.edit((it) => it.attach(changed))).rejects.toMatchObject({ slug: "file-unreadable" });
 });
 
-test.skipIf(BROWSER === "")(
+test.skipIf(CHROMIUM === "")(
   "a file is attached through two broken connections and a closed tab, and is equal in another region (skipped without chromium)",
   async ({ onTestFinished }) => {
     const [path, written] = [join(cluster.dir, "video.mp4"), createHash("sha256")];

@@ -3,9 +3,10 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, onTestFinished, test } from "vitest";
-import { BROWSER, bundled, openProfile, serveFiles } from "./offline-browser.ts";
+import { CHROMIUM, openProfile } from "./browser.ts";
+import { bundled, serveFiles } from "./offline-browser.ts";
 
-describe.skipIf(BROWSER === "")("IndexedDB (skipped without chromium)", () => {
+describe.skipIf(CHROMIUM === "")("IndexedDB (skipped without chromium)", () => {
   test("it passes the test kit, and a sign-out reaches other tabs", async () => {
     const site = await serveFiles({
       "/": '<!doctype html><script type="module" src="page.js"></script>',

@@ -7,8 +7,9 @@ import { nameDevIssuer } from "../../src/cli/demo/dev-issuer.ts";
 import type { DevPlan } from "../../src/cli/demo/dev-plan.ts";
 import { type ServedIssuer, serveTrialIssuer } from "../../src/cli/demo/trial-issuer.ts";
 import { connect } from "../../src/client/index.ts";
+import { CHROMIUM, openProfile } from "./browser.ts";
 import { json, RealCluster, until } from "./cluster.ts";
-import { BROWSER, bundled, openProfile, type Served, serveFiles, type Way, wayTo } from "./offline-browser.ts";
+import { bundled, type Served, serveFiles, type Way, wayTo } from "./offline-browser.ts";
 
 // Copies on a device, in a real browser against three real nodes.
 
@@ -20,7 +21,7 @@ const REGIONS = ["eu", "us", "ap"];
 const FAKETIME = `/usr/lib/${process.arch === "arm64" ? "aarch64" : "x86_64"}-linux-gnu/faketime/libfaketime.so.1`;
 const beside = (path: string): string => fileURLToPath(new URL(path, import.meta.url));
 
-describe.skipIf(BROWSER === "")("offline in a browser (skipped without chromium)", () => {
+describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium)", () => {
   let cluster: RealCluster;
   let browser: BrowserContext;
   let trial: ServedIssuer;
@@ -400,12 +401,19 @@ describe.skipIf(BROWSER === "")("offline in a browser (skipped without chromium)
       await first.close();
       await cluster.converged();
       await Promise.all(REGIONS.map((region) => cluster.kill(region, "SIGTERM")));
-      await cluster.startAll({
+      const later = {
         LD_PRELOAD: FAKETIME,
         FAKETIME: "+30d",
         DONT_FAKE_MONOTONIC: "1",
         FAKETIME_DONT_FAKE_MONOTONIC: "1",
-      });
+      };
+      // Two of the three nodes are a majority.
+      await Promise.all(["eu", "us"].map((region) => cluster.start(region, later)));
+      await until(
+        "both are ready",
+        () => cluster.every(async ({ url }) => (await fetch(`${url}/health/ready`)).ok),
+        20_000,
+      );
       one.cut();
       const page = await open("month", [one], { laterMs: String(30 * DAY_MS) });
       expect(await page.evaluate("copy.unsent.length")).toBe(1);
