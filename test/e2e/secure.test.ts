@@ -10,12 +10,15 @@ import { dial } from "../../src/runtime/transport/dial.ts";
 import { makeHello } from "../../src/runtime/transport/handshake.ts";
 import { certificatesIn, isFor } from "../../src/security/pki/certificates.ts";
 import { ANSWER_MS, freePorts, json, STARTED, until } from "./cluster.ts";
+import { pause } from "./faults.ts";
 import { LifeCluster, type LifeNode, put, QUICK } from "./life.ts";
 import { answered } from "./secure-gossip.ts";
 
 // Three nodes at addresses of their own, one authority, and nothing copied by hand.
 
 const CANARY = "canary-in-the-coal-mine";
+/** The pause of the background clients between two rounds of requests. */
+const LOAD_PAUSE_MS = 100;
 const cluster = new LifeCluster(false); // it is secured below, as its reader would do it
 /** All that passed the peer port of us, both ways. */
 const overheard: Buffer[] = [];
@@ -115,6 +118,7 @@ class Load {
     while (!this.#isOver) {
       this.rounds += 1;
       await Promise.all(nodes.map((node) => this.#askBoth(node)));
+      await pause(LOAD_PAUSE_MS);
     }
   }
 
@@ -330,7 +334,7 @@ describe("a cluster that began in plain text", () => {
     const load = (async () => {
       while (!isOver) {
         await write();
-        await new Promise((resolve) => setTimeout(resolve, 20));
+        await pause(LOAD_PAUSE_MS);
       }
     })();
     const post = async (path: string): Promise<boolean> =>

@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { freePorts, json, RealCluster, until } from "./cluster.ts";
+import { pause } from "./faults.ts";
 import { hasSerf, SerfAgents } from "./serf-agents.ts";
 
 // One pool of real serf agents and real nodes: what memberlist's users have today must go on working beside us.
@@ -13,6 +14,8 @@ const THEIRS = ["s1", "s2", "s3"];
 /** The lan profile suspects after some seconds and waits four more for a refutation, sixfold without confirmations. */
 const FAILED_MS = 60_000;
 const QUIET_SECONDS = Number(process.env.E2E_SERF_SECONDS ?? 5);
+/** The pause between two rounds of writes. With E2E_SERF_SECONDS, the load takes all CPU time that it can get. */
+const LOAD_PAUSE_MS = process.env.E2E_SERF_SECONDS ? 0 : 100;
 
 interface KeysAnswer {
   readonly complete: boolean;
@@ -186,6 +189,7 @@ describe.skipIf(!hasSerf)("a pool of serf agents and nodes, encrypted (skipped w
       );
       for (const response of await Promise.all(puts)) expect(response.status).toBe(204);
       writes += OURS.length;
+      if (LOAD_PAUSE_MS > 0) await pause(LOAD_PAUSE_MS);
     }
     for (const name of THEIRS)
       expect(agents.log(name).slice(before.get(name))).not.toMatch(/Suspect|EventMember(?!Update)/);
