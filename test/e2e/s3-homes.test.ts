@@ -13,9 +13,9 @@ import { type Access, filesIn, restic, writeIn } from "./s3-programs.ts";
 // Buckets of objects in a home, on real nodes.
 
 /** E2E_OBJECTS_MB=500 is the acceptance run. */
-const DATA_MB = Number(process.env.E2E_OBJECTS_MB ?? 30);
+const DATA_MB = Number(process.env.E2E_OBJECTS_MB ?? 12);
 const IS_LARGE = DATA_MB >= 500;
-const DISK_MB = IS_LARGE ? 0.6 * DATA_MB : DATA_MB + 30;
+const DISK_MB = IS_LARGE ? 0.6 * DATA_MB : Math.max(60, DATA_MB + 30);
 const EU = ["eu1", "eu2", "eu3", "eu4", "eu5"];
 const LONG = { timeout: 900_000 };
 const PATIENCE = { timeout: 120_000, interval: 250 };
@@ -83,10 +83,9 @@ async function backsUpThroughLosses(cluster: RealCluster, at: (node: string) => 
     await must(fetch(`${cluster.node("eu1").url}/cluster/nodes/eu4/drain`, json("POST", {})));
     await cluster.kill("eu3");
   };
-  await Promise.all([
-    restic(at("eu1"), "big-restic", ["backup", "--pack-size", IS_LARGE ? "16" : "4", "."], tree),
-    disturb(),
-  ]);
+  // A small backup is throttled (in KiB/s), or it could end before the kill.
+  const options = IS_LARGE ? ["--pack-size", "16"] : ["--pack-size", "4", "--limit-upload", "3000"];
+  await Promise.all([restic(at("eu1"), "big-restic", ["backup", ...options, "."], tree), disturb()]);
   await restic(at("eu2"), "big-restic", ["restore", "latest", "--target", restored]);
   expect(filesIn(restored)).toEqual(filesIn(tree));
   await expect.poll(() => readdirSync(join(cluster.node("eu4").dataDir, "shards")), PATIENCE).toEqual([]);

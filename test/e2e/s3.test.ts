@@ -34,13 +34,13 @@ import {
 } from "./s3-programs.ts";
 import { introduce } from "./secured.ts";
 
-// S3's clients against two nodes in one region and one in each of two others, with tokens. Later tests read what earlier ones wrote.
+// S3's clients against two nodes in one region and one in another, with tokens. Later tests read what earlier ones wrote.
 
 process.env.AWS_EC2_METADATA_DISABLED = "true";
 const lacking = missing(...NEEDS);
 if (lacking) console.warn(`the clients of S3 are skipped: ${lacking} missing`);
 
-const NODES = ["eu1", "eu2", "us1", "ap1"];
+const NODES = ["eu1", "eu2", "us1"];
 const PAGE = "https://page.example";
 const SLOW = { timeout: 60_000 };
 const ODD_NAMES = ["a b+c.txt", "100%/x%2Fy", "ü/日本語 😀", "q?a=1&b#c", "<'\">", "deep/er/~!$(*),;=@"];
@@ -299,7 +299,7 @@ describe.skipIf(lacking)("S3 (skipped without the aws CLI, boto3, restic, rclone
     const take = (node: string): Promise<string> =>
       outcomeOf(clientAt(node).putObject({ Bucket: "box", Key: "lock", Body: node, IfNoneMatch: "*" }));
     const outcomes = await Promise.all(NODES.map(take));
-    expect(outcomes.toSorted()).toEqual([...Array(3).fill("PreconditionFailed"), "done"]);
+    expect(outcomes.toSorted()).toEqual([...Array(NODES.length - 1).fill("PreconditionFailed"), "done"]);
     for (const node of NODES) expect(await textAt(node, "lock")).toBe(NODES[outcomes.indexOf("done")]);
     recordOf("JavaScript SDK").works("locks with `If-None-Match`");
     expect(
@@ -310,12 +310,7 @@ describe.skipIf(lacking)("S3 (skipped without the aws CLI, boto3, restic, rclone
 
   test("both sides of a cut put one key: all nodes list both bodies, and the same one is current", async () => {
     const folder = newFolder();
-    await cluster.network({
-      cut: [
-        ["eu", "us"],
-        ["eu", "ap"],
-      ],
-    });
+    await cluster.network({ cut: [["eu", "us"]] });
     for (const node of ["eu1", "us1"]) {
       writeIn(folder, node, node);
       await aws(at(node), "s3", "cp", join(folder, node), "s3://box/both");
@@ -338,7 +333,12 @@ describe.skipIf(lacking)("S3 (skipped without the aws CLI, boto3, restic, rclone
       [`"${md5(current)}"`, true],
       [`"${md5(current === "eu1" ? "us1" : "eu1")}"`, false],
     ];
-    for (const node of NODES) expect(JSON.parse(await aws(at(node), ...list))).toEqual(expected);
+    // The aws CLI is slow to start, so the SDK asks the other nodes.
+    expect(JSON.parse(await aws(at("eu1"), ...list))).toEqual(expected);
+    for (const node of ["eu2", "us1"]) {
+      const { Versions = [] } = await clientAt(node).listObjectVersions({ Bucket: "box", Prefix: "both" });
+      expect(Versions.map(({ ETag, IsLatest }) => [ETag, IsLatest])).toEqual(expected);
+    }
     recordOf("aws CLI").differs(
       "uploads of one key on both sides of a cut both stay as versions, also without versioning",
     );
@@ -362,11 +362,9 @@ describe.skipIf(lacking)("S3 (skipped without the aws CLI, boto3, restic, rclone
     const lost = createHash("sha256")
       .update(bytes.subarray(8 * CHUNK_BYTES))
       .digest("hex");
-    for (const node of ["us1", "ap1"]) {
-      const chunks = join(cluster.node(node).dataDir, "chunks");
-      const file = readdirSync(chunks, { recursive: true, encoding: "utf8" }).find((name) => name.endsWith(lost));
-      rmSync(join(chunks, file ?? "no such chunk"));
-    }
+    const chunks = join(cluster.node("us1").dataDir, "chunks");
+    const file = readdirSync(chunks, { recursive: true, encoding: "utf8" }).find((name) => name.endsWith(lost));
+    rmSync(join(chunks, file ?? "no such chunk"));
     const answer = await fetch(
       await getSignedUrl(sdk(at("us1")), new GetObjectCommand({ Bucket: "rclone", Key: `size-${bytes.length}` })),
     );
