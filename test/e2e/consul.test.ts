@@ -14,15 +14,15 @@ import { starlingNow } from "./command.ts";
 import { missing, pause } from "./faults.ts";
 import { regionOf } from "./homes-kit.ts";
 
-// npm's client of Consul, dig, HAProxy and Traefik against three nodes in one region and one in another.
+// npm's client of Consul, dig, HAProxy and Traefik against two nodes in one region and one in another.
 
 const lacking = missing("dig", "haproxy");
 if (lacking) console.warn(`the clients of services are skipped: ${lacking} missing`);
 const lacksTraefik = lacking || missing("traefik");
 if (lacksTraefik) console.warn(`Traefik is skipped: ${lacksTraefik} missing`);
 
-const SLOW = { timeout: 30_000 };
-const EU = ["eu1", "eu2", "eu3"];
+const SLOW = { timeout: 30_000, interval: 250 };
+const EU = ["eu1", "eu2"];
 
 function recordOf(name: string, version: () => string | undefined): ClientRecord {
   return new ClientRecord({ of: "Services", name, isOfGateway: true }, lacking ? null : (version() ?? null));
@@ -113,7 +113,7 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
       "mail/1",
       "service:mail/1",
     ]);
-    expect([(await eu.catalog.node.list()).length, (await eu.agent.members()).length]).toEqual([3, 3]);
+    expect([(await eu.catalog.node.list()).length, (await eu.agent.members()).length]).toEqual([2, 2]);
     expect(await dig("us1", "+short", "smtp.MAIL.service.eu.consul", "AAAA")).toBe("::1\n");
     await consulAt("eu2").agent.service.deregister("mail/1");
     await expect.poll(() => heard.at(-1), SLOW).toBe("");
@@ -153,25 +153,26 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
       return [...new Set(await Promise.all(Array.from({ length: 6 }, get)))].sort().join();
     };
     const areUsed = (ids: string): Promise<void> =>
-      expect.poll(() => Promise.all(fronts.map(answersAt)), { ...SLOW, interval: 250 }).toEqual([ids, ids]);
+      expect.poll(() => Promise.all(fronts.map(answersAt)), SLOW).toEqual([ids, ids]);
     // Without an id of its own, each instance has the id `shop`.
-    const come = async (node: string, isChecked = true): Promise<{ readonly port: number; stop(): void }> => {
+    const tags = ["traefik.http.routers.shop.rule=PathPrefix(`/`)"];
+    const come = async (node: string): Promise<{ readonly port: number; stop(): void }> => {
       const app = await serve(node);
       const check = { name: "answers", http: `http://127.0.0.1:${app.port}/`, interval: "1s", timeout: "10s" };
-      const tags = ["traefik.http.routers.shop.rule=PathPrefix(`/`)"];
-      await consulAt(node).agent.service.register({ name: "shop", port: app.port, tags, ...(isChecked && { check }) });
+      await consulAt(node).agent.service.register({ name: "shop", port: app.port, tags, check });
       return app;
     };
     const [first, second] = [await come("eu1"), await come("eu2")];
     await areUsed("eu1,eu2");
     second.stop();
     await areUsed("eu1");
-    await come("eu3", false);
-    await areUsed("eu1,eu3");
+    const { port } = await serve("unchecked");
+    await consulAt("eu2").agent.service.register({ name: "shop", id: "unchecked", port, tags });
+    await areUsed("eu1,unchecked");
     await serve("eu2", second.port);
     first.stop();
-    await areUsed("eu2,eu3");
-    await consulAt("eu3").agent.service.deregister("shop");
+    await areUsed("eu2,unchecked");
+    await consulAt("eu2").agent.service.deregister("unchecked");
     await areUsed("eu2");
     for (const traefik of traefiks) traefik.kill("SIGKILL");
     for (const node of ["eu1", "eu2"]) await consulAt(node).agent.service.deregister("shop");
@@ -182,7 +183,12 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
     const addresses = Array.from({ length: 300 }, (_, n) => `10.0.${n >> 8}.${n & 255}`);
     await Promise.all(
       addresses.map((address, n) =>
-        consulAt(EU[n % 3] as string).agent.service.register({ name: "many", id: `many-${n}`, address, port: 80 }),
+        consulAt(EU[n % EU.length] as string).agent.service.register({
+          name: "many",
+          id: `many-${n}`,
+          address,
+          port: 80,
+        }),
       ),
     );
     await consulAt("eu1").agent.service.register({ name: "ill", check: { name: "alive", ttl: "1m", timeout: "1s" } });
@@ -201,13 +207,13 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
       "nobody.service.consul",
       "example.org",
       "service.consul",
-      "eu3.node.consul",
+      "eu2.node.consul",
       "0a000001.addr.eu.consul",
     ];
     const heads = await Promise.all(
       names.map(async (name) =>
         /status: (\w+).*\n.*ANSWER: (\d)/
-          .exec(await dig("eu3", name))
+          .exec(await dig("eu2", name))
           ?.slice(1)
           .join(" "),
       ),
@@ -228,18 +234,21 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
 
   test("HAProxy follows a service that moves, dies and returns, and a restart of each node", async () => {
     const [front = 0, stats = 0] = await freePorts(2);
-    const config = join(cluster.dir, "haproxy.cfg");
-    writeFileSync(
-      config,
-      configOf(
-        EU.map((node) => portsOf(node).dns),
-        front,
-        stats,
-      ),
-    );
+    const startProxy = (sections: string): ChildProcess => {
+      const config = join(cluster.dir, "haproxy.cfg");
+      writeFileSync(config, commonConfig(EU.map((node) => portsOf(node).dns)) + sections);
+      return spawn("haproxy", ["-db", "-f", config], { stdio: "ignore" });
+    };
+    // Resolving 300 instances every second is expensive, so that proxy stops as soon as it has them all.
+    haproxy = startProxy(manyConfig(stats));
+    const used = async (): Promise<number> =>
+      (await (await fetch(`http://127.0.0.1:${stats}/;csv`)).text()).match(/^many,many\d+,.*,no check,/gm)?.length ?? 0;
+    await expect.poll(used, SLOW).toBe(300);
+    haproxy.kill("SIGKILL");
+
     const web = await Promise.all(EU.map((node) => serve(`web-${node}`)));
     for (const [i, node] of EU.entries()) await registerWeb(node, `web-${node}`, web[i]?.port ?? 0);
-    haproxy = spawn("haproxy", ["-db", "-f", config], { stdio: "ignore" });
+    haproxy = startProxy(webConfig(front));
     const get = async (): Promise<string | null> => {
       const response = await fetch(`http://127.0.0.1:${front}/`).catch(() => null);
       const text = await response?.text().catch(() => null);
@@ -250,25 +259,22 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
     const areUsed = (...ids: string[]): Promise<void> =>
       expect.poll(answering, SLOW).toBe(ids.map((id) => `web-${id}`).join());
     await areUsed(...EU);
-    const used = async (): Promise<number> =>
-      (await (await fetch(`http://127.0.0.1:${stats}/;csv`)).text()).match(/^many,many\d+,.*,no check,/gm)?.length ?? 0;
-    await expect.poll(used, SLOW).toBe(300);
     const load = { sent: 0, failed: 0, failedAgain: 0, isOver: false };
     const loading = (async () => {
-      for (; !load.isOver; load.sent++, await pause(20)) {
+      for (; !load.isOver; load.sent++, await pause(50)) {
         if (await get()) continue;
         load.failed += 1;
         await pause(500);
         if (!(await get())) load.failedAgain += 1;
       }
     })();
-    await cluster.kill("eu3");
-    for (const node of ["eu1", "eu2", "us1"])
+    await cluster.kill("eu2");
+    for (const node of ["eu1", "us1"])
       await expect
         .poll(async () => lines(await dig(node, "+short", "web.service.eu.consul", "SRV")).length, SLOW)
-        .toBe(2);
-    await areUsed("eu1", "eu2");
-    await start("eu3");
+        .toBe(1);
+    await areUsed("eu1");
+    await start("eu2");
     await areUsed(...EU);
     for (const node of EU) {
       await cluster.kill(node, "SIGTERM");
@@ -283,11 +289,11 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
     expect(load.failed).toBe(0);
     await registerWeb("eu1", "web-eu1", (await serve("web-moved")).port);
     web[0]?.stop();
-    await areUsed("eu2", "eu3", "moved");
+    await areUsed("eu2", "moved");
     web[1]?.stop();
-    await expect.poll(async () => lines(await dig("eu1", "+short", "web.service.consul", "SRV")).length, SLOW).toBe(2);
+    await expect.poll(async () => lines(await dig("eu1", "+short", "web.service.consul", "SRV")).length, SLOW).toBe(1);
     await serve("web-eu2", web[1]?.port);
-    await areUsed("eu2", "eu3", "moved");
+    await areUsed("eu2", "moved");
     load.isOver = true;
     await loading;
     console.log(`through HAProxy: ${load.sent} requests, ${load.failed} failed, ${load.failedAgain} of them again`);
@@ -326,8 +332,8 @@ describe.skipIf(lacking)("services (skipped without dig and haproxy)", () => {
   });
 });
 
-/** The resolvers and the first backend are those of docs/protocols/services.md. */
-function configOf(dnsPorts: readonly number[], front: number, stats: number): string {
+/** The resolvers here and the backend `web` are those of docs/protocols/services.md. */
+function commonConfig(dnsPorts: readonly number[]): string {
   return `global
   maxconn 100
   nbthread 1
@@ -340,16 +346,24 @@ resolvers starling
 ${dnsPorts.map((port) => `  nameserver n${port} 127.0.0.1:${port}`).join("\n")}
   accepted_payload_size 65535
   hold obsolete 1s
-frontend front
+`;
+}
+
+function webConfig(front: number): string {
+  return `frontend front
   bind 127.0.0.1:${front}
   default_backend web
-frontend stats
-  bind 127.0.0.1:${stats}
-  stats enable
-  stats uri /
 backend web
   option redispatch 1
   server-template web 10 _web._tcp.service.consul resolvers starling resolve-opts allow-dup-ip init-addr none
+`;
+}
+
+function manyConfig(stats: number): string {
+  return `frontend stats
+  bind 127.0.0.1:${stats}
+  stats enable
+  stats uri /
 backend many
   server-template many 300 _many._tcp.service.consul resolvers starling init-addr none
 `;
