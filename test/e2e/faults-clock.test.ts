@@ -92,7 +92,7 @@ describe.skipIf(lacking)("wrong wall clocks under load (skipped without libfaket
       const shift = SHIFTS[rng.below(2)] as string;
       const from = logEnds();
       setClock(victim, shift);
-      await pause(1_000 + rng.below(2_000));
+      await pause(1_000 + rng.below(ROUNDS > 2 ? 2_000 : 500));
       await expectShifted(victim, shift, number);
       await expectMarked(victim, true);
       setClock(victim, "+0");
@@ -110,7 +110,7 @@ describe.skipIf(lacking)("wrong wall clocks under load (skipped without libfaket
       setClock(victim, shift);
       await cluster.start(victim.name, clockOf(victim));
       const from = logEnds();
-      await pause(1_000 + rng.below(2_000));
+      await pause(1_000 + rng.below(ROUNDS > 2 ? 2_000 : 500));
       await expectShifted(victim, shift, 1_000 + number);
       await expectMarked(victim, true);
       await expectNobodyDead(from);

@@ -62,7 +62,9 @@ describe.skipIf(lacking)("input/output errors under load (skipped without Linux 
         // Once is what a real disk does: the kernel then holds the lost pages for clean.
         const when = `${1 + rng.below(nthMax)}${rng.below(2) === 0 ? "+" : ""}`;
         // The commit that fails should hold writes of clients: they must not have been acknowledged.
-        await expectStop(victim, `${calls} ${when} ${path}`, () => Promise.all([load.burst(victim), pause(10)]));
+        // A flush starts on a timer, so more writes would not bring it sooner.
+        const write = () => Promise.all([load.burst(victim), pause(path === "/commits/" ? 10 : 1_000)]);
+        await expectStop(victim, `${calls} ${when} ${path}`, write);
         await pause(rng.below(500));
         await startOnSoundDisk(victim);
       });

@@ -4,7 +4,7 @@ import sqlite3 from "sqlite3";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Rng } from "../../src/core/kernel/rng.ts";
 import { emptyAsAdvised, json, RealCluster, type RealNode, until } from "./cluster.ts";
-import { expectKept, pause, ROUNDS, someNode, startLoad, underLoad } from "./faults.ts";
+import { expectKept, killDuringWrites, pause, ROUNDS, someNode, startLoad, underLoad } from "./faults.ts";
 import type { Shown } from "./history.ts";
 import type { Load } from "./load.ts";
 import { damageCommitLog, hasWalFrames, tearCommitLog, tearPage, tearWal } from "./tear.ts";
@@ -28,7 +28,7 @@ describe("pages torn on one node's disk", () => {
     wasEmptied = false;
     const actorsBefore = await actorsOf(victim);
     expect(actorsBefore.some((actor) => actor.startsWith(`${victim.name}@`))).toBe(true);
-    await cluster.kill(victim.name);
+    await killDuringWrites(cluster, victim, load, rng);
     await cluster.network({ cut: [] });
     await load.stop();
     await cluster.converged(60_000);

@@ -56,7 +56,7 @@ export async function underLoad(
   );
 }
 
-const OPERATIONS_MIN = 50;
+const OPERATIONS_MIN = 30;
 
 async function oneRound(
   cluster: RealCluster,
@@ -67,9 +67,9 @@ async function oneRound(
   const load = startLoad(cluster, rng);
   let judge: Awaited<ReturnType<Fault>>;
   try {
-    await pause(500 + rng.below(1_000));
     // However slow the machine is: a fault that meets no load shows nothing.
     await until("there is a load", async () => load.history.count("acknowledged") > OPERATIONS_MIN, 30_000);
+    await pause(rng.below(500));
     judge = await fault({ rng, load, number });
     await pause(300);
   } finally {
@@ -92,6 +92,12 @@ async function oneRound(
 
 export function startLoad(cluster: RealCluster, rng: Rng): Load {
   return new Load(cluster, `load${loads++}`, rng.fork());
+}
+
+/** Kills a node that has just acknowledged writes and is receiving more. The steady load alone is too light to ensure either. */
+export async function killDuringWrites(cluster: RealCluster, node: RealNode, load: Load, rng: Rng): Promise<void> {
+  await load.burst(node);
+  await Promise.all([load.burst(node), pause(rng.below(20)).then(() => cluster.kill(node.name))]);
 }
 
 export async function expectKept(cluster: RealCluster, load: Load, mayBeLost?: MayBeLost): Promise<void> {

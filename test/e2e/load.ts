@@ -5,8 +5,8 @@ import { History, type Outcome, type Shown } from "./history.ts";
 /** Longer than any healthy request on a loaded machine, shorter than a freeze: whoever gives up goes on elsewhere. */
 const REQUEST_TIMEOUT_MS = 2_000;
 const WRITERS = 6;
-/** Of each writer between two requests: a steady load that leaves two cores some air. */
-const PAUSE_MS = 25;
+/** A writer's mean pause between two writes: about 30 writes a second in all, or 200 in a campaign. */
+const PAUSE_MS = process.env.E2E_FAULT_ROUNDS === undefined ? 200 : 25;
 const COUNTERS = 5;
 const BUCKET = "load";
 /** Each start of a secured node has another token on its disk: who asks meanwhile shows the old one. */

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { type Json, makeNode, type Node, until } from "./harness.ts";
 
-// On nodes whose peers never answer; with real ones: test/e2e/levels.test.ts.
+// On nodes whose peers never answer; with real ones: test/e2e/faults-processes.test.ts.
 
 /** Sends it, and lets all its time pass. */
 async function late(node: Node, method: string, path: string, body?: unknown, name?: string): Promise<Json> {
