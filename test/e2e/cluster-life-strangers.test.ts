@@ -188,6 +188,9 @@ describe("another cluster's node", () => {
 });
 
 describe("cluster.bootstrap_expect", () => {
+  // Idle nodes cost CPU time, too.
+  beforeAll(() => cluster.stopAll());
+
   test("three that know each other's addresses found one cluster, in whatever order they start", async () => {
     const three = new LifeCluster(false); // by settings alone, which name no certificates
     try {
