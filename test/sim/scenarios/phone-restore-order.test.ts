@@ -4,6 +4,9 @@ import { backUpNow } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { Phone } from "../phone.ts";
 import { type Scene, withPhone } from "./phone-restore-kit.ts";
+import { useRealLayout } from "../real-layout.ts";
+
+useRealLayout();
 
 // A restore loses a phone's edit, and a laptop's later removal. They send their work again in the other order.
 

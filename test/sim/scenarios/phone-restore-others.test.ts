@@ -1,6 +1,9 @@
 import { expect, it } from "vitest";
 import { backUpNow } from "../../cluster/placement/backups-kit.ts";
 import { type Scene, withPhone } from "./phone-restore-kit.ts";
+import { useRealLayout } from "../real-layout.ts";
+
+useRealLayout();
 
 // After a restore, a device's work meets what other writers send to the new cluster.
 

@@ -9,6 +9,9 @@ import { Phone } from "../phone.ts";
 import { restoredNode } from "../twins.ts";
 import { ops, put } from "./kit.ts";
 import { withPhone } from "./phone-restore-kit.ts";
+import { useRealLayout } from "../real-layout.ts";
+
+useRealLayout();
 
 it("work that nodes confirmed after the backup stands among the refused edits, and only the device's own counts again", () =>
   withPhone(async ({ c, phone, restoreCluster }) => {
