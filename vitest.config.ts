@@ -3,6 +3,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
+import { WITHOUT_HOME } from "./test/api/http/in-home/exceptions.ts";
 import { built, IN_DIST } from "./test/built.plugin.ts";
 import { ALONE, ISOLATED, LAST, QUICK } from "./test/tiers.ts";
 import { V8_FLAGS } from "./test/v8-flags.ts";
@@ -39,13 +40,16 @@ const QUICK_ISOLATED = QUICK.filter((glob) => /^test\/(?:e2e|storage|runtime\/en
 /** `in-process` runs the other quick files again, since `quick` tries few cases of each law. */
 const QUICK_WITHOUT_LAWS = QUICK.filter((glob) => !glob.startsWith("test/crdt/laws-"));
 
+/** These would run in the same way as without HTTP_SHARDS. */
+const NOT_IN_A_HOME = process.env.HTTP_SHARDS ? WITHOUT_HOME.map((name) => `test/api/http/${name}.test.ts`) : [];
+
 function project(
   name: string,
   include: readonly string[],
   exclude: readonly string[],
   more: TestProjectInlineConfiguration["test"] = {},
 ): TestProjectInlineConfiguration {
-  return { extends: true, test: { name, include: [...include], exclude: [...exclude], ...more } };
+  return { extends: true, test: { name, include: [...include], exclude: [...exclude, ...NOT_IN_A_HOME], ...more } };
 }
 
 export default defineConfig({

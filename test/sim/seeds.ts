@@ -6,8 +6,8 @@ import { simulate } from "./simulate.ts";
 
 /** Those of `npm test` (first-seeds.test.ts). */
 export const FIRST_SEEDS = 1;
-/** The whole suite goes on from there. More: SIM_SEEDS=2000 npx vitest run test/sim/seeds */
-export const SEEDS = Number(process.env.SIM_SEEDS ?? 100);
+/** The whole suite goes on from there, up to the first long seed. More: SIM_SEEDS=2000 npx vitest run test/sim/seeds */
+export const SEEDS = Number(process.env.SIM_SEEDS ?? 101);
 const SEEDS_PER_TEST = 10;
 /** After the first, one in so many has ten virtual minutes and more than 500 operations; it costs as much as five small ones. In the
  *  same processor time small ones find more planted bugs: long ones are for what takes long to grow. Neither even nor a multiple of
