@@ -55,6 +55,7 @@ const readAt = (cluster: ReplicaCluster, name: string) => cluster.at(name).read(
 async function fieldsLeft(request: string, removal: string, news?: Op): Promise<string[][]> {
   const [first, ...repeated] = REQUESTS[request] ?? [];
   const cluster = new ReplicaCluster(8, NODES);
+  cluster.tuning = { layout: { partitionBits: 1, leafBits: 2 } };
   cluster.featureLevel = COPIES_LEVEL;
   const heal = async (): Promise<void> => {
     cluster.kernel.heal();

@@ -3,8 +3,8 @@ import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { Phone } from "../phone.ts";
-import { type Scene, withPhone } from "./phone-restore-kit.ts";
 import { useRealLayout } from "../real-layout.ts";
+import { type Scene, withPhone } from "./phone-restore-kit.ts";
 
 useRealLayout();
 

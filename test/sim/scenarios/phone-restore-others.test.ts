@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { backUpNow } from "../../cluster/placement/backups-kit.ts";
-import { type Scene, withPhone } from "./phone-restore-kit.ts";
 import { useRealLayout } from "../real-layout.ts";
+import { type Scene, withPhone } from "./phone-restore-kit.ts";
 
 useRealLayout();
 

@@ -6,10 +6,10 @@ import type { SimCluster } from "../cluster.ts";
 import { setHome } from "../homes.ts";
 import { moved } from "../moves.ts";
 import { Phone } from "../phone.ts";
+import { useRealLayout } from "../real-layout.ts";
 import { restoredNode } from "../twins.ts";
 import { ops, put } from "./kit.ts";
 import { withPhone } from "./phone-restore-kit.ts";
-import { useRealLayout } from "../real-layout.ts";
 
 useRealLayout();
 
