@@ -57,10 +57,7 @@ export const ofTheDriver: readonly Mutant[] = [
     "data.length > settings.snapshotBytesMax ? data.length : null",
     "data.length > 1e9 ? data.length : null",
   ]),
-  loop("driver-writes-each-alone", BY_GROUP, [
-    "    await nextTurn(env.timers);\n",
-    "    void env;\n",
-  ]),
+  loop("driver-writes-each-alone", BY_GROUP, ["    await nextTurn(env.timers);\n", "    void env;\n"]),
   sender("driver-joins-over-a-gap", BY_JOINS, ["after.prevIndex !== last.index || ", ""]),
   sender("driver-joins-refusals", BY_JOINS, ["before.accepted && after.accepted && ", ""]),
   sender("driver-lets-who-waits-wait", BY_WORD, [
@@ -206,14 +203,8 @@ export const ofTheDriver: readonly Mutant[] = [
     "withTimeout(timers, timeoutMs,",
     "withTimeout(timers, 9e8 + timeoutMs,",
   ]),
-  pool("driver-question-links-stay", BY_LINKS, [
-    'entry.link.close("it is not needed any more")',
-    "void entry",
-  ]),
-  pool("driver-asks-on-a-dead-link", BY_LINKS, [
-    "      this.#open.delete(node);\n",
-    "",
-  ]),
+  pool("driver-question-links-stay", BY_LINKS, ['entry.link.close("it is not needed any more")', "void entry"]),
+  pool("driver-asks-on-a-dead-link", BY_LINKS, ["      this.#open.delete(node);\n", ""]),
   save("driver-half-a-save", BY_STORE, [
     "  await connection.run(\n",
     '  await connection.run("INSERT OR REPLACE INTO state VALUES (0, ?1)", encodeStateRecord(state));\n  await connection.run(\n',

@@ -71,8 +71,8 @@ const ofTheWritePath: readonly Mutant[] = [
 
 const ofReplication: readonly Mutant[] = [
   inFile("src/replica/sync/delta-push.ts")("acknowledged-when-sent", BY_SIM, [
-    '    link.request(ENTRIES.name, body, PUSH_TIMEOUT_MS).then(',
-    '    this.#onAnswer(records, { gaps: [] });\n    link.request(ENTRIES.name, body, PUSH_TIMEOUT_MS).then(',
+    "    link.request(ENTRIES.name, body, PUSH_TIMEOUT_MS).then(",
+    "    this.#onAnswer(records, { gaps: [] });\n    link.request(ENTRIES.name, body, PUSH_TIMEOUT_MS).then(",
   ]),
   session("differing-partitions-called-even", BY_SIM, [
     "      (isEven ? even : differing).push(partition);",

@@ -1,11 +1,11 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { beforeAll, describe, expect, test } from "vitest";
 import { engineOf } from "../../src/replica/documents/engines.ts";
-import { useRealLayout } from "../sim/real-layout.ts";
+import { withRealLayout } from "../sim/real-layout.ts";
 import { type Conversation, newIds, type Recorded, record, renamed, replay } from "./home-recording.ts";
 import { scenario } from "./home-scenario.ts";
 
-useRealLayout();
+withRealLayout();
 
 // Nodes of two versions serve one home during an upgrade. So a holder must understand the recorded questions and answer in the recorded
 // shapes, and an asking node must ask what the recorded one asked. RECORD_FRAMES=1 records anew: do that only to add steps.

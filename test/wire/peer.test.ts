@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { replicateAtLevelThree } from "../sim/level-three.ts";
-import { useRealLayout } from "../sim/real-layout.ts";
+import { withRealLayout } from "../sim/real-layout.ts";
 import { recordPeerFrames, samplesOf } from "./peer-recording.ts";
 
-useRealLayout();
+withRealLayout();
 
 // peer-frames.txt has the frames of commit 91f4ad6b, which knows no homes. CONTRIBUTING.md says when to record frames again.
 

@@ -16,12 +16,12 @@ import {
 import { Tokens } from "../../../src/db/tokens/tokens.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { newestState, nodesIn, sendJson, settled } from "../../sim/homes.ts";
-import { useRealLayout } from "../../sim/real-layout.ts";
+import { withRealLayout } from "../../sim/real-layout.ts";
 import { del, Follower, put } from "../../sim/scenarios/kit.ts";
 import { startOne } from "../control-plane/clusters.ts";
 import { snapshots, withHome, writeMany } from "./streams-kit.ts";
 
-useRealLayout();
+withRealLayout();
 
 // Tokens of homes whose vectors are too many for one token. HOME_SHARDS=256 tries the largest home.
 

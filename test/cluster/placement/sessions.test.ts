@@ -7,10 +7,10 @@ import type { PartitionSeen } from "../../../src/replica/api.ts";
 import { put, ReplicaCluster } from "../../replica/cluster.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { runningAt } from "../../sim/homes.ts";
-import { useRealLayout } from "../../sim/real-layout.ts";
+import { withRealLayout } from "../../sim/real-layout.ts";
 import { clientAt, holdersOfKey, numbered, OUTSIDE, puts, type Reply, shardOf, withHome } from "./records-kit.ts";
 
-useRealLayout();
+withRealLayout();
 
 const SHARDS = 64;
 

@@ -5,9 +5,9 @@ import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { clientAt, numbered } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded } from "../homes.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 
-useRealLayout();
+withRealLayout();
 
 // A bug in applying one entry, which every node but its writer meets.
 

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import { SimCluster } from "../cluster.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 import { allReady, Follower, get, put } from "./kit.ts";
 
-useRealLayout();
+withRealLayout();
 
 // All 1,000 as restarts of whole nodes, for which the simulation takes some 12 GiB: NODE_OPTIONS=--max-old-space-size=16000 RESTARTS=1000 npx vitest run --project rest test/sim/scenarios/ended-runs.test.ts
 const RESTARTS = Number(process.env.RESTARTS ?? 8);

@@ -2,10 +2,10 @@ import { expect, it } from "vitest";
 import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
 import { replicateAtLevelThree } from "../level-three.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 import { allReady, get, ops } from "./kit.ts";
 
-useRealLayout();
+withRealLayout();
 
 // A record expires and is created anew again and again, while its node doesn't hear every member.
 

@@ -5,10 +5,10 @@ import type { Owner } from "../../../src/replica/types/replica-set.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { newestState } from "../homes.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 import { inWorld, quantile, World } from "../world.ts";
 
-useRealLayout();
+withRealLayout();
 
 // Relays, detours round a cut, and decisions that read watermarks, on whole simulated nodes. `bench regions` has the larger clusters.
 

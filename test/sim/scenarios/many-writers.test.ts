@@ -7,10 +7,10 @@ import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/tokens/tokens.ts";
 import { sha256 } from "../../../src/runtime/env/real/env.ts";
 import { SimCluster } from "../cluster.ts";
 import { founded } from "../homes.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 import { del, Follower, get, json, put, shownAt } from "./kit.ts";
 
-useRealLayout();
+withRealLayout();
 
 // Three nodes with the vectors of 45 writers. The other writers' entries are handed to each node as a peer would push them.
 

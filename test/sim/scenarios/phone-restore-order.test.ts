@@ -3,10 +3,10 @@ import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { Phone } from "../phone.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 import { type Scene, withPhone } from "./phone-restore-kit.ts";
 
-useRealLayout();
+withRealLayout();
 
 // A restore loses a phone's edit, and a laptop's later removal. They send their work again in the other order.
 

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import { backUpNow } from "../../cluster/placement/backups-kit.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 import { type Scene, withPhone } from "./phone-restore-kit.ts";
 
-useRealLayout();
+withRealLayout();
 
 // After a restore, a device's work meets what other writers send to the new cluster.
 

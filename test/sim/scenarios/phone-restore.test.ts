@@ -6,12 +6,12 @@ import type { SimCluster } from "../cluster.ts";
 import { setHome } from "../homes.ts";
 import { moved } from "../moves.ts";
 import { Phone } from "../phone.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 import { restoredNode } from "../twins.ts";
 import { ops, put } from "./kit.ts";
 import { withPhone } from "./phone-restore-kit.ts";
 
-useRealLayout();
+withRealLayout();
 
 it("work that nodes confirmed after the backup stands among the refused edits, and only the device's own counts again", () =>
   withPhone(async ({ c, phone, restoreCluster }) => {

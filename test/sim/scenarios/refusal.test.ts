@@ -3,7 +3,7 @@ import { utf8 } from "../../../src/core/kernel/bytes.ts";
 import type { Tuning } from "../../../src/replica/wiring.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { type LogLine, SimCluster } from "../cluster.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 
 interface Stranger {
   readonly change?: Partial<Config["cluster"]>;
@@ -12,7 +12,7 @@ interface Stranger {
   readonly reason: RegExp;
 }
 
-useRealLayout();
+withRealLayout();
 
 const STRANGERS: Record<string, Stranger> = {
   "another cluster id": {

@@ -5,11 +5,11 @@ import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { clientAt, numbered, puts } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, heldAt, nodesIn, runningAt, setHome, settled } from "../homes.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 import { put } from "./kit.ts";
 import { drop, edit, Handheld, monthPasses, plus, set, standing } from "./seen-kit.ts";
 
-useRealLayout();
+withRealLayout();
 
 // Devices that are away while nodes restart.
 

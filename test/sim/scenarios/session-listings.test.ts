@@ -4,9 +4,9 @@ import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import { type Ask, clientAt, numbered, puts } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, setHome } from "../homes.ts";
-import { useRealLayout } from "../real-layout.ts";
+import { withRealLayout } from "../real-layout.ts";
 
-useRealLayout();
+withRealLayout();
 
 // A session lists a bucket at eu during a cut, and then at us.
 
