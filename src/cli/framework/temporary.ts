@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { appendFileSync, mkdtempSync, rmSync } from "node:fs";
+import { appendFileSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { open } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -10,7 +10,7 @@ import { tidily } from "./signals.ts";
 
 // Temporary directories and files, which are removed however the command ends.
 
-/** A store's thread may make a file while the directory is removed. */
+/** After a signal, a store's thread may still create or delete files while the directory is removed. */
 const REMOVAL_RETRIES = 5;
 const BLOCK_CHARS = 2 ** 16;
 
@@ -18,7 +18,8 @@ const BLOCK_CHARS = 2 ** 16;
 export function removingAfter<T>(directory: () => string | null, work: () => Promise<T>): Promise<T> {
   return tidily(work, async () => {
     const path = directory();
-    if (path !== null) rmSync(path, { recursive: true, force: true, maxRetries: REMOVAL_RETRIES });
+    for (let tries = 0; path !== null && existsSync(path) && tries < REMOVAL_RETRIES; tries++)
+      rmSync(path, { recursive: true, force: true, maxRetries: REMOVAL_RETRIES });
   });
 }
 
