@@ -122,6 +122,8 @@ export interface SearchSettings {
   readonly faults: readonly Fault[];
   readonly schedules: number;
   readonly seed: number;
+  /** The first schedule to try. */
+  readonly from?: number;
   readonly nodes?: number;
   /** Asked now and then: stop here? */
   readonly isOver?: () => boolean;
@@ -129,8 +131,9 @@ export interface SearchSettings {
 }
 
 /** The first schedule that violates something, or null. */
-export function search({ faults, schedules, seed, nodes, isOver, explains = true }: SearchSettings): Found | null {
-  for (let i = 0; i < schedules && !isOver?.(); i++) {
+export function search(settings: SearchSettings): Found | null {
+  const { faults, schedules, seed, from = 0, nodes, isOver, explains = true } = settings;
+  for (let i = from; i < schedules && !isOver?.(); i++) {
     const steps = randomSteps(seededRng(seed * 1e7 + i), faults);
     const count = nodes ?? 3 + (i % 3);
     const options = { nodes: count, owners: Math.min(count, [3, 3, 4, 5][i % 4] ?? 3), keys: 1 + ((i >> 2) % 3) };

@@ -53,7 +53,15 @@ function lawsIn(group: LawGroup): readonly Law[] {
 function violated(finder: Extract<RulesFinder, { env: unknown }>, isOver: () => boolean): string | null {
   const faults = finder.env === "all" ? ALL_BUT_TRACELESS : finder.env;
   const nodes = finder.nodes === undefined ? {} : { nodes: finder.nodes };
-  const found = search({ faults, schedules: 60_000, seed: 1, isOver, explains: false, ...nodes });
+  const found = search({
+    faults,
+    schedules: 60_000,
+    seed: 1,
+    from: finder.from ?? 0,
+    isOver,
+    explains: false,
+    ...nodes,
+  });
   return found && `world: ${found.kind} (schedule ${found.schedule})`;
 }
 

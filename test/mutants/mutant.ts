@@ -19,8 +19,8 @@ export interface SimFinder {
 
 export type RulesFinder =
   | { readonly laws: LawGroup }
-  /** The search over schedules, with these faults (default: all but traceless). */
-  | { readonly env: readonly Fault[] | "all"; readonly nodes?: number };
+  /** The search over schedules, with these faults (default: all but traceless). `from` is a schedule that found the bug before. */
+  | { readonly env: readonly Fault[] | "all"; readonly nodes?: number; readonly from?: number };
 
 /** Tests that name a numbered trap (docs/internals/design.md, Traps of gossip) as "item 7": one of them must go red. */
 export interface TrapFinder {

@@ -30,7 +30,7 @@ export const ofTheModel: readonly Mutant[] = [
     "node.disk.adopt({ ...message.copy, vector: from.disk.state.vector.copy() })",
   ]),
   rules("cut-unacknowledged", BY_ENV, ["return acknowledged && entry.removes", "return entry.removes"]),
-  host("copy-without-leaf-check", { env: ["damage", "retention", "restore"] }, [
+  host("copy-without-leaf-check", { env: ["damage", "retention", "restore"], from: 12_367 }, [
     "if (!this.isSound() || this.adopting) return null;",
     "if (this.adopting) return null;",
   ]),
@@ -102,7 +102,7 @@ export const ofTheModel: readonly Mutant[] = [
     "return vector.reaches(p.floor) && p.vector.reaches(vector);",
   ]),
   rules("heal-from-one-ahead", BY_PARTITION, [" && p.vector.reaches(vector);", ";"]),
-  host("damage-remembered-once", { env: ["damage", "reads"] }, [
+  host("damage-remembered-once", { env: ["damage", "reads"], from: 5_655 }, [
     "    this.damaged.set(leaf, this.at(leaf).vector.copy());",
     "    if (!this.damaged.has(leaf)) this.damaged.set(leaf, this.at(leaf).vector.copy());",
   ]),
@@ -134,7 +134,7 @@ export const ofTheModel: readonly Mutant[] = [
     "(vector === null && holders.length === 0)",
   ]),
   rules("close-without-buffers", BY_PARTITION, ["all.flatMap(({ waiting }) => waiting)", "all.flatMap(() => [])"]),
-  faults("close-asks-owners-only", { env: ["guests", "force", "members"], nodes: 4 }, [
+  faults("close-asks-owners-only", { env: ["guests", "force", "members"], nodes: 4, from: 2_877 }, [
     "const members = env.nodes.filter((n) => !n.gone);",
     "const members = env.nodes.filter((n) => !n.gone && env.owners.includes(n.id));",
   ]),
@@ -142,7 +142,7 @@ export const ofTheModel: readonly Mutant[] = [
     "  return lost.length;",
     "  for (const [key, dot] of theirs.row.stubs) if (row.cells.delete(key)) row.stubs.set(key, dot);\n  return lost.length;",
   ]),
-  env("ready-after-one", { env: ["reads", "members"] }, [
+  env("ready-after-one", { env: ["reads", "members"], from: 2_845 }, [
     "if (others.filter((id) => node.levelledWith.has(id)).length > others.length / 2) node.ready",
     "if (others.length >= 0) node.ready",
   ]),
