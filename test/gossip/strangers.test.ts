@@ -157,7 +157,7 @@ describe("item 19: whoever knows the label may say a lot, and it is held within 
     for (let i = 0; i < 100; i++) {
       me.hear(3, alive("m2", 3, 20 + i, later("m2")));
       for (const { to, message } of me.sent("ping"))
-        if (to.host === at(2).host) me.hear(2, { type: "ack", seq: message.seq, payload: NO_BYTES });
+        me.hear(to.host === at(2).host ? 2 : 20, { type: "ack", seq: message.seq, payload: NO_BYTES });
     }
     expect(me.sent("ping").length).toBe(2);
     expect(me.swim.sizes().claims).toBe(1);

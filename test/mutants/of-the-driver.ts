@@ -43,10 +43,14 @@ export const ofTheDriver: readonly Mutant[] = [
     "newest !== null && changesGroup(ready)",
     "newest !== null && newest.term < 0",
   ]),
-  loop("driver-forgets-what-is-committed", BY_GROUP, [
-    "    const newest = hardState ?? this.#unsaved;\n",
-    "    const newest = hardState ?? (snapshot ? this.#unsaved : null);\n",
-  ]),
+  loop(
+    "driver-forgets-what-is-committed",
+    { tests: "test/cluster/raft-driver/driver.test.ts", named: /has moved alone/ },
+    [
+      "    const newest = hardState ?? this.#unsaved;\n",
+      "    const newest = hardState ?? (snapshot ? this.#unsaved : null);\n",
+    ],
+  ),
   loop("driver-goes-on-after-a-failed-write", BY_MEMBER, ["      onFailure(error);", "      void [error, onFailure];"]),
   loop("driver-tells-no-leader", BY_GROUP, ["      onLeader(leader, term);".trim(), "void onLeader;"]),
   loop("driver-never-compacts", BY_GROUP, [

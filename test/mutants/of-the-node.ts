@@ -31,7 +31,7 @@ const ofTheWritePath: readonly Mutant[] = [
     "    const ended = this.#work.commit(batch).then(\n      () => {\n        this.#answer(answers);\n",
     "    this.#answer(answers);\n    const ended = this.#work.commit(batch).then(\n      () => {\n",
   ]),
-  pipeline("shows-before-durable", BY_SIM, [
+  pipeline("shows-before-durable", { ...BY_SIM, seeds: [21] }, [
     "    this.rows.begin(batch.rows);\n",
     "    this.rows.begin(batch.rows);\n    for (const [id, state] of batch.states) this.partition(id).state = state;\n",
   ]),
@@ -92,11 +92,11 @@ const ofReplication: readonly Mutant[] = [
   ]),
   inFile("src/replica/sync/anti-entropy.ts")(
     "first-refusal-ends-the-round",
-    byTest("refused-pulls", /holds back no other one/),
+    byTest("refused-pulls", /continues with the other pulls/),
     ["          failures.push(error);\n", "          failures.push(error);\n          throw error;\n"],
   ),
   adopting("copy-without-its-vector", BY_DISKS, ["adoptVector(state, vector);", "delete state.ahead;"]),
-  adopting("copy-keeps-what-it-lacks", BY_DISKS, [
+  adopting("copy-keeps-what-it-lacks", { ...BY_DISKS, seeds: [12] }, [
     "  const rows = new Map([...mine].map(",
     "  const rows = new Map([...mine].slice(0, 0).map(",
   ]),
@@ -119,7 +119,7 @@ const ofReplication: readonly Mutant[] = [
   answering("damaged-rows-told", BY_STALE_ROWS, ["    if (p.damaged.has(leaf) && !evenDamaged) continue;\n", ""]),
   repair("damaged-rows-believed", BY_STALE_ROWS, ["      if (!leaves.includes(place.leaf)) continue;\n", ""]),
   repair("damage-known-in-memory-only", BY_DISKS, ["    this.#o.pipeline.noteDamage(p.id, leaf, vector);\n", ""]),
-  retention("cuts-what-nobody-acknowledged", BY_DISKS, [
+  retention("cuts-what-nobody-acknowledged", { ...BY_DISKS, seeds: [21] }, [
     "atMs >= beforeMs || !mayCut(p.state, decodeEntry(body), acks);",
     "atMs >= beforeMs || (acks.length === 99 && !mayCut(p.state, decodeEntry(body), acks));",
   ]),
@@ -128,14 +128,14 @@ const ofReplication: readonly Mutant[] = [
     "floors: [...upTo.keys()].slice(0, 0).map(",
   ]),
   partitions("sums-not-brought-up-to-date", BY_SIM, ["  await replaySums(store, partitions, layout);\n", ""]),
-  partitions("damage-forgotten-at-a-start", BY_DISKS, [
+  partitions("damage-forgotten-at-a-start", { ...BY_DISKS, seeds: [25] }, [
     "    at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector), lack: null });",
     "    if (leaf < 0) at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector), lack: null });",
   ]),
 ];
 
 const ofSessionsAndAnswers: readonly Mutant[] = [
-  waiting("sessions-wait-for-nothing", BY_SIM, [
+  waiting("sessions-wait-for-nothing", { ...BY_SIM, seeds: [27] }, [
     "    if (missing.length === 0 || timeoutMs <= 0) return missing;",
     "    if (missing.length >= 0 || timeoutMs <= 0) return [];",
   ]),
@@ -153,7 +153,7 @@ const ofSessionsAndAnswers: readonly Mutant[] = [
     'causalContext === undefined ? "blind" : local.tokens.openContext(options, causalContext);',
     'causalContext === undefined || local.tokens.openContext(options, causalContext) ? "blind" : { dots: [] };',
   ]),
-  inFile("src/replica/read/reader.ts")("damaged-rows-answer", BY_DISKS, [
+  inFile("src/replica/read/reader.ts")("damaged-rows-answer", { ...BY_DISKS, seeds: [25] }, [
     "    if (this.#isDamaged(partition, leaf)) return undefined;\n",
     "",
   ]),

@@ -146,8 +146,11 @@ export const ofTheModel: readonly Mutant[] = [
     "if (others.filter((id) => node.levelledWith.has(id)).length > others.length / 2) node.ready",
     "if (others.length >= 0) node.ready",
   ]),
-  env("quorum-in-new-only", { env: ["reads", "members"] }, ["[old, next].every(", "[next, old].slice(0, 1).every("]),
-  faults("owner-again-is-ready", { env: ["reads", "members"], nodes: 4 }, [
+  env("quorum-in-new-only", { env: ["reads", "members"], from: 31_127 }, [
+    "[old, next].every(",
+    "[next, old].slice(0, 1).every(",
+  ]),
+  faults("owner-again-is-ready", { env: ["reads", "members"], nodes: 4, from: 6_317 }, [
     "    if (env.isOwner(node) && !before.includes(node.id)) notReady(node);\n",
     "",
   ]),

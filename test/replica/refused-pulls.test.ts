@@ -1,6 +1,9 @@
 import { expect, it } from "vitest";
 import { present } from "../../src/core/kernel/assert.ts";
+import { AntiEntropy } from "../../src/replica/sync/anti-entropy.ts";
+import { LinkError } from "../../src/runtime/transport/link.ts";
 import { damageRow } from "../../src/storage/memory/store.ts";
+import { makeTestEnv } from "../api/http/test-env.ts";
 import { put, ReplicaCluster } from "./cluster.ts";
 
 it("a partition that the only peer can't serve holds back no other one", async () => {
@@ -35,4 +38,14 @@ it("a partition that the only peer can't serve holds back no other one", async (
     expect(behind()).toEqual([0]);
   });
   expect(cluster.failures).toEqual([]);
+});
+
+it("a round continues with the other pulls after the peer has refused one, and logs the refusal", async () => {
+  const { env, logged } = makeTestEnv();
+  const antiEntropy = new AntiEntropy({ env } as never, "eu" as never, () => null);
+  const pulled: string[] = [];
+  const pulls = [() => Promise.reject(new LinkError("damaged")), async () => void pulled.push("second")];
+  await antiEntropy.all({ isClosed: false } as never, pulls);
+  expect(pulled).toEqual(["second"]);
+  expect(logged).toMatchObject([{ event: "sync.pulls-failed", fields: { failed: 1, of: 2, reason: "damaged" } }]);
 });

@@ -1,7 +1,9 @@
 import { describe, expect, it } from "vitest";
 import { OutcomeUnknown, RaftRefusal } from "../../../src/cluster/raft-driver/refusal.ts";
 import { RAFT_SETTINGS } from "../../../src/cluster/raft-driver/settings.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
 import { utf8 } from "../../../src/core/kernel/bytes.ts";
+import { readRecords } from "../../../src/storage/raft-records.ts";
 import { EVERYONE } from "../../sim/links.ts";
 import { INSTANCE } from "./members.ts";
 import { NAMES, SimGroup, watch, withGroup } from "./sim-group.ts";
@@ -188,6 +190,19 @@ describe("a group of three members", () => {
       for (const name of others) await group.start(name);
       expect(others).toContain(await group.elected());
       await group.say("n2", "without n1");
+    });
+  });
+
+  it("saves a commit index that has moved alone together with the next entry", async () => {
+    await withGroup(async (group) => {
+      await group.found();
+      const leader = await group.elected();
+      const index = await group.say(leader, "one");
+      await group.level();
+      await group.say(leader, "two");
+      await group.level();
+      const image = present(group.nodes.get(leader)?.disk.raftImage("/data"), "the leader has a log");
+      expect(readRecords(image).state?.hardState.committed).toBeGreaterThanOrEqual(index);
     });
   });
 
