@@ -60,7 +60,7 @@ const ofRequests: readonly Mutant[] = [
 /** A token covers what the reader had at another node, and nothing waits for that here. */
 const movedReaders: Mutant = {
   name: "promise-reader-that-moves-keeps-old-values",
-  finder: drawn(64),
+  finder: { tests: "test/sim/scenarios/feed-moves.test.ts", named: /move at random/ },
   patches: [
     {
       file: "src/replica/read/changed-keys.ts",
@@ -73,7 +73,7 @@ const movedReaders: Mutant = {
 
 const ofReaders: readonly Mutant[] = [
   movedReaders,
-  changedKeys("promise-reader-misses-an-end", drawn(1214), [
+  changedKeys("promise-reader-misses-an-end", drawn(34), [
     "if (this.#wants(key)) changed.set(rowId(key), key);",
     "if (nowMs < 0 && this.#wants(key)) changed.set(rowId(key), key);",
   ]),
