@@ -7,7 +7,7 @@ import { readContent, writeContent } from "./content.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
 import { readCopies, withoutDanglingCopies, writeCopies } from "./duplicates.ts";
 import type { Stamp } from "./hlc.ts";
-import { readStamp, writeStamp } from "./hlc.ts";
+import { readStamp, sameIncarnations, writeStamp } from "./hlc.ts";
 import { readPath, writePath } from "./path.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
 import { closeRow, largeCells, putCell } from "./row.ts";
@@ -29,7 +29,8 @@ export function encodeRow(row: Row): Uint8Array {
   out.u8(row.copies ? WITH_COPIES : VERSION).uint(actors.length);
   for (const actor of actors) out.text(actor);
   out.uint(stamps.list.length);
-  for (const stamp of stamps.list) writeStamp(out, stamp);
+  for (let i = 0; i < stamps.list.length; i++)
+    writeStamp(out, stamps.list[i] as Stamp, i > 0 ? stamps.list[i - 1] : undefined);
   out.uint(cells.length);
   for (const { dot, stamp, path, content } of cells) {
     out.uint(actors.indexOf(dot.actor)).uint(dot.seq);
@@ -130,7 +131,8 @@ function sameStamp(a: Stamp, b: Stamp): boolean {
     a.hlc.counter === b.hlc.counter &&
     a.suspect === b.suspect &&
     a.author === b.author &&
-    a.reason === b.reason
+    a.reason === b.reason &&
+    sameIncarnations(a, b)
   );
 }
 
@@ -147,7 +149,7 @@ export function decodeRow(bytes: Uint8Array, maxStubs?: number): Row {
   if (version !== VERSION && version !== WITH_COPIES) throw new InputError("bad-encoding", "unknown version of a row");
   const actors = readActors(input);
   const stamps: Stamp[] = [];
-  for (let left = input.count(5); left > 0; left--) stamps.push(readStamp(input));
+  for (let left = input.count(5); left > 0; left--) stamps.push(readStamp(input, stamps.at(-1)));
   const row: OpenRow = { cells: new Map(), stubs: new Map() };
   readCells(input, actors, stamps, row);
   for (const dot of readDots(input, maxStubs)) row.stubs.set(dotKey(dot), dot);

@@ -3,6 +3,7 @@ import { compareText } from "../src/core/kernel/bytes.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../src/core/kernel/ids.ts";
 import type { Content, CounterContent, ResetContent, RunSums, SeenSums, Sums } from "./content.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
+import type { RangesContent } from "./count-ranges.ts";
 import type { Dot, DotKey } from "./dot.ts";
 
 // A PN-counter with observed reset, whose state grows with the number of runs and not of increments.
@@ -16,6 +17,8 @@ export interface CountOp {
   readonly by: bigint;
   /** Doesn't rewrite the sums of earlier runs, so that a concurrent delete still removes them. `begin` also skips this run's sums. */
   readonly apart?: "begin" | "continue";
+  /** The increment was applied before, and a restore has lost it. It keeps its ranges, so that the removals of them still apply. */
+  readonly repeats?: RangesContent;
   readonly runs?: Runs;
   readonly unheard?: Unheard;
   /** Applies the increment even beyond the bounds. The node's shares owe the missing amount until other shares transfer it. */
@@ -123,7 +126,8 @@ function cancelledSums(cells: readonly SeenCell[]): Map<string, Sums> {
 
 /** An increment replaces its own run's dot, whatever the client's context, because the sums are this node's own. If repair has restored
  *  older sums of this run next to newer sums, the increment continues the newer sums. */
-function planIncrement({ by, apart }: CountOp, slot: SlotView): Plan {
+function planIncrement({ by, apart, repeats }: CountOp, slot: SlotView): Plan {
+  if (repeats) return { adds: [repeats], removes: [] };
   const { live, actor } = slot;
   const own = live.filter(
     ({ dot, content }) => content.kind === "counter" && (dot === null || (dot.actor === actor && apart !== "begin")),
@@ -144,7 +148,10 @@ function planIncrement({ by, apart }: CountOp, slot: SlotView): Plan {
 
 /** Moves the sums of this node's earlier runs into one dot of this run, unless some member couldn't read that. */
 function planPast({ live, actor, featureLevel }: SlotView): Plan {
-  const earlier = live.filter(({ dot, content }) => dot && content.kind !== "reset" && isEarlierRun(dot.actor, actor));
+  const earlier = live.filter(
+    ({ dot, content }) =>
+      dot && (content.kind === "counter" || content.kind === "past") && isEarlierRun(dot.actor, actor),
+  );
   if (featureLevel < PAST_LEVEL || earlier.length === 0) return { adds: [], removes: [] };
   const own = live.filter(({ dot, content }) => content.kind === "past" && (dot === null || dot.actor === actor));
   const runs = toKeep(runsOf([...earlier, ...own], actor, live));
@@ -196,10 +203,17 @@ function planReset({ leavesDot }: ResetOp, { seen, actor }: SlotView): { adds: R
       for (const earlier of cell.content.seen) note(earlier);
       removes.push(cell);
     }
+    // Ranges are no prefix of their sums, so a tombstone cancels them (exact-removal.ts).
+    if (cell.content.kind === "ranges" && cell.content.ranges.length > 0) removes.push(cell);
     for (const counted of sumsIn(cell, actor))
       if (Number.isFinite(counted.base)) note(counted);
       else removes.push(cell); // incremented and reset in one request
   }
   const sorted = [...sums.values()].sort(inOrder);
-  return { adds: sorted.length > 0 || leavesDot ? [{ kind: "reset", seen: sorted }] : [], removes };
+  return {
+    adds: sorted.length > 0 || leavesDot || seen.some(isRanges) ? [{ kind: "reset", seen: sorted }] : [],
+    removes,
+  };
 }
+
+const isRanges = ({ content }: SeenCell): boolean => content.kind === "ranges";

@@ -1,7 +1,7 @@
 import type { SeenSums } from "./content.ts";
 import { baseOf, counter } from "./counter.ts";
 import { type DotKey, dotKey } from "./dot.ts";
-import { onceOf } from "./duplicate-counts.ts";
+import { onceOf } from "./hidden-cells.ts";
 import { compareHlc, HLC_ZERO, type Stamp } from "./hlc.ts";
 import { samePath } from "./path.ts";
 import type { Cell, CopiedCount, Row } from "./row.ts";

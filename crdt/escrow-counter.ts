@@ -3,7 +3,6 @@ import { type ActorId, nodeOfActor } from "../src/core/kernel/ids.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import { type CountOp, MAX_STEP, type Runs, type Unheard } from "./counter.ts";
 import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";
-import { withoutCopies } from "./duplicates.ts";
 import type {
   Bounded,
   GivenSince,
@@ -15,20 +14,27 @@ import type {
   Uncounted,
   Waiting,
 } from "./escrow-share.ts";
+import { withoutHidden } from "./hidden-cells.ts";
 import { samePath } from "./path.ts";
 import { type Cell, hasKind, type Row } from "./row.ts";
 
 // An escrow counter, which stays within its bounds even if nodes that can't reach each other update it (Balegas et al. 2015). Its value is
 // divided into shares, one for each node. Each share keeps its own bounds, so the sum keeps them too. A node counts only in its own
-// share, and other nodes transfer rights to it when it runs short. A delete removes the shares that it saw and leaves the others as they
-// are. If two counters were created concurrently, their values and bounds add up.
+// share, and other nodes transfer rights to it when it runs short. A delete removes the whole counter, also the shares that it
+// didn't see (exact-removal.ts). If two counters were created concurrently, their values and bounds add up.
 
 /** From this feature level on, all members can read shares. */
 export const BOUNDS_LEVEL = 2;
 
 export type BoundedOp =
   /** Creates a counter. A null bound means no bound on that side. */
-  | { readonly op: "bound"; readonly value: bigint; readonly min: bigint | null; readonly max: bigint | null }
+  | {
+      readonly op: "bound";
+      readonly value: bigint;
+      readonly min: bigint | null;
+      readonly max: bigint | null;
+      readonly id?: number;
+    }
   | CountOp
   /** Reverts the bounds with which a share was created, whatever was counted in it since. */
   | { readonly op: "unbound"; readonly share: Dot; readonly runs?: Runs }
@@ -74,7 +80,7 @@ export const bounded: CrdtType<BoundedOp, Bounded> = {
       case "release":
         return release(op, shares, own);
       case "hold":
-        return own.length > 0 || isDeleted(shares) ? NOTHING : planShares([emptyShare(shares)], "moved");
+        return planShares(missingShares(shares, own), "moved");
       case "give":
         return give(op, shares, own);
       case "unbound":
@@ -202,7 +208,7 @@ function heldIn(shares: readonly Share[]): Held[] {
     const { name, waiting } = share;
     const { down, up } = counting(collected(share, shares));
     const run = runOf(share, name);
-    return [{ name, run, node: nodeOfActor(run), down, up, waiting }];
+    return [{ name, id: share.id, run, node: nodeOfActor(run), down, up, waiting }];
   });
 }
 
@@ -210,7 +216,7 @@ function heldIn(shares: readonly Share[]): Held[] {
 export function boundedIn(row: Row): readonly { readonly path: readonly string[]; readonly held: readonly Held[] }[] {
   if (!hasKind(row, "share")) return NO_COUNTERS;
   const counters = new Map<string, { readonly path: readonly string[]; readonly cells: Cell[] }>();
-  for (const cell of withoutCopies(row).cells.values()) {
+  for (const cell of withoutHidden(row).cells.values()) {
     if (cell.content.kind !== "share") continue;
     const at = JSON.stringify(cell.path);
     const counter = counters.get(at);
@@ -222,7 +228,7 @@ export function boundedIn(row: Row): readonly { readonly path: readonly string[]
 
 const NO_COUNTERS: ReturnType<typeof boundedIn> = [];
 
-function begin({ value, min, max }: BoundedOp & { op: "bound" }, shares: readonly Share[], slot: SlotView): Plan {
+function begin({ value, min, max, id }: BoundedOp & { op: "bound" }, shares: readonly Share[], slot: SlotView): Plan {
   if (slot.featureLevel < BOUNDS_LEVEL)
     throw new InputError(
       "level-not-final",
@@ -237,7 +243,10 @@ function begin({ value, min, max }: BoundedOp & { op: "bound" }, shares: readonl
     throw new InputError("bad-bounds", "a counter's initial value and bounds must be between -2^63 and 2^63");
   const [down, up] = [min === null ? null : value - min, max === null ? null : max - value];
   // Remove the shares that outlived the previous counter.
-  return { ...planShares([{ ...EMPTY, value, down, up }], "counted"), removes: shares.flatMap(({ cells }) => cells) };
+  return {
+    ...planShares([{ ...EMPTY, ...(id !== undefined && { id }), value, down, up }], "counted"),
+    removes: shares.flatMap(({ cells }) => cells),
+  };
 }
 
 const EMPTY: Share = {
@@ -253,10 +262,19 @@ const EMPTY: Share = {
   waiting: [],
 };
 
-/** An empty share that is bounded on the same sides as the other shares. */
-function emptyShare(shares: readonly Share[]): Share {
+/** An empty share that is bounded on the same sides as the other shares.
+ *  @param of a share of the counter to which the new share belongs */
+function emptyShare(shares: readonly Share[], of = shares.find(({ counted }) => counted > 0) ?? shares[0]): Share {
   const isFree = (side: Side): boolean => shares.every((share) => share[side] === null);
-  return { ...EMPTY, down: isFree("down") ? null : 0n, up: isFree("up") ? null : 0n };
+  const id = of?.id;
+  return { ...EMPTY, ...(id !== undefined && { id }), down: isFree("down") ? null : 0n, up: isFree("up") ? null : 0n };
+}
+
+/** An empty share for each counter at this path of which the writer has none. */
+function missingShares(shares: readonly Share[], own: readonly Share[]): Share[] {
+  const counters = new Map(shares.filter(({ counted }) => counted > 0).map((share) => [share.id, share]));
+  for (const { id } of own) counters.delete(id);
+  return [...counters.values()].map((share) => emptyShare(shares, share));
 }
 
 function count(
@@ -287,9 +305,11 @@ function count(
 function release(
   { by, heldFrom, isKept }: BoundedOp & { op: "release" },
   shares: readonly Share[],
-  [own = emptyShare(shares)]: readonly Share[],
+  owned: readonly Share[],
 ): Plan {
   if (!isCounterOf(heldFrom, shares)) return NOTHING;
+  const origin = shares.find(isNamed(heldFrom));
+  const own = owned.find(({ id }) => id === origin?.id) ?? emptyShare(shares, origin);
   return planShares([isKept ? moved(own, 0n, -by) : moved(own, by, 0n)], "moved");
 }
 
@@ -299,7 +319,7 @@ function isCounterOf(share: Dot, shares: readonly Share[]): boolean {
 
 /** True if the counter at this path is still the one that has this share. False if it was deleted or created again. */
 export function hasCounterOf(row: Row, path: readonly string[], share: Dot): boolean {
-  const cells = [...withoutCopies(row).cells.values()];
+  const cells = [...withoutHidden(row).cells.values()];
   return isCounterOf(
     share,
     sharesIn(cells.filter((cell) => cell.content.kind === "share" && samePath(cell.path, path))),
@@ -361,8 +381,11 @@ function withMove({ moves }: Share, other: Dot, what: "gave" | "got", { down, up
 
 function give(op: BoundedOp & { op: "give" }, shares: readonly Share[], own: readonly Share[]): Plan {
   const { to, side, least, wished } = op;
-  if (!shares.some(isNamed(to))) throw new InputError("unknown-share", "this node doesn't know that share");
-  const all = own.filter((share) => share.name && !isNamed(to)(share)).map((share) => collected(share, shares));
+  const receiver = shares.find(isNamed(to));
+  if (!receiver) throw new InputError("unknown-share", "this node doesn't know that share");
+  // Rights stay in their counter. Otherwise they would outlast its delete.
+  const givers = own.filter((share) => share.name && share !== receiver && share.id === receiver.id);
+  const all = givers.map((share) => collected(share, shares));
   const freeIn = (share: Share | undefined): bigint => (share ? (free(share)[side] ?? 0n) : 0n);
   const [richest] = all.sort((a, b) => compare(freeIn(b), freeIn(a)));
   const available = freeIn(richest);

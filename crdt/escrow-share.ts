@@ -11,6 +11,8 @@ import { compareDots } from "./dot.ts";
  *  the holder writes a share, and always as a whole. */
 export interface ShareContent {
   readonly kind: "share";
+  /** The id of the counter, which is the same in all its shares. Absent if the counter was created below feature level 5. */
+  readonly id?: number;
   /** The dot that began the share; null means this dot itself. Others give to the share under this name, and so never to a share that
    *  began later. */
   readonly name: Dot | null;
@@ -146,12 +148,12 @@ function readWaiting(input: Reader, version: number): Waiting[] {
 }
 
 /** Writes a sign byte (0 negative, 1 zero or positive, 2 null), then the magnitude. */
-function writeAmount(out: Writer, amount: bigint | null): void {
+export function writeAmount(out: Writer, amount: bigint | null): void {
   if (amount === null) out.u8(2);
   else out.u8(amount < 0n ? 0 : 1).bigUint(amount < 0n ? -amount : amount);
 }
 
-function readAmount(input: Reader): bigint | null {
+export function readAmount(input: Reader): bigint | null {
   const sign = input.u8();
   if (sign === 2) return null;
   const size = input.bigUint();
@@ -185,6 +187,8 @@ export interface Bounded {
 /** How far the node that holds a share may go with it. */
 export interface Held {
   readonly name: Dot;
+  /** The id of its counter. Counters that were created concurrently at one path add up, but no rights pass between them. */
+  readonly id: number | undefined;
   readonly run: ActorId;
   readonly node: NodeId;
   readonly down: bigint | null;

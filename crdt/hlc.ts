@@ -42,23 +42,77 @@ export interface Stamp {
   readonly reason?: string;
   /** True if the clock of the writing node was off. Such a value loses under last-writer-wins against one whose clock was right. */
   readonly suspect: boolean;
+  /** The incarnations of the record to which the write belongs, in ascending order (incarnation.ts). From feature level 5 on. */
+  readonly incarnations?: readonly number[];
 }
 
 export function isHlc({ ms, counter }: Hlc): boolean {
   return ms <= MAX_MS && counter <= MAX_COUNTER;
 }
 
-export function writeStamp(out: Writer, stamp: Stamp): void {
-  out.uint(stamp.hlc.ms).uint(stamp.hlc.counter);
-  out.u8((stamp.suspect ? 1 : 0) | (stamp.reason === undefined ? 0 : 2)).text(stamp.author);
-  if (stamp.reason !== undefined) out.text(stamp.reason);
+const SUSPECT = 1;
+const WITH_REASON = 2;
+const WITH_INCARNATIONS = 4;
+/** The stamp has the incarnations of the stamp before it in a row's table, as nearly all stamps of one record do. */
+const SAME_INCARNATIONS = 8;
+/** The most incarnations in one stamp. */
+export const INCARNATIONS_MAX = 4;
+
+export function sameIncarnations({ incarnations: a }: Stamp, { incarnations: b }: Stamp): boolean {
+  return a === b || (a?.length === b?.length && a !== undefined && a.every((id, at) => id === b?.[at]));
 }
 
-export function readStamp(input: Reader): Stamp {
+/** @param previous the stamp before this one in a table */
+export function writeStamp(out: Writer, stamp: Stamp, previous?: Stamp): void {
+  const { hlc, suspect, reason, incarnations } = stamp;
+  const isSame = previous !== undefined && sameIncarnations(stamp, previous);
+  const lives = incarnations === undefined ? 0 : isSame ? SAME_INCARNATIONS : WITH_INCARNATIONS;
+  out.uint(hlc.ms).uint(hlc.counter);
+  out.u8((suspect ? SUSPECT : 0) | (reason === undefined ? 0 : WITH_REASON) | lives).text(stamp.author);
+  if (reason !== undefined) out.text(reason);
+  if (incarnations === undefined || isSame) return;
+  out.uint(incarnations.length);
+  for (const id of incarnations) out.uint(id);
+}
+
+/** @param previous the stamp before this one in a table */
+export function readStamp(input: Reader, previous?: Stamp): Stamp {
   const hlc = { ms: input.uint(), counter: input.uint() };
   const flags = input.u8();
-  if (!isHlc(hlc) || flags > 3) throw new InputError("bad-encoding", "malformed stamp");
+  if (!isHlc(hlc) || flags >= SAME_INCARNATIONS + WITH_INCARNATIONS) throw malformed();
   const author = input.text();
-  const suspect = (flags & 1) !== 0;
-  return (flags & 2) === 0 ? { hlc, author, suspect } : { hlc, author, reason: input.text(), suspect };
+  const suspect = (flags & SUSPECT) !== 0;
+  const stamp = (flags & WITH_REASON) === 0 ? { hlc, author, suspect } : { hlc, author, reason: input.text(), suspect };
+  if (flags < WITH_INCARNATIONS) return stamp;
+  const incarnations = flags & SAME_INCARNATIONS ? previous?.incarnations : readIncarnations(input);
+  if (!incarnations) throw malformed();
+  const whole = withIncarnations(stamp, incarnations);
+  if (flags & WITH_INCARNATIONS && previous && sameIncarnations(whole, previous)) throw malformed();
+  return whole;
+}
+
+/** Uses literals, because V8 makes a new hidden class for each `{ ...stamp, more }`. */
+export function withIncarnations({ hlc, author, reason, suspect }: Stamp, incarnations: readonly number[]): Stamp {
+  return reason === undefined ? { hlc, author, suspect, incarnations } : { hlc, author, reason, suspect, incarnations };
+}
+
+function readIncarnations(input: Reader): number[] {
+  const ids = Array.from({ length: input.count(1) }, () => input.uint());
+  const isInOrder = ids.every((id, at) => at === 0 || id > (ids[at - 1] as number));
+  if (ids.length === 0 || ids.length > INCARNATIONS_MAX || !isInOrder) throw malformed();
+  return ids;
+}
+
+/** Passes over an encoded stamp without decoding it. */
+export function skipStamp(input: Reader): void {
+  input.uint();
+  input.uint();
+  const flags = input.u8();
+  input.pass();
+  if (flags & WITH_REASON) input.pass();
+  if (flags & WITH_INCARNATIONS) for (let left = input.count(1); left > 0; left--) input.uint();
+}
+
+function malformed(): InputError {
+  return new InputError("bad-encoding", "malformed stamp");
 }

@@ -21,7 +21,7 @@ const placesIn: Summarizer<Cell, Places> = (cells) => {
   const types = new Map<number, number>();
   const elements = new Set<number>();
   for (const { path, content } of cells) {
-    if (content.kind === "expiry") continue;
+    if (content.kind === "expiry" || content.kind === "tombstone") continue;
     let place = ROOT;
     for (const field of path) {
       note(types, place, bitOf("map"));

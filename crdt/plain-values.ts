@@ -2,6 +2,7 @@ import { InputError } from "../src/core/kernel/assert.ts";
 import { Reader } from "../src/core/kernel/bytes.ts";
 import { WITH_COPIES } from "./codec.ts";
 import { PLAIN_REGISTER } from "./content.ts";
+import { skipStamp } from "./hlc.ts";
 
 // A fast path for decoding rows that hold only plain values.
 
@@ -34,12 +35,4 @@ export function plainValues(row: Uint8Array): readonly PlainValue[] | null {
     values.push({ field, contentType: input.text(), bytes: input.bytes() });
   }
   return values.length === 0 ? null : values;
-}
-
-function skipStamp(input: Reader): void {
-  input.uint();
-  input.uint();
-  const hasReason = (input.u8() & 2) !== 0;
-  input.pass();
-  if (hasReason) input.pass();
 }

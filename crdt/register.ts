@@ -11,6 +11,8 @@ export interface AssignOp {
   readonly contentType: string;
   readonly bytes: Uint8Array;
   readonly origin?: Origin;
+  /** The id of a value that a policy writes again. */
+  readonly id?: number;
 }
 
 /** One value of a register, with every cell that holds it: equal siblings are no conflict. */
@@ -40,7 +42,8 @@ export const register: CrdtType<AssignOp, readonly Sibling[]> = {
 };
 
 /** The value that an assignment adds. */
-export function assigned({ contentType, bytes, origin }: AssignOp): RegisterContent {
+export function assigned({ contentType, bytes, origin, id }: AssignOp): RegisterContent {
+  if (id !== undefined) return { kind: "register", contentType, bytes, ...(origin && { origin }), id };
   return origin ? { kind: "register", contentType, bytes, origin } : { kind: "register", contentType, bytes };
 }
 

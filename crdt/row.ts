@@ -7,7 +7,7 @@ import { DotMap } from "./dot-map.ts";
 import type { Amounts } from "./escrow-share.ts";
 import type { Stamp } from "./hlc.ts";
 
-// The state of one key. Its causal context is the partition's version vector, so a deleted key needs no tombstone. A row also records
+// The state of one key. Its causal context is the partition's version vector, so most removals need no tombstone. A row also records
 // which of its values are copies from one request; duplicates.ts has the rules for those.
 
 /** One live value: its dot, its path in the row, its content and its writer. */
@@ -20,7 +20,7 @@ export interface Cell {
 }
 
 /** What is stored at one key: a dot store (Almeida et al. 2018) of live values, and stubs, which are dots that were removed before they
- *  arrived. A key with neither has no row, so there are no tombstones (docs/internals/data.md, Rows). */
+ *  arrived. A key with neither has no row (docs/internals/data.md, Rows). */
 export interface Row {
   /** A DotMap in rows with very many cells. */
   readonly cells: ReadonlyMap<DotKey, Cell>;
@@ -100,6 +100,22 @@ export function hasKind(row: Pick<Row, "cells">, kind: Content["kind"]): boolean
   if (large) return large.each(kindsIn).some((kinds) => kinds.has(kind));
   for (const { content } of row.cells.values()) if (content.kind === kind) return true;
   return false;
+}
+
+/** The cells of these kinds. In a large row, only the blocks that have such a cell are read. */
+export function findCells(row: Pick<Row, "cells">, ...kinds: readonly Content["kind"][]): Cell[] {
+  const near = largeCells(row)?.inBlocks(kindsIn, (found) => kinds.some((kind) => found.has(kind)));
+  return (near ?? [...row.cells.values()]).filter(({ content }) => kinds.includes(content.kind));
+}
+
+/** Returns the row with only the cells that stay, and without its record of copies. */
+export function filterRow(row: Row, stays: (cell: Cell) => boolean): Row {
+  const { cells, stubs } = row;
+  // Making a key for each of very many cells would take longer than all else here.
+  const kept = largeCells(row)
+    ? new DotMap([...cells.values()].filter(stays))
+    : new Map([...cells].filter(([, cell]) => stays(cell)));
+  return kept.size === 0 && stubs.size === 0 ? EMPTY_ROW : { cells: kept, stubs };
 }
 
 /** Copies a row to change it. `gone` names dots that will be removed. Most writes replace all values of a row: copying and then deleting

@@ -3,11 +3,10 @@ import type { ExpiryContent } from "./content.ts";
 import { compareSeen } from "./content.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { dotKey } from "./dot.ts";
-import { DotMap } from "./dot-map.ts";
 import type { Add } from "./entry.ts";
 import { MAX_DEPTH } from "./path.ts";
 import type { Cell, CopiedValue, Row } from "./row.ts";
-import { EMPTY_ROW, hasKind, largeCells } from "./row.ts";
+import { filterRow, hasKind } from "./row.ts";
 
 // TTLs as a CRDT. A record's expiry ("end" in identifiers) is a cell of its row like any other: one dot, which a later write replaces. It
 // is a delayed removal, and covers only the values that its writer had seen or wrote, so concurrent values stay. If there are concurrent
@@ -88,9 +87,9 @@ function endsInParts(row: Row): boolean {
 export function lifeOf(row: Row): Life | null {
   if (!hasKind(row, "expiry")) return null;
   const { ends, marks } = endsIn(row);
-  const values = rowOf(row, (cell) => !isEnd(cell));
+  const values = filterRow(row, (cell) => !isEnd(cell) && cell.content.kind !== "tombstone");
   const lastMs = ends.length === 0 ? NEVER : Math.max(...ends.map(({ atMs }) => atMs));
-  const lasting = rowOf(values, ({ dot }) => !ends.some(({ covers }) => covers(dot)));
+  const lasting = filterRow(values, ({ dot }) => !ends.some(({ covers }) => covers(dot)));
   const all = { values, endMs: lastMs === NEVER ? null : lastMs, lasting, ends, marks };
   if (marks.length > 0 || (ends.length > 1 && endsInParts(row)))
     return { ...all, ...timesOf(values, ends, row.copies?.values) };
@@ -148,20 +147,11 @@ export function firstEndOf(row: Row): number | null {
  *  result is the same on all nodes. */
 export function valuesOf(row: Row): Row {
   if (!hasKind(row, "expiry")) return row;
-  if (!hasMark(row)) return rowOf(row, (cell) => !isEnd(cell));
+  if (!hasMark(row)) return filterRow(row, (cell) => !isEnd(cell));
   const lifetime = lifeOf(row);
   if (!lifetime) return row;
   const { values, marks, untilMs } = lifetime;
-  return rowOf(values, ({ dot }) => !marks.some((mark) => mark.has(dot) && untilMs(dot) <= mark.sureMs));
-}
-
-function rowOf(row: Row, stays: (cell: Cell) => boolean): Row {
-  const { cells, stubs } = row;
-  // Making a key for each of very many cells would take longer than all else here.
-  const kept = largeCells(row)
-    ? new DotMap([...cells.values()].filter(stays))
-    : new Map([...cells].filter(([, cell]) => stays(cell)));
-  return kept.size === 0 && stubs.size === 0 ? EMPTY_ROW : { cells: kept, stubs };
+  return filterRow(values, ({ dot }) => !marks.some((mark) => mark.has(dot) && untilMs(dot) <= mark.sureMs));
 }
 
 function endsIn({ cells }: Row): Pick<Life, "ends" | "marks"> {
@@ -238,7 +228,7 @@ function timesOf(
   const phases = [...times, NEVER].map((toMs, i) => {
     return {
       untilMs: toMs,
-      row: i === 0 ? values : rowOf(values, ({ dot }) => (until.get(dotKey(dot)) ?? NEVER) >= toMs),
+      row: i === 0 ? values : filterRow(values, ({ dot }) => (until.get(dotKey(dot)) ?? NEVER) >= toMs),
     };
   });
   return { untilMs: (dot) => until.get(dotKey(dot)) ?? NEVER, phases };

@@ -12,6 +12,7 @@
 
 export { clientAddressOf, isSecure, urlOf } from "./addresses.ts";
 export type { WatchRequest } from "./changes/changes.ts";
+export { idsHeader } from "./changes/edit-events.ts";
 export { EVENTS, LINES, type Texts } from "./changes/feed-forms.ts";
 export type { Outcome } from "./conflicts/open-conflict.ts";
 export { shardOfConflict } from "./conflicts/scope.ts";
@@ -47,10 +48,11 @@ export type { Line } from "./ranges/shard-import.ts";
 export { type Ack, ackOf, type Written } from "./records/ack.ts";
 export { type Batch, tooManyItems } from "./records/batch.ts";
 export { DEVICE } from "./records/device-marks.ts";
+export { editSchema, editsSchema } from "./records/edits/schemas.ts";
+export { seenTermsOf } from "./records/legacy-offline/batch.ts";
 export { LOCKS_BUCKET } from "./records/locks.ts";
 export type { Read } from "./records/read.ts";
 export type { SeenClaim } from "./records/seen.ts";
-export { seenTermsOf } from "./records/seen-batch.ts";
 export { recordSiblings, recordView } from "./records/views.ts";
 export type { Write } from "./records/write.ts";
 export { onLeaving } from "./router/bucket-home.ts";

@@ -51,7 +51,14 @@ export function openHeld(
 function open(deps: DatabaseDeps, shard: Shard, policies: Policies, idempotency: Idempotency): LocalShard {
   const { sha256 } = deps.env;
   const { salt, id: clusterId } = deps.config.cluster;
-  const tokens = new Tokens({ sha256, salt, clusterId, endedRuns: deps.replica.owners.endedRuns, shard });
+  const tokens = new Tokens({
+    sha256,
+    salt,
+    clusterId,
+    endedRuns: deps.replica.owners.endedRuns,
+    shard,
+    featureLevel: () => deps.plane.state?.featureLevel ?? 0,
+  });
   const views = makeRecordViews({ sha256, salt, tokens, shard }, policies);
   // Rights are checked before an edit reaches its room, so only the schema remains to be checked.
   deps.documents.judgeOf = (key) => judgeOf({ plane: deps.plane, policies }, EVERYBODY, key);

@@ -145,5 +145,6 @@ export interface ReplicaApi {
 }
 
 export { hasUnseenCount } from "./escrow/moved-shares.ts";
+export type { Receipt } from "./idempotency/receipts.ts";
 export { type JournalEntry, readJournalRecord } from "./write/conflict-journal.ts";
 export type { Cell };

@@ -1,4 +1,4 @@
-import { type Dot, dotKey, lastSeq } from "../../crdt/index.ts";
+import { type Dot, dotKey, lastSeq, namesSomething, type Row } from "../../crdt/index.ts";
 import { present } from "../core/kernel/assert.ts";
 import type { ActorId } from "../core/kernel/ids.ts";
 import { RefusedItem, type WriteRequest, type WriteResult } from "./api.ts";
@@ -111,13 +111,19 @@ function resultOf(
     keyHash: place.keyHash,
     digest: shown.row === row ? digest : undefined,
     partition: place.partition,
-    dots,
+    dots: row === shown.row ? dots : dots.filter((dot) => !isTombstoneInUse(row, dot)),
     removed: hiddenDots ? removed.filter((dot) => !hiddenDots.has(dotKey(dot))) : removed,
     isRepeated: repeated !== null,
     stamp: written?.stamp ?? null,
     vector,
   };
   return withEnd(result, shown);
+}
+
+/** A response must not name such a dot in a context, because the next write with that context would remove the tombstone. */
+function isTombstoneInUse({ cells }: Row, dot: Dot): boolean {
+  const content = cells.get(dotKey(dot))?.content;
+  return content?.kind === "tombstone" && namesSomething(content);
 }
 
 function addDots(dots: Dot[], actor: ActorId, first: number, last: number): void {

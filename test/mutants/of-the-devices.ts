@@ -20,7 +20,7 @@ export const ofTheDevices: readonly Mutant[] = [
     "if (namesIn(row).includes(name))",
     "if (namesIn(row).includes(name.repeat(2)))",
   ]),
-  inFile("src/db/records/seen-batch.ts")("mark-in-another-batch", drawn(7), [
+  inFile("src/db/records/legacy-offline/batch.ts")("mark-in-another-batch", drawn(7), [
     "const outcomes = await writeAllWithFiles(local, context, named, true);",
     "if (mark) await local.replica.writeAll(named.slice(0, 1), true);\n  const outcomes = await writeAllWithFiles(local, context, named, true);",
   ]),
@@ -38,7 +38,7 @@ export const ofTheDevices: readonly Mutant[] = [
     "edit.seen !== place.token",
     "edit.seen === place.token",
   ]),
-  inFile("src/db/records/offline-checks.ts")("removal-misses-in-silence", TWINS, [
+  inFile("src/db/records/legacy-offline/checks.ts")("removal-misses-in-silence", TWINS, [
     "if (removals.length === 0) return null;",
     "if (removals.length === 0 || doubt) return null;",
   ]),

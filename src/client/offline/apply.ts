@@ -1,8 +1,8 @@
-// Computes what a record shows after operations that no node has taken yet.
+// Checks whether operations fit a record, by applying them to its value as a node would.
 
 import { refused } from "../json.ts";
 import type { Op } from "../op.ts";
-import { memberOf, type Path, placeOf } from "../places.ts";
+import { memberOf } from "../places.ts";
 import { isTyped, type Typed } from "../typed-values.ts";
 import type { TypeName } from "../types.ts";
 
@@ -29,18 +29,19 @@ export function applied(
   return ops.reduce((now, op) => applyOne(now, op, begun, place), before);
 }
 
-/** Leaves a value of another type as it is. */
-export function appliedIfFits(before: Typed | undefined, op: Op): Typed | undefined {
-  try {
-    return applied(before, [op]);
-  } catch {
-    return before;
-  }
+/** Returns the type to which an operation belongs. */
+export function typeOfOp(op: string): string {
+  return Object.entries(TYPES).find(([, names]) => names.test(op))?.[0] ?? "counter";
+}
+
+/** Returns what a count adds to its counter. */
+export function amountOf({ op, by }: Op): number {
+  return (by as number) * (/take|dec/.test(op) ? -1 : 1);
 }
 
 function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknown>, place: string): Typed | undefined {
   if (op === "delete") return undefined;
-  const type = Object.entries(TYPES).find(([, names]) => names.test(op))?.[0] ?? "counter";
+  const type = typeOfOp(op);
   if (now && now.type !== type) throw refused(`${place} is a ${now.type}, not a ${type}`, "wrong-type");
   if (hasBounds(now) && op === "reset") throw refused("this counter has bounds, so it has no reset", "wrong-type");
   if (now && op === "bound") throw refused("only a new counter can get bounds", "wrong-type");
@@ -64,7 +65,7 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
   if (type !== "counter") return undefined;
   if (op === "reset") return now && !begun.has(now) ? { type, value: 0 } : undefined;
   if (/take|give/.test(op) && !hasBounds(now)) throw refused("this counter has no bounds", "no-bounds");
-  const by = (args.by as number) * (/take|dec/.test(op) ? -1 : 1);
+  const by = amountOf({ op, ...args });
   const value = Number(now?.value ?? 0) + by;
   if (by < 0 ? value < (now?.min ?? value) : value > (now?.max ?? value))
     throw refused(`this counter would be ${value}: out of bounds`, "out-of-bounds");
@@ -88,22 +89,6 @@ export function checkSizes(ops: readonly Op[], bytesMax: number = VALUE_BYTES_MA
 /** Returns a field of a map as it stands there. */
 export function fieldOf(map: unknown, field: string): unknown {
   return memberOf((map as Typed | undefined)?.value, field);
-}
-
-/** Counts what the operation names and this record lacks: its elements, or else its field. */
-export function countAbsent(record: Partial<Typed> | undefined, op: Op): number {
-  const [{ elements }, path] = placeOf(op);
-  const shown = path.reduce<unknown>(fieldOf, record) as Typed | undefined;
-  const members = [shown?.value].flat();
-  return (
-    (elements as unknown[] | undefined)?.filter((one) => !members.includes(one)).length ?? Number(shown === undefined)
-  );
-}
-
-/** Returns the value of the counter at this place, and 0 if there is none. */
-export function countAt(record: unknown, path: Path): number {
-  const found = path.reduce(fieldOf, record) as Typed | undefined;
-  return found?.type === "counter" ? Number(found.value) : 0;
 }
 
 /** Registers stand in a map without their type. */

@@ -1,37 +1,35 @@
-// Which edits travel together, and in which form.
-
+import type { StarlingError } from "../errors.ts";
 import type { Op } from "../op.ts";
-import type { Edit, Part } from "./device.ts";
+import type { Edit, Part, Sending } from "./device.ts";
+
+// What the sender needs to know about the format of batches. There are two formats: wire.ts, and legacy/wire.ts for edits without names.
 
 // A node takes 256 items by default.
-const KEYS_MAX = 200;
+export const ITEMS_MAX = 200;
 // Many proxies take 1 MiB, and a batch has more than its operations.
 export const CHARS_MAX = 900_000;
 
-/** Returns the first edits that saw the same, as many as fit into a batch.
- *  @param lastInherited a batch ends with this edit. If the disk was copied, both copies then send one batch, which counts once */
-export function firstBatch(edits: readonly Edit[], charsMax: number, lastInherited?: number): readonly Edit[] {
-  // The edits of a record share one item, and so one TTL. True stands for an edit that shares its item with no other.
-  const ttls = new Map<string, string | true | undefined>();
-  const unconditional = new Set<string>();
-  let chars = 0;
-  const end = edits.findIndex(({ parts, seen, empties, files }, at) => {
-    const text = JSON.stringify(parts);
-    // These operations do something else if they share a request with other edits of their record.
-    const wantsAlone = empties || /"op":"(?:delete|reset|bound)"/.test(text);
-    const meets = parts.some(({ key, ttl }) => ttls.has(key) && (wantsAlone || ttls.get(key) !== ttl));
-    // A node checks a condition before the whole batch, but an earlier edit of the batch may create the record.
-    const mayCreate = parts.some(({ key, onlyIf }) => onlyIf && unconditional.has(key));
-    for (const { key, onlyIf, ttl } of parts) {
-      if (!onlyIf && !ttls.has(key)) unconditional.add(key);
-      ttls.set(key, wantsAlone || ttl);
-    }
-    // An edit with files goes alone: earlier edits don't wait for its upload, and a refused upload concerns no other edit.
-    const stops = meets || mayCreate || files || edits[0]?.files || edits[at - 1]?.n === lastInherited;
-    chars += text.length;
-    return at > 0 && (stops || seen !== edits[0]?.seen || ttls.size > KEYS_MAX || chars > charsMax);
-  });
-  return end < 0 ? edits : edits.slice(0, end);
+export interface Wire {
+  /** True if a batch that a node may have taken can only be sent again unchanged. */
+  readonly isFixed?: boolean;
+  /** Returns the first edits that can travel together.
+   *  @param wereSent a node may have taken them as one batch already */
+  firstBatch(edits: readonly Edit[], charsMax: number, wereSent: boolean): readonly Edit[];
+  /** May throw a StarlingError, which counts as the node's refusal.
+   *  @param isLate the queue has waited long enough for writes that nodes are missing */
+  requestOf(edits: readonly Edit[], isLate: boolean): { readonly headers?: object; readonly body: object };
+  /** Returns what else changes when a batch ends.
+   *  @param answer absent if the response is lost for good
+   *  @param isInDoubt the next node may be missing the batch */
+  ended?(edits: readonly Edit[], answer: unknown, isInDoubt: boolean): Ending;
+  /** Returns a change after which a refused batch may pass, if there is one. */
+  retry?(edits: readonly Edit[], error: StarlingError): Partial<Sending> | undefined;
+}
+
+export interface Ending {
+  readonly sending?: Partial<Sending>;
+  /** Later edits that are refused, or parts of the batch that may have had no effect. */
+  readonly refused?: readonly Edit[];
 }
 
 /** Joins the edits of each record into one part: a later operation sees what an earlier one wrote. */
@@ -45,7 +43,13 @@ export function joined(edits: readonly Pick<Edit, "parts">[]): Part[] {
   return [...byKey.values()];
 }
 
-/** The name of a batch, which is also its mark. It ends with the name of its last edit, so a mark tells what counted even if the
+/** Returns the item of a batch for the operations on one record. */
+export function itemOf(bucket: string, { key, ops, ttl, onlyIf }: Part): object {
+  const action = ops[0]?.op === "delete" ? { action: "delete" } : { action: "ops", ops, ttl };
+  return { ...action, bucket, key, ifMatch: onlyIf && "*" };
+}
+
+/** The name of a batch without names, which is also its mark. It ends with the name of its last edit, so a mark tells what counted even if the
  *  disk was too full to note the batch. */
 export function nameOf(edits: readonly Edit[]): string {
   const { n, name, saw } = edits.at(-1) ?? {};

@@ -1,23 +1,10 @@
 import { plain, type Typed } from "../typed-values.ts";
-import { applied, fieldOf } from "./apply.ts";
 import { checkKey } from "./checks.ts";
-import type {
-  Change,
-  Clock,
-  Device,
-  Edit,
-  LinkState,
-  News,
-  Part,
-  Place,
-  Saw,
-  Sending,
-  Told,
-  ToldSibling,
-} from "./device.ts";
-import { exists, withLackedOps } from "./own-writes.ts";
+import type { Change, Clock, Device, Edit, LinkState, News, Place, Sending, Told, ToldSibling } from "./device.ts";
+import { Journal, type Pending, partsOf } from "./edit-index.ts";
 import type { Authorship, OfflineOptions, Shown } from "./types.ts";
 import { upgraded } from "./upgrade.ts";
+import { type Item, itemsOf, valueOf, withPart } from "./values.ts";
 
 // Timers overflow after 24 days.
 const TIMER_MAX_MS = 1_000_000_000;
@@ -26,10 +13,9 @@ const CLOCK_NOISE_MS = 1_000;
 
 export const UNTRIED: LinkState = ["offline", undefined, true];
 
-/** A part of an edit that the feed has not told. Its edit may still lack its number. */
-export interface Pending extends Part {
-  readonly edit: Edit;
-  readonly saw: Saw | undefined;
+/** True if the record exists at its node, or may exist by this device's edits that the node is missing. */
+export function exists({ type, without }: Told): boolean {
+  return Boolean(type ?? without);
 }
 
 export function aheadMsOf(clock: Clock | undefined): number {
@@ -60,8 +46,9 @@ export class Copy {
   diskError: string | undefined;
   /** The number of the last edit that the disk had when this tab opened it. */
   lastInherited: number | undefined;
-  /** The name of this tab in its edits. */
-  tab: string | undefined;
+  journal: Journal = new Journal();
+  /** The id of this tab's last edit. */
+  #lastId?: number;
   /** When this tab has last got a token of the feed. */
   toldMs = 0;
   /** Counts the changes. */
@@ -70,10 +57,11 @@ export class Copy {
   declare readonly device: Device;
   declare readonly options: OfflineOptions;
   #edits = new Map<string, Edit>();
-  /** By key, the edits that show on top of the record. */
+  /** By key, the edits that the feed has not confirmed. */
   pending = new Map<string, Pending[]>();
-  /** By key, the record with so many of its pending edits on top. */
-  readonly #applied = new Map<string, readonly [Typed | undefined, count: number]>();
+  /** By key, the values of the record with so many of its edits on top. */
+  readonly #applied = new Map<string, readonly [readonly Item[], count: number]>();
+  #refused: Edit[] = [];
   readonly #shown = new Map<string, Shown<unknown>>();
   #nextEndMs = Number.POSITIVE_INFINITY;
   #stopTimer?: () => void;
@@ -96,7 +84,16 @@ export class Copy {
   }
 
   get refused(): Edit[] {
-    return this.queue.filter(({ refusal }) => refusal);
+    return this.#refused;
+  }
+
+  /** Returns the id for a new edit. A tab's ids are consecutive, and begin at a random number between 2^51 and 2^52. */
+  newId(): number {
+    // Names are random enough on any device, which `random` need not be.
+    this.#lastId ??=
+      [...this.device.newName()].reduce((id, char) => (id * 3 + char.charCodeAt(0) * 2_654_435_761) % 2 ** 51, 0) +
+      2 ** 51;
+    return ++this.#lastId;
   }
 
   /** The number of the last edit that is known to have been sent. */
@@ -124,7 +121,7 @@ export class Copy {
   /** Returns the edits after this number from the disk. A tab may have ended before it told of its last one, so all tabs hear of those
    *  that are new. */
   async readQueue(after: number): Promise<readonly Edit[]> {
-    const all = await this.device.queued(after);
+    const all = (await this.device.queued(after)).filter(({ isConfirmed }) => !isConfirmed);
     const edits = all.filter(({ name, n }) => this.#edits.get(name)?.n !== n);
     if (edits.length > 0) this.share({ edits });
     return all;
@@ -141,6 +138,7 @@ export class Copy {
         this.#edits.clear();
       }
       this.queue = [...this.#edits.values()].sort((a, b) => a.n - b.n || 0);
+      this.#refused = this.queue.filter(({ refusal }) => refusal);
       for (const key of this.pending.keys()) this.#shown.delete(key);
       this.pending = new Map();
       this.#applied.clear();
@@ -155,12 +153,13 @@ export class Copy {
   #takeAtEnd({ edits = [], gone = [], ...rest }: News): boolean {
     const { queue } = this;
     const [edit] = edits;
-    if (!edit || (edit.version ?? 0) < (this.options.version ?? 0)) return false;
+    if (!edit || edit.refusal || edit.taken || edit.isConfirmed || this.journal.has(edit.name)) return false;
+    if ((edit.version ?? 0) < (this.options.version ?? 0)) return false;
     if (edits.length + gone.length + Object.keys(rest).length > 1) return false;
     const old = this.#edits.get(edit.name);
     const at = old ? queue.lastIndexOf(old) : queue.length;
     const isInOrder = (queue[at - 1]?.n ?? 0) <= edit.n && edit.n <= (queue[at + 1]?.n ?? edit.n);
-    if (!isInOrder || (old && old.refusal !== edit.refusal)) return false;
+    if (!isInOrder || old?.refusal) return false;
     if (edit.n <= Math.max(this.place.counted, this.sending.answered)) return false;
     // In place, so that `pending` has the number, too.
     queue[at] = Object.assign(old ?? {}, edit);
@@ -171,9 +170,9 @@ export class Copy {
 
   #index(edit: Edit): void {
     if (edit.refusal || edit.n <= this.place.counted) return;
-    for (const [at, part] of edit.parts.entries()) {
+    for (const part of partsOf(edit)) {
       const earlier = this.pending.get(part.key) ?? [];
-      earlier.push({ ...part, edit, saw: edit.saw?.[at] });
+      earlier.push(part);
       this.pending.set(part.key, earlier);
       this.#shown.delete(part.key);
     }
@@ -196,9 +195,8 @@ export class Copy {
   }
 
   /** Adds an edit to the queue, or none. It shows before it is on the disk, and goes again if the disk refuses it.
-   *  @param old a refused edit, which leaves the queue in the same step. If another tab has ended it already, nothing happens.
-   *  @param isQuiet it shows only once it is on the disk. A refused edit that was ended before would come back from there */
-  async change(added: readonly Omit<Edit, "n">[], old?: Edit, isQuiet?: boolean): Promise<void> {
+   *  @param old a refused edit, which leaves the queue in the same step. If another tab has ended it already, nothing happens */
+  async change(added: readonly Omit<Edit, "n">[], old?: Edit): Promise<void> {
     const numbered = (n: unknown): Edit[] => added.map((edit) => ({ ...edit, n: n as number }));
     const [early, gone] = [numbered(Infinity), old ? [old] : []];
     const changes: Change[] = added.map((edit) => ["queue", undefined, edit]);
@@ -206,7 +204,7 @@ export class Copy {
     if (changes.length === 0) return;
     // A full disk may have left the old edit in memory only.
     const written = this.device.write(changes, old && old.n < Infinity ? old.n : undefined);
-    if (!isQuiet) this.take({ edits: early, gone });
+    this.take({ edits: early, gone });
     try {
       const n = await written;
       this.diskError = undefined;
@@ -226,38 +224,55 @@ export class Copy {
     return [stored?.n === edit.n ? { ...edit, files: stored.files } : edit];
   }
 
-  /** Returns the record with this device's edits on top. */
-  typed(key: string): Typed | undefined {
-    const told = withLackedOps(this.#told(key));
-    const pending = this.pending.get(key);
-    if (!pending) return told;
-    let [now, count] = this.#applied.get(key) ?? [told, 0];
-    for (const { ops, onlyIf } of pending.slice(count))
-      try {
-        if (now || !onlyIf) now = applied(now, ops);
-      } catch {} // it no longer fits, and its node will say why
-    this.#applied.set(key, [now, pending.length]);
-    return now;
+  /** Returns this device's edits of a record that nodes have confirmed, or that wait. */
+  work(key: string): Pending[] {
+    return [...this.journal.on(key), ...(this.pending.get(key) ?? [])];
+  }
+
+  /** Returns the edits that the received record doesn't contain, in order. */
+  onTop(key: string): readonly Pending[] {
+    const [without, pending = []] = [this.records.get(key)?.without, this.pending.get(key)];
+    if (!without) return pending;
+    const missing = this.journal.on(key).filter(({ edit }) => without.includes(edit.id as number));
+    return [...missing.sort((a, b) => a.edit.n - b.edit.n), ...pending];
+  }
+
+  /** Returns the values of the record with those edits on top. */
+  items(key: string): readonly Item[] {
+    const onTop = this.onTop(key);
+    if (onTop.length === 0) return itemsOf(this.told(key));
+    let [items, count] = this.#applied.get(key) ?? [itemsOf(this.told(key)), 0];
+    const work = count < onTop.length ? this.work(key) : [];
+    for (const part of onTop.slice(count)) items = withPart(items, part, work);
+    this.#applied.set(key, [items, onTop.length]);
+    return items;
+  }
+
+  /** Returns the record with those edits on top.
+   *  @param siblings gets the values that stand beside those that show */
+  typed(key: string, siblings: Set<ToldSibling> = new Set()): Typed | undefined {
+    if (this.onTop(key).length > 0) return valueOf(this.items(key), siblings);
+    const told = this.told(key);
+    for (const sibling of told?.siblings ?? []) siblings.add(sibling);
+    return told?.type ? (told as Typed) : undefined;
   }
 
   /** Returns the same object until the record changes. */
   shown(key: string): Shown<unknown> {
     let shown = this.#shown.get(key);
     if (!shown) {
-      const [told, now] = [this.#told(key), this.typed(key)];
+      const beside = new Set<ToldSibling>();
+      const now = this.typed(key, beside);
       const last = this.pending.get(key)?.at(-1)?.edit.name ?? "";
       const isUnsent = (this.#edits.get(last)?.n ?? 0) > this.sending.answered;
       try {
         checkKey(key, this.options.prefix);
-        // An edit that replaces the value that shows also replaces those beside it.
-        const siblings = (told?.siblings ?? [])
-          .filter(({ path = [] }) => path.reduce<unknown>(fieldOf, told) === path.reduce<unknown>(fieldOf, now))
-          .map(({ path = [], ...one }) => ({
-            path: [...path],
-            value: cloned(plain({ type: "register", ...one }, key)),
-            ...authorshipOf(one),
-            shown: one.shown && authorshipOf(one.shown),
-          }));
+        const siblings = [...beside].map(({ path = [], ...one }) => ({
+          path: [...path],
+          value: cloned(plain({ type: "register", ...one }, key)),
+          ...authorshipOf(one),
+          shown: one.shown && authorshipOf(one.shown),
+        }));
         shown = { value: now && cloned(plain(now, key)), siblings, isUnsent };
       } catch (error) {
         shown = { value: undefined, siblings: [], isUnsent, error: error as Error };
@@ -280,16 +295,30 @@ export class Copy {
     this.sending = sending ?? this.sending;
     this.link = link ?? this.link;
     for (const one of edits) {
+      // The news of its author may come after that of its confirmation.
+      if (!one.isConfirmed && !one.refusal && this.journal.has(one.name)) continue;
+      this.#noteInJournal(one);
+      if (one.isConfirmed) continue;
       // The news of its author may come after that of its refusal.
       const edit = { ...this.#edits.get(one.name), version: undefined, ...one };
       // Edits show as they will be sent. The sender rewrites them on the disk, since only it knows which of them are under way.
       this.#edits.set(edit.name, edit.refusal || edit.n > this.sentTo ? upgraded(edit, this.options) : edit);
     }
-    for (const { name } of gone) this.#edits.delete(name);
+    for (const edit of gone) {
+      this.#edits.delete(edit.name);
+      this.#noteInJournal(edit, false);
+    }
+  }
+
+  #noteInJournal(edit: Edit, isConfirmed = edit.isConfirmed): void {
+    if (isConfirmed) this.#edits.delete(edit.name);
+    this.journal.note(edit, isConfirmed);
+    for (const { key } of edit.parts) if (this.records.get(key)?.without) this.#shown.delete(key);
   }
 
   #forget(): void {
     this.records = new Map();
+    this.journal = new Journal();
     this.loose = 0;
     this.#showAnew();
   }
@@ -303,21 +332,16 @@ export class Copy {
 
   /** True if the feed has told a record that doesn't show, because its time seems to be over. */
   hides(key: string): boolean {
-    return this.records.has(key) && !this.#told(key);
-  }
-
-  /** Also of a record that has left the copy, if the device remembers its own work on it. */
-  lastTold(key: string): Told | undefined {
-    return this.records.get(key) ?? this.place.departed?.find((record) => record.key === key);
+    return this.records.has(key) && !this.told(key);
   }
 
   /** A record with an end vanishes also without a connection: by this device's clock, less its error when a node last told the time. */
-  #told(key: string, told = this.records.get(key)): Told | undefined {
+  told(key: string, told: Told | undefined = this.records.get(key)): Told | undefined {
     const end = told?.until ?? told?.expires;
     if (!end) return told;
     const endMs = Date.parse(end);
     const leftMs = endMs - this.device.nowMs() + aheadMsOf(this.sending.clock);
-    if (leftMs <= 0) return told?.rest && this.#told(key, told.rest);
+    if (leftMs <= 0) return told?.rest && this.told(key, told.rest);
     if (endMs < this.#nextEndMs) {
       this.#nextEndMs = endMs;
       this.#stopTimer?.();

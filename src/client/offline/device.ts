@@ -5,6 +5,7 @@ import type { Op } from "../op.ts";
 import type { Path } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import type { FileBytes } from "../types.ts";
+import type { LegacyEdit, LegacySaw, LegacySending } from "./legacy/types.ts";
 
 export type { FileBytes, Path };
 
@@ -50,7 +51,7 @@ export type Change =
 /** The values of the table `copy`: blocks of records, of which later ones replace earlier ones, and the state. */
 export type Stored = Pick<News, "records" | "isWhole" | "place" | "sending">;
 
-/** A record as the feed tells it. Without a type its node has none. */
+/** A record as the change feed has sent it. Without a type, its node has none. */
 export interface Told extends Partial<Typed> {
   readonly key: string;
   readonly siblings?: readonly ToldSibling[];
@@ -58,144 +59,89 @@ export interface Told extends Partial<Typed> {
   /** If some of its values expire before the others: when, and the record from then on. */
   readonly until?: string;
   readonly rest?: Told;
-  /** Names what clients wrote in the record, also after a move or a restore. Earlier releases don't tell it. */
+  /** A hash of what clients wrote in the record. Earlier releases don't send it. */
   readonly revision?: string;
-  /** Present if the node that told the record lacked batches of this device. */
-  readonly lacks?: readonly DotRange[];
-  /** The last dots of the values that the device has shown here, as far as some node may lack them. */
-  readonly recent?: readonly Dot[];
-  /** The dots that this device was told elsewhere, and that the node lacked. They may be of other records. */
-  readonly missing?: readonly DotRange[];
-  /** What this device has done to the record, in case that a restore loses it, or the next node lacks it. */
-  readonly own?: readonly OwnOp[];
-  /** The number of the last edit for which `own` had no more room. */
-  readonly forgotten?: number | undefined;
+  /** Nodes send these two from feature level 5 on. */
+  readonly names?: NameTree;
+  readonly incarnations?: readonly number[];
+  /** The ids of this device's confirmed edits that the node was missing when it sent the record. */
+  readonly without?: readonly number[];
 }
 
-export interface Dot {
-  readonly writer: string;
-  readonly seq: number;
-}
+/** The names of values, in the shape of the values: an object for a map, a list for a set, and otherwise one text (values.ts). */
+export type NameTree = string | readonly string[] | { readonly [field: string]: NameTree };
 
-/** The dots of a writer after `from`, up to `to`. */
-export interface DotRange {
-  readonly writer: string;
-  readonly from: number;
-  readonly to: number;
-}
-
-/** Earlier releases tell no authors. */
+/** Earlier releases send no authors. */
 export interface ToldSibling {
   readonly path?: Path;
   readonly value: unknown;
+  readonly names?: NameTree;
   readonly by?: string;
   readonly at?: string;
-  readonly shown?: { readonly by: string; readonly at: string };
+  readonly shown?: { readonly by: string; readonly at: string } | undefined;
 }
 
-/** The dot with which a node has written the mark of a batch. Earlier releases don't tell it. */
-export interface BatchDot extends Dot {
-  /** The number of the batch's last edit. */
-  readonly n: number;
+/** Numbers of edits: those after `from`, up to `to`. */
+export type NumberRange = readonly [from: number, to: number];
+
+/** What the change feed has said about the edits of this device in one shard. */
+export interface Mark {
+  /** The numbers of the edits that the shard has. Numbers of edits that went to other shards may be among them. */
+  readonly has: readonly NumberRange[];
+  /** The highest number that it has ever had. */
+  readonly upTo: number;
+  /** The names of the batches whose confirmation the device has stored. */
+  readonly heard: readonly number[];
 }
 
-/** An operation that nodes have confirmed, with the time and the TTL of its edit. */
-export interface OwnOp {
-  /** A backup has the operation if the device's mark there names this edit, or a later one. */
-  readonly n: number;
-  /** As in its edit. */
-  readonly firstN?: number | undefined;
-  readonly tab?: string | undefined;
-  /** Or one in these ranges: the cluster had the operation then, until a restore lost it. */
-  readonly spans?: readonly (readonly [from: number, to: number])[];
-  /** Its record has expired since, by somebody else's TTL. It is offered only if a backup has the record. */
-  readonly isExpired?: true | undefined;
-  /** The feed has told its record without its value. */
-  readonly wasRemoved?: true | undefined;
-  /** A removal from before a restore that has counted after it. Other devices may still send again what it was meant for.
-   *  False once it was offered for that. */
-  readonly isWatched?: boolean | undefined;
-  /** Absent if several nodes have taken its batch. */
-  readonly dot?: BatchDot | undefined;
-  readonly atMs: number;
-  readonly op: Op;
-  readonly ttl?: string | undefined;
-  readonly onlyIf?: "present" | undefined;
-  /** The number of the device's last edit of the record without that condition. It may have created the record, and this operation may
-   *  have taken its place. So if a restore loses both, this one is offered without the condition. */
-  readonly unconditionalN?: number | undefined;
-  readonly version?: number | undefined;
-}
-
-/** How far the feed was told. It is stored together with the records. */
+/** The position in the change feed. It is stored together with the records. */
 export interface Place {
-  /** Empty before the first time. */
+  /** Empty before the first snapshot, and from a restore until the next snapshot. */
   readonly token: string;
-  /** Counts the places: a tab that missed one reads the disk again. */
+  /** Counts the positions: a tab that missed one reads the disk again. */
   readonly serial: number;
-  /** The number of the last edit whose effect the feed has told. */
+  /** The number of the last edit that the feed has confirmed. */
   readonly counted: number;
-  /** True if the bucket's writes must reach several nodes. An edit then has arrived only with its answer. */
+  /** True if the bucket's writes must reach several nodes. An edit then has arrived only with its response. */
   readonly needsAnswer?: boolean | undefined;
   /** The largest value that the node takes. Older nodes don't say. */
   readonly valueBytesMax?: number | undefined;
-  /** What this device has done to the last records that have left the copy, in case that a restore loses it. */
-  readonly departed?: readonly Told[];
-  /** The number of the last edit whose operations have left the disk with their record: for want of room, or because the rights may
-   *  have changed. */
-  readonly forgotten?: number | undefined;
-  /** The number of the last edit whose author may have seen values that a restore, or the loss of a node, has taken. */
-  readonly lastBeforeLoss?: number | undefined;
-  /** The names of refused edits whose values the feed has told as removed. They stand here, since any tab may end such an edit, and a write of
-   *  the leading tab would then bring it back. */
-  readonly reviving?: readonly string[] | undefined;
+  /** Set if all records have names. It changes when the bucket moves. */
+  readonly home?: string | undefined;
+  /** By the index of their shard. */
+  readonly marks?: Readonly<Record<string, Mark>> | undefined;
+  /** How often the cluster has lost writes that this device had seen. Absent on the disk of an earlier release. */
+  readonly losses?: number;
+  /** By the index of a mark, the number of the last edit that has left the journal. */
+  readonly dropped?: Readonly<Record<string, number>> | undefined;
 }
 
 /** How far the queue was sent. */
-export interface Sending {
+export interface Sending extends LegacySending {
   /** The name of this copy at the nodes. */
   readonly device: string;
   /** The number of the last edit that was taken or refused. */
   readonly answered: number;
-  /** The batch that may have arrived: the edits after `answered` up to `to`, and the nodes that may have taken them. */
+  /** The edits that may have arrived: those after `answered` up to `to`, and the nodes that may have taken them. */
   readonly sent?:
     | {
         readonly to: number;
         readonly atMs: number;
         readonly nodes: readonly string[];
-        /** The version of the application that first sent it, and that upgraded its edits. */
+        /** The version of the application that first sent them, and that upgraded them. */
         readonly version?: number | undefined;
+        /** False if they went without names (legacy/). */
+        readonly isNamed?: boolean;
       }
     | undefined;
-  /** By key, the context of this device's own values, and the number of the last edit in their batch. With the context, an edit
-   *  replaces them although its token doesn't cover them. */
-  readonly own?: ReadonlyMap<string, readonly [context: string, n: number]>;
-  /** By key, more about the last batch that wrote the record. It is kept as long as `own`. */
-  readonly wrote?: ReadonlyMap<string, Wrote>;
+  /** The number of the last edit that was listed although a node may have taken it. */
+  readonly inDoubt?: number | undefined;
   /** From the last node whose feed began. */
   readonly clock?: Clock | undefined;
-  /** The name under which nodes know the person. Marks and the names of batches count only under it. */
+  /** The name under which nodes know the person. Marks and receipts count only under that name. */
   readonly caller?: string | undefined;
-  /** Names the last batch that was taken. A node takes the next one only after it. */
-  readonly after?: string | undefined;
-  /** The number of the last edit that was taken. */
-  readonly takenTo?: number;
-  /** A node has taken later batches although it may lack the edits up to `from`. A mark up to `to` doesn't show that these are there. */
-  readonly gaps?: readonly (readonly [from: number, to: number])[];
-  /** This state as it was before the last batch was taken. If the feed doesn't tell that batch, the sender goes back to it. */
+  /** This state as it was before the last batch was taken. If the feed doesn't confirm that batch, the sender goes back to it. */
   readonly taken?: Sending | undefined;
-}
-
-export interface Wrote {
-  /** The number of the batch's last edit, and the token that the batch had seen. */
-  readonly n: number;
-  readonly seen: string;
-  /** The record's revision after the batch, if the device knows all of it. */
-  readonly revision?: string | undefined;
-  /** Revisions from which the device's own batches have led to that one. An edit that saw one of them knows all of the record, whatever its token. */
-  readonly bases?: readonly Saw["revision"][];
-  /** No context names all that the device has written there. */
-  readonly sawMore?: boolean | undefined;
 }
 
 /** What a node's clock and the device's showed at one moment. */
@@ -207,21 +153,25 @@ export interface Clock {
 }
 
 /** What the author of an edit saw of one record. */
-export interface Saw {
+export interface Saw extends LegacySaw {
   /** Null if there was no record, and empty if it came without a revision. Undefined if not even that is known. */
   readonly revision?: string | null | undefined;
-  /** More than the edit's token covers. */
-  readonly sawMore?: boolean | undefined;
-  /** The removals must be refused if they would leave an unseen value. */
-  readonly removesAll?: boolean;
   /** When the record expires. Null if it doesn't, and undefined if the device's own edits may change that, or if it doesn't matter. */
   readonly expires?: string | null | undefined;
-  /** For work that is sent again after a restore: when it was first made, by the nodes' clock. It must not replace newer values. */
-  readonly unmodifiedSinceMs?: number | undefined;
-  /** Where the edit counts or resets, and its author saw no counter, or has created one with bounds anew. */
-  readonly newCounters?: readonly Path[];
+  /** True if no record showed, so that the edit creates one. */
+  readonly isNew?: boolean;
   /** For each operation that replaces a JSON value, the members that it changes. Null if an upgrade has moved the operation. */
   readonly changed: readonly (readonly Path[] | null | undefined)[];
+  /** For each operation, the names of the received values that it removes or replaces. Absent if there are too many. */
+  readonly names?: readonly (readonly string[])[] | undefined;
+  /** For each operation that removes what didn't show: those elements, or else true. */
+  readonly unseen?: readonly (readonly unknown[] | boolean)[] | undefined;
+  /** The ids of this device's edits that showed on top of the received record. An operation also removes or replaces their values. */
+  readonly own?: readonly (readonly [first: number, last: number])[];
+  /** For a TTL, and for a delete with a condition: the names of all values that showed. */
+  readonly shown?: readonly string[] | undefined;
+  /** The incarnations of the record that showed, or the id of the edit if it creates the record. */
+  readonly incarnations?: readonly number[];
 }
 
 /** The operations of an edit on one record. */
@@ -232,31 +182,44 @@ export interface Part {
   readonly onlyIf?: "present" | undefined;
 }
 
-export interface Edit {
+/** The range that a node has given to an edit's counts in one counter. */
+export type Count = readonly [path: Path, name: string];
+
+/** What the marks have said about an edit. */
+export interface Taken {
+  /** Where it is listed: under which name of the device, in which shard, and with which number. */
+  readonly at: readonly (readonly [device: string, index: number, n: number])[];
+  /** For each part. If several nodes have taken the edit, each has given its own ranges. */
+  readonly counts: readonly (readonly Count[])[];
+}
+
+export interface Edit extends LegacyEdit {
   /** Its place in the queue, the same for all tabs. Infinity until it is on the disk. */
   readonly n: number;
-  /** If it was refused and is sent again: its first place in the queue. */
-  readonly firstN?: number | undefined;
   /** Random: a profile that was restored from a backup would give a number twice. */
   readonly name: string;
+  /** The id of the values that it writes. Absent if the edit names no values (legacy/). */
+  readonly id?: number | undefined;
+  /** One for each record. */
   readonly parts: readonly Part[];
-  /** The tab that has made it. The edits of earlier releases name none. */
-  readonly tab?: string;
-  /** That tab had heard of the other tabs' edits of its records up to this number. */
-  readonly heardTo?: number;
-  /** The feed's token of what its author saw. */
+  /** The feed's token of what its author saw. Empty if no token covers that. */
   readonly seen: string;
   /** The number of the last edit whose effect that token covers. */
   readonly counted: number;
   readonly atMs: number;
-  /** True if it leaves nothing of one of its records, and so ends that record's TTL. */
-  readonly empties?: boolean;
   /** One for each part. The edits of earlier releases have neither this nor a clock. */
   readonly saw?: readonly Saw[] | undefined;
   readonly clock?: Clock | undefined;
-  readonly refusal?: Refusal;
-  /** The operations that a restore has lost, and that this edit sends again. */
-  readonly repeats?: readonly OwnOp[] | undefined;
+  /** `Place.losses` when it was made. */
+  readonly losses?: number | undefined;
+  readonly refusal?: Refusal | undefined;
+  /** True if a node may have taken it, or an edit that it depends on. It then keeps its id if it is sent again. */
+  readonly isAsked?: boolean | undefined;
+  readonly taken?: Taken | undefined;
+  /** True if nodes have it, so that it belongs to the journal and not to the queue. */
+  readonly isConfirmed?: boolean | undefined;
+  /** True if the cluster has lost it after it was confirmed. */
+  readonly isLost?: boolean | undefined;
   /** The version of the application whose records its operations fit. Absent counts as 0. */
   readonly version?: number | undefined;
   /** The files that it attaches, by the names of their uploads. An edit that is sent again has the same names. */
@@ -269,12 +232,12 @@ export interface Refusal {
   readonly field?: string | undefined;
   /** The record that was the reason. */
   readonly key?: string | undefined;
-  /** The name of a batch that may have counted. If the feed tells it, the edit is no longer refused. */
+  /** The name of a batch without names that may have counted. If the feed confirms it, the edit is no longer refused. */
   readonly batch?: string;
-  /** Why the next `again()` returns the edit to the list. */
+  /** True if the edit is refused because an earlier one was. */
+  readonly isBehind?: boolean;
+  /** Why the next `again()` returns the edit to the list. Empty once it has. */
   readonly warning?: string | undefined;
-  /** The edit is a delete that `again()` has held back. */
-  readonly holdsKey?: boolean;
 }
 
 /** `live`: a node tells changes and takes edits. `offline`: no node does. `sign-in`: the copy needs a valid token of its person.

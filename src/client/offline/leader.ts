@@ -1,13 +1,9 @@
 import { StarlingError } from "../errors.ts";
-import { numberIn } from "./batch.ts";
 import { type Ask, type Link, RECONNECT } from "./connection.ts";
 import { type Copy, UNTRIED } from "./copy.ts";
-import type { BatchDot, Dot, News, Status, Told } from "./device.ts";
-import { revivingAfter } from "./held-work.ts";
-import { offerDormant, offerLost } from "./lost-work.ts";
-import { withMissingDots } from "./missing-values.ts";
-import { noteOwn } from "./own-ops.ts";
-import { exists } from "./own-writes.ts";
+import type { News, Status, Told } from "./device.ts";
+import { type FeedGroup, newsOf } from "./feed-group.ts";
+import type { MarkEvent } from "./journal.ts";
 import { makeSave, type Save } from "./persistence.ts";
 import { Sender } from "./sender.ts";
 
@@ -20,15 +16,14 @@ const UNTOLD = "edits can't be sent: this node lacks an earlier edit";
 const PAUSE_MAX_MS = 30_000;
 
 interface Line {
-  readonly kind: "snapshot" | "record" | "deleted" | "mark" | "lost" | "token";
+  readonly kind: "snapshot" | "record" | "deleted" | "edits" | "mark" | "lost" | "token";
   readonly token: string;
-  readonly data: Told & {
-    readonly values: readonly string[];
-    readonly level?: string;
-    readonly covered?: readonly Dot[];
-    readonly shards?: readonly number[];
-    readonly dots?: readonly (Omit<BatchDot, "n"> & { readonly name: string })[];
-  };
+  readonly data: Told &
+    MarkEvent & { readonly values: readonly string[]; readonly level?: string; readonly shards?: readonly number[] };
+}
+
+function emptyGroup(): FeedGroup {
+  return { records: new Map(), marks: [], batches: [] };
 }
 
 /** The work of the one tab that speaks with the cluster. It follows the feed of one node, and sends the queue to that node once
@@ -49,6 +44,8 @@ export class Leader {
   #lastRead = 0;
   #valueBytesMax: number | undefined;
   #needsAnswer: boolean | undefined;
+  /** True while the copy needs a snapshot, because its records have no names and the cluster now sends them. */
+  #needsNames = false;
   #isWoken = false;
   #wake?: () => void;
 
@@ -126,11 +123,7 @@ export class Leader {
     if ((!said || said.slug === "proxy") && this.#roundsAway++) this.#sender.reset();
     if (isForbidden) {
       await this.#sender.refuse({ slug: said.slug, detail: said.message });
-      const { place, records } = this.#copy;
-      const told = new Map<string, Told>();
-      // Records without a token are of a cluster that was restored since. The backup may lack the person's invitation, and her work.
-      if (!place.token && records.size > 0) await offerLost(this.#copy, told);
-      await this.#keep(told, [], true, "", true);
+      await this.#keep({ ...emptyGroup(), isWhole: true, isForbidden: true }, "");
     } else {
       const edits = await this.#copy.readQueue(Math.max(this.#lastRead, this.#copy.sending.answered));
       this.#lastRead = edits.at(-1)?.n ?? this.#lastRead;
@@ -185,33 +178,14 @@ export class Leader {
   }
 
   async #follow(ask: Ask, end: AbortController, onLive: () => void): Promise<void> {
-    const link = this.#link;
-    const { place, sending } = this.#copy;
-    const since = place.token && { since: place.token };
-    const query = new URLSearchParams({
-      bucket: link.bucket,
-      prefix: this.#copy.options.prefix ?? "",
-      device: sending.device,
-      ...since,
-    });
-    const { body, headers } = await link
-      .within(end, ask(`/v1/changes?${query}`))
-      .catch(async (error: StarlingError) => {
-        if (error.slug !== "bad-feed") throw error;
-        // The cluster was restored from a backup. The records stay until the new snapshot is whole.
-        await this.#sender.noteRestore();
-        await this.#keep(new Map(), [], false, "");
-        throw error;
-      });
+    const [link, copy] = [this.#link, this.#copy];
+    const { body, headers } = await this.#openFeed(ask, end);
+    const home = headers.get("starling-ids") ?? undefined;
     this.#valueBytesMax = Number(headers.get("starling-value-bytes-max")) || undefined;
     await this.#sender.begin(headers);
     const reader = (body as ReadableStream<Uint8Array>).getReader();
     const decoder = new TextDecoder();
-    let [records, marks, isWhole, rest] = [new Map<string, Told>(), [] as string[], false, ""];
-    let dots: BatchDot[] = [];
-    let covered: Dot[] = [];
-    let shards: readonly number[] | undefined;
-    let lost: Told["lacks"];
+    let [group, rest] = [emptyGroup(), ""];
     for (;;) {
       const { done, value } = await link.within(end, reader.read(), SILENT_MS);
       if (done) return;
@@ -219,85 +193,52 @@ export class Leader {
       rest = lines.pop() as string;
       for (const line of lines) {
         const { kind, token, data } = JSON.parse(line || "{}") as Line;
-        if (kind === "snapshot") [records, isWhole, shards, covered] = [new Map(), true, data.shards, []];
-        if (kind === "lost") lost = [...(lost ?? []), ...(data.lacks ?? [])];
-        if (kind === "mark") {
-          marks.push(...data.values);
-          covered.push(...(data.covered ?? []));
-          this.#needsAnswer = data.level !== undefined;
-          for (const { name, ...dot } of data.dots ?? []) dots.push({ ...dot, n: numberIn(name) });
-        }
-        if (kind === "record" || kind === "deleted")
-          records.set(data.key, withMissingDots(data, this.#copy.records.get(data.key)));
+        if (kind === "snapshot") group = { ...emptyGroup(), isLost: group.isLost, isWhole: true, shards: data.shards };
+        if (kind === "lost") group.isLost = true;
+        if (kind === "mark") group.batches.push(...data.values);
+        if (kind === "edits") group.marks.push(data);
+        if (kind === "mark" || kind === "edits") this.#needsAnswer = data.level !== undefined;
+        if (kind === "record" || kind === "deleted") group.records.set(data.key, data);
         if (kind !== "token") continue;
-        if (isWhole && (lost || !this.#copy.place.token)) {
-          const edits = await offerLost(this.#copy, records, { marks, dots, covered, shards, lostDots: lost });
-          // In a living cluster, a node may be taking these edits right now.
-          if (!lost) await this.#save(() => ({ edits }));
-        } else await offerDormant(this.#copy, records);
-        const isRolledBack = await this.#sender.noteRollback(marks);
-        await this.#sender.noteUnanswered(marks);
-        await this.#keep(records, marks, isWhole, token, isRolledBack, dots, lost);
-        // The stream tells the marks of the old name.
-        if (isRolledBack) return;
-        [records, marks, dots, isWhole, lost] = [new Map(), [], [], false, undefined];
+        const isRenamed = await this.#sender.noteMarks(group);
+        await this.#keep({ ...group, home, isRenamed }, token);
+        // The stream has the marks of the device's old name.
+        if (isRenamed) return;
+        this.#needsNames = Boolean(home && !copy.place.home);
+        if (this.#needsNames) throw RECONNECT;
+        group = emptyGroup();
         onLive();
       }
     }
   }
 
-  /** Stores in one step what belongs together: the records, the token, and which edits they contain.
-   *  @param hasAll no mark will tell the edits that nodes have taken */
-  #keep(
-    told: Map<string, Told>,
-    marks: readonly string[],
-    isWhole: boolean,
-    token: string,
-    hasAll = false,
-    dots: readonly BatchDot[] = [],
-    lost?: Told["lacks"],
-  ): Promise<boolean> {
+  async #openFeed(ask: Ask, end: AbortController): Promise<Response> {
+    const { place, sending, options } = this.#copy;
+    const query = new URLSearchParams({
+      bucket: this.#link.bucket,
+      prefix: options.prefix ?? "",
+      device: sending.device,
+      ...(place.token && !this.#needsNames && { since: place.token }),
+    });
+    return this.#link.within(end, ask(`/v1/changes?${query}`)).catch(async (error: StarlingError) => {
+      if (error.slug !== "bad-feed") throw error;
+      // The cluster was restored from a backup. The records stay until the new snapshot is whole.
+      await this.#sender.noteRestore();
+      await this.#keep({ ...emptyGroup(), home: place.home }, "");
+      throw error;
+    });
+  }
+
+  /** Stores in one step what belongs together: the records, the token, and which edits they contain. */
+  async #keep(group: FeedGroup, token: string): Promise<boolean> {
     const copy = this.#copy;
+    if (copy.place.losses === undefined && copy.place.counted > 0) {
+      const { adoptedWork } = await import("./legacy/wire.ts");
+      await this.#save(() => adoptedWork(copy));
+    }
     return this.#save(() => {
-      if (isWhole) for (const key of copy.records.keys()) if (!told.has(key)) told.set(key, { key });
-      const counted = Math.max(copy.place.counted, hasAll ? copy.sending.answered : copy.lastMarked(marks));
-      const gone = copy.queue.filter(({ refusal }) => marks.includes(refusal?.batch as string));
-      const confirmed = copy.queue.filter((edit) =>
-        edit.refusal ? gone.includes(edit) : edit.n > copy.place.counted && edit.n <= counted,
-      );
-      // Other rights come with a snapshot. That of a restored cluster comes to a copy without a token. After the loss of a node, other
-      // shards may still report theirs.
-      const notes = noteOwn(copy, told, confirmed, dots, isWhole && !lost && copy.place.token !== "");
-      const records = [...told.values()].filter((record) => {
-        const old = copy.records.get(record.key);
-        return old ? JSON.stringify(record) !== JSON.stringify(old) : exists(record);
-      });
-      // A gap ends when the batch that was missing has arrived, with its mark.
-      const { gaps = [] } = copy.sending;
-      const [from, to] = gaps.at(-1) ?? [];
-      const isFilled = to === Infinity && marks.some((mark) => numberIn(mark) === from);
-      const isLoss =
-        lost || (!copy.place.token && (copy.records.size > 0 || copy.queue.some(({ repeats }) => repeats)));
-      const beforeLoss = copy.queue.findLast(({ n }) => isLoss && n < Infinity);
-      return {
-        ...(isFilled && {
-          sending: { ...copy.sending, gaps: [...gaps.slice(0, -1), [from as number, counted] as const] },
-        }),
-        records,
-        isWhole,
-        gone,
-        place: {
-          token,
-          counted,
-          serial: copy.place.serial + 1,
-          needsAnswer: this.#needsAnswer ?? copy.place.needsAnswer,
-          valueBytesMax: this.#valueBytesMax,
-          lastBeforeLoss: beforeLoss?.n ?? copy.place.lastBeforeLoss,
-          // Nobody has removed what goes with a restore, with a node, or with all rights.
-          reviving: copy.place.token && token && !lost ? revivingAfter(copy, told) : copy.place.reviving,
-          ...notes,
-        },
-      };
+      const needsAnswer = this.#needsAnswer ?? copy.place.needsAnswer;
+      return newsOf(copy, group, { token, needsAnswer, valueBytesMax: this.#valueBytesMax });
     });
   }
 }

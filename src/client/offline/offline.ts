@@ -8,14 +8,14 @@ import { checkFunction, type Files, record } from "../recorder.ts";
 import type { Typed } from "../typed-values.ts";
 import type { AttachedFile, DownloadOptions, NamedBucket } from "../types.ts";
 import { applied, checkSizes } from "./apply.ts";
+import { joined } from "./batch.ts";
 import { checkKey, checkParts } from "./checks.ts";
 import { Link } from "./connection.ts";
 import { Copy } from "./copy.ts";
 import type { Device, Edit, News, Part, Refusal, Status } from "./device.ts";
 import { download } from "./download.ts";
-import { sightOf } from "./edit-context.ts";
 import { Leader } from "./leader.ts";
-import { isForgottenWork } from "./own-ops.ts";
+import { sightAgain, sightOf } from "./sight.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 import { isOfUpgrade, upgraded } from "./upgrade.ts";
 
@@ -108,7 +108,7 @@ class OfflineCopy {
 
   get refused(): RefusedEdit[] {
     // Work that a restore has lost joins the queue after the edits that build on it.
-    const edits = this.#copy.refused.sort((a, b) => a.atMs - b.atMs);
+    const edits = [...this.#copy.refused].sort((a, b) => a.atMs - b.atMs);
     return edits.map((edit) => {
       const { slug, detail, field } = edit.refusal as Refusal;
       const end = async (isAgain: boolean): Promise<void> => {
@@ -116,7 +116,8 @@ class OfflineCopy {
         const now = this.#copy.queue.find(({ name }) => name === edit.name);
         if (!now && isAgain && this.#dismissed.has(edit.name)) throw refused("this edit is dismissed", "dismissed");
         if (!now) return;
-        if (isAgain && isForgottenWork(now)) throw refused(detail, slug);
+        // This entry stands for lost work that the device no longer has.
+        if (isAgain && now.repeats?.length === 0) throw refused(detail, slug);
         if (!isAgain) this.#dismissed.add(edit.name);
         const { refusal: _, ...bare } = now;
         const { refusal, ...next } = upgraded(bare, this.#copy.options);
@@ -204,7 +205,8 @@ class OfflineCopy {
     // after a restore.
     const names = new Set(copy.queue.map(({ name }) => name));
     const reported = new Set(this.#reported.map(({ name }) => name));
-    const isMine = ({ name, repeats }: Edit): unknown => (names.has(name) || repeats) && !reported.has(name);
+    const isMine = ({ name, isLost, repeats }: Edit): unknown =>
+      (names.has(name) || isLost || repeats) && !reported.has(name);
     this.#reported = this.#rejected = copy.refused;
     const { serial } = copy.place;
     // A connection may have died unnoticed, as when the device slept, and the cluster may have been restored since.
@@ -271,17 +273,16 @@ class OfflineCopy {
   }
 
   /** @param old a refused edit, which leaves the queue in the same step */
-  async #write(parts: readonly Part[], files: Files = {}, old?: Edit): Promise<void> {
+  async #write(given: readonly Part[], files: Files = {}, old?: Edit): Promise<void> {
     const copy = this.#copy;
     if (copy.isClosed) throw closed();
     this.#reported = this.#rejected;
     const after = new Map<string, Typed | undefined>();
-    checkParts(parts, copy.options.prefix);
-    for (const { key, ops, onlyIf } of parts) {
+    checkParts(given, copy.options.prefix);
+    for (const { key, ops, onlyIf } of given) {
       if (onlyIf && !copy.typed(key)) throw refused(`there is no record ${key}`, "precondition-failed");
       // A removal takes only what the device shows, and this one has seen nothing of a record that may well exist.
-      // Lost work is offered before its snapshot is stored, and would be offered again.
-      if (!copy.place.token && (old?.repeats || (!copy.typed(key) && ops.every(onlyRemoves) && !after.get(key))))
+      if (!copy.place.token && !copy.typed(key) && ops.every(onlyRemoves) && !after.get(key))
         throw refused(`this copy has not loaded ${key}`, "not-loaded");
       // The limit may have been raised since: `again` lets the node judge.
       if (!old) checkSizes(ops, copy.place.valueBytesMax);
@@ -289,12 +290,14 @@ class OfflineCopy {
     }
     const empties = [...after.values()].includes(undefined);
     const version = old?.version ?? copy.options.version;
+    // The parts of a stored edit must keep their positions.
+    const parts = old ? given : joined([{ parts: given }]);
     const edit = {
       parts,
       empties,
       ...(version && { version }),
       ...(Object.keys(files).length > 0 && { files }),
-      ...sightOf(copy, parts, old),
+      ...(old && parts.length > 0 ? sightAgain(copy, old) : sightOf(copy, parts)),
     };
     await copy.change(parts.length > 0 ? [edit] : [], old).catch((error: unknown) => {
       throw copy.isClosed ? closed() : error;

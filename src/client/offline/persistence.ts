@@ -1,6 +1,6 @@
-import type { Copy } from "./copy.ts";
+import { type Copy, exists } from "./copy.ts";
 import type { Change, News } from "./device.ts";
-import { exists } from "./own-writes.ts";
+import { confirmed } from "./journal.ts";
 
 // 50,000 records as values of their own take six times as long to read as in blocks, and fifty times as long to write.
 const BLOCK_RECORDS = 500;
@@ -17,14 +17,16 @@ export function makeSave(copy: Copy): Save {
   let owed: Change[] = [];
   let turn = Promise.resolve(true);
   const save = async (news: News): Promise<boolean> => {
-    const { edits = [], place = copy.place, sending = copy.sending } = news;
+    const { gone = [], place = copy.place, sending = copy.sending } = news;
     const { sent, answered } = sending;
-    // A batch without an answer is sent again although it counted: the answer has contexts that later edits need.
-    const told = copy.queue.filter(({ n, refusal }) => !refusal && n <= place.counted && !(sent && n > answered));
-    // The answer may refuse a part of an edit that the feed has told already.
-    const refused = new Set(edits.map(({ name }) => name));
-    const gone = [...told.filter(({ name }) => !refused.has(name)), ...(news.gone ?? [])];
-    const deletions = gone.map(({ n }): Change => ["queue", n]);
+    const changed = new Map(news.edits?.map((edit) => [edit.name, edit]));
+    // An edit joins the journal once the feed has confirmed it, and no response to its batch is awaited.
+    const ended = copy.queue
+      .map((edit) => changed.get(edit.name) ?? edit)
+      .filter(({ n, refusal }) => !refusal && n <= place.counted && !(sent && n > answered));
+    for (const edit of ended) changed.set(edit.name, confirmed(edit));
+    for (const { name } of gone) changed.delete(name);
+    const edits = [...changed.values()];
     let { records = [] } = news;
     copy.loose += records.length;
     // A record that a snapshot leaves out must not stay on the disk: the person may have lost the right to read it.
@@ -37,7 +39,8 @@ export function makeSave(copy: Copy): Save {
     }
     for (let at = 0; at < records.length; at += BLOCK_RECORDS)
       owed.push(["copy", undefined, { records: records.slice(at, at + BLOCK_RECORDS), isWhole }]);
-    owed.push(...edits.map((edit): Change => ["queue", edit.n, edit]), ...deletions);
+    for (const { n } of gone) owed.push(["queue", n]);
+    for (const edit of edits) owed.push(["queue", edit.n, edit]);
     try {
       await copy.device.write([...owed, ["copy", "state", { place, sending }]]);
       owed = [];
@@ -46,10 +49,10 @@ export function makeSave(copy: Copy): Save {
     } catch (error) {
       copy.diskError = `${error}`;
       // A full disk still deletes, which makes room.
-      await copy.device.write(deletions).catch(() => {});
+      await copy.device.write([...ended, ...gone].map(({ n }): Change => ["queue", n])).catch(() => {});
       return false;
     } finally {
-      copy.share({ ...news, gone });
+      copy.share({ ...news, edits });
     }
   };
   return (make) => {

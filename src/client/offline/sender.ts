@@ -1,19 +1,17 @@
 import { StarlingError } from "../errors.ts";
 import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
-import { removes } from "../places.ts";
-import { CHARS_MAX, firstBatch, joined, nameOf, numberIn } from "./batch.ts";
+import { CHARS_MAX, type Ending, joined, nameOf, numberIn, type Wire } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
-import { behindDuplicated, behindRefused, behindUnanswered } from "./dependent-edits.ts";
+import { dependentsOf } from "./dependent-edits.ts";
 import type { Edit, Refusal, Sending } from "./device.ts";
-import { termsOf } from "./items.ts";
-import { beforeTabConflict } from "./other-tabs.ts";
-import { type ItemResult, wroteBy } from "./own-revisions.ts";
+import type { FeedGroup } from "./feed-group.ts";
 import type { Save } from "./persistence.ts";
 import { upgradedQueue } from "./upgrade.ts";
+import { namedWire } from "./wire.ts";
 
-// Nodes know the name of a request for a day at least.
-const NAME_LIFE_MS = 20 * 3_600_000;
+// Nodes recognize a retry that another node has taken for a day at least.
+const RECEIPT_MS = 20 * 3_600_000;
 // How long the queue waits for a node that is away, while others answer.
 const PATIENCE_MS = 30_000;
 // A batch of 1 MB needs this on a slow line.
@@ -21,23 +19,18 @@ const ANSWER_MS = 60_000;
 const EDITS_MAX = 1_024;
 // A smaller batch that breaks off doesn't do so for its size.
 const CHARS_MIN = 50_000;
-// After this time, a request that broke off is no longer under way at its node.
-const UNDER_WAY_MS = 10_000;
-const GAPS_MAX = 8;
-const LOST = { slug: "seen-lost", detail: "this node can't tell what the author saw" };
-const OTHER_TAB = "another tab had changed this record, and this one didn't show that yet";
-const NOT_HERE = { slug: "seen-not-here", detail: "the node that has what the author saw is away" };
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
-const ROLLED_BACK = {
-  ...UNKNOWN,
-  detail: "this device was restored from a backup, and may have sent this edit",
-};
+const ROLLED_BACK = { ...UNKNOWN, detail: "this device was restored from a backup, and may have sent this edit" };
 const RENAMED = { ...UNKNOWN, detail: "a node may have taken this edit under another name of the person" };
 
-interface Answer {
-  readonly results: readonly ItemResult[];
-  readonly after?: string;
-  readonly late?: boolean;
+/** One attempt to send some edits. */
+interface Attempt {
+  readonly edits: readonly Edit[];
+  readonly wire: Wire;
+  /** What was noted of earlier attempts that got no response. */
+  readonly before: Sending["sent"];
+  /** The other nodes that may have taken the edits. */
+  readonly others: readonly string[];
 }
 
 /** Sends the queue, one batch at a time, to the node whose feed is live. */
@@ -45,23 +38,16 @@ export class Sender {
   readonly #copy: Copy;
   readonly #link: Link;
   readonly #save: Save;
-  /** Halved after a refusal, until the edit that is the reason goes alone. */
+  #legacyWire?: Wire;
+  /** Lowered after a refusal, until the edit that is the reason goes alone. */
   #editsMax = EDITS_MAX;
   /** Halved when a batch was too large for the way to its node. */
   #charsMax = CHARS_MAX;
-  /** By node, how often the batch broke off on its way there, and when it last did. */
-  readonly #broken = new Map<string, readonly [times: number, atMs: number]>();
-  /** The node is of an earlier release, which refuses the member `offline`. */
-  #isOld = false;
-  /** This batch goes without that member. In a home, its holder may be old although the node isn't. */
-  #isPlain = false;
+  /** What the node whose feed has begun last has said of itself. */
+  #headers?: Headers;
   /** Since when nodes lack what the device saw, since when only a node that is away knows what became of a batch, and since when the
-   *  feed has not told a batch that was taken. */
+   *  feed has not confirmed a batch that was taken. */
   #sinceMs: { lack?: number | undefined; doubt?: number; taken?: number } = {};
-  /** The person's name at the node whose feed has begun last. */
-  #caller?: string | undefined;
-  /** A token that the cluster doesn't know, because it was restored from a backup. */
-  #unknownToken?: string;
   /** The node and the edit of the last upload that is complete. */
   #uploaded = "";
   /** How often nodes have said that they lack parts of the first edit's files. */
@@ -85,48 +71,53 @@ export class Sender {
 
   /** Notes what a node says of itself when its feed begins. */
   async begin(headers: Headers): Promise<void> {
+    this.#headers = headers;
     const nodeMs = Number(headers.get("starling-clock"));
-    this.#isPlain = this.#isOld = !nodeMs;
-    this.#caller = headers.get("starling-caller") ?? undefined;
     const { sending, device } = this.#copy;
     const { caller = this.#caller } = sending;
     if (nodeMs)
       await this.#note({ caller, clock: { nodeMs, deviceMs: device.nowMs(), monotonicMs: device.monotonicMs?.() } });
   }
 
-  /** The cluster was restored. A batch that the feed has told is offered among the refused edits, so it must not be repeated. One that
-   *  only an answer has confirmed is unsent again. */
+  /** The person's name at the node. */
+  get #caller(): string | undefined {
+    return this.#headers?.get("starling-caller") ?? undefined;
+  }
+
+  /** The cluster was restored. Edits that the feed has confirmed are listed if they are lost, so they must not be sent again. Edits that
+   *  only a response has confirmed are unsent again. */
   async noteRestore(): Promise<void> {
     const { sending, place } = this.#copy;
-    const { sent, taken, clock } = sending;
-    if (sent && sent.to <= place.counted) await this.#skip(await this.waiting(), sent.to);
-    else if (taken && (taken.sent?.to ?? 0) > place.counted) await this.#save(() => ({ sending: { ...taken, clock } }));
+    const { sent, taken, answered, clock } = sending;
+    if (sent && sent.to <= place.counted) await this.#note({ sent: undefined, answered: sent.to });
+    else if (taken && answered > place.counted) await this.#save(() => ({ sending: { ...taken, clock } }));
   }
 
-  /** A mark may name a batch that a full disk couldn't note before its tab ended. Later removals have no context for its values. */
-  async noteUnanswered(marks: readonly string[]): Promise<void> {
+  /** Looks for edits in the marks that this disk has never sent. Then the disk was restored from a backup, or copied, and the other disk
+   *  may have sent the waiting edits up to that number. The copy goes on under a new name, and the result is true. It does the same if
+   *  nodes have another name for the person, because they would apply an edit again that they have taken. */
+  async noteMarks({ marks, batches }: FeedGroup): Promise<boolean> {
     const copy = this.#copy;
-    const last = copy.lastMarked(marks);
-    if (last <= copy.sentTo) return;
+    const { queue, sending, place, device } = copy;
+    const named = marks.flatMap((mark) => mark.batches.flatMap(({ edits }) => edits));
+    const foreign = [
+      ...named.filter(({ id }) => !queue.some((edit) => edit.id === id) && !copy.journal.withId(id)).map(({ n }) => n),
+      ...batches.filter((batch) => !queue.some(({ name }) => batch.endsWith(name))).map(numberIn),
+    ].filter((n) => n > Math.max(sending.answered, place.counted));
+    const caller = this.#caller ?? sending.caller;
+    const isRenamed = foreign.length > 0 || caller !== sending.caller;
+    const last = isRenamed ? Math.max(...foreign, sending.sent?.to ?? 0) : copy.lastMarked(batches);
+    if (!isRenamed && last <= copy.sentTo) return false;
+    // Otherwise a mark names a batch without names, which a full disk couldn't note before its tab ended.
     const edits = (await this.waiting()).filter(({ n }) => n <= last);
-    await this.#endCounted(edits, true);
-  }
-
-  /** Ends the batch up to this number without its answer. */
-  #skip(edits: readonly Edit[], to: number): Promise<boolean> {
-    const batch = edits.filter(({ n }) => n <= to);
-    return this.#note({ ...wroteBy(this.#copy, batch), sent: undefined, answered: to });
-  }
-
-  /** Ends a batch that the feed has told, and whose answer is lost for good.
-   *  @param mayBeLacked the node of the next batch may lack this one, and would confirm removals that miss its values */
-  #endCounted(edits: readonly Edit[], mayBeLacked: boolean): Promise<boolean> {
-    return this.#end(
-      edits,
-      undefined,
-      wroteBy(this.#copy, edits),
-      mayBeLacked ? behindUnanswered(this.#copy, edits) : [],
-    );
+    const ending = edits[0] && (await this.#wireFor(edits[0])).ended?.(edits, undefined, !isRenamed);
+    const renamed = { caller, device: device.newName(), after: undefined, taken: undefined, inDoubt: undefined };
+    if (!isRenamed) await this.#end(edits, undefined, ending);
+    else
+      await this.#end(edits, foreign.length > 0 ? ROLLED_BACK : RENAMED, {
+        sending: { ...ending?.sending, ...renamed },
+      });
+    return isRenamed;
   }
 
   /** Returns the edits that have no answer. */
@@ -145,97 +136,93 @@ export class Sender {
     await this.#end(edits.slice(sent.length), refusal);
   }
 
-  /** Finds out whether a mark names edits that this disk has never sent. Then the disk was restored from a backup, or copied, and the
-   *  waiting edits up to that number may have been sent from the other one. The copy goes on under a new name. Returns true if so.
-   *  It does the same if nodes have another name for the person, since they would count a batch anew that they have taken. */
-  async noteRollback(marks: readonly string[]): Promise<boolean> {
-    const { queue, sending, place, device } = this.#copy;
-    const isForeign = (mark: string): boolean =>
-      numberIn(mark) > Math.max(sending.answered, place.counted) && !queue.some(({ name }) => mark.endsWith(name));
-    const numbers = marks.filter(isForeign).map(numberIn);
-    const caller = this.#caller ?? sending.caller;
-    if (numbers.length === 0 && caller === sending.caller) return false;
-    const edits = (await this.waiting()).filter(({ n }) => n <= Math.max(...numbers, sending.sent?.to ?? 0));
-    const more = {
-      ...wroteBy(this.#copy, edits),
-      caller,
-      device: device.newName(),
-      after: undefined,
-      taken: undefined,
-    };
-    return this.#end(edits, numbers.length > 0 ? ROLLED_BACK : RENAMED, more);
+  async #wireFor({ id }: Edit): Promise<Wire> {
+    const [copy, { bucket }] = [this.#copy, this.#link];
+    const { sent } = copy.sending;
+    if (id && (sent ? sent.isNamed : true) && this.#headers?.has("starling-ids")) return namedWire(copy, bucket);
+    const { LegacyWire } = await import("./legacy/wire.ts");
+    this.#legacyWire ??= new LegacyWire(copy, bucket, () => !this.#headers?.has("starling-clock"));
+    return this.#legacyWire;
   }
 
   /** Sends the next batch. Returns false if there is none. Throws if it should go to another node, or later. */
   async step(node: string, end: AbortController): Promise<boolean> {
     const copy = this.#copy;
     const { taken } = copy.sending;
-    const nowMs = copy.device.nowMs();
     // The next batch waits: its mark would end the edits of this one, which a disk may have lost.
-    if (taken && (taken.sent?.to ?? 0) > copy.place.counted) {
-      this.#sinceMs.taken ??= nowMs;
+    if (taken && copy.sending.answered > copy.place.counted) {
+      this.#sinceMs.taken ??= copy.device.nowMs();
       return this.#isOver("taken") && this.#save(() => ({ sending: { ...taken, clock: copy.sending.clock } }));
     }
     delete this.#sinceMs.taken;
-    const waiting = await this.#upgraded(await this.waiting());
-    const { sent: before, answered } = copy.sending;
-    const { counted } = copy.place;
-    let edits = before
-      ? waiting.filter(({ n }) => n <= before.to)
-      : beforeTabConflict(copy, firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax, copy.lastInherited));
-    if (!before && waiting.length === 0) return false;
-    if (!before && edits.length === 0)
-      return this.#notTaken(waiting.slice(0, 1), [], new StarlingError(LOST.slug, OTHER_TAB, 409));
-    const others = before?.nodes.filter((one) => one !== node) ?? [];
-    const isOld = before && Math.abs(nowMs - before.atMs) > NAME_LIFE_MS;
-    if (before && edits.length === 0) return this.#skip(edits, before.to);
-    if (isOld && before.to <= counted) return this.#endCounted(edits, others.length > 0);
-    const [times = 0, brokeMs = 0] = this.#broken.get(node) ?? [];
-    if (before && before.to > counted && times > 1) return this.#giveUp(node, edits, nowMs - brokeMs);
-    // Nodes have forgotten the name, and this one has no such mark. Only those that were asked know whether it counted.
-    if (isOld && others.length > 0) return this.#doubt(edits, others);
-    const [first] = edits as [Edit];
+    const before = copy.sending.sent;
+    const waiting = (await this.#upgraded(await this.waiting())).filter(({ n }) => n <= (before?.to ?? Infinity));
+    const [first] = waiting;
+    if (!first) return before ? this.#note({ sent: undefined, answered: before.to }) : false;
+    const wire = await this.#wireFor(first);
+    // Edits with names and edits without never share a batch, unless the cluster takes no names.
+    const firstNamed = waiting.findIndex(({ id }) => !before && id && !first.id && copy.place.home);
+    const alike = waiting.slice(0, firstNamed < 0 ? undefined : firstNamed);
+    const edits = wire.firstBatch(
+      before && wire.isFixed ? alike : alike.slice(0, this.#editsMax),
+      this.#charsMax,
+      Boolean(before),
+    );
+    const others = before?.nodes.filter((other) => other !== node) ?? [];
+    const attempt = { edits, wire, before, others };
+    const isOld = before && Math.abs(copy.device.nowMs() - before.atMs) > RECEIPT_MS;
+    // A response says whether a level was met, and has contexts for later edits without names.
+    if (this.#isConfirmed(edits) && (isOld || !(wire.isFixed || copy.place.needsAnswer)))
+      return this.#endConfirmed(attempt);
+    // Nodes have forgotten their receipts, and this one has no such mark. Only those that were asked know whether the edits counted.
+    if (isOld && others.length > 0) return this.#doubt(attempt);
     // A batch that may have counted needs no upload, unless a node says so.
     if (first.files && (!before || this.#timesIncomplete) && this.#uploaded !== node + first.name)
-      return this.#upload(node, end, first, others);
+      return this.#upload(node, end, attempt);
+    return this.#send(node, end, attempt, isOld ? undefined : before?.atMs);
+  }
+
+  async #send(node: string, end: AbortController, attempt: Attempt, firstSentMs?: number): Promise<boolean> {
+    const copy = this.#copy;
+    const { wire, before, others } = attempt;
+    let { edits } = attempt;
     const ask = await this.#link.to(node, end);
-    // Noted before it is sent, so that the next tab sends the same edits under the same name.
+    // Noted before it is sent, so that the next tab knows which edits may have counted.
     const begin = (): Promise<boolean> => {
-      const sent = {
-        to: (edits.at(-1) as Edit).n,
-        atMs: before && !isOld ? before.atMs : nowMs,
-        nodes: [...others, node],
-        version: before ? before.version : copy.options.version,
-      };
-      return this.#save(() => ({
-        sending: { ...copy.sending, taken: undefined, answered: before ? answered : Math.max(answered, counted), sent },
-      }));
+      const { answered } = copy.sending;
+      const first = { to: lastOf(edits), version: copy.options.version, isNamed: !wire.isFixed };
+      const sent = { ...(before ?? first), atMs: firstSentMs ?? copy.device.nowMs(), nodes: [...others, node] };
+      const change = { taken: undefined, answered: before ? answered : Math.max(answered, copy.place.counted), sent };
+      return this.#save(() => ({ sending: { ...copy.sending, ...change } }));
     };
-    // Without such a note, only a single edit has the same name in every tab.
-    if (!(await begin()) && !before) {
+    // Without such a note, only a single edit without names has the same batch in every tab.
+    if (!(await begin()) && !before && wire.isFixed) {
       edits = edits.slice(0, 1);
       await begin();
     }
     // The next tab knows nothing of this batch, and an application's `fetch` may send it despite its aborted signal.
     if (copy.isClosed) return false;
     try {
-      const headers = { "content-type": "application/json", "idempotency-key": nameOf(edits) };
-      const answer = ask("/v1/batch?atomic", { method: "POST", headers, body: this.#bodyOf(edits) }).then((response) =>
-        response.json(),
-      );
-      return await this.#taken(
-        edits,
-        (await this.#link.within(end, answer, ANSWER_MS)) as Answer,
-        others.length > 0 && (before?.to ?? 0) > counted,
-      );
+      const { headers, body } = wire.requestOf(edits, this.#isOver("lack"));
+      const init = {
+        method: "POST",
+        headers: { "content-type": "application/json", ...headers },
+        body: JSON.stringify(body),
+      };
+      const answer = ask("/v1/batch?atomic", init).then((response) => response.json());
+      return await this.#taken({ ...attempt, edits }, await this.#link.within(end, answer, ANSWER_MS));
     } catch (error) {
       // Nothing was written, so this attempt must not put the refusal of a later one in doubt.
       if (!before && (error as StarlingError | undefined)?.slug === "session-not-met")
         await this.#note({ sent: undefined });
       // In a home, this node may have passed an earlier attempt to a holder that is away now.
       if (error instanceof StarlingError)
-        return this.#notTaken(edits, before && error.problem.holdersAway ? [...others, node] : others, error);
-      if (edits.length > 1 && charsOf(edits) > CHARS_MIN) this.#broken.set(node, [times + 1, copy.device.nowMs()]);
+        return this.#notTaken(
+          { ...attempt, edits, others: before && error.problem.holdersAway ? [...others, node] : others },
+          error,
+        );
+      // A page can't read the 413 of a proxy at another origin, and on a slow line a large batch may never end.
+      if (before && charsOf(edits) > CHARS_MIN) this.#charsMax = charsOf(edits) >> 1;
       throw error;
     }
   }
@@ -246,7 +233,7 @@ export class Sender {
     const { sent } = copy.sending;
     // A batch that another version may have sent stays as it is. One of this version is still old on a disk that was full.
     if (sent && sent.version !== copy.options.version) return stored;
-    const all = upgradedQueue(stored, copy.options, copy.records);
+    const all = upgradedQueue(stored, copy.options);
     const changed = all.filter((edit, at) => edit !== stored[at]);
     // An edit that was dismissed meanwhile must not come back. With `sending`, the news doesn't wake the sender again.
     if (changed.length > 0)
@@ -254,7 +241,8 @@ export class Sender {
     return all.filter(({ refusal }) => !refusal);
   }
 
-  async #upload(node: string, end: AbortController, edit: Edit, others: readonly string[]): Promise<boolean> {
+  async #upload(node: string, end: AbortController, attempt: Attempt): Promise<boolean> {
+    const [edit] = attempt.edits as [Edit];
     const link = this.#link;
     // An upload may outlast a token, so each part asks for one.
     const ask: AskForUpload = async (path, init) => link.within(end, (await link.to(node, end))(path, init), PART_MS);
@@ -265,146 +253,73 @@ export class Sender {
         if (!(error instanceof StarlingError)) throw error;
         // No wait helps a file that can't be read or a key that no URL holds, and the queue must not wait for an upgrade of the cluster.
         const isFinal = /file-unreadable|bad-key|level-not-final/.test(error.slug);
-        return this.#notTaken([edit], others, Object.assign(error, { problem: { item } }), isFinal);
+        return this.#notTaken(attempt, Object.assign(error, { problem: { item } }), isFinal);
       }
     this.#uploaded = node + edit.name;
     return true;
   }
 
-  /** A page can't read the 413 of a proxy at another origin, and on a slow line a large batch may never end. Such a batch may have counted,
-   *  so it is made smaller only after the feed of each node that was asked has begun anew without its mark. */
-  async #giveUp(node: string, edits: readonly Edit[], sinceMs: number): Promise<boolean> {
-    const sent = this.#copy.sending.sent as NonNullable<Sending["sent"]>;
-    const nodes = sent.nodes.filter((one) => one !== node);
-    if (Math.abs(sinceMs) >= UNDER_WAY_MS) {
-      this.#broken.delete(node);
-      if (nodes.length === 0) return this.#halve(edits, true);
-      await this.#note({ sent: { ...sent, nodes } });
-    }
-    throw new Error("a large batch broke off");
-  }
-
-  #halve(edits: readonly Edit[], isTooLarge: boolean): Promise<boolean> {
-    this.#editsMax = edits.length >> 1;
-    this.#broken.clear();
-    if (isTooLarge) this.#charsMax = charsOf(edits) >> 1;
-    return this.#note({ sent: undefined });
-  }
-
-  /** Returns the edits that remove values which their author saw, if the node is of an earlier release. */
-  #mayMiss(edits: readonly Edit[]): Edit[] {
-    const { wrote } = this.#copy.sending;
-    return edits.filter(
-      ({ parts, saw, seen }) =>
-        this.#isPlain &&
-        parts.some(
-          ({ key, ops }, at) => (wrote?.has(key) || (saw ? saw[at]?.revision !== null : seen)) && ops.some(removes),
-        ),
-    );
-  }
-
-  /** Throws a refusal that a node of an earlier release would owe: it takes a removal that can have no effect. */
-  #bodyOf(edits: readonly Edit[]): string {
-    const { sending } = this.#copy;
-    const { device, own, after } = sending;
-    const { seen } = edits[0] as Edit;
-    const refusal = seen && seen === this.#unknownToken ? LOST : this.#isOver("lack") && NOT_HERE;
-    if (refusal && this.#mayMiss(edits).length > 0) throw new StarlingError(refusal.slug, refusal.detail, 409);
-    const terms = this.#isPlain ? undefined : termsOf(edits, sending, this.#copy.device);
-    const items = joined(edits).map(({ key, ops, ttl, onlyIf }) => ({
-      ...(ops[0]?.op === "delete" ? { action: "delete" } : { action: "ops", ops, ttl }),
-      bucket: this.#link.bucket,
-      key,
-      ifMatch: onlyIf && "*",
-      context: own?.get(key)?.[0],
-      offline: terms?.get(key),
-    }));
-    const mark = { device, value: nameOf(edits), after };
-    return JSON.stringify({
-      seen: seen === this.#unknownToken ? "" : seen,
-      mark,
-      late: this.#isOver("lack") || undefined,
-      items,
-    });
-  }
-
-  /** @param wasElsewhere another node may have taken the batch, too, and this one didn't know of that */
-  #taken(edits: readonly Edit[], { results, after, late }: Answer, wasElsewhere: boolean): Promise<boolean> {
+  #taken({ edits, wire }: Attempt, answer: unknown): Promise<boolean> {
     const { sending, queue } = this.#copy;
-    const last = (edits.at(-1) as Edit).n;
     this.#editsMax = Math.min(EDITS_MAX, 2 * this.#editsMax);
-    const { gaps = [], takenTo = 0 } = sending;
-    const isGap = late && this.#isOver("lack") && gaps.at(-1)?.[1] !== Infinity;
     // As long as the node lacks something, the next batch would only wait again. The edits behind this batch have waited, too.
-    if (!late && !(this.#isOver("lack") && queue.some(({ n }) => n > last))) delete this.#sinceMs.lack;
-    const more = {
-      ...wroteBy(this.#copy, edits, results),
-      after,
-      takenTo: last,
-      gaps: isGap ? [...gaps, [takenTo, Infinity] as const].slice(-GAPS_MAX) : gaps,
-    };
-    // A node of an earlier release says only afterwards that removals may have missed. The other operations have counted.
-    const missed = late ? this.#mayMiss(edits).map(asMissed) : [];
-    const doomed = wasElsewhere ? behindDuplicated(this.#copy, edits) : [];
-    return this.#end(edits, undefined, { ...more, taken: missed.length > 0 ? undefined : sending }, [
-      ...missed,
-      ...doomed,
-    ]);
+    const isStillLacking =
+      (answer as { late?: boolean }).late || (this.#isOver("lack") && queue.some(({ n }) => n > lastOf(edits)));
+    if (!isStillLacking) delete this.#sinceMs.lack;
+    const ending = wire.ended?.(edits, answer, false);
+    return this.#end(edits, undefined, { ...ending, sending: { taken: sending, ...ending?.sending } });
   }
 
-  async #notTaken(
-    edits: readonly Edit[],
-    others: readonly string[],
-    error: StarlingError,
-    isFinal = false,
-  ): Promise<boolean> {
+  async #notTaken(attempt: Attempt, error: StarlingError, isFinal = false): Promise<boolean> {
+    const { edits, wire, before, others } = attempt;
     const { slug, status, message: detail, problem } = error;
-    const { sending, place } = this.#copy;
-    const { seen, files } = edits[0] as Edit;
     if (slug === "session-not-met") this.#sinceMs.lack ??= this.#copy.device.nowMs();
     const isRefusal = (status >= 400 && status < 500) || /quota/.test(slug);
     const mayPass = !isRefusal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug);
     if (mayPass && !isFinal) throw error;
-    if (slug === "bad-item" && /"offline"/.test(detail) && !this.#isPlain) {
-      this.#isPlain = true;
-      return true;
-    }
-    // The cluster was restored. A node can still tell by a record's revision that the author saw all of it.
-    if (slug === "bad-feed" && seen !== this.#unknownToken) {
-      this.#unknownToken = seen;
-      return true;
-    }
-    if (/^bad-(?:context|receipt)/.test(slug) && (sending.own?.size || sending.after)) {
-      const wrote = new Map([...(sending.wrote ?? [])].map(([key, one]) => [key, { ...one, sawMore: true }]));
-      return this.#note({ own: new Map(), wrote, after: undefined });
-    }
-    if ((edits.at(-1) as Edit).n <= place.counted) return this.#endCounted(edits, others.length > 0);
+    const change = wire.retry?.(edits, error);
+    if (change) return this.#note(change);
+    if (this.#isConfirmed(edits)) return this.#endConfirmed(attempt);
     // The parts have expired, or went to another node.
-    if (slug === "upload-incomplete" && files && this.#timesIncomplete++ < UPLOAD_TRIES) {
+    if (slug === "upload-incomplete" && edits[0]?.files && this.#timesIncomplete++ < UPLOAD_TRIES) {
       this.#uploaded = "";
-      return this.#note({ sent: others.length > 0 ? sending.sent && { ...sending.sent, nodes: others } : undefined });
+      return this.#note({ sent: before && others.length > 0 ? { ...before, nodes: others } : undefined });
     }
-    // This node may refuse what another one has taken: this very batch may have sold the last box there.
-    if (others.length > 0) return this.#doubt(edits, others);
-    if (edits.length > 1) return this.#halve(edits, status === 413 && /proxy|body/.test(slug));
+    // Edits with names may go in smaller batches although another node may have them. A batch without names may not.
+    if (edits.length > 1 && (others.length === 0 || !wire.isFixed)) {
+      const items = edits.flatMap(({ parts }, at) => parts.map(() => at));
+      this.#editsMax = wire.isFixed
+        ? edits.length >> 1
+        : Math.max(1, items[problem.item as number] ?? edits.length >> 1);
+      if (status === 413 && /proxy|body/.test(slug)) this.#charsMax = charsOf(edits) >> 1;
+      return this.#note({ sent: wire.isFixed ? undefined : before });
+    }
+    // This node may refuse what another one has taken: this very edit may have sold the last box there.
+    if (others.length > 0) return this.#doubt(attempt);
     // The amount is there, and can be taken when the nodes reach each other again.
     if (slug === "out-of-bounds" && /until all nodes have heard/.test(detail)) {
       await this.#note({ sent: undefined });
       throw error;
     }
-    const refusal = {
-      slug,
-      detail,
-      field: problem.field as string | undefined,
-      key: joined(edits)[problem.item as number]?.key,
-    };
-    return this.#end(edits, refusal, {}, behindRefused(this.#copy, edits[0] as Edit, refusal));
+    const key = joined(edits)[problem.item as number]?.key;
+    return this.#end(edits, { slug, detail, field: problem.field as string | undefined, key }, {}, Boolean(before));
+  }
+
+  #isConfirmed(edits: readonly Edit[]): boolean {
+    return lastOf(edits) <= this.#copy.place.counted;
+  }
+
+  /** Ends a batch that the feed has confirmed, without its response. */
+  #endConfirmed({ edits, wire, others }: Attempt): Promise<boolean> {
+    return this.#end(edits, undefined, wire.ended?.(edits, undefined, others.length > 0));
   }
 
   /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */
-  async #doubt(edits: readonly Edit[], nodes: readonly string[]): Promise<boolean> {
-    if (this.#isOver("doubt"))
-      return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, {}, behindUnanswered(this.#copy, edits));
+  async #doubt({ edits, wire, others: nodes }: Attempt): Promise<boolean> {
+    if (this.#isOver("doubt")) {
+      const { refused = [] } = wire.ended?.(edits, undefined, true) ?? {};
+      return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, { refused });
+    }
     this.#sinceMs.doubt ??= this.#copy.device.nowMs();
     const { sent } = this.#copy.sending;
     await this.#note({ sent: sent && { ...sent, nodes } });
@@ -415,25 +330,29 @@ export class Sender {
     return this.#copy.device.nowMs() - (this.#sinceMs[what] ?? Number.NaN) >= PATIENCE_MS;
   }
 
-  /** Notes that these edits have their answer. */
-  async #end(
-    edits: readonly Edit[],
-    refusal?: Refusal,
-    more?: Partial<Sending>,
-    missed: readonly Edit[] = [],
-  ): Promise<boolean> {
+  /** Notes that these edits are taken or refused.
+   *  @param mayArrive an earlier request with these edits may still be on its way */
+  async #end(edits: readonly Edit[], refusal?: Refusal, ending: Ending = {}, mayArrive = false): Promise<boolean> {
     const copy = this.#copy;
-    this.#broken.clear();
-    this.#isPlain = this.#isOld;
+    const isAsked = mayArrive || refusal?.slug === UNKNOWN.slug;
     this.#timesIncomplete = 0;
     this.#sinceMs = { lack: this.#sinceMs.lack };
-    await this.#save(() => ({
-      sending: { ...copy.sending, ...more, sent: undefined, answered: edits.at(-1)?.n ?? copy.sending.answered },
-      edits: [
-        ...(refusal ? edits.filter(({ n }) => n > copy.place.counted).map((edit) => ({ ...edit, refusal })) : []),
-        ...missed,
-      ],
-    }));
+    await this.#save(() => {
+      const { sent, inDoubt } = copy.sending;
+      const answered = edits.at(-1)?.n ?? copy.sending.answered;
+      const open = refusal ? edits.filter(({ n }) => n > copy.place.counted) : [];
+      const listed = open.map((edit) => ({ ...edit, refusal, isAsked: edit.isAsked || isAsked }));
+      const behind = refusal ? dependentsOf(listed, copy.unsent, refusal) : [];
+      const change = {
+        sent: sent && edits.length > 0 && sent.to > answered ? sent : undefined,
+        answered,
+        inDoubt: isAsked ? answered : inDoubt,
+      };
+      return {
+        sending: { ...copy.sending, ...change, ...ending.sending },
+        edits: [...listed, ...(ending.refused ?? []), ...behind],
+      };
+    });
     return true;
   }
 
@@ -447,7 +366,6 @@ function charsOf(edits: readonly Edit[]): number {
   return JSON.stringify(edits.map(({ parts }) => parts)).length;
 }
 
-function asMissed(edit: Edit): Edit {
-  const parts = edit.parts.map((part) => ({ ...part, ops: part.ops.filter(removes) }));
-  return { ...edit, parts: parts.filter(({ ops }) => ops.length > 0), refusal: LOST };
+function lastOf(edits: readonly Edit[]): number {
+  return (edits.at(-1) as Edit).n;
 }

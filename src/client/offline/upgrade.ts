@@ -3,9 +3,10 @@
 import { toJson } from "../json.ts";
 import { type Op, onlyRemoves } from "../op.ts";
 import { checkNames } from "../options.ts";
-import { areAlong, placeOf, removes } from "../places.ts";
+import { areAlong } from "../places.ts";
+import { joined } from "./batch.ts";
 import { checkParts } from "./checks.ts";
-import type { Edit, Part, Refusal, Told } from "./device.ts";
+import type { Edit, Part, Refusal, Saw } from "./device.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** At another place, a removal would succeed and do nothing, and a value could replace one that its author meant to keep. */
@@ -14,32 +15,19 @@ const MOVED = {
   detail: "upgrade has moved this edit, or an earlier one, to other values",
 };
 
-const OLD_TAB = { ...MOVED, detail: "an older tab has sent an earlier edit without upgrade" };
-
 /** Returns the edit as this version would have made it, or else with a refusal. Its name stays, so that a mark still finds it. */
 export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOptions): Edit {
   const { version: from = 0, saw, refusal } = edit;
   if (from >= version) return edit;
   try {
     if (!upgrade) throw new Error("openOffline has no upgrade");
-    const parts = JSON.parse(toJson(upgrade(JSON.parse(toJson(edit.parts)), from) ?? [])) as Part[];
-    if (!(parts.length > 0 && parts.every(({ ops }) => ops.length > 0 && ops.every(isSound))))
+    const given = JSON.parse(toJson(upgrade(JSON.parse(toJson(edit.parts)), from) ?? [])) as Part[];
+    if (!(given.length > 0 && given.every(({ ops }) => ops.length > 0 && ops.every(isSound))))
       throw new Error("upgrade must return records with whole operations, one in each update");
-    for (const part of parts) checkNames(part, "key ops ttl onlyIf");
-    checkParts(parts, prefix);
-    const sights = parts.map(({ key, ops }) => {
-      const at = edit.parts.findIndex((part) => part.key === key);
-      const old = edit.parts[at]?.ops ?? [];
-      const texts = old.map(toJson);
-      // The members that a value changes are known only for the operations that have stayed as they were. Null keeps a node from
-      // replacing what the author saw at a place that she didn't mean.
-      const changed = ops.map((op) =>
-        old.some((one) => (onlyRemoves(op) ? toJson(one) === toJson(op) : areAlong(one, op)))
-          ? saw?.[at]?.changed[texts.indexOf(toJson(op))]
-          : null,
-      );
-      return { ...saw?.[at], changed };
-    });
+    for (const part of given) checkNames(part, "key ops ttl onlyIf");
+    checkParts(given, prefix);
+    const parts = joined([{ parts: given }]);
+    const sights = parts.map((part) => sightAfter(edit, part));
     const before = removalsOf(edit.parts);
     const isMoved = before.length > 0 && removalsOf(parts).some((place) => !before.includes(place));
     // These refusals say that the edit may have counted, or have it act on what shows anyway.
@@ -49,6 +37,8 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
       parts,
       version,
       saw: (saw ?? edit.repeats) && sights,
+      // The ranges of its counts belong to the old operations.
+      taken: toJson(parts) === toJson(edit.parts) ? edit.taken : undefined,
       ...(isMoved && !isDecided && { refusal: MOVED }),
     };
   } catch (cause) {
@@ -58,61 +48,34 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
   }
 }
 
+/** Returns what the author saw, for the rewritten operations on one record. An operation at a new place has seen nothing there. */
+function sightAfter({ parts, saw, id = 0 }: Edit, { key, ops }: Part): Saw {
+  const at = parts.findIndex((part) => part.key === key);
+  const [old = [], then] = [parts[at]?.ops, saw?.[at]];
+  const origins = ops.map((op) =>
+    old.findIndex((one) => (onlyRemoves(op) ? toJson(one) === toJson(op) : areAlong(one, op))),
+  );
+  return {
+    incarnations: [id],
+    ...then,
+    // The members that a value changes are known only if the operation has stayed as it was. Null keeps a node from replacing what the
+    // author saw at a place that the author didn't mean.
+    changed: ops.map((op, i) => (origins[i] === -1 ? null : then?.changed[old.map(toJson).indexOf(toJson(op))])),
+    names: id && (!then || then.names) ? origins.map((i) => then?.names?.[i] ?? []) : undefined,
+    unseen: ops.map((op, i) => onlyRemoves(op) && (then?.unseen?.[origins[i] as number] ?? origins[i] === -1)),
+  };
+}
+
 /** The same for a queue. An old edit that builds on a refused one is refused, too: it would land on a record that it was not meant for. */
-export function upgradedQueue(queue: readonly Edit[], options: OfflineOptions, records: Records): Edit[] {
+export function upgradedQueue(queue: readonly Edit[], options: OfflineOptions): Edit[] {
   const failed = new Map<string, Refusal>();
-  const origins: Origins = new Map();
   return queue.map((old) => {
     const edit = upgraded(old, options);
-    if (edit === old) return missesOlder(edit, queue, options, records) ? { ...edit, refusal: OLD_TAB } : edit;
-    const refusal =
-      edit.refusal ??
-      old.parts.map(({ key }) => failed.get(key)).find(Boolean) ??
-      (collides(old, edit, origins, records) && MOVED);
+    const refusal = edit !== old && (edit.refusal ?? old.parts.map(({ key }) => failed.get(key)).find(Boolean));
     if (!refusal) return edit;
     for (const { key } of old.parts) failed.set(key, refusal);
     return { ...edit, refusal };
   });
-}
-
-/** A newer tab shows older edits as it would rewrite them, but this one sends them as they are. So that tab's removals may miss their values. */
-function missesOlder(edit: Edit, queue: readonly Edit[], { version = 0 }: OfflineOptions, records: Records): boolean {
-  const { parts, counted, n, version: own = 0 } = edit;
-  if (own <= version || removalsOf(parts).length === 0) return false;
-  const earlier = [...queue, ...parts.flatMap(({ key }) => records.get(key)?.own ?? [])];
-  return earlier.some((one) => one.n > counted && one.n < n && (one.version ?? 0) < own);
-}
-
-type Records = ReadonlyMap<string, Told>;
-
-/** By key, the places that the device has written, each with the place for which its edit was made. */
-type Origins = Map<string, Map<string, string>>;
-
-/** Notes the places of an upgraded edit. True if it would replace an earlier value of the device that was written for another place.
- *  A node can't see this, since it takes all of a device's own values for seen. */
-function collides(old: Edit, edit: Edit, origins: Origins, records: Records): boolean {
-  const [before, after] = [placesOf(old.parts), placesOf(edit.parts)];
-  return after.some(([place, key, op], at) => {
-    // If `upgrade` adds or leaves out operations, nothing tells where a new place comes from.
-    const [origin = ""] = (before.length === after.length ? before[at] : before.find(([one]) => one === place)) ?? [];
-    const written = origins.get(key) ?? sentUnchanged(old, key, records);
-    const isMet = [...written].some(([one, from]) => one.startsWith(place) && !from.startsWith(origin));
-    origins.set(key, written.set(place, origin));
-    return isMet && removes(op);
-  });
-}
-
-/** The places of the edits that still waited when this one was made, and have arrived without an upgrade. */
-function sentUnchanged({ counted, version }: Edit, key: string, records: Records): Map<string, string> {
-  const ops = records.get(key)?.own?.flatMap((one) => (one.n > counted && one.version === version ? one.op : [])) ?? [];
-  return new Map(placesOf([{ key, ops }]).map(([place]) => [place, place]));
-}
-
-/** Names the place of each operation, so that the name of a place begins with those of the places above it. */
-function placesOf(parts: readonly Part[]): (readonly [place: string, key: string, op: Op])[] {
-  return parts.flatMap(({ key, ops }) =>
-    ops.map((op) => [toJson([key, ...placeOf(op)[1]]).slice(0, -1), key, op] as const),
-  );
 }
 
 /** Such a refusal may have come about when the copy was opened, before the application could hear of it. */

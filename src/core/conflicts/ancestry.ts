@@ -85,7 +85,8 @@ function stepBack(lineage: Lineage, path: readonly string[], writes: Writes, wan
       if (earlier === null) lineage.isCut = true;
       const cell = earlier && cellOf(earlier, removed);
       // A record's expiry is stored as a cell next to its values, but is not a value.
-      if (!cell || cell.content.kind === "expiry" || !samePath(cell.path, path)) continue;
+      if (!cell || cell.content.kind === "expiry" || cell.content.kind === "tombstone" || !samePath(cell.path, path))
+        continue;
       if (lineage.ancestors.has(dotKey(removed))) continue;
       lineage.ancestors.set(dotKey(removed), cell);
       next.push(removed);

@@ -1,5 +1,14 @@
 import type { Entry, Row } from "../../../crdt/index.ts";
-import { countBelow, hasKind, hasOnly, LOOKS_EACH, largeCells, samePath, slotTypeOf } from "../../../crdt/index.ts";
+import {
+  countBelow,
+  hasKind,
+  hasOnly,
+  LOOKS_EACH,
+  largeCells,
+  mayHide,
+  samePath,
+  slotTypeOf,
+} from "../../../crdt/index.ts";
 
 // A cache of the rows that are known to have no conflict. Nearly all large rows are conflict-free, and nearly all writes keep them so.
 // Checking that again on each write would take time proportional to the row's size.
@@ -18,7 +27,7 @@ export function noteConflictFree(row: Row): void {
 /** True if a large row was conflict-free before these values were added, and certainly still is. False if that is uncertain. */
 export function staysConflictFree(before: Row, after: Row, adds: Entry["adds"]): boolean {
   const cells = largeCells(after);
-  if (!cells || !conflictFree.has(before.cells) || before.copies || after.copies) return false;
+  if (!cells || !conflictFree.has(before.cells) || mayHide(before) || mayHide(after)) return false;
   let last: Entry["adds"][number] | null = null;
   let scanned = 0;
   for (const add of adds) {

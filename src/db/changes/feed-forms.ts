@@ -2,9 +2,10 @@
 
 /** `snapshot`: the records that follow replace all that the reader had of this bucket and prefix. `record`: a record's current value.
  *  `deleted`: a record is gone, with the known details. `token`: the events so far give the reader the records as they were at one
- *  moment, and another stream can resume from there. `mark`: names of the reader's own batches that were applied. `lost`: dots of
+ *  moment, and another stream can resume from there. `edits`, and `mark` below feature level 5: which of the reader's own edits were applied.
+ *  `lost`: dots of
  *  batches that no node has any more. */
-type Kind = "snapshot" | "record" | "deleted" | "token" | "mark" | "lost";
+type Kind = "snapshot" | "record" | "deleted" | "token" | "edits" | "mark" | "lost";
 
 export interface Form {
   /** Writes one event.

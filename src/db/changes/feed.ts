@@ -1,19 +1,23 @@
 import { compareDots, type Dot, dotKey } from "../../../crdt/index.ts";
 import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
-import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import { isMarkKey, markKey } from "../../core/kernel/device-mark-keys.ts";
 import type { ChangedKeys, FeedPosition, PartitionSeen, ReadResult } from "../../replica/api.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { covers, scanning } from "../../security/auth/covered-keys.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { editMarksOf } from "../records/edits/marks.ts";
+import { RecordNames } from "../records/edits/names.ts";
+import { lastDots, MissingBatches, markEvent } from "../records/legacy-offline/events.ts";
 import { vectorOf } from "../records/seen.ts";
 import { isServedBy } from "../router/bucket-home.ts";
 import { type FeedCheckpoint, policyMark, type Scope } from "../tokens/feed-token.ts";
 import { toJson } from "../values/json.ts";
+import { viewsOfPhases } from "../values/record-line.ts";
 import type { Found } from "../values/record-view.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
-import { lastDots, MissingBatches, markEvent, partialExpiry } from "./device-events.ts";
+import { editsEvent, hasIds } from "./edit-events.ts";
 import type { Form } from "./feed-forms.ts";
 import { type Following, followScope } from "./followers.ts";
 import { recordEvent } from "./record-event.ts";
@@ -31,6 +35,10 @@ const MARKS = { limit: 1_000, maxBytes: 2 ** 20 };
 const ARRIVAL_MS = 500;
 /** How often a reader whose records don't change gets a new token. With a newer token less must be sent again. */
 const TOKEN_MS = 5 * 60_000;
+
+/** A phase is the time between two expiries of a record's values. Each phase repeats the values that are left, so more of them would
+ *  multiply the size of a device's event. */
+const LATER_PHASES_MAX = 8;
 
 /** The next part of a reader's stream. An empty chunk is a heartbeat. */
 export interface FeedChunk<Position = FeedCheckpoint> {
@@ -135,6 +143,7 @@ export class Feed {
     else {
       yield from === "now" ? { text: "", after: this.#checkpoint() } : { before: this.#checkpoint(), text: "" };
       await this.#awaitSeenValues();
+      yield* this.#olderMark();
     }
     while (!this.#ended) {
       // A snapshot transfer reports only the rows that it changes. The device also needs the rows that it believes to be missing a batch.
@@ -156,11 +165,19 @@ export class Feed {
     if (ahead.length > 0 && !this.#changes.isLost) await this.#local.replica.waitFor(ahead, ARRIVAL_MS);
   }
 
+  /** A node that is behind the device's last node may be missing edits of the device. No change would report that. */
+  async *#olderMark(): AsyncGenerator<FeedChunk, void> {
+    const { bucket, marks } = this.#options.scope;
+    if (!marks || !hasIds(this.#local) || !this.#changes.isAhead) return;
+    const key = { bucket, key: markKey(editMarksOf(marks), this.#local.shard.index) };
+    yield { text: this.#mark(key, await this.#local.replica.read(key)) };
+  }
+
   /** A device must learn of its lost batches before the first token, because its user may sign out once that token arrives. */
   async *#firstSnapshot(before: FeedPosition | undefined): AsyncGenerator<FeedChunk, void> {
     if (before && this.#missingBatches) this.#changes.recall(before);
-    // Lost writes of other clients need no event, because a snapshot follows anyway.
-    const lost = this.#missingBatches?.all() && this.#lostEvent();
+    // An old device needs no event for the lost writes of other clients, because a snapshot follows anyway.
+    const lost = (hasIds(this.#local) || this.#missingBatches?.all()) && this.#lostEvent();
     this.#restart(before);
     // The merged stream of a home treats the first chunk of each shard as the beginning of that shard's snapshot.
     yield { isSnapshot: true, text: "" };
@@ -219,6 +236,8 @@ export class Feed {
 
   #mark({ key }: RowKey, { row }: ReadResult, seen?: PartitionSeen): string {
     const { scope, form } = this.#options;
+    if (key.startsWith(editMarksOf(scope.marks ?? "")))
+      return form.event("edits", editsEvent(this.#local, { bucket: scope.bucket, key }, row), null);
     return row.cells.size === 0 ? "" : form.event("mark", markEvent(this.#local, scope, key, row, seen), null);
   }
 
@@ -234,7 +253,8 @@ export class Feed {
           lacks: this.#missingBatches?.of(key),
           recent: recent && lastDots(this.#local, recent),
           missing: this.#missingBatches?.missingFrom(key),
-          ...partialExpiry(this.#local, key, read),
+          names: hasIds(this.#local) ? new RecordNames(this.#local, key) : undefined,
+          phases: viewsOfPhases(this.#local.writtenViewOf, key, read, read.phases?.slice(0, LATER_PHASES_MAX + 1)),
         }
       : {};
     const session = recent && !scope.marks ? this.#local.tokens.firstSession(recent) : null;

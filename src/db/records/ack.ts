@@ -1,5 +1,5 @@
 import type { Dot } from "../../../crdt/index.ts";
-import { dotKey } from "../../../crdt/index.ts";
+import { dotKey, EMPTY_ROW, namedAmong, type Row } from "../../../crdt/index.ts";
 import type { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest, WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -115,13 +115,14 @@ export function tokensOfWriter(
   view: RecordView,
   { result, seen = "blind" }: Written,
 ): { readonly context: string | null; readonly tag: string | null } {
-  const known = seen === "blind" ? null : knownDots(result, seen);
-  if (known === null || known.length === result.row.cells.size) return { context: view.context, tag: view.revisedTag };
-  return { context: local.tokens.contextOfDots(key, known), tag: null };
+  const known = seen === "blind" ? null : knownCells(result, seen);
+  if (known === null || known.size === result.row.cells.size) return { context: view.context, tag: view.revisedTag };
+  return { context: local.tokens.contextOfCells(key, { ...EMPTY_ROW, cells: known }), tag: null };
 }
 
-function knownDots({ row, dots }: WriteResult, seen: Exclude<WriteRequest["seen"], "blind">): Dot[] {
-  const known = new Set([...dots, ...("dots" in seen ? seen.dots : [])].map(dotKey));
+function knownCells({ row, dots }: WriteResult, seen: Exclude<WriteRequest["seen"], "blind">): Row["cells"] {
+  const named = "names" in seen && seen.names ? namedAmong([...row.cells.values()], seen.names, row) : [];
+  const known = new Set([...dots, ...("dots" in seen ? seen.dots : []), ...named.map(({ dot }) => dot)].map(dotKey));
   const isSeen = (dot: Dot): boolean => known.has(dotKey(dot)) || ("vector" in seen && seen.vector.covers(dot));
-  return [...row.cells.values()].map(({ dot }) => dot).filter(isSeen);
+  return new Map([...row.cells].filter(([, { dot }]) => isSeen(dot)));
 }

@@ -29,8 +29,9 @@ import {
 } from "./batch.ts";
 import { BATCH_CODEC, type PartResult } from "./codecs.ts";
 import { mustBeTogether } from "./colocation.ts";
+import { checkEditBatch, isEditBatch, runEditBatch } from "./edits/batch.ts";
+import { checkSeenBatch, runSeenBatch, seenTermsOf } from "./legacy-offline/batch.ts";
 import { joinSpreads } from "./receipts.ts";
-import { checkSeenBatch, runSeenBatch, seenTermsOf } from "./seen-batch.ts";
 
 // Scatter-gather for batches: each replica gets its items, and their results are put back in order. A batch that has only data without a
 // home is one part, with nothing to join.
@@ -68,6 +69,7 @@ export const BATCH_PART: ShardOp<BatchPart, PartResult> = {
 export const ATOMIC_BATCH: ShardOp<BatchPart, PartResult> = { ...BATCH_PART, name: "atomic-batch" };
 
 function runPart(local: LocalShard, context: Context, part: BatchPart): Promise<BatchOutcome> {
+  if (isEditBatch(part)) return runEditBatch(local, context, part);
   const terms = seenTermsOf(part);
   return terms ? runSeenBatch(local, context, part, terms) : runBatch(local, context, part);
 }
@@ -140,7 +142,8 @@ export async function routeBatch(router: Router, context: Context, batch: Batch)
 /** Splits a batch by shard. Throws if the batch violates its own `SeenTerms`, or has a bucket that this node must not serve. */
 function plan(router: Router, context: Context, batch: Batch): Part[] {
   const terms = seenTermsOf(batch);
-  if (terms) checkSeenBatch(batch, terms);
+  if (isEditBatch(batch)) checkEditBatch(batch);
+  else if (terms) checkSeenBatch(batch, terms);
   const numbers = [...batch.items.keys()];
   if (!router.everywhere.plane.state?.homes.size) return [{ shard: EVERYWHERE, numbers }];
   const parts = splitByShard(router, context, batch, numbers);

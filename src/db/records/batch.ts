@@ -29,6 +29,7 @@ import type { RecordView } from "../values/record-view.ts";
 import { lifeFrom } from "../values/ttl.ts";
 import { contentFrom, shownView, sizeBytes } from "../values/values.ts";
 import { tokensOfWriter } from "./ack.ts";
+import type { EditsOfDevice, NamedEdit } from "./edits/types.ts";
 import { type OfflineTerms, withoutUndone } from "./seen.ts";
 import { guardOf, retryOf, ttlOnlyGuard } from "./write-terms.ts";
 
@@ -40,6 +41,11 @@ interface ItemOptions extends RowKey {
   readonly ifMatch?: string | undefined;
   readonly ifNoneMatch?: string | undefined;
   readonly reason?: string | undefined;
+}
+
+interface OfDevice {
+  readonly offline?: OfflineTerms | undefined;
+  readonly edit?: NamedEdit | undefined;
 }
 
 /** Items stay JSON until they reach their replica, so that a malformed item fails without affecting the others. */
@@ -54,9 +60,8 @@ export type BatchItem =
       readonly action: "ops";
       readonly ops: readonly OpJson[];
       readonly ttl?: string | undefined;
-      readonly offline?: OfflineTerms | undefined;
-    })
-  | (ItemOptions & { readonly action: "delete"; readonly offline?: OfflineTerms | undefined })
+    } & OfDevice)
+  | (ItemOptions & { readonly action: "delete" } & OfDevice)
   | (RowKey & { readonly action: "get" });
 
 /** Batch options of a writer that follows the change feed (seen-batch.ts). */
@@ -65,6 +70,8 @@ export interface SeenTerms {
   readonly seen?: string | undefined;
   /** The device, the name of this batch, and `after` from the result of the device's previous batch. */
   readonly mark?: { readonly device: string; readonly value: string; readonly after?: string | undefined } | undefined;
+  /** Replaces `mark` if the items name their values (edits/batch.ts). */
+  readonly edits?: EditsOfDevice | undefined;
   /** The replica accepts the items even if it is missing some of what the writer saw. */
   readonly late?: boolean | undefined;
 }

@@ -15,6 +15,7 @@ import type { OpJson } from "../values/ops.ts";
 import type { RecordSummary, ViewOf } from "../values/record-view.ts";
 import type { Ack } from "./ack.ts";
 import type { BatchPart, BatchResult } from "./batch.ts";
+import { editSchema, editsSchema } from "./edits/schemas.ts";
 import type { Read } from "./read.ts";
 import { spreadSchema } from "./receipts.ts";
 import type { OfflineTerms } from "./seen.ts";
@@ -226,8 +227,15 @@ const item = z.discriminatedUnion("action", [
     contentType: text.optional(),
     ttl: text.optional(),
   }),
-  z.object({ action: z.literal("ops"), ...itemOptions, ops: z.array(opJson), ttl: text.optional(), offline }),
-  z.object({ action: z.literal("delete"), ...itemOptions, offline }),
+  z.object({
+    action: z.literal("ops"),
+    ...itemOptions,
+    ops: z.array(opJson),
+    ttl: text.optional(),
+    offline,
+    edit: editSchema.optional(),
+  }),
+  z.object({ action: z.literal("delete"), ...itemOptions, offline, edit: editSchema.optional() }),
   z.object({ action: z.literal("get"), ...rowKey }),
 ]);
 const mark = z.object({ device: text, value: text, after: text.optional() });
@@ -236,7 +244,14 @@ const partJson = z.object({
   numbers: z.array(z.int()),
   valueBytes: z.int(),
   isAtomic: z.boolean().optional(),
-  terms: z.object({ seen: text.optional(), mark: mark.optional(), late: z.boolean().optional() }).optional(),
+  terms: z
+    .object({
+      seen: text.optional(),
+      mark: mark.optional(),
+      edits: editsSchema.optional(),
+      late: z.boolean().optional(),
+    })
+    .optional(),
 });
 
 const seen = text.transform(seenFrom);

@@ -16,7 +16,7 @@ import { dotView } from "./views.ts";
 const VALUES_MAX = 100;
 
 /** A write to a counter holds only its own node's part. The log doesn't say what the other parts were at that time. */
-const PARTS_OF_COUNTERS: ReadonlySet<Content["kind"]> = new Set(["counter", "past", "share"]);
+const PARTS_OF_COUNTERS: ReadonlySet<Content["kind"]> = new Set(["counter", "past", "ranges", "share"]);
 
 export interface HistoryQuery extends RowKey {
   /** The most writes to list. */
@@ -54,7 +54,7 @@ export async function walk<T>(local: LocalShard, partition: number, step: (write
 
 function writeView(local: LocalShard, entry: Entry): View {
   const added = addedCells(entry);
-  const cells = added.filter(({ content }) => content.kind !== "expiry");
+  const cells = added.filter(({ content }) => content.kind !== "expiry" && content.kind !== "tombstone");
   const atMs = added.flatMap(({ path, content }) =>
     content.kind === "expiry" && path.length === 0 ? content.atMs : [],
   )[0];

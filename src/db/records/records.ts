@@ -94,8 +94,9 @@ export class Records {
         cluster: { salt, id: clusterId },
       },
       policies,
+      plane,
     } = this.#router.everywhere;
-    const tokens = new Tokens({ sha256, salt, clusterId, shard });
+    const tokens = new Tokens({ sha256, salt, clusterId, shard, featureLevel: () => plane.state?.featureLevel ?? 0 });
     const { written } = makeRecordViews({ sha256, salt, tokens, shard }, policies);
     this.#views.set(shard.number, written, 1);
     return written;

@@ -1,4 +1,5 @@
 import type { Row } from "../../../crdt/index.ts";
+import { startsWith } from "../../../crdt/index.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { project } from "../../core/conflicts/projection.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
@@ -75,6 +76,15 @@ class RecordJudge implements Judge {
     }
     if (this.#validate && after !== before) this.#mustBeValid(this.#validate, effect, outcomes());
     if (effect.lasting) this.#mustLeaveValid(bucket, { before, after: effect.lasting });
+  }
+
+  /** A tombstone counts as a removal of whatever may be at its path, so no condition on a field may concern that path. */
+  mayRemoveUnseen(path: readonly string[]): boolean {
+    const verb = path.length === 0 ? "delete" : "update";
+    const isAlong = (field: readonly string[]): boolean => startsWith(field, path) || startsWith(path, field);
+    const allows = (rule: WriteRule): boolean =>
+      (rule.verb === verb || rule.verb === "write") && !rule.fields.some(({ field }) => isAlong(field.split(".")));
+    return this.#rules?.some(allows) ?? true;
   }
 
   #mustDelete(bucket: string, row: Row, why?: string): void {

@@ -79,6 +79,13 @@ export class Idempotency {
     return writes.map((_, part) => this.#mark(author, name, part, body));
   }
 
+  /** The mark of one record's part of a device's edit. The edit's id alone identifies it, because an upgrade of the application may rewrite
+   *  its operations. */
+  markOfEdit(author: string, id: number, { bucket, key }: Pick<Write, "bucket" | "key">): RequestMark {
+    // No Idempotency-Key can have a line break.
+    return this.#mark(author, `edit\n${bucket}/${key}`, id, new Uint8Array(REQUEST_BODY_BYTES));
+  }
+
   #nameOf({ idempotencyKey: name }: Context): string | null {
     if (name === undefined) return null;
     this.#mayMark();

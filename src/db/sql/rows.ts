@@ -1,4 +1,4 @@
-import { decodeRow, lifeOf, type PlainValue, plainValues, type Row } from "../../../crdt/index.ts";
+import { decodeRow, lifeOf, mayHide, type PlainValue, plainValues, type Row } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { LWW, type Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown } from "../../core/conflicts/projection.ts";
@@ -47,7 +47,7 @@ export function storedRow(declaration: Declaration, { key, body, conflict }: Row
   const plain = plainValues(body);
   if (plain) return { key, values: cellsOf(declaration, shownOf(plain)), conflict: false, expiresMs: null };
   const row = decodeRow(body);
-  return lifeOf(row) === null && !row.copies ? tableRow(declaration, key, { row }, LWW) : "unclear";
+  return lifeOf(row) === null && !mayHide(row) ? tableRow(declaration, key, { row }, LWW) : "unclear";
 }
 
 function shownOf(values: readonly PlainValue[]): Shown {

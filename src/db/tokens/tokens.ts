@@ -2,7 +2,12 @@ import type { Dot, Row } from "../../../crdt/index.ts";
 import {
   digestOfDots,
   hashKey,
+  IDS_LEVEL,
+  idOfDot,
+  largeCells,
   lastDots,
+  type Names,
+  NO_NAMES,
   readDots,
   VersionVector,
   writeDots,
@@ -14,6 +19,7 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
 import { type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
+import { needsNames, readNames, writeNames } from "./context-names.ts";
 import { rowMark } from "./etag.ts";
 import { withoutStamp } from "./follower-sessions.ts";
 import {
@@ -54,7 +60,8 @@ const VERSION_ABBREVIATED = 3;
 export const SHORT_TOKENS_LEVEL = 4;
 
 /** What the writer had seen when it wrote with `Starling-Context` (WriteRequest.seen). */
-export type CausalContext = { readonly dots: readonly Dot[] } | { readonly vector: VersionVector };
+export type CausalContext =
+  { readonly dots: readonly Dot[]; readonly names?: Names } | { readonly vector: VersionVector };
 
 /** Creates and parses the opaque tokens that clients send back: contexts, sessions, cursors, feed tokens and receipts. Each has a version,
  *  a body and a MAC. The MAC is needed because a forged context could suppress a future write. Every node can read the tokens of the
@@ -68,8 +75,9 @@ export class Tokens {
   readonly #endedRuns: RetiredActors;
   /** The number of this replica's first partition in sessions and receipts. */
   readonly #base: number;
-  /** The prefix of each context of a home, because a context's dots mean nothing in another home. */
+  /** The prefix of each context of a home, because a context's dots mean nothing in another home. Only its ids do. */
   readonly #home: string;
+  readonly #featureLevel: () => number;
 
   constructor(parts: {
     readonly sha256: Sha256;
@@ -79,7 +87,10 @@ export class Tokens {
     readonly endedRuns?: RetiredActors;
     /** The shard that creates and reads the tokens. If absent, the tokens are for the data that every node holds. */
     readonly shard?: { readonly number: number; readonly index: number };
+    /** The cluster's current level. If absent, contexts name no ids. */
+    readonly featureLevel?: () => number;
   }) {
+    this.#featureLevel = parts.featureLevel ?? (() => 0);
     const { number = 0, index = 0 } = parts.shard ?? {};
     this.#base = number * SHARD_PARTITIONS;
     this.#home = number === 0 ? "" : `${number - index}${HOME_MARK}`;
@@ -110,7 +121,8 @@ export class Tokens {
   }
 
   #context(key: RowKey, row: Row, mark: string | undefined): string | null {
-    const token = mark === undefined ? this.#listed(key, (out) => writeLiveDots(out, row)) : markedToken(row, mark);
+    const isPlain = !this.#needsNames(row);
+    const token = isPlain && mark !== undefined ? markedToken(row, mark) : this.#ofCells(key, row, isPlain);
     if (token !== null) return token;
     const vector = new VersionVector();
     for (const { actor, seq } of lastDots(row)) if (vector.seq(actor) < seq) vector.rise(actor, seq);
@@ -119,15 +131,35 @@ export class Tokens {
     return this.#signIfFits(covered);
   }
 
+  #needsNames(row: Row): boolean {
+    return this.#featureLevel() >= IDS_LEVEL && needsNames(row);
+  }
+
+  #ofCells(key: RowKey, row: Row, isPlain: boolean): string | null {
+    const named = (out: Writer): void => {
+      const dots = [...row.cells.values()].map(({ dot }) => dot);
+      writeDots(out, dots);
+      writeNames(out, row, dots);
+    };
+    // The names of a large row never fit.
+    const token = isPlain || largeCells(row) ? null : this.#listed(key, named, NAMED);
+    return token ?? this.#listed(key, (out) => writeLiveDots(out, row), isPlain ? DOTS : DOTS_OF_HOME);
+  }
+
+  /** A token for a client that knows only these cells of a row. Null if there are too many. */
+  contextOfCells(key: RowKey, row: Row): string | null {
+    return this.#withHomePrefix(this.#ofCells(key, row, !this.#needsNames(row)));
+  }
+
   /** A token for a client that knows only these dots of a row. Null if there are too many: a vector would cover dots that the
    *  client doesn't know. */
   contextOfDots(key: RowKey, dots: readonly Dot[]): string | null {
     return this.#withHomePrefix(this.#listed(key, (out) => writeDots(out, dots)));
   }
 
-  #listed(key: RowKey, write: (out: Writer) => void): string | null {
+  #listed(key: RowKey, write: (out: Writer) => void, kind = DOTS): string | null {
     const listed = this.#draft("context", contextScope(key));
-    write(listed.out.u8(VERSION).u8(DOTS));
+    write(listed.out.u8(VERSION).u8(kind));
     return this.#signIfFits(listed);
   }
 
@@ -138,15 +170,23 @@ export class Tokens {
 
   /** Reads a context token. Throws InputError `bad-context` for anything that no node of this cluster made for this key. */
   openContext(key: RowKey, token: string): CausalContext {
-    if (!this.isOfThisHome(token)) throw new InputError("bad-context", OTHER_HOME);
-    const text = token.slice(this.#home.length);
+    const isOfHome = this.isOfThisHome(token);
+    if (!isOfHome && this.#featureLevel() < IDS_LEVEL) throw new InputError("bad-context", OTHER_HOME);
+    const text = token.slice(token.indexOf(HOME_MARK) + 1);
     const markAt = text.indexOf(MARK);
-    if (markAt >= 0) return { dots: this.#openMarked(key, text.slice(0, markAt), text.slice(markAt + 1)) };
+    if (markAt >= 0) {
+      const dots = this.#openMarked(key, text.slice(0, markAt), text.slice(markAt + 1));
+      return isOfHome ? { dots } : byIds(dots);
+    }
     const input = this.#open("context", contextScope(key), text, MAX_TOKEN_CHARS);
     const kind = input.u8();
-    const context = kind === DOTS ? { dots: readDots(input) } : { vector: VersionVector.read(input) };
+    if (!isOfHome && (kind === VECTOR || kind === DOTS_OF_HOME)) throw new InputError("bad-context", OTHER_HOME);
+    if (kind === VECTOR) return { vector: VersionVector.read(input) };
+    const dots = readDots(input);
+    const named = kind === NAMED ? readNames(input, dots) : undefined;
     input.end();
-    return context;
+    if (!isOfHome) return byIds(dots, named);
+    return named ? { dots, names: named.counters } : { dots };
   }
 
   /** The bytes are checked by their hash before they are read, because a few bytes can name a million dots. */
@@ -366,6 +406,18 @@ interface Draft {
 
 const DOTS = 1;
 const VECTOR = 2;
+/** Dots, and the names that don't follow from them (context-names.ts). */
+const NAMED = 3;
+/** Only the dots of a row whose names don't fit. */
+const DOTS_OF_HOME = 4;
+
+/** The context for the time after a move, which has given all values new dots. */
+function byIds(dots: readonly Dot[], named?: ReturnType<typeof readNames>): CausalContext {
+  const { counters = NO_NAMES, ids = [] } = named ?? {};
+  const values = [...dots.map(idOfDot), ...ids].map((id) => [id, id] as const);
+  return { dots: [], names: { ...counters, ids: [...counters.ids, ...values] } };
+}
+
 /** The longest cursor: it holds a bucket, and a key of up to 1,024 bytes. */
 const MAX_CURSOR_CHARS = 2_048;
 

@@ -79,6 +79,11 @@ export class RecordView {
     this.expires = expiresMs === undefined ? undefined : rfc3339(expiresMs);
   }
 
+  /** The row as readers see it. */
+  get row(): Row {
+    return this.#found.row;
+  }
+
   get shown(): Shown {
     this.#shown ??= withJson(present(project(this.#found.row, this.policy), "the record is there"), this.documents);
     return this.#shown;

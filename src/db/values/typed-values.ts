@@ -1,5 +1,13 @@
 import type { Cell, LineType, Op, RunSums, SlotOp, SlotType } from "../../../crdt/index.ts";
-import { decodeElement, encodeElement, LINE_TYPES, MAX_ADDS, MAX_STEP, slotTypeOf } from "../../../crdt/index.ts";
+import {
+  decodeElement,
+  encodeElement,
+  LINE_TYPES,
+  MAX_ADDS,
+  MAX_STEP,
+  sizeOf,
+  slotTypeOf,
+} from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { assertNever, InputError, InternalError } from "../../core/kernel/assert.ts";
 import { SIBLINGS_TYPE } from "../../core/kernel/content-types.ts";
@@ -194,6 +202,10 @@ export function cellView({ content }: Cell): { readonly type: SlotType; readonly
       return { type, value: content.value, down: content.down ?? undefined, up: content.up ?? undefined };
     case "past":
       return { type, ...sumsView(content.runs) };
+    case "ranges": {
+      const { plus, minus } = sizeOf(content.ranges);
+      return { type, value: plus - minus, plus, minus };
+    }
     case "reset":
       return { type, reset: true };
     case "flag":
@@ -203,6 +215,7 @@ export function cellView({ content }: Cell): { readonly type: SlotType; readonly
     case "document":
       return { type, engine: content.engine };
     case "expiry":
-      throw new InternalError("an expiry is not a value: rows for readers have no expiry cells");
+    case "tombstone":
+      throw new InternalError("rows for readers have no expiries and no tombstones");
   }
 }

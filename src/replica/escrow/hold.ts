@@ -8,7 +8,7 @@ import {
   REQUEST_BODY_BYTES,
   REQUEST_ID_BYTES,
   samePath,
-  withoutCopies,
+  withoutHidden,
 } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
@@ -95,7 +95,7 @@ export function isKept({ cells }: Row): boolean {
 /** The holds in a row. If there are several copies of a hold, it is listed once, with the dots of all. */
 export function holdsIn(row: Row): readonly Hold[] {
   const holds = new Map<string, Hold>();
-  const { cells: shown } = withoutCopies(row);
+  const { cells: shown } = withoutHidden(row);
   for (const [at, { dot, content }] of row.cells) {
     if (content.kind !== "register" || content.contentType !== HOLD_TYPE) continue;
     const decoded = decode(content.bytes);

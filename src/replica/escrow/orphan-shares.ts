@@ -1,5 +1,5 @@
 import type { Dot, Entry, Op } from "../../../crdt/index.ts";
-import { decodeEntry, dotKey, isDeleted, runOf, withoutCopies } from "../../../crdt/index.ts";
+import { decodeEntry, dotKey, isDeleted, runOf, withoutHidden } from "../../../crdt/index.ts";
 import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Log } from "../read/log-entry.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
@@ -25,7 +25,7 @@ export class OrphanShares {
 
   /** @param log the records of the commit that changed the row */
   async takeAway({ place, row }: WorkingRow, log: Published["log"]): Promise<void> {
-    const shares = [...withoutCopies(row).cells.values()].filter(isShare);
+    const shares = [...withoutHidden(row).cells.values()].filter(isShare);
     const moved = shares.filter(
       (share) =>
         nodeOfActor(runOf(share.content, nameOf(share))) === this.#node &&

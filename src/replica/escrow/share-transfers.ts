@@ -1,4 +1,4 @@
-import type { Dot, GivenSince, Held, Op, Row, Side } from "../../../crdt/index.ts";
+import type { GivenSince, Held, Op, Row, Side } from "../../../crdt/index.ts";
 import { boundedIn, dotKey, lastSeq, OutOfBounds, parseDotKey, samePath, VersionVector } from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
@@ -196,15 +196,16 @@ export class EscrowTransfers {
     const others = this.#givers(held, side);
     if (sumOf(others, side) < least) return false;
     if (await this.#regainEarlierShares(others)) return true;
-    const to = held.find(this.#isOwn)?.name ?? (await this.#createShare(counter));
-    if (!to) return false;
+    const hasShares = others.every(({ id }) => held.some((share) => share.id === id && this.#isOwn(share)));
+    const own = (hasShares ? held : await this.#createShares(counter)).filter(this.#isOwn);
     const wished = this.handoff.isLeaving ? 0n : this.#evenShare(held, side);
-    const body = { ...counter, to: dotKey(to), side, least: String(least), wished: String(wished) };
+    const body = { ...counter, side, least: String(least), wished: String(wished) };
     const untilMs = this.#options.env.clock.monotonicMs() + FIND_MS;
-    for (const { node } of others.sort((a, b) => Number((b[side] ?? 0n) - (a[side] ?? 0n)))) {
+    for (const { node, id } of others.sort((a, b) => Number((b[side] ?? 0n) - (a[side] ?? 0n)))) {
       if (this.#options.env.clock.monotonicMs() >= untilMs) return false;
       const peer = this.#options.peers.outgoing.find((candidate) => candidate.node === node);
-      if (peer?.isUp && (await this.#requestFrom(peer, counter, body))) return true;
+      const to = own.find((share) => share.id === id)?.name;
+      if (to && peer?.isUp && (await this.#requestFrom(peer, counter, { ...body, to: dotKey(to) }))) return true;
     }
     return false;
   }
@@ -226,13 +227,12 @@ export class EscrowTransfers {
     return own.some(this.#isOwn);
   }
 
-  /** Creates a share for this node, so that other nodes can give to it. */
-  async #createShare(counter: Counter): Promise<Dot | null> {
+  /** Creates a share for this node, so that other nodes can give to it. Resolves with all shares. */
+  async #createShares(counter: Counter): Promise<readonly Held[]> {
     const [result] = await this.#options.pipeline.write([
       transferRequest(counter, { path: counter.path, slot: { op: "hold" } }),
     ]);
-    if (!result || result instanceof Error) return null;
-    return heldAt(result.row, counter.path).find(this.#isOwn)?.name ?? null;
+    return !result || result instanceof Error ? [] : heldAt(result.row, counter.path);
   }
 
   async #requestFrom(peer: OutboundPeer, counter: Counter, body: Outgoing<RequestOf<typeof SHARE>>): Promise<boolean> {

@@ -1,5 +1,5 @@
 import type { Dot, Life, LifeWish, Phase, Row, SureTimes } from "../../../crdt/index.ts";
-import { compareDots, hasKind, lifeOf, onceOf, phaseAt, rowsBeforeCopies } from "../../../crdt/index.ts";
+import { compareDots, hasKind, lifeOf, mayHide, onceOf, phaseAt, rowsBeforeCopies } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import type { WriteRequest } from "../types/records.ts";
@@ -78,7 +78,7 @@ export class ExpiryFilter {
 
   /** Do readers see this row exactly as it is stored? That is true of most rows. A caller that keeps a row may cache the result. */
   showsAsItIs(row: Row): boolean {
-    return row.copies === undefined && this.#lifetimeOf(row) === null;
+    return !mayHide(row) && this.#lifetimeOf(row) === null;
   }
 
   #lifetimeOf(row: Row): Life | null {

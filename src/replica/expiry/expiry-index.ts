@@ -10,8 +10,9 @@ import { auxPrefix } from "../rows/aux-rows.ts";
 
 export const dueBucket = "$due";
 
+/** True for the rows of this index, and for those of the index of tombstones (gc/tombstone-index.ts). */
 export function isDue({ bucket }: Pick<RowKey, "bucket">): boolean {
-  return bucket === dueBucket;
+  return bucket.startsWith(dueBucket);
 }
 
 type DueRow = Commit["rows"][number];

@@ -15,6 +15,7 @@ import type { ExpiryReaper } from "./expiry-reaper.ts";
 import type { LogRetention } from "./log-retention.ts";
 import { ReceiptGc, type ReceiptGcOptions } from "./receipt-gc.ts";
 import { StrandedEntries } from "./stranded-entries.ts";
+import { TombstoneGc, type TombstoneGcOptions } from "./tombstone-gc.ts";
 
 // The scheduler of a replica's background maintenance: garbage collection, repair and checkpoints.
 
@@ -22,7 +23,7 @@ const SAVE_INTERVAL_MS = 30_000;
 /** The delay of the first repair after a start. Most links to peers are up by then. */
 const FIRST_HEAL_MS = 1_000;
 
-export interface GcSchedulerOptions extends ReceiptGcOptions {
+export interface GcSchedulerOptions extends ReceiptGcOptions, Pick<TombstoneGcOptions, "earliestNowMs"> {
   readonly env: Env;
   readonly partitions: readonly Partition[];
   readonly reader: RowReader;
@@ -39,6 +40,7 @@ export class GcScheduler {
   readonly #options: GcSchedulerOptions;
   readonly #receiptGc: ReceiptGc;
   readonly #stranded: StrandedEntries;
+  readonly #tombstoneGc: TombstoneGc;
   readonly #task: PeriodicTask;
   /** Bytes appended to the log since it was last truncated because of low disk space. */
   #grownBytes = 0;
@@ -50,6 +52,7 @@ export class GcScheduler {
     this.#options = options;
     this.#receiptGc = new ReceiptGc(options);
     this.#stranded = new StrandedEntries(options);
+    this.#tombstoneGc = new TombstoneGc(options);
     this.#task = new PeriodicTask(options.env, () =>
       this.#runExclusive(() => this.#maintain()).then(() => this.#everyMs()),
     );
@@ -59,22 +62,25 @@ export class GcScheduler {
     const isDamaged = this.#options.partitions.some(({ damaged }) => damaged.size > 0);
     this.#task.within(isDamaged ? FIRST_HEAL_MS : this.#everyMs());
     this.#options.expiryReaper.start();
+    this.#tombstoneGc.start();
   }
 
   stop(): void {
     this.#options.expiryReaper.stop();
+    this.#tombstoneGc.stop();
     this.#task.stop();
   }
 
   /** When disk space is low, the log can't wait for the next regular run: an import fills such a disk within seconds. */
-  committed({ log }: Published): void {
+  committed({ log, rows }: Published): void {
+    this.#tombstoneGc.committed({ rows });
     const { room, retention } = this.#options;
     if (room.logRoomBytes === Number.POSITIVE_INFINITY) return;
     for (const { body } of log) this.#grownBytes += body.length;
     if (this.#isFreeingSpace || this.#grownBytes < room.logRoomBytes / 2) return;
     this.#isFreeingSpace = true;
     this.#grownBytes = 0;
-    void this.#runExclusive(() => retention.keepLimit()).then(() => {
+    void this.#runExclusive(() => retention.keepLimit()).finally(() => {
       this.#isFreeingSpace = false;
     });
   }

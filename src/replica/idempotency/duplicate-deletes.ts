@@ -3,10 +3,10 @@ import {
   dotKey,
   endCell,
   isDeletedDuplicate,
+  isOfCounter,
   lifeOf,
   onceOf,
   samePath,
-  slotTypeOf,
   startsWith,
 } from "../../../crdt/index.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
@@ -40,7 +40,7 @@ export function outlivesEnds(row: Row): boolean {
 }
 
 function isCounter({ content }: Cell): boolean {
-  return content.kind !== "expiry" && ["counter", "bounded"].includes(slotTypeOf(content));
+  return isOfCounter(content) || content.kind === "share";
 }
 
 /** Returns the dots of counters of which deletes have seen every count.

@@ -60,7 +60,10 @@ export class BucketTransfer {
       }
       const [from, parts] = [sourceOf(record, [], ended), await this.#partsFor(at, record)];
       const plan: CarriedWrite["plan"] = (row, next) =>
-        planInstead({ row, parts, next }, valuesToCarry(from, next.actor));
+        planInstead(
+          { row, parts, next },
+          valuesToCarry({ ...from, featureLevel: this.#options.owners.featureLevel }, next.actor),
+        );
       writes.push(writeOf(at, { attempt, plan }));
     }
     await this.#write(writes);
@@ -83,7 +86,10 @@ export class BucketTransfer {
         await this.#partsFor(at, record),
       ];
       const plan: CarriedWrite["plan"] = (row, next) =>
-        planBeside({ row, parts, next }, valuesToCarry(from, next.actor));
+        planBeside(
+          { row, parts, next },
+          valuesToCarry({ ...from, featureLevel: this.#options.owners.featureLevel }, next.actor),
+        );
       writes.push(writeOf(at, { attempt: null, plan }, markOf(record)));
       writes.push(...record.receipts.map(({ mark }) => writeOf(at, { attempt: null, plan: () => [] }, mark)));
     }
@@ -168,7 +174,7 @@ function sourceOf(
   { body, parts }: MigratedRecord,
   doubled: readonly Receipt[],
   ended: ReadonlySet<string>,
-): Parameters<typeof valuesToCarry>[0] {
+): Omit<Parameters<typeof valuesToCarry>[0], "featureLevel"> {
   return { row: rowOf(body), parts: new Map(parts.map((part) => [dotKey(part.dot), part])), doubled, ended };
 }
 

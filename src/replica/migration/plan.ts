@@ -61,7 +61,7 @@ export function planBeside({ row, parts, next }: Target, values: readonly Value[
   const edits = documentValue(live, parts).parts;
   const isThere = (value: Value): boolean => {
     if (value.parts) return missingFrom(edits, value.parts).length === 0;
-    if (value.content.kind !== "past") return names.has(nameOf(value));
+    if (value.content.kind === "register" || value.content.kind === "share") return names.has(nameOf(value));
     return cells.some((cell) => nameOf(cell) === nameOf(value) && compareContent(cell.content, value.content) === 0);
   };
   const steps = new Steps(next);

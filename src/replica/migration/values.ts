@@ -2,16 +2,28 @@ import type { Cell, Content, Dot, DotKey, Part, RegisterContent, Row, Stamp } fr
 import {
   COPIES_LEVEL,
   compareDots,
+  copiedRangesOf,
   countedAgain,
   documentValue,
+  findCells,
+  IDS_LEVEL,
+  idOf,
+  inOrder,
+  isOfCounter,
+  isTombstone,
   lifeOf,
+  namesSomething,
   onceOf,
   runOf,
+  runsOf,
+  STORES_ID,
   samePath,
   slotTypeOf,
   splitAtCopies,
+  toKeep,
   valuesOf,
   versionPastCopies,
+  withoutHidden,
 } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
 import { InputError } from "../../core/kernel/assert.ts";
@@ -43,11 +55,15 @@ export interface SourceRow {
   readonly doubled: readonly Receipt[];
   /** Runs whose shares of counters with bounds nobody may sell. */
   readonly ended: ReadonlySet<string>;
+  readonly featureLevel: number;
 }
 
 /** @param heir the run that takes over the shares of counters with bounds that may be sold */
-export function valuesToCarry({ row: stored, parts, doubled, ended }: SourceRow, heir: ActorId): Value[] {
-  const row = onceOf(stored);
+export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
+  const { row: stored, parts, doubled, ended } = source;
+  const hasIds = source.featureLevel >= IDS_LEVEL;
+  // With ids, sums move as they are stored, together with what cancels parts of them. So each count keeps its range.
+  const row = hasIds ? withoutHidden(stored) : onceOf(stored);
   const lifetime = lifeOf(row);
   const { cells } = valuesOf(row);
   const twice = doubled.flatMap(({ copies }) => copies.slice(0, 1));
@@ -64,12 +80,52 @@ export function valuesToCarry({ row: stored, parts, doubled, ended }: SourceRow,
     } else if (content.kind === "share")
       values.push({ path, stamp, untilMs, content: shareOf(cell, heir, ended, twice, stored.copies) });
     else if (!doubled.some(({ copies }) => copies.some((copy) => isOf(copy, dot))))
-      values.push({ path, stamp, untilMs, content: content.kind === "register" ? registerOf(cell, row) : content });
+      values.push({
+        path,
+        stamp,
+        untilMs,
+        content: content.kind === "register" ? registerOf(cell, row) : hasIds ? withOwnId(cell) : content,
+      });
   }
-  for (const group of groups.values())
-    for (const value of joined(group.cells, group.untilMs, parts, twice))
-      values.push({ ...value, content: splitAtCopies(value.content, value.path, stored.copies) });
-  return values;
+  for (const { cells: ofGroup, untilMs } of groups.values())
+    if (hasIds && isOfCounter((ofGroup[0] as Cell).content)) values.push(...counterOf(ofGroup, untilMs, stored, twice));
+    else
+      for (const value of joined(ofGroup, untilMs, parts, twice))
+        values.push({ ...value, content: splitAtCopies(value.content, value.path, stored.copies) });
+  return [...values, ...tombstonesOf(stored)];
+}
+
+/** A register needs no stored id, because its origin gives it the same id. */
+function withOwnId(cell: Cell): Content {
+  return STORES_ID.has(cell.content.kind) ? ({ ...cell.content, id: idOf(cell) } as Content) : cell.content;
+}
+
+/** They become lasting, because a node that was away during the move may bring the removed sums later. */
+function tombstonesOf(stored: Row): Value[] {
+  return findCells(stored, "tombstone")
+    .filter(isTombstone)
+    .filter(({ content }) => namesSomething(content))
+    .map(({ path, stamp, content }) => ({ path, stamp, untilMs: NEVER, content: { ...content, isLasting: true } }));
+}
+
+/** The values that stand for a counter without bounds, from IDS_LEVEL on. */
+function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: readonly TakenCopy[]): Value[] {
+  const { path, stamp } = latest(cells);
+  const isHere = (other: { readonly path: readonly string[] }): boolean => samePath(other.path, path);
+  const resets = cells.filter(({ content }) => content.kind === "reset");
+  const all = runsOf(cells, null, findCells(stored, "reset").filter(isHere));
+  const ranges = cells.flatMap(({ content }) => (content.kind === "ranges" ? content.ranges : []));
+  const copies = copiedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? []);
+  // A counter at zero is still a counter.
+  const runs = toKeep(all).length + resets.length + ranges.length > 0 ? toKeep(all) : all.sort(inOrder);
+  const contents: Content[] = [
+    ...(runs.length > 0 ? [withoutDuplicates({ kind: "past", runs }, path, twice)] : []),
+    ...(ranges.length + copies.length > 0 ? [{ kind: "ranges", ranges, copies } as const] : []),
+  ];
+  return [
+    ...contents.map((content) => ({ path, stamp, untilMs, content })),
+    ...resets.map((cell) => ({ path, stamp: cell.stamp, untilMs, content: withOwnId(cell) })),
+  ];
 }
 
 function isOf({ actor, first, last }: TakenCopy, dot: Dot): boolean {

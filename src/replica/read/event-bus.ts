@@ -1,5 +1,5 @@
 import type { Part } from "../../../crdt/index.ts";
-import { firstEndOf, type Row } from "../../../crdt/index.ts";
+import { firstEndOf, isPresent, type Row } from "../../../crdt/index.ts";
 import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
@@ -92,7 +92,7 @@ export class EventBus {
         partition,
         local,
         isThinned: thinned.has(working),
-        isKnown: this.#isExpiryPurge(working),
+        isKnown: this.#isExpiryPurge(working) || staysDeleted(working),
         row: this.#expiryFilter().show(row).row,
       });
     }
@@ -132,6 +132,11 @@ export class EventBus {
     const left = expiryFilter.show(row).row.cells;
     return cells.size === left.size && [...cells.keys()].every((cell) => left.has(cell));
   }
+}
+
+/** True if a commit changes only the hidden cells of a deleted record. */
+function staysDeleted({ before, row }: WorkingRow): boolean {
+  return before.cells.size > 0 && !isPresent(before) && !isPresent(row);
 }
 
 /** The partitions in which this node wrote. */

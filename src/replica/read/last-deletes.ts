@@ -1,4 +1,5 @@
 import type { VersionVector } from "../../../crdt/index.ts";
+import { isPresent } from "../../../crdt/index.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import type { Published } from "../write/pipeline.ts";
@@ -27,7 +28,7 @@ export class LastDeletes {
 
   committed({ rows }: Pick<Published, "rows">): void {
     for (const { place, row } of rows) {
-      if (row.cells.size > 0) continue;
+      if (isPresent(row)) continue;
       const { bucket, partition } = place;
       if (!this.#byBucket.has(bucket) && this.#byBucket.size < BUCKETS_MAX) this.#byBucket.set(bucket, new Map());
       const { vector } = (this.#partitions[partition] as Partition).state;

@@ -1,5 +1,5 @@
 import type { PartitionState, Row } from "../../../crdt/index.ts";
-import { EMPTY_ROW, isEmptyRow, openRow, repairRow, VersionVector } from "../../../crdt/index.ts";
+import { EMPTY_ROW, isEmptyRow, isPresent, openRow, repairRow, VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -114,7 +114,7 @@ export class LossAcceptance {
     const beside = remains.flatMap((remote) => remote.beside);
     const lost = [...unreadable.map(([, { key }]) => key), ...documentsOf(garbled, beside)];
     const counted = leaves.reduce((sum, leaf) => sum + (p.sums.recordCounts[leaf] ?? 0), 0);
-    const left = [...batch.rows.values()].filter(({ row }) => row.cells.size > 0).length;
+    const left = [...batch.rows.values()].filter(({ row }) => isPresent(row)).length;
     const unnamed = Math.max(0, counted - left - unreadable.length);
     const loss = { leaves: leaves.length, lost, fromPeers, unnamed, problems: [] };
     if (isDryRun) return loss;

@@ -1,5 +1,14 @@
 import type { Layout, VersionVector } from "../../../crdt/index.ts";
-import { decodeRow, hashKey, leafOf, rowDigest, rowInventory, slotsOf, stateOfLeaf } from "../../../crdt/index.ts";
+import {
+  decodeRow,
+  hashKey,
+  isPresent,
+  leafOf,
+  rowDigest,
+  rowInventory,
+  slotsOf,
+  stateOfLeaf,
+} from "../../../crdt/index.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Env } from "../../runtime/env/env.ts";
@@ -86,7 +95,7 @@ async function addRows({ id, sums }: Partition, { config, env, store, layout }: 
       const row = decodeRow(body);
       const keyHash = hashKey(env.sha256, salt, bucket, key);
       const digest = rowDigest(env.sha256, salt, keyHash, row);
-      sums.add(leaf, digest, rowInventory(env.sha256, salt, keyHash, row), Number(row.cells.size > 0));
+      sums.add(leaf, digest, rowInventory(env.sha256, salt, keyHash, row), Number(isPresent(row)));
     }
   return bad;
 }

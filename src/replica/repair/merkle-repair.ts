@@ -6,6 +6,7 @@ import {
   digestDelta,
   EMPTY_ROW,
   foldStubs,
+  isPresent,
   leafOf,
   mayHeal,
   NO_DIGEST,
@@ -272,7 +273,12 @@ export class MerkleRepair {
       } else if (!p.damaged.has(place.leaf) && repairRow(state, row, incoming, removedAbove) > 0) {
         this.repairedRows += 1;
         const { digestChange, inventoryChange } = batch.changeRow(working, row);
-        p.sums.add(place.leaf, digestChange, inventoryChange, Number(working.before.cells.size === 0));
+        p.sums.add(
+          place.leaf,
+          digestChange,
+          inventoryChange,
+          Number(isPresent(working.row)) - Number(isPresent(working.before)),
+        );
       }
     }
     for (const leaf of heals) resum(p, leaf, batch.rows.values());
@@ -342,5 +348,5 @@ export interface StoredState {
 export function resum(p: Partition, leaf: number, rows: Iterable<WorkingRow>): void {
   p.sums.clearLeaf(leaf);
   for (const { place, digests, row } of rows)
-    if (place.leaf === leaf) p.sums.add(leaf, digests.digest, digests.inventory, Number(row.cells.size > 0));
+    if (place.leaf === leaf) p.sums.add(leaf, digests.digest, digests.inventory, Number(isPresent(row)));
 }

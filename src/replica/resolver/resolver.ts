@@ -1,7 +1,7 @@
 import type { Op, Row } from "../../../crdt/index.ts";
-import { dotKey } from "../../../crdt/index.ts";
+import { dotKey, IDS_LEVEL, idOf, idOfText } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
-import { latest, originOf } from "../../core/conflicts/orderings.ts";
+import { contentOf, latest, originOf } from "../../core/conflicts/orderings.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { showRegister } from "../../core/conflicts/resolution-rules.ts";
 import { POLICY_AUTHOR } from "../../core/conflicts/settled.ts";
@@ -207,7 +207,7 @@ export class ConflictResolver {
     const write: WriteRequest = {
       bucket,
       key,
-      ops: places.map((place) => assignWinner(place, policy)),
+      ops: places.map((place) => assignWinner(place, policy, this.#options.replica.owners.featureLevel)),
       seen: { dots },
       settles: true,
       author: `${POLICY_AUTHOR}${policy.name}`,
@@ -225,8 +225,13 @@ function nameOf({ bucket, key }: RowKey): string {
 }
 
 /** Writes the current value of the siblings. The new value keeps the origin (time and node) of the winner. */
-function assignWinner({ path, cells }: Conflict, policy: Policy): Op {
+function assignWinner({ path, cells }: Conflict, policy: Policy, featureLevel: number): Op {
   const { contentType, bytes, cell } = showRegister(cells, policy);
   const origin = originOf(cell ?? latest(cells));
-  return { path, slot: { op: "assign", contentType, bytes, origin } };
+  // The winner keeps its id. A merged value is a new value, which no removal of one sibling may take.
+  const id = cell ? contentOf(cell).id : idOfText(String(cells.map(idOf).sort()));
+  return {
+    path,
+    slot: { op: "assign", contentType, bytes, origin, ...(featureLevel >= IDS_LEVEL && id !== undefined && { id }) },
+  };
 }

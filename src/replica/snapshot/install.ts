@@ -6,6 +6,7 @@ import {
   copyHeals,
   EMPTY_ROW,
   foldStubs,
+  isPresent,
   openRow,
   stateOfLeaf,
   unsentRow,
@@ -154,7 +155,7 @@ export class SnapshotInstaller {
       const { place, before } = working;
       foldStubs(stateOfLeaf(state, place.leaf), row);
       const { digestChange, inventoryChange } = batch.changeRow(working, row);
-      p.sums.add(place.leaf, digestChange, inventoryChange, Number(row.cells.size > 0) - Number(before.cells.size > 0));
+      p.sums.add(place.leaf, digestChange, inventoryChange, Number(isPresent(row)) - Number(isPresent(before)));
     }
     for (const leaf of heals) resum(p, leaf, batch.rows.values());
     await syncAuxRows(this.#options, batch, beside, garbled);

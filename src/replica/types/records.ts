@@ -5,11 +5,14 @@ import type {
   Digest,
   Dot,
   Entry,
+  Names,
+  Naming,
   Op,
   Phase,
   RequestMark,
   Row,
   Stamp,
+  ValueId,
   VersionVector,
 } from "../../../crdt/index.ts";
 import { dotKey } from "../../../crdt/index.ts";
@@ -17,6 +20,7 @@ import type { OfflineWrite } from "../../core/conflicts/offline-timestamps.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Span } from "../../core/kernel/span.ts";
 import type { RowKey } from "../../storage/store.ts";
+import type { Receipt } from "../idempotency/receipts.ts";
 
 // The types of a replica's requests and results, shared by its parts and its callers.
 
@@ -27,9 +31,11 @@ export interface WriteRequest extends RowKey {
    *  Both: what either names. */
   readonly seen:
     | "blind"
-    | { readonly dots: readonly Dot[] }
-    | { readonly vector: VersionVector }
+    | ({ readonly dots: readonly Dot[] } & SeenNames)
+    | ({ readonly vector: VersionVector } & SeenNames)
     | { readonly dots: readonly Dot[]; readonly vector: VersionVector };
+  /** The write is an edit of a device, which names the values that it removes. From feature level 5 on. */
+  readonly named?: NamedWrite;
   /** By the names of escrow shares, the version of the last count that the writer saw (escrow/moved-shares.ts). */
   readonly seenCounts?: ReadonlyMap<string, number>;
   readonly author: string;
@@ -38,12 +44,14 @@ export interface WriteRequest extends RowKey {
   /** The write resolves a conflict, so it is accepted even if disk space is low. */
   readonly settles?: boolean;
   /** Checks the row inside the transaction, before anything is planned. It throws InputError to refuse the write (If-Match).
-   *  `alike` has other rows in which clients had written the same; `ends` says when the values expire. The replica adds `seenCounts`. */
+   *  `alike` has other rows in which clients had written the same; `ends` says when the values expire. The replica adds `seenCounts`
+   *  and the stored row. */
   readonly guard?: (
     row: Row,
     alike?: Iterable<Row>,
     ends?: Pick<ReadResult, "expiresMs" | "phases">,
     seenCounts?: WriteRequest["seenCounts"],
+    stored?: Row,
   ) => void;
   /** Validates the write's effect, inside the transaction. A request that was already applied is not validated again. */
   readonly judge?: Judge;
@@ -70,6 +78,24 @@ export interface WriteRequest extends RowKey {
   readonly span?: Span;
   /** The write brings values from another replica, or removes those that went there. `ops` is empty then. */
   readonly carried?: CarriedWrite;
+  /** The write removes the hidden cells that this function finds in the stored row. `ops` is empty then. */
+  readonly collects?: (stored: Row) => readonly Dot[];
+  /** In an atomic batch: replaces `ops` by operations that depend on what the earlier requests of the batch have written.
+   *  @param receipts one for each earlier request; null if it has no `mark` */
+  readonly opsAfter?: (row: Row, receipts: readonly (Receipt | null)[]) => readonly Op[];
+}
+
+/** A causal context may also name values by id, and counts by their ranges. */
+export interface SeenNames {
+  readonly names?: Names;
+}
+
+export interface NamedWrite {
+  /** The id of the values that the write adds, and of the record if the write creates it. */
+  readonly id: ValueId;
+  readonly namings: readonly Naming[];
+  /** What the writer saw of the whole record, if the write sets a TTL. */
+  readonly all?: Names | undefined;
 }
 
 /** Both times are by this node's wall clock. */
@@ -81,6 +107,8 @@ export interface Retry {
 export interface Judge {
   /** True if the verdict depends on the values that a write removes. They must be at this node then. */
   readonly asksWhatGoes: boolean;
+  /** May the caller remove values at this path and below that this node can't inspect? True if absent. */
+  mayRemoveUnseen?(path: readonly string[]): boolean;
   /** Throws InputError to refuse the write. */
   check(request: Pick<WriteRequest, "bucket" | "ops">, effect: WriteEffect): void;
 }

@@ -12,12 +12,14 @@ import {
   encodeRow,
   type Group,
   type Hlc,
+  IDS_LEVEL,
   type LifeWish,
   lastSeq,
   MAX_ADDS,
   MAX_EARLY_REMOVES,
   MAX_GROUP,
   MAX_REMOVES,
+  needsIncarnations,
   type OpenEntry,
   observeHlc,
   onlyRemoves,
@@ -26,9 +28,10 @@ import {
   type RegisterContent,
   type Row,
   type Run,
+  type Seen,
   type Stamp,
   TooManyLives,
-  withoutCopies,
+  withoutHidden,
   withWaiting,
 } from "../../../crdt/index.ts";
 import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
@@ -49,6 +52,7 @@ import type { CarriedWrite, WriteRequest } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { checkBucketRule } from "./bucket-rules.ts";
 import { Lacking } from "./causal-wait.ts";
+import { planExactly, stampWithIncarnations } from "./exact-plan.ts";
 import { judged } from "./judging.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
@@ -81,7 +85,7 @@ export function write(
   author: Author,
   overBudget?: Error,
 ): Entry | Receipt | null {
-  const { actor, stampOf, nowMs } = author;
+  const { actor, nowMs } = author;
   const { bucket, key, partition, leaf } = working.place;
   const { partitions, maxDriftMs, expiryFilter, policies } = batch.context;
   batch.context.owners.mustTake(request);
@@ -89,6 +93,7 @@ export function write(
     throw new Unavailable("damaged", "this record's storage is damaged and being healed from a peer; try again");
   const receipt = batch.receipts.ofRequest(request);
   if (request.carried) return receipt || writeCarried(batch, working, request, request.carried, author);
+  if (request.collects) return writeOwn(batch, working, { adds: [], removes: request.collects(working.row) }, author);
   if (request.mark && receipt) {
     checkSame(receipt, request.mark);
     return receipt;
@@ -96,7 +101,8 @@ export function write(
   const wish = expiryFilter.proposalOf(request, nowMs);
   if (request.guard) {
     const shown = expiryFilter.show(working.row, wish.nowMs);
-    request.guard(shown.row, expiryFilter.showBeforeCopies(working.row, wish.nowMs), shown, request.seenCounts);
+    const alike = expiryFilter.showBeforeCopies(working.row, wish.nowMs);
+    request.guard(shown.row, alike, shown, request.seenCounts, working.row);
   }
   // After the receipt check: a request that was already applied must not be refused.
   const { rules } = batch.context.owners;
@@ -117,14 +123,10 @@ export function write(
       "too-many-ops",
       `a write adds at most ${MAX_ADDS} values and elements, not ${plan.adds.length}`,
     );
-  let floor = batch.hlc;
-  for (const { stamp } of cellsAfter(working.row, floor))
-    if (compareHlc(stamp.hlc, floor) > 0) floor = observeHlc(floor, stamp.hlc, batch.wallMs, maxDriftMs);
-  const state = batch.stateNow(partition);
-  const stamp = stampOf(floor);
   const { mark, requestId } = request;
   const { removes } = plan;
-  const first = state.vector.seq(actor) + 1;
+  const first = batch.stateNow(partition).vector.seq(actor) + 1;
+  const stamp = stampFor(batch, working, plan, author, request);
   const adds = request.offline
     ? withDates(working.row, { ...plan, next: { actor, seq: first }, stamp }, request.offline, policies.of(bucket, key))
     : plan.adds;
@@ -144,6 +146,34 @@ export function write(
   if (apart) applyInParts(batch, working, { actor, first: lastSeq(written) + 1, bucket, key, stamp, ...apart }, []);
   if (request.settles) batch.conflicts.markAsResolution(working.id);
   return written;
+}
+
+/** The stamp of a client's write. It comes after the stamps of the row's values. */
+function stampFor(
+  batch: Transaction,
+  working: WorkingRow,
+  { adds }: Plan,
+  author: Author,
+  request: WriteRequest,
+): Stamp {
+  let floor = batch.hlc;
+  for (const { stamp } of cellsAfter(working.row, floor))
+    if (compareHlc(stamp.hlc, floor) > 0) floor = observeHlc(floor, stamp.hlc, batch.wallMs, batch.context.maxDriftMs);
+  return inRecord(batch, working, author.stampOf(floor), adds, author, request);
+}
+
+function inRecord(
+  batch: Transaction,
+  { row, place }: WorkingRow,
+  stamp: Stamp,
+  adds: Plan["adds"],
+  { actor, nowMs }: Author,
+  request?: WriteRequest,
+): Stamp {
+  const { owners, expiryFilter } = batch.context;
+  if (owners.featureLevel < IDS_LEVEL || !needsIncarnations(adds)) return stamp;
+  const next = { actor, seq: batch.stateNow(place.partition).vector.seq(actor) + 1 };
+  return stampWithIncarnations(stamp, expiryFilter.show(row, nowMs).row, next, request);
 }
 
 /** A stub marks the removal of a value that hasn't arrived yet. An idempotent request may then be a retry that is older than the current
@@ -181,13 +211,17 @@ function planOf(
   const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, wish.nowMs).row, request.seen);
   if (seen !== "blind" && request.seenCounts)
     seen.push(...dotsOfSeenShares(expiryFilter.show(row, wish.nowMs).row, request.seenCounts));
-  const plan = refusingTooManyLifetimes(() =>
-    planRecord(withoutCopies(row), ops, seen, actor, owners.featureLevel, wish),
-  );
+  const planWith = (exactOps: typeof ops, known: Seen): ReturnType<typeof planRecord> =>
+    refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, owners.featureLevel, wish));
+  const next = { actor, seq: batch.stateNow(place.partition).vector.seq(actor) + 1 };
+  const shown = (): Row => expiryFilter.show(row, wish.nowMs).row;
+  const plan =
+    owners.featureLevel < IDS_LEVEL
+      ? planWith(ops, seen)
+      : planExactly({ request, stored: row, shown, next }, ops, seen, planWith);
   const isMerged = owners.featureLevel >= 2 && policies.of(request.bucket, request.key).name === "json-merge";
   if (!isMerged) return plan;
-  const device = writerOf(request, { actor, seq: batch.state(place.partition).vector.seq(actor) + 1 });
-  return { ...plan, adds: withTraces(expiryFilter.show(row, wish.nowMs).row, plan, device) };
+  return { ...plan, adds: withTraces(shown(), plan, writerOf(request, next)) };
 }
 
 function refusingTooManyLifetimes<T>(plan: () => T): T {
@@ -246,14 +280,15 @@ export function writeOwn(
   batch: Transaction,
   working: WorkingRow,
   plan: Pick<Entry, "adds" | "removes" | "after">,
-  { actor, stampOf }: Author,
-): void {
-  if (plan.adds.length === 0 && plan.removes.length === 0) return;
+  author: Author,
+): Entry | null {
+  if (plan.adds.length === 0 && plan.removes.length === 0) return null;
   const { bucket, key, partition } = working.place;
-  const stamp = stampOf(batch.hlc);
+  const { actor } = author;
+  const stamp = inRecord(batch, working, author.stampOf(batch.hlc), plan.adds, author);
   batch.hlc = stamp.hlc;
   const first = batch.state(partition).vector.seq(actor) + 1;
-  applyInParts(batch, working, { actor, first, bucket, key, ...plan, stamp }, []);
+  return applyInParts(batch, working, { actor, first, bucket, key, ...plan, stamp }, []);
 }
 
 /** An entry removes at most MAX_REMOVES dots: a larger removal becomes several entries of one transaction. Returns the last entry, which
@@ -313,6 +348,7 @@ function dotsOf(shown: Row, seen: Exclude<WriteRequest["seen"], "blind">): Dot[]
 const TRACE_BYTES = 49_152;
 
 const ORIGIN_BYTES = 80;
+const RANGE_BYTES = 128;
 
 function metadataBytes({ trace, origin }: RegisterContent): number {
   return (trace ? TRACE_BYTES : 0) + (origin ? ORIGIN_BYTES : 0);
@@ -320,10 +356,16 @@ function metadataBytes({ trace, origin }: RegisterContent): number {
 
 /** Errs on the high side. The path counts for each add, because a request can name a long path once for a thousand adds. */
 function roughSize({ path, content }: Entry["adds"][number]): number {
-  let bytes = 64;
+  let bytes = 112;
   for (const field of path) bytes += 3 * field.length;
   if (content.kind === "register")
     return bytes + content.bytes.length + content.contentType.length + metadataBytes(content);
+  if (content.kind === "tombstone")
+    return (
+      bytes +
+      16 * (content.ids.length + content.elements.length) +
+      RANGE_BYTES * (content.ranges.length + (content.stock?.shares.length ?? 0))
+    );
   return bytes + (content.kind === "element" ? content.element.length : 192); // a document's bytes are stored elsewhere
 }
 

@@ -324,10 +324,10 @@ export class Planner {
     const nowMs = batch.context.expiryFilter.nowMs();
     const writeAll = (on: Transaction): Accepted[] => {
       const start = stepsCounted();
-      const results = requests.map((request, at) => {
+      const results = requests.map((_, at) => {
         // Only the trial may refuse.
         const overBudget = on === batch ? undefined : budgetRefusal(stepsCounted() - start, true);
-        const result = orRefusal(() => this.#writeOne(on, request, nowMs, overBudget));
+        const result = orRefusal(() => this.#writeOne(on, withLateOps(on, requests, at), nowMs, overBudget));
         if (result instanceof Error) throw new RefusedItem(at, result);
         return result;
       });
@@ -417,6 +417,14 @@ function noteRemoval(
   const end = at >= 0 && outlivesEnds(row) ? { actor, seq: first + at } : null;
   if (end || (paths.length > 0 && leavesCounters(row, paths)))
     outlived.set(id, [...(outlived.get(id) ?? []), { paths, end, hasSeen: hasSeen(seen) }]);
+}
+
+/** Returns a request of an atomic batch with the operations that depend on the requests before it. */
+function withLateOps(batch: Transaction, requests: readonly WriteRequest[], at: number): WriteRequest {
+  const request = requests[at] as WriteRequest;
+  if (!request.opsAfter) return request;
+  const receipts = requests.slice(0, at).map((earlier) => batch.receipts.ofRequest(earlier) || null);
+  return { ...request, ops: request.opsAfter(batch.rowOf(rowId(request)).row, receipts) };
 }
 
 function orRefusal<T>(write: () => T): T | Error {

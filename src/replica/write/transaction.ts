@@ -11,6 +11,7 @@ import {
   encodeRow,
   hasKind,
   isEmptyRow,
+  isPresent,
   lastSeq,
   openRow,
   partsOf,
@@ -26,6 +27,7 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import type { Commit, LogRecord, RowKey } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
+import { tombstoneRows } from "../gc/tombstone-index.ts";
 import { noteTaken, Receipts, receiptOf } from "../idempotency/deduplication.ts";
 import type { Removal } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
@@ -69,7 +71,10 @@ export interface TransactionContext {
   readonly layout: Layout;
   readonly limits: Limits;
   readonly maxDriftMs: number;
-  readonly owners: Pick<ReplicaSet, "featureLevel" | "mayNoteCopies" | "regions" | "mustTake" | "isFollower" | "rules">;
+  readonly owners: Pick<
+    ReplicaSet,
+    "self" | "featureLevel" | "mayNoteCopies" | "regions" | "mustTake" | "isFollower" | "rules"
+  >;
   readonly expiryFilter: ExpiryFilter;
   readonly policies: Pick<Policies, "of">;
 }
@@ -216,7 +221,7 @@ export class Transaction {
       this.outlived.set(working.id, []);
     // Keep even an edit that was removed before it arrived, because a later edit may extend it.
     if (editsDocument(entry)) for (const part of partsOf(entry)) this.edits.push({ place: working.place, part });
-    const records = Number(row.cells.size > 0) - Number(working.row.cells.size > 0);
+    const wasPresent = isPresent(working.row);
     const { digestChange, inventoryChange } = this.changeRow(working, row, entry);
     this.places += placesOf(entry);
     this.log.push({
@@ -230,7 +235,7 @@ export class Transaction {
       slot,
       digestDelta: digestChange,
       inventoryDelta: inventoryChange,
-      recordDelta: records,
+      recordDelta: Number(isPresent(working.row)) - Number(wasPresent),
       awaits,
     });
   }
@@ -289,7 +294,8 @@ export class Transaction {
       const { bucket, key } = place;
       rows.push(this.#toStore(working));
       for (const due of this.context.expiryFilter.dueRows(place, before, row)) rows.push(due);
-      if (row.cells.size === 0 && before.cells.size > 0)
+      for (const due of tombstoneRows(place, before, row, this.context.owners.self)) rows.push(due);
+      if (!isPresent(row) && isPresent(before))
         deletions.push({ bucket, key, atMs: this.wallMs, body: this.#deletionOf(working) });
     }
     for (const row of this.#forgotten) rows.push({ ...row, body: null, conflict: false });

@@ -89,7 +89,8 @@ async function sendAtomic(proxy: ShardProxy, request: RoutedRequest): Promise<An
   if (find() === EVERYWHERE) return answerBatch(api, request.call, batch);
   const body = JSON.stringify({ ...batch.terms, items: batch.items });
   const buffered = { ...request, call: callWith(request.call, { body }) };
-  if (!batch.terms?.mark || proxy.router.fitHere(find())) return forwardToShard(proxy, buffered, find);
+  if (!(batch.terms?.mark ?? batch.terms?.edits) || proxy.router.fitHere(find()))
+    return forwardToShard(proxy, buffered, find);
   return forwardDeviceBatch(buffered, (attempt) => forwardToShard(proxy, attempt, find, { mayRepeat: false }));
 }
 

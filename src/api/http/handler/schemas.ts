@@ -12,7 +12,7 @@ import {
   policySchema,
   TOKEN_LIFE_MS_MAX,
 } from "../../../core/metadata/schemas.ts";
-import { DEVICE } from "../../../db/api.ts";
+import { DEVICE, editSchema, editsSchema } from "../../../db/api.ts";
 import { OPS_MAX, opSchema, valueSchema } from "./op-schemas.ts";
 
 // The schemas of request bodies. Requests are checked against them, and /openapi.json publishes them.
@@ -94,6 +94,10 @@ const offline = z
     description:
       "The item was written earlier, on a device. It removes all that its writer saw, or is refused with 409 `seen-lost` or `seen-not-here`. It needs `seen`.",
   });
+const edit = editSchema.meta({
+  description:
+    "The item is an edit of a device, and names the values that it removes or replaces. It needs `edits`, `seen` and feature level 5.",
+});
 const putItem = z.strictObject({
   action: z.literal("put"),
   ...keyed,
@@ -108,12 +112,14 @@ const opsItem = z.strictObject({
   ops: z.array(opSchema).max(OPS_MAX),
   ttl,
   offline: offline.optional(),
+  edit: edit.optional(),
   ...writeOptions,
 });
 const deleteItem = z.strictObject({
   action: z.literal("delete"),
   ...keyed,
   offline: offline.optional(),
+  edit: edit.optional(),
   ...writeOptions,
 });
 const getItem = z.strictObject({ action: z.literal("get"), ...keyed });
@@ -130,6 +136,10 @@ const deviceOptions = {
     })
     .optional()
     .openapi({ description: "Written with the items, and reported by /v1/changes?device. It needs `seen`." }),
+  edits: editsSchema.optional().meta({
+    description:
+      "The device whose edits the items are, and what it knows of its marks. It replaces `mark` for items with `edit`.",
+  }),
   late: z.boolean().optional().openapi({
     description:
       "The node accepts the items even if it is missing some values that the writer saw. Those values then stay as siblings.",

@@ -1,4 +1,4 @@
-import { bounded, boundedIn, isDeleted, samePath, withoutCopies } from "../../../../crdt/index.ts";
+import { bounded, boundedIn, isDeleted, samePath, withoutHidden } from "../../../../crdt/index.ts";
 import type { ReadResult } from "../../../replica/api.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import type { RowKey } from "../../../storage/store.ts";
@@ -34,7 +34,7 @@ export async function countersWithBounds(replica: Pick<Replica, "buckets" | "sca
 function countersIn({ bucket, key, row }: RowKey & Pick<ReadResult, "row">): BoundedCounter[] {
   const counters = boundedIn(row);
   if (counters.length === 0) return [];
-  const cells = [...withoutCopies(row).cells.values()];
+  const cells = [...withoutHidden(row).cells.values()];
   return counters.flatMap(({ path }) => {
     const own = cells.filter((cell) => cell.content.kind === "share" && samePath(cell.path, path));
     const shares = own.flatMap(({ content }) => (content.kind === "share" ? [content] : []));

@@ -1,0 +1,96 @@
+import { toHex } from "../src/core/kernel/bytes.ts";
+import { slotTypeOf } from "./content.ts";
+import { type CountRange, subtract } from "./count-ranges.ts";
+import { sumsKey } from "./counter.ts";
+import { clientsPartOf } from "./escrow-counter.ts";
+import { countersAmong, hasId, hidingIn } from "./hidden-cells.ts";
+import { shownRangesOf, sumsKeysOf, withOtherCopies } from "./live-counts.ts";
+import { samePath, startsWith } from "./path.ts";
+import { cellsBelow, elementsAt } from "./path-index.ts";
+import { type Cell, largeCells, type Row } from "./row.ts";
+import { slotTypeOfOp } from "./types.ts";
+import { type IdRange, idOf, memberOf, type ValueId } from "./value-id.ts";
+import type { BackOp, Op } from "./write.ts";
+
+// Names of values: what a reader learns of a record, and what its later write says that it has seen.
+
+export interface Names {
+  readonly ids: readonly IdRange[];
+  readonly ranges: readonly CountRange[];
+  /** For the counters with bounds among `ids`: the value that the reader saw. */
+  readonly stocks: ReadonlyMap<ValueId, bigint>;
+}
+
+export const NO_NAMES: Names = { ids: [], ranges: [], stocks: new Map() };
+
+/** @param cells from a row as readers see it */
+export function namesOf(cells: readonly Cell[]): Names {
+  const ids = [...new Set(cells.filter(hasId).map(idOf))];
+  const shares = new Map<ValueId, Cell[]>();
+  for (const cell of cells)
+    if (cell.content.kind === "share") shares.set(idOf(cell), [...(shares.get(idOf(cell)) ?? []), cell]);
+  return {
+    ids: ids.map((id) => [id, id]),
+    ranges: countersAmong(cells).flatMap(shownRangesOf),
+    stocks: new Map([...shares].map(([id, ofCounter]) => [id, clientsPartOf(ofCounter).value])),
+  };
+}
+
+/** The cells of which the names cover everything. A sum with one unnamed count is not among them.
+ *  @param cells from a row as readers see it, with all cells of each counter
+ *  @param stored the stored row, which knows the duplicates of increments */
+export function namedAmong(cells: readonly Cell[], { ids, ranges }: Names, stored: Row): Cell[] {
+  const isNamed = memberOf(ids);
+  const named = cells.filter((cell) => hasId(cell) && isNamed(idOf(cell)));
+  if (ranges.length === 0) return named;
+  const all = withCopiesIn(stored, ranges);
+  const sums = new Set(all.map(sumsKey));
+  for (const counter of countersAmong(cells)) {
+    const unnamed = new Set(subtract(shownRangesOf(counter), all).map(sumsKey));
+    const isWhole = (key: string): boolean => sums.has(key) && !unnamed.has(key);
+    named.push(...counter.filter((cell) => !hasId(cell) && sumsKeysOf(cell).every(isWhole)));
+  }
+  return named;
+}
+
+/** These ranges, and the other copies of their increments that the stored row knows. */
+export function withCopiesIn(stored: Row, ranges: readonly CountRange[]): CountRange[] {
+  return withOtherCopies(
+    ranges,
+    hidingIn(stored).counters.flatMap(({ copies }) => copies),
+  );
+}
+
+const REPLACING: ReadonlySet<string> = new Set(["assign", "reset", "enable", "disable", "add", "remove", "clear"]);
+
+/** True if the operation removes or replaces the values that its writer saw at its place. */
+export function replaces(op: Op | BackOp): op is Op {
+  return "removeAll" in op || ("slot" in op && REPLACING.has(op.slot.op));
+}
+
+export function replacingOps(ops: readonly (Op | BackOp)[]): Op[] {
+  return ops.filter(replaces);
+}
+
+/** True if the operation removes values of all types at its path and below. */
+export function removesAllBelow(op: Op | BackOp): op is Op {
+  return "removeAll" in op || ("slot" in op && op.slot.op === "assign" && op.path.length === 0);
+}
+
+/** The cells that an operation removes or replaces if its writer has seen them.
+ *  @param row without expiries and hidden cells */
+export function cellsMetBy(op: Op, row: Pick<Row, "cells">): Cell[] {
+  const large = largeCells(row);
+  const elements = "slot" in op && "elements" in op.slot ? op.slot.elements : null;
+  const near = large && (elements ? elementsAt(large, op.path, elements) : cellsBelow(large, op.path));
+  const cells = near ?? [...row.cells.values()];
+  if (!("slot" in op) || (op.slot.op === "assign" && op.path.length === 0))
+    return cells.filter(({ path }) => startsWith(path, op.path));
+  const [type, wanted] = [slotTypeOfOp(op.slot), elements && new Set(elements.map(toHex))];
+  return cells.filter(
+    ({ path, content }) =>
+      samePath(path, op.path) &&
+      slotTypeOf(content) === type &&
+      (!wanted || (content.kind === "element" && wanted.has(toHex(content.element)))),
+  );
+}

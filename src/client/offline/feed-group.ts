@@ -1,0 +1,96 @@
+import { type Copy, exists } from "./copy.ts";
+import type { Edit, News, Place, Told } from "./device.ts";
+import {
+  confirmed,
+  dropping,
+  isInMark,
+  lostEdits,
+  MAY_LACK,
+  type MarkEvent,
+  marksAfter,
+  NODE_LOST,
+  RESTORED,
+  withNews,
+} from "./journal.ts";
+
+// Turns the events of the change feed between two tokens into one change of the copy.
+
+export interface FeedGroup {
+  readonly records: Map<string, Told>;
+  readonly marks: MarkEvent[];
+  /** The names of the last batches without names. */
+  readonly batches: string[];
+  /** True if the records are a snapshot. */
+  readonly isWhole?: boolean;
+  readonly shards?: readonly number[] | undefined;
+  /** True if the cluster has lost writes that the device had seen. */
+  isLost?: boolean | undefined;
+  /** Set if the stream names values. */
+  readonly home?: string | undefined;
+  /** True if the device has just taken a new name, to which the marks don't belong. */
+  readonly isRenamed?: boolean;
+  /** True if the person may read nothing, so that no mark will confirm an edit. */
+  readonly isForbidden?: boolean;
+}
+
+export function newsOf(
+  copy: Copy,
+  group: FeedGroup,
+  position: Pick<Place, "token" | "needsAnswer" | "valueBytesMax">,
+): News {
+  const { place, sending } = copy;
+  const { records: told, batches, isWhole = false, isRenamed, isForbidden, home } = group;
+  const events = isRenamed ? [] : group.marks;
+  const marks = isRenamed ? {} : marksAfter(place.marks, events, isWhole);
+  const numbers = events.flatMap((mark) => mark.batches.flatMap(({ edits }) => edits.map(({ n }) => n)));
+  const counted = Math.max(
+    place.counted,
+    isRenamed || isForbidden ? sending.answered : copy.lastMarked(batches),
+    ...numbers,
+  );
+  const settled = copy.refused.filter(({ refusal }) => batches.includes(refusal?.batch as string)).map(confirmed);
+
+  const isMove = Boolean(place.home && home && place.home !== home);
+  const isRestored = !place.token && copy.records.size + copy.journal.chars > 0;
+  const why = isRestored ? (isForbidden ? MAY_LACK : RESTORED) : NODE_LOST;
+  const isLoss = isWhole && (isRestored || group.isLost);
+  const sharded = (group.shards?.length ?? 0) > 1 ? told : undefined;
+  const lost = isLoss || (isWhole && isMove) ? lostEdits(copy, { why, isMove: !isLoss, marks, batches, sharded }) : [];
+
+  // Other rights come with a snapshot. No value of a record that the person may no longer read stays on the disk.
+  const mayLackRights = (edit: Edit): unknown =>
+    (isForbidden || isInMark(copy, edit, marks) !== false) &&
+    edit.parts.some(({ key, ops }) => !told.get(key)?.type && ops[0]?.op !== "delete");
+  const { gone, dropped } =
+    lost.length > 0 ? { gone: [], dropped: undefined } : dropping(copy, isWhole && !isLoss ? mayLackRights : undefined);
+
+  if (isWhole)
+    for (const { key } of [...copy.records.values(), ...copy.journal.all().flatMap(({ parts }) => parts)])
+      if (!told.has(key)) told.set(key, { key });
+  const isMissing = (edit: Edit): unknown => !isLoss && !isForbidden && isInMark(copy, edit, marks) === false;
+  const records = [...told.values()]
+    .map((record) => {
+      const without = copy.journal.on(record.key).flatMap(({ edit }) => (isMissing(edit) ? (edit.id as number) : []));
+      return without.length > 0 ? { ...record, without } : record;
+    })
+    .filter((record) => {
+      const old = copy.records.get(record.key);
+      return old ? JSON.stringify(record) !== JSON.stringify(old) : exists(record);
+    });
+  return {
+    records,
+    isWhole,
+    edits: [...settled, ...withNews(copy, events, marks), ...lost],
+    gone,
+    place: {
+      ...position,
+      counted,
+      serial: place.serial + 1,
+      home: isWhole ? home : home && place.home,
+      marks,
+      losses: (place.losses ?? 0) + Number(isLoss || lost.length > 0),
+      // Once an entry says that dropped edits are lost, no later loss has to.
+      dropped: dropped ?? (lost.some(({ repeats }) => repeats) ? undefined : place.dropped),
+    },
+  };
+}

@@ -1,0 +1,169 @@
+import { type Op, onlyRemoves } from "../op.ts";
+import { isObject, memberOf, type Path, placeOf, removes } from "../places.ts";
+import { plain } from "../typed-values.ts";
+import type { Copy } from "./copy.ts";
+import { dependentsOf } from "./dependent-edits.ts";
+import type { Edit, Part, Refusal, Saw } from "./device.ts";
+import { legacySight } from "./legacy/sight.ts";
+import { sawEdit } from "./names.ts";
+import { type Item, itemsOf, meets, withPart } from "./values.ts";
+
+// What the author of an edit saw. The edit stores this, so that it removes exactly those values however late it arrives.
+
+// Maps nest so deep, and nodes compare no deeper.
+const DEPTH_MAX = 16;
+// Nodes take no more names for one record. A larger edit goes by the record's revision.
+const NAMES_MAX = 20_000;
+// Ids that are closer than this come from one tab.
+const IDS_NEAR = 2 ** 20;
+// Nodes keep the removal of a lost value for this long.
+const LASTING_MS = 30 * 86_400_000;
+const OLD = "it is over 30 days old, and may bring back what was removed since";
+
+type Sight = Omit<Edit, "n" | "parts">;
+
+/** Returns what a new edit with these parts stores beside them. */
+export function sightOf(copy: Copy, parts: readonly Part[], id = copy.newId()): Sight {
+  const { place, sending, device } = copy;
+  const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, losses: place.losses };
+  const saw = parts.map((part) => sawOf(copy, part, id));
+  const hasNames = ({ key }: Part): unknown =>
+    (copy.told(key)?.names !== undefined || !copy.told(key)?.type) && copy.onTop(key).every(({ edit }) => edit.id);
+  if ((place.home || !place.token) && parts.every(hasNames))
+    return { ...made, id, seen: place.token, counted: Math.min(place.counted, sending.answered), saw };
+  const withoutNames = saw.map(({ revision, expires, isNew, changed, unseen }) => ({
+    revision,
+    expires,
+    isNew,
+    changed,
+    unseen,
+  }));
+  return { ...made, ...legacySight(copy, parts, withoutNames as Saw[]) };
+}
+
+/** Returns what a listed edit stores when it is sent again. It has a refusal if it must return to the list. */
+export function sightAgain(copy: Copy, old: Edit): Sight {
+  const { n: _, parts, refusal, ...kept } = old;
+  const { slug, detail, isBehind, warning } = refusal as Refusal;
+  const same = { ...kept, name: copy.device.newName() };
+  const reason = warning ?? (old.isLost && copy.device.nowMs() - old.atMs > LASTING_MS && OLD);
+  if (reason) return { ...same, refusal: { ...refusal, slug, detail: `${reason}: decide again`, warning: "" } };
+  const earlier = copy.refused.filter(({ id, isAsked }) => isAsked && old.saw?.some((saw) => sawEdit(saw, id)));
+  if (dependentsOf(earlier, [{ ...old, n: Number.MAX_VALUE }], { slug, detail }).length > 0)
+    return { ...same, refusal };
+  // After these refusals, the person decides on what shows now.
+  const looksAgain = old.id
+    ? /seen-lost|precondition/.test(slug) || (isBehind && !old.isAsked)
+    : old.isLost || old.repeats || /seen-lost|restored|own-edit-away/.test(slug);
+  if (!old.id || !old.isAsked) return looksAgain ? sightOf(copy, parts) : withNewId(same, old.id && copy.newId());
+  if (!looksAgain) return same;
+  // A node may have values of the edit, and may get those that it has named. No one token covers all that it names now.
+  const now = sightOf(copy, parts, old.id);
+  const saw = now.saw?.map((part, at): Saw => {
+    const then = old.saw?.[at];
+    const names = part.names?.map((list, i) => [...(then?.names?.[i] ?? []), ...list]);
+    return { ...part, names, own: [...(then?.own ?? []), ...(part.own ?? [])] };
+  });
+  return { ...same, ...now, seen: "", saw };
+}
+
+/** A later edit may have named the old id, although this edit had been refused. */
+function withNewId(sight: Sight, id: number | undefined): Sight {
+  return id
+    ? { ...sight, id, saw: sight.saw?.map((saw) => (saw.isNew ? { ...saw, incarnations: [id] } : saw)) }
+    : sight;
+}
+
+function sawOf(copy: Copy, part: Part, id: number): Saw {
+  const { key, ops, ttl, onlyIf } = part;
+  const [told, onTop, shown] = [copy.told(key), copy.onTop(key), copy.items(key)];
+  // A waiting edit may hide a received value. If that edit is refused, this one must still remove the value.
+  const received = ops.some((op) => !/crement|take|give/.test(placeOf(op)[0].op)) ? [...itemsOf(told), ...shown] : [];
+  const names = ops.map((op) => namesOf(received.filter(meets(op))));
+  const all = ttl || (onlyIf && ops[0]?.op === "delete") ? shown.flatMap(shownNames) : undefined;
+  const fits = Math.max(names.flat().length, all?.length ?? 0) <= NAMES_MAX;
+  const isNew = shown.length === 0;
+  const incarnations = new Set([...(told?.incarnations ?? []), ...onTop.flatMap(({ saw }) => saw?.incarnations ?? [])]);
+  return {
+    revision: told?.type ? (told.revision ?? "") : null,
+    expires: copy.hides(key) ? undefined : expiresOf(copy, part),
+    isNew,
+    changed: ops.map((op) => changedBy(copy, part, op)),
+    unseen: unseenBy(part, shown),
+    ...(fits && { names, shown: all }),
+    own: ownIds(copy, key),
+    incarnations: isNew ? [id] : [...incarnations],
+  };
+}
+
+/** The names that an operation needs. `Saw.own` covers own values, but not the number at which an own counter with bounds stands. */
+function namesOf(items: readonly Item[]): string[] {
+  const names = items.flatMap(({ names, isOwn }) => (isOwn && !names[0]?.includes("=") ? [] : names));
+  // Of two names of one counter with bounds, the later one has the number that shows.
+  return [...new Map(names.map((name) => [name.split("=")[0], name])).values()];
+}
+
+/** A value that a policy has merged is not stored. An own count is named by its edit, until its ranges are known. */
+function shownNames({ names, isOwn }: Item): readonly string[] {
+  return isOwn || names.length === 1 ? names.slice(0, 1) : [];
+}
+
+function unseenBy(part: Part, shown: readonly Item[]): Saw["unseen"] {
+  if (!part.ops.some(onlyRemoves)) return undefined;
+  // What the edit itself writes counts as seen.
+  const written = part.ops.filter((op) => !onlyRemoves(op));
+  const known = [
+    ...shown,
+    ...withPart([], { key: part.key, ops: written, edit: {} as Edit, saw: undefined, counts: [] }, []),
+  ];
+  return part.ops.map((op) => {
+    const [{ elements }, met] = [placeOf(op)[0], known.filter(meets(op))];
+    if (!onlyRemoves(op) || !elements) return onlyRemoves(op) && met.length === 0;
+    const there = new Set(met.map(({ element }) => element));
+    const missing = (elements as unknown[]).filter((element) => !there.has(JSON.stringify(element)));
+    return missing.length > 0 && missing;
+  });
+}
+
+/** A tab gives its edits consecutive ids, so one range normally covers all that show on top of a record. */
+function ownIds(copy: Copy, key: string): [number, number][] {
+  const ranges: [number, number][] = [];
+  const listed = copy.refused;
+  const ids = copy.onTop(key).map(({ edit }) => edit.id ?? 0);
+  for (const id of ids.sort((a, b) => a - b)) {
+    const last = ranges.at(-1);
+    const isNext =
+      last && id - last[1] < IDS_NEAR && !listed.some(({ id: other = 0 }) => last[1] < other && other < id);
+    if (isNext) last[1] = id;
+    else ranges.push([id, id]);
+  }
+  return ranges;
+}
+
+/** Returns the expiry time that a node must compare with that of its record. Undefined if the edit is meant for any. */
+function expiresOf(copy: Copy, { key, ops, ttl, onlyIf }: Part): Saw["expires"] {
+  const [told, waiting] = [copy.records.get(key), copy.pending.get(key)];
+  // An edit that needs its record is meant to end with it. And a TTL is meant for values whose earlier end the author saw.
+  const mayEnd = (ttl ? told?.until : onlyIf) || waiting?.some((part) => part.ttl);
+  if (!mayEnd) return told?.expires ?? null;
+  // But one that extends it must not begin it anew, and a delete with a condition must not take what others have extended.
+  const isClaim = ops[0]?.op === "delete" && !waiting?.some((part) => part.ttl || part.ops.some(removes));
+  return ttl || isClaim ? told?.expires : undefined;
+}
+
+function changedBy(copy: Copy, { key }: Part, outer: Op): Path[] | undefined {
+  const [{ value }, path] = placeOf(outer);
+  if (value === undefined || copy.shown(key).error) return undefined;
+  // Not the value that shows: the application may have changed that one in place.
+  const record = copy.typed(key);
+  const before = path.reduce(memberOf, record && plain(record, key));
+  return before === undefined ? before : differences(before, value, []);
+}
+
+function differences(before: unknown, after: unknown, path: Path): Path[] {
+  if (!isObject(before) || !isObject(after) || path.length === DEPTH_MAX)
+    return JSON.stringify(before) === JSON.stringify(after) ? [] : [path];
+  return Object.keys({ ...before, ...after }).flatMap((name) =>
+    differences(memberOf(before, name), memberOf(after, name), [...path, name]),
+  );
+}

@@ -1,0 +1,210 @@
+import type { Op } from "../op.ts";
+import { isInside, type Path, placeOf } from "../places.ts";
+import type { Typed } from "../typed-values.ts";
+import { amountOf, hasBounds, typed, typeOfOp } from "./apply.ts";
+import type { NameTree, Told, ToldSibling } from "./device.ts";
+import type { Pending } from "./edit-index.ts";
+import { idIn, joinedRanges, type Range, rangesIn, rangesLeft, sawEdit } from "./names.ts";
+
+// Computes what a record shows: the values that the node has sent, plus the values of this device's edits that the node is missing, minus
+// all that these edits name. Nodes apply the same names, so the record doesn't change when an edit is confirmed.
+
+/** One value of a record: a register's value, an element, a flag, a range of counts, a reset, or a counter with bounds. */
+export interface Item {
+  readonly path: Path;
+  /** For an element, the value is that element. For counts, it is their amount. */
+  readonly typed: Typed;
+  /** The value is gone once one of these is named. Empty if the node has sent no names. */
+  readonly names: readonly string[];
+  /** The JSON of an element. */
+  readonly element?: string;
+  /** Set if the node has sent the value as a sibling, or as a part of one. */
+  readonly sibling?: ToldSibling | undefined;
+  /** True if the value comes from an edit of this device, and not from the node. */
+  readonly isOwn?: true;
+}
+
+export function itemsOf(told: Told | undefined): Item[] {
+  if (!told?.type) return [];
+  const { type, value, contentType, min, max, names, siblings = [] } = told;
+  return [
+    ...itemsAt([], { type, value, contentType, min, max } as Typed, names),
+    ...siblings.flatMap((sibling) =>
+      itemsAt(sibling.path ?? [], { type: "register", ...sibling }, sibling.names, sibling),
+    ),
+  ];
+}
+
+function itemsAt(path: Path, found: Typed, tree: NameTree | undefined, sibling?: ToldSibling): Item[] {
+  const { type, value } = found;
+  const inside = (at: string | number): NameTree | undefined => (tree as Record<string, NameTree> | undefined)?.[at];
+  if (type === "map")
+    return Object.entries(value as object).flatMap(([field, member]) =>
+      itemsAt([...path, field], typed(member) as Typed, inside(field), sibling),
+    );
+  const leaves = type === "set" ? (value as unknown[]).map((element, at) => [element, inside(at)]) : [[value, tree]];
+  return leaves.flatMap(([leaf, text = ""]) =>
+    (text as string).split(" ").map((name) => ({
+      ...itemAt(
+        path,
+        { ...found, value: type === "counter" && name ? amountIn(name) : leaf },
+        name ? name.split("&") : [],
+      ),
+      sibling,
+    })),
+  );
+}
+
+function itemAt(path: Path, found: Typed, names: readonly string[]): Item {
+  return { path, typed: found, names, ...(found.type === "set" && { element: JSON.stringify(found.value) }) };
+}
+
+/** What a name of a counter stands for. That is 0 for a reset. */
+function amountIn(name: string): number {
+  const [range] = rangesIn([name]);
+  return range ? Number(range[2] - range[1]) * (name < "-" ? 1 : -1) : Number(name.split("=")[1] ?? 0);
+}
+
+/** Returns a test for the values that an operation removes or replaces if its author saw them. */
+export function meets(outer: Op): (item: Pick<Item, "path" | "typed" | "element">) => boolean {
+  const [{ op, elements }, path] = placeOf(outer);
+  if (/crement|take|give|bound/.test(op)) return () => false;
+  if (/delete|Field/.test(op) || (op === "assign" && path.length === 0)) return (item) => isInside(item.path, path);
+  const [type, wanted] = [typeOfOp(op), elements && new Set((elements as unknown[]).map((one) => JSON.stringify(one)))];
+  return (item) =>
+    item.path.length === path.length &&
+    item.typed.type === type &&
+    isInside(item.path, path) &&
+    (!wanted || (wanted as Set<unknown>).has(item.element));
+}
+
+/** Returns the ranges of the counts of own edits that an operation removes.
+ *  @param work all edits of the record */
+export function ownCounts({ saw }: Pending, op: Op, work: readonly Pending[]): string[] {
+  if (!/delete|Field|reset/.test(placeOf(op)[0].op)) return [];
+  const isMet = meets(op);
+  const counts = work.flatMap(({ edit, counts }) => (sawEdit(saw, edit.id) ? counts : []));
+  return joinedRanges(counts.flatMap(([path, name]) => (isMet({ path, typed: COUNTER }) ? name : [])));
+}
+
+const COUNTER: Typed = { type: "counter", value: 0 };
+
+/** Returns the items without those that one operation of a part names. An edit without names removes all that it meets. */
+function withoutNamed(items: readonly Item[], part: Pending, at: number, work: readonly Pending[]): Item[] {
+  const { edit, ops, saw } = part;
+  const op = ops[at] as Op;
+  const [isMet, names] = [meets(op), saw?.names?.[at]];
+  const ids = new Set([edit.id, ...(names ?? []).map(idIn)]);
+  let ranges: Range[] | undefined;
+  const left: Item[] = [];
+  for (const item of items) {
+    if (!isMet(item)) left.push(item);
+    else if (names && !item.names.map(idIn).some((id) => id !== undefined && (ids.has(id) || sawEdit(saw, id)))) {
+      ranges ??= rangesIn([...names, ...ownCounts(part, op, work)]);
+      left.push(...countsLeft(item, ranges));
+    }
+  }
+  return left;
+}
+
+function countsLeft(item: Item, removed: readonly Range[]): Item[] {
+  const parts = rangesIn(item.names).map((range) => rangesLeft(range, removed));
+  // An own count has one range for each node that has taken it.
+  if (item.isOwn || !parts[0]) return parts.every((left) => left.length > 0) ? [item] : [];
+  return parts[0]
+    .map(String)
+    .map((name) => ({ ...item, names: [name], typed: { ...item.typed, value: amountIn(name) } }));
+}
+
+/** Returns the items after one part of an edit.
+ *  @param work all edits of the record */
+export function withPart(before: readonly Item[], part: Pending, work: readonly Pending[]): readonly Item[] {
+  const { edit, ops, onlyIf } = part;
+  if (onlyIf && before.length === 0) return before;
+  let items = before;
+  for (const at of ops.keys()) {
+    items = withoutNamed(items, part, at, work);
+    items = withAdded(items, part, at);
+  }
+  if (!edit.taken) return items;
+  // The edit was confirmed before. What later edits have removed of it stays removed, in whatever order the node gets them.
+  const isOfEdit = ({ isOwn, names }: Item): unknown => isOwn && idIn(names[0] ?? "") === edit.id;
+  let own = items.filter(isOfEdit);
+  for (const other of work)
+    if (other.edit.id !== edit.id && other.edit.id)
+      for (const at of other.ops.keys()) own = withoutNamed(own, other, at, work);
+  return [...items.filter((item) => !isOfEdit(item)), ...own];
+}
+
+function withAdded(items: readonly Item[], { edit, ops, saw, counts }: Pending, at: number): readonly Item[] {
+  const outer = ops[at] as Op;
+  const [leaf, path] = placeOf(outer);
+  const { op, elements, ...args } = leaf;
+  const [type, id] = [typeOfOp(op), `${edit.id ?? 0}`];
+  const add = (values: readonly Typed[], ...names: string[]): Item[] => [
+    ...items,
+    ...values.map((value): Item => ({ ...itemAt(path, value, names), isOwn: true })),
+  ];
+  const isHere = (other: Path): boolean => other.length === path.length && isInside(other, path);
+  if (op === "add")
+    return add(
+      (elements as unknown[]).map((value) => ({ type, value })),
+      id,
+    );
+  if (op === "assign" || op === "enable") return add([{ type, value: true, ...assignedIn(outer) }], id);
+  if (op === "bound") return add([{ ...COUNTER, ...args }], `${id}=${args.value ?? 0}`);
+  if (op === "reset") return saw?.unseen?.[at] ? items : add([COUNTER], id);
+  if (type !== "counter" || op === "delete") return items;
+  const stock = items.find((item) => hasBounds(item.typed) && isHere(item.path));
+  if (stock) {
+    const value = (stock.typed.value as number) + amountOf(leaf);
+    const names = stock.names.map((name) => `${idIn(name)}=${value}`);
+    return items.map((item) => (item === stock ? { ...stock, names, typed: { ...stock.typed, value } } : item));
+  }
+  const ranges = counts.flatMap(([counter, name]) => (isHere(counter) ? name : []));
+  return /crement/.test(op) ? add([{ type, value: amountOf(leaf) }], `${id}#`, ...ranges) : items;
+}
+
+/** The members of the register that an operation assigns. */
+function assignedIn({ op, ops, field: _, upload, ...args }: Op): object {
+  if (op === "update") return assignedIn((ops as [Op])[0]);
+  return op === "attach" ? { value: { $file: upload, ...args } } : args;
+}
+
+/** Returns the value that these items make up. The first type at a place wins, and among registers the last own value.
+ *  @param siblings gets the values that lose */
+export function valueOf(items: readonly Item[], siblings: Set<ToldSibling>, depth = 0): Typed | undefined {
+  const [first] = items;
+  if (!first) return undefined;
+  const typeOf = ({ path, typed }: Item): string => (path.length > depth ? "map" : typed.type);
+  const type = typeOf(first);
+  const same = items.filter((item) => typeOf(item) === type || void (item.sibling && siblings.add(item.sibling)));
+  const values = same.map((item) => item.typed.value);
+  if (type === "map") {
+    const fields = new Map<string, Item[]>();
+    for (const item of same) {
+      const field = item.path[depth] as string;
+      if (!fields.get(field)?.push(item)) fields.set(field, [item]);
+    }
+    const members = [...fields].map(([field, inside]) => [field, valueOf(inside, siblings, depth + 1)]);
+    return { type, value: Object.fromEntries(members) };
+  }
+  if (type === "set")
+    return { type, value: [...new Map(same.map(({ element }, at) => [element, values[at]])).values()] };
+  if (type === "counter")
+    return leafOf(
+      first,
+      values.reduce((sum: number, value) => sum + Number(value), 0),
+    );
+  const winner = same.findLast(({ isOwn }) => isOwn) ?? first;
+  const others = new Map(same.map((item) => [JSON.stringify(item.typed.value), item]));
+  others.delete(JSON.stringify(winner.typed.value));
+  for (const { path, typed, sibling } of others.values())
+    siblings.add({ ...sibling, ...typed, path, shown: winner.isOwn || winner.sibling ? undefined : sibling?.shown });
+  return leafOf(winner, winner.typed.value);
+}
+
+/** A field of a map is recognized by its members, so it must have no others. */
+function leafOf({ typed: { type, contentType, min, max } }: Item, value: unknown): Typed {
+  return { type, value, ...(type === "counter" ? { min, max } : { contentType }) } as Typed;
+}

@@ -1,0 +1,80 @@
+import { type Cell, encodeElement, IDS_LEVEL, type Row } from "../../../crdt/index.ts";
+import { fieldsOf, placeOf, type Shown } from "../../core/conflicts/projection.ts";
+import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
+import { shardIndexOfMark } from "../../core/kernel/device-mark-keys.ts";
+import { homeOf } from "../../core/metadata/homes.ts";
+import { isCounting, usualLevel } from "../consistency/levels.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { readMark } from "../records/edits/marks.ts";
+import type { RecordNames } from "../records/edits/names.ts";
+import type { View } from "../values/json.ts";
+
+// What the change feed sends to a device from feature level 5 on: the names of values, and the device's marks.
+
+export function hasIds({ plane }: Pick<LocalShard, "plane">): boolean {
+  return (plane.state?.featureLevel ?? 0) >= IDS_LEVEL;
+}
+
+/** The header that tells a device that this stream names values. Its value changes when the bucket moves. */
+export function idsHeader(local: Pick<LocalShard, "plane">, bucket: string): Readonly<Record<string, string>> {
+  const { state } = local.plane;
+  return state && hasIds(local) ? { "starling-ids": String(homeOf(state, bucket)?.first ?? 0) } : {};
+}
+
+/** The data of an event `edits`. */
+export function editsEvent(local: LocalShard, { bucket, key }: { bucket: string; key: string }, row: Row): string {
+  const { has, batches } = readMark(row);
+  // The feed reports an edit as soon as this node has it. Only the batch's response confirms a level that needs other nodes.
+  const level = usualLevel(local, "w", bucket);
+  return JSON.stringify({
+    index: shardIndexOfMark(key),
+    has,
+    batches: batches.map(({ name, edits }) => ({ name, edits })),
+    level: isCounting(level) ? level : undefined,
+  });
+}
+
+/** The names of a visible value, in the shape of that value: an object for a map, a list for a set, and otherwise one text. A text has the
+ *  names of equal values, separated by spaces. `&` joins the names of values that a policy has merged into one.
+ *  @param cells the cells at the value's path and below, of any type */
+export function namesView(shown: Shown, cells: readonly Cell[], depth: number, names: RecordNames): View {
+  const { slots } = placeOf(cells, depth);
+  switch (shown.type) {
+    case "map": {
+      const fields = fieldsOf(slots.get("map") ?? [], depth);
+      return new Map(
+        fields.map(([name, inside]) => [name, namesView(shown.fields.get(name) as Shown, inside, depth + 1, names)]),
+      );
+    }
+    case "set":
+      return namesOfElements(shown.elements, slots.get("set") ?? [], names);
+    case "register": {
+      const all = slots.get("register") ?? [];
+      if (!shown.cell) return names.of(all).join("&");
+      const isEqual = ({ content }: Cell): boolean =>
+        content.kind === "register" &&
+        content.contentType === shown.contentType &&
+        equalBytes(content.bytes, shown.bytes);
+      return names.of(all.filter(isEqual)).join(" ");
+    }
+    case "counter":
+      return names.of(slots.get(shown.bounds ? "bounded" : "counter") ?? []).join(" ");
+    case "flag":
+      return names.of(slots.get("flag") ?? []).join(" ");
+    case "document":
+      return names.of(shown.cells).join(" ");
+  }
+}
+
+function namesOfElements(
+  elements: Extract<Shown, { readonly type: "set" }>["elements"],
+  cells: readonly Cell[],
+  names: RecordNames,
+): string[] {
+  const byElement = new Map<string, Cell[]>();
+  for (const cell of cells) {
+    const at = cell.content.kind === "element" ? toHex(cell.content.element) : "";
+    byElement.set(at, [...(byElement.get(at) ?? []), cell]);
+  }
+  return elements.map((element) => names.of(byElement.get(toHex(encodeElement(element))) ?? []).join(" "));
+}

@@ -1,0 +1,50 @@
+import { garbageIn, isPresent, keptUntilMs, type Row } from "../../../crdt/index.ts";
+import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
+import type { Commit, KeyRange, RowKey, Store } from "../../storage/store.ts";
+import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
+import { recordOfAuxRow } from "../rows/aux-rows.ts";
+
+// A secondary index of the records that store hidden cells or tombstones without need, ordered by the time from which these may be removed.
+// Like the expiry index, each node builds it from its own records, in the transactions that change them.
+
+export const tombstoneBucket: string = `${dueBucket}-tombstones`;
+
+/** The node that wrote a tombstone removes it. The other nodes wait this much longer, in case that the writer has left. */
+const OTHERS_WAIT_MS = 60_000;
+
+const PRESENT = 1;
+const DELETED = 2;
+
+type IndexRow = Commit["rows"][number];
+type RecordKey = RowKey & { readonly slot: number };
+
+/** The index row that a record should have at this node. Null for nearly all records. */
+export function tombstoneRowOf(record: RecordKey, row: Row, node: NodeId): IndexRow | null {
+  const { hidden, idle } = garbageIn(row);
+  if (hidden.length + idle.length === 0) return null;
+  const isOwn = [...idle, ...hidden].some(({ dot }) => nodeOfActor(dot.actor) === node);
+  const times = [...hidden.map(({ stamp }) => stamp.hlc.ms), ...idle.map(keptUntilMs)];
+  const dueMs = times.reduce((a, b) => Math.min(a, b)) + (isOwn ? 0 : OTHERS_WAIT_MS);
+  const body = Uint8Array.of(isPresent(row) ? PRESENT : DELETED);
+  return { bucket: tombstoneBucket, key: dueKey(record, dueMs), slot: record.slot, body, conflict: false };
+}
+
+/** The index changes for a change of a record. */
+export function tombstoneRows(record: RecordKey, before: Row, after: Row, node: NodeId): readonly IndexRow[] {
+  const [old, wanted] = [tombstoneRowOf(record, before, node), tombstoneRowOf(record, after, node)];
+  if (!old) return wanted ? [wanted] : NONE;
+  if (old.key !== wanted?.key) return [{ ...old, body: null }, ...(wanted ? [wanted] : [])];
+  return old.body?.[0] === wanted.body?.[0] ? NONE : [wanted];
+}
+
+const NONE: readonly IndexRow[] = [];
+
+export const INDEX_PAGE: KeyRange = { bucket: tombstoneBucket, prefix: "", limit: 1_000, maxBytes: 2 ** 20 };
+
+/** The records that are deleted, and still have a row because of their tombstones. */
+export async function* deletedRecords(store: Pick<Store, "scanKeys">): AsyncGenerator<RowKey, void> {
+  for (let rows = await store.scanKeys(INDEX_PAGE); rows.length > 0; ) {
+    for (const row of rows) if (row.body?.[0] === DELETED) yield recordOfAuxRow(row).record;
+    rows = await store.scanKeys({ ...INDEX_PAGE, after: (rows.at(-1) as RowKey).key });
+  }
+}

@@ -1,0 +1,102 @@
+import {
+  type Add,
+  type BackOp,
+  type Dot,
+  type ExactWrite,
+  hasKind,
+  idOfBytes,
+  idOfDot,
+  incarnationsAfter,
+  type Naming,
+  type Op,
+  type Row,
+  removesAllBelow,
+  replacingOps,
+  type Seen,
+  type Stamp,
+  seenByName,
+  type ValueId,
+  withId,
+  withIncarnations,
+  withTombstones,
+} from "../../../crdt/index.ts";
+import type { WriteRequest } from "../types/records.ts";
+
+// The part of a local write that needs feature level 5: ids for its values, tombstones for its removals, and its record's incarnations.
+
+type Ops = readonly (Op | BackOp)[];
+
+interface Plan {
+  readonly adds: readonly Add[];
+  readonly removes: readonly Dot[];
+}
+
+export interface ExactInput {
+  readonly request: WriteRequest;
+  readonly stored: Row;
+  /** Returns the row as readers see it now. */
+  readonly shown: () => Row;
+  /** The first dot of the write. */
+  readonly next: Dot;
+}
+
+/** Plans a write with `plan`, and makes its removals exact (crdt/exact-removal.ts). */
+export function planExactly<T extends Plan>(
+  input: ExactInput,
+  given: Ops,
+  seen: Seen,
+  plan: (ops: Ops, seen: Seen) => T,
+): T {
+  const { request, stored, next } = input;
+  const { named } = request;
+  const ops = given.some(isBound) ? withCounterIds(given, idOfWrite(request, next)) : given;
+  const namings = named?.namings ?? namingsOfContext(request);
+  const all = named ? named.all : request.life === undefined ? undefined : namesInContext(request);
+  if (!named && !all && namings.length === 0 && !mayNeedTombstone(stored, ops)) return plan(ops, seen);
+  const write: ExactWrite = { stored, shown: input.shown(), ops, namings, actor: next.actor };
+  const known = seenByName(write, seen, all);
+  const planned = plan(ops, known);
+  return withTombstones(write, known, named ? { ...planned, adds: withId(planned.adds, named.id) } : planned);
+}
+
+/** False for nearly all writes, and fast for those. */
+function mayNeedTombstone(stored: Row, ops: Ops): boolean {
+  const only = stored.cells.size === 1 ? stored.cells.values().next().value : undefined;
+  if (stored.cells.size === 0 || only?.content.kind === "register") return false;
+  if (ops.some((op) => "back" in op)) return hasKind(stored, "tombstone");
+  return ops.some((op) => ("slot" in op && op.slot.op === "reset") || removesAllBelow(op));
+}
+
+function isBound(op: Op | BackOp): boolean {
+  return "slot" in op && op.slot.op === "bound";
+}
+
+function withCounterIds(ops: Ops, id: ValueId): Ops {
+  return ops.map((op) => ("slot" in op && op.slot.op === "bound" ? { ...op, slot: { ...op.slot, id } } : op));
+}
+
+/** All nodes that accept the same request give its write the same id. */
+function idOfWrite({ named, mark }: WriteRequest, next: Dot): ValueId {
+  return named?.id ?? (mark ? idOfBytes(mark.id) : idOfDot(next));
+}
+
+function namesInContext({ seen }: WriteRequest): Naming["names"] | undefined {
+  return seen !== "blind" && "names" in seen ? seen.names : undefined;
+}
+
+/** A context names the values of the whole record, without their paths. So only a removal of the whole record can hide those that are
+ *  absent. Rules can't validate such a removal, and make the write wait for the absent dots instead (judging.ts). */
+function namingsOfContext(request: WriteRequest): Naming[] {
+  const names = namesInContext(request);
+  if (!names) return [];
+  const hides = (op: Op): boolean => op.path.length === 0 && removesAllBelow(op) && !request.judge?.asksWhatGoes;
+  return replacingOps(request.ops).map((op) => ({ op, names, absent: hides(op) ? "hide" : "ignore" }));
+}
+
+/** Adds the record's incarnations to the stamp of a write.
+ *  @param shown the row as readers see it before the write
+ *  @param request absent if the node has planned the write by itself */
+export function stampWithIncarnations(stamp: Stamp, shown: Row, next: Dot, request?: WriteRequest): Stamp {
+  const incarnations = incarnationsAfter(shown, () => (request ? idOfWrite(request, next) : idOfDot(next)));
+  return incarnations ? withIncarnations(stamp, incarnations) : stamp;
+}
