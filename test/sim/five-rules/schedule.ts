@@ -1,0 +1,460 @@
+import type { Edit } from "../../../src/client/offline/device.ts";
+import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
+import type { SimCluster } from "../cluster.ts";
+import { sendJson, setHome } from "../homes.ts";
+import { moved, movesEnded } from "../moves.ts";
+import { Phone } from "../phone.ts";
+import { restoredNode } from "../twins.ts";
+import {
+  deviceViewOf,
+  type History,
+  type Op,
+  onlyRemoves,
+  type Reason,
+  reasonsFor,
+  seenAt,
+  type Taking,
+  takingOf,
+  textOf,
+  viewOf,
+  type Write,
+} from "./oracle.ts";
+import { put } from "../scenarios/kit.ts";
+
+// Runs a random schedule with two real nodes and two real offline clients, and compares each step with the oracle. Devices are offline
+// between their steps, and nodes that reach each other converge between steps. So the schedule knows what each of them has.
+
+const NODES = ["eu1", "us1"] as const;
+type Node = (typeof NODES)[number];
+/** These lie in different shards of most homes. */
+const KEYS = ["dev-page-1", "dev-page-2", "dev-page-3"] as const;
+type Key = (typeof KEYS)[number];
+
+const OPS = ["set r", "add s", "count c", "remove s", "drop s", "reset c", "drop c", "delete", "take k", "drop k", "restock k"];
+const USUAL = { edit: 8, sync: 5, follow: 2, online: 4, again: 3 };
+const FAULTS = { cut: 1.5, heal: 1, silence: 2, move: 0.6, reshard: 0.3, backup: 1, restore: 0.5, lose: 0.4, restart: 0.3, dismiss: 0.3 };
+type Step = keyof typeof USUAL | keyof typeof FAULTS;
+
+const REASONS: readonly (readonly [RegExp, Reason])[] = [
+  [/^precondition-failed/, "absent"],
+  [/^(?:out-of|no)-bounds/, "bounds"],
+  [/was created at this key/, "replaced"],
+  [/takes only the record/, "changed"],
+  [/can only be removed whole/, "stock"],
+  [/has not seen, and the node has one/, "missed"],
+  [/has lost or rewritten values/, "lost"],
+];
+
+type Histories = Record<Key, Set<Taking>>;
+const historiesOf = (...all: Histories[]): Histories =>
+  Object.fromEntries(KEYS.map((key) => [key, new Set(all.flatMap((histories) => [...histories[key]]))])) as Histories;
+
+interface Device {
+  readonly phone: Phone;
+  /** By the id of their edit, in the order of the queue. */
+  readonly writes: Map<number, { readonly key: Key; readonly write: Write }>;
+  readonly told: Histories;
+  readonly everTold: Histories;
+  /** The records that the current connection has sent. */
+  readonly sent: Set<Key>;
+  node: Node;
+  losses: number;
+  isSilent: boolean;
+}
+
+export class RuleBroken extends Error {}
+
+/** Resolves with how often each kind of step and of refusal has occurred. Rejects with RuleBroken, whose message has the steps. */
+export async function runSchedule(seed: number): Promise<Map<string, number>> {
+  const counts = new Map<string, number>();
+  await withBackups(seed, { eu: 1, us: 1 }, (c) => new Schedule(c, seededRng(seed), counts).run(), { everyMs: 36_000_000 });
+  return counts;
+}
+
+class Schedule {
+  readonly #c: SimCluster;
+  readonly #rng: Rng;
+  readonly #counts: Map<string, number>;
+  readonly #log: string[] = [];
+  readonly #devices: Device[];
+  readonly #ops: string[];
+  #at: Record<Node, Histories> = { eu1: historiesOf(), us1: historiesOf() };
+  #backup: Histories | undefined;
+  #restored: SimCluster["request"] | undefined;
+  #isCut = false;
+  #shards = 0;
+  #isInHome = false;
+  #losses = 0;
+  #serial = 0;
+  #broken: string | undefined;
+  /** Two nodes have taken one count or sale of these records. A removal that knows one copy may miss the other, as the manual says. */
+  readonly #doubled = new Set<Key>();
+  readonly #unjudged = new Set<Key>();
+
+  constructor(c: SimCluster, rng: Rng, counts: Map<string, number>) {
+    [this.#c, this.#rng, this.#counts] = [c, rng, counts];
+    const share = 3 + rng.below(7);
+    this.#ops = [OPS[rng.below(3)] as string, ...OPS.filter(() => rng.below(10) < share)];
+    this.#devices = [this.#newDevice(), this.#newDevice()];
+  }
+
+  async run(): Promise<void> {
+    const rng = this.#rng;
+    const kinds = [...Object.entries(USUAL), ...Object.entries(FAULTS).filter(() => rng.below(10) < 6)];
+    const weighted = kinds.flatMap(([kind, weight]) => Array<Step>(Math.ceil(weight * (2 + rng.below(12)))).fill(kind as Step));
+    try {
+      // Only a bucket that has a record can move.
+      await put(this.#c, "eu1", "anchor", 0);
+      for (const device of this.#devices) await device.phone.load().then(() => this.#connect(device, "eu1", "sync"));
+      for (let left = 30 + rng.below(40); left > 0; left--) await this.#step(this.#pick(weighted));
+      await this.#finish();
+    } finally {
+      for (const { phone } of this.#devices) phone.kill();
+    }
+  }
+
+  #pick<T>(all: readonly T[]): T {
+    return all[this.#rng.below(all.length)] as T;
+  }
+
+  #count(what: string): void {
+    this.#counts.set(what, (this.#counts.get(what) ?? 0) + 1);
+  }
+
+  #check(holds: unknown, what: string): void {
+    if (!holds) this.#broken ??= what;
+  }
+
+  async #step(step: Step, device = this.#pick(this.#devices), node = this.#pick(NODES)): Promise<void> {
+    this.#log.push(`${step} (device ${this.#devices.indexOf(device)}, ${node})`);
+    if (step === "edit") await this.#edit(device);
+    else if (step === "online") await this.#online(node);
+    else if (step === "sync" || step === "follow" || step === "silence") await this.#connect(device, node, step);
+    else if (step === "again" || step === "dismiss") await this.#decide(device, step);
+    else if (await this.#fault(step, node)) this.#count(step);
+    await this.#compare();
+  }
+
+  #request(node: Node, ...rest: [Parameters<SimCluster["request"]>[1], Parameters<SimCluster["request"]>[2]?]) {
+    return (this.#restored ?? this.#c.request.bind(this.#c))(node, ...rest);
+  }
+
+  // ---- the cluster
+
+  #join(): void {
+    if (!this.#isCut) this.#at.eu1 = this.#at.us1 = historiesOf(this.#at.eu1, this.#at.us1);
+  }
+
+  async #heal(): Promise<void> {
+    if (!this.#isCut) return;
+    this.#c.heal();
+    this.#isCut = false;
+    await this.#c.kernel.sleep(20_000);
+    this.#join();
+  }
+
+  /** Returns false if the step is not possible now. A restored cluster has one node. */
+  async #fault(step: Step, node: Node): Promise<boolean> {
+    const c = this.#c;
+    if (step === "restore" && this.#backup) {
+      this.#restored = await restoredNode(c, Number.POSITIVE_INFINITY, `restorer-${this.#losses++}`);
+      this.#isCut = false;
+      this.#at.eu1 = this.#at.us1 = historiesOf(this.#backup);
+      return true;
+    }
+    if (this.#restored || step === "restore" || (step === "cut" && this.#isCut)) return false;
+    if (step === "cut") {
+      c.cutRegion("us");
+      [this.#isCut, this.#at.us1] = [true, historiesOf(this.#at.us1)];
+    } else if (step === "backup") {
+      if ((await backUpNow(c, "eu1")).state === "done") this.#backup = historiesOf(this.#at.eu1);
+    } else if (step === "lose" || step === "restart") await this.#restart(step === "lose" ? "us1" : node, step === "lose");
+    else await this.#heal();
+    if (step === "move" || step === "reshard") await this.#relocate(step);
+    return true;
+  }
+
+  async #restart(node: Node, losesDisk: boolean): Promise<void> {
+    const c = this.#c;
+    if (!losesDisk) await this.#heal();
+    c.crash(node);
+    if (losesDisk) {
+      c.wipe(node);
+      c.heal();
+      [this.#isCut, this.#at.us1] = [false, this.#at.eu1];
+      this.#losses += 1;
+    }
+    c.start(node);
+    await c.kernel.sleep(losesDisk ? 60_000 : 15_000);
+  }
+
+  async #relocate(step: "move" | "reshard"): Promise<void> {
+    const settings = { regions: { eu: 1, us: 1 }, shards: 2 };
+    if (this.#shards === 0) await setHome(this.#c, "home", settings);
+    this.#shards ||= 2;
+    if (step === "reshard" && this.#isInHome) {
+      this.#shards = 5 - this.#shards;
+      await (await sendJson(this.#c, "eu1", "PUT", "/cluster/homes/home", { ...settings, shards: this.#shards })).text();
+      await this.#c.kernel.sleep(20_000);
+      return movesEnded(this.#c);
+    }
+    this.#isInHome = !this.#isInHome;
+    await moved(this.#c, "eu1", this.#isInHome ? "home" : "everywhere");
+  }
+
+  // ---- writes
+
+  #newOp(): [Key, Op] {
+    const [op, field = ""] = this.#pick(this.#ops).split(" ") as [Op["op"], string?];
+    const value = op === "set" ? ++this.#serial : op === "restock" ? 20 : 1 + this.#rng.below(3);
+    const element = op === "add" || op === "remove" ? this.#pick(["p", "q"]) : undefined;
+    // Most writes go to one record, so that they meet.
+    return [this.#rng.below(4) > 0 ? KEYS[0] : this.#pick(KEYS), { op, field, value, element }];
+  }
+
+  #take(node: Node, key: Key, write: Write): void {
+    const history = this.#at[node][key];
+    if ([...history].some((taking) => taking.write === write)) return;
+    const isElsewhere = NODES.some((other) => [...this.#at[other][key]].some((taking) => taking.write === write));
+    if (isElsewhere && /count|take/.test(write.op.op)) this.#doubled.add(key);
+    history.add(takingOf(history, write));
+  }
+
+  async #online(wanted: Node): Promise<void> {
+    const [key, op] = this.#newOp();
+    // With one creator, a record has at most one stock.
+    const node = op.op === "restock" ? "eu1" : wanted;
+    const request =
+      op.op === "delete"
+        ? { method: "DELETE", path: `/v1/kv/b/${key}` }
+        : { method: "POST", path: `/v1/ops/b/${key}`, headers: JSON_TYPE, body: JSON.stringify({ ops: jsonOf(op) }) };
+    const response = await this.#request(node, request);
+    const text = await response.text();
+    this.#log.push(`  ${key} ${JSON.stringify(op)} at ${node}: ${response.status}`);
+    if (response.status < 300) this.#take(node, key, { op, saw: new Set() });
+    else this.#check(op.op === "take" || response.status === 503, `a write got ${text}`);
+    await this.#c.kernel.sleep(600);
+  }
+
+  #stored({ phone }: Device): Edit[] {
+    return [...phone.disk.queue.values()].sort((a, b) => a.n - b.n);
+  }
+
+  #deviceView(device: Device, key: Key): ReturnType<typeof deviceViewOf> {
+    const live = this.#stored(device).flatMap(({ id = 0, refusal }) => (refusal ? [] : (device.writes.get(id) ?? [])));
+    return deviceViewOf(device.told[key], live.flatMap((own) => (own.key === key ? own.write : [])));
+  }
+
+  /** Returns what the author of an edit sees now. */
+  #look(device: Device, key: Key, write: Write): Write {
+    const view = this.#deviceView(device, key);
+    const own = [...device.writes.values()].filter((other) => other.key === key && other.write.view?.shown.length === 0);
+    const created = [...device.everTold[key]].filter((taking) => taking.roots.includes(taking.write));
+    const meant = new Set([...created, ...own].map((other) => other.write));
+    return { op: write.op, saw: new Set([...write.saw, ...seenAt(write.op, view.known)]), view, meant, losses: device.losses };
+  }
+
+  async #edit(device: Device): Promise<void> {
+    const [key, wanted] = this.#newOp();
+    const { shown, stock } = this.#deviceView(device, key);
+    const hasStock = shown.some(({ op }) => op.op === "restock");
+    if (wanted.op === "restock" || (wanted.op === "take" && (!hasStock || stock <= 0))) return;
+    if (this.#unjudged.has(key) || (shown.length === 0 && onlyRemoves(wanted))) return;
+    const op = { ...wanted, onlyIf: shown.length > 0 && this.#rng.below(4) === 0 };
+    const write = this.#look(device, key, { op, saw: new Set() });
+    const record = device.phone.copy.at(key);
+    const options = op.onlyIf ? ({ onlyIf: "present" } as const) : {};
+    await this.#c.kernel.sleep(2);
+    await (op.op === "delete" ? record.delete(options) : record.edit((it) => change(it as never, op), options));
+    const { id = 0, n } = this.#stored(device).at(-1) as Edit;
+    device.writes.set(id, { key, write });
+    this.#log.push(`  ${key} ${JSON.stringify(op)} as edit ${n}`);
+  }
+
+  async #decide(device: Device, step: "again" | "dismiss"): Promise<void> {
+    const listed = device.phone.copy.refused;
+    for (const entry of step === "again" && this.#rng.below(3) > 0 ? listed : listed.slice(0, 1)) {
+      const old = this.#stored(device).find(({ refusal, atMs }) => refusal && atMs === entry.at.getTime()) as Edit;
+      const own = device.writes.get(old.id ?? 0);
+      if (step === "dismiss" || !own) await entry.dismiss();
+      else await this.#again(device, entry, old, own);
+    }
+  }
+
+  async #again(device: Device, entry: Phone["copy"]["refused"][number], old: Edit, { key, write }: { key: Key; write: Write }) {
+    const looksAgain = /seen-lost|precondition/.test(entry.slug) || (old.refusal?.isBehind && !old.isAsked);
+    const next = looksAgain ? this.#look(device, key, old.isAsked ? write : { ...write, saw: new Set() }) : write;
+    await this.#c.kernel.sleep(2);
+    // The edit may no longer fit what shows, as a sale from a stock that is gone.
+    const isQueued = await entry.again().then(() => true, () => false);
+    const { id = 0, n, refusal } = this.#stored(device).at(-1) as Edit;
+    this.#log.push(`  edit ${old.n} (${entry.slug}) ${isQueued ? `is now ${n}` : "doesn't fit"}${refusal ? ", and listed" : ""}`);
+    if (!isQueued || refusal) return;
+    if (old.isLost) this.#count("lost edits sent again");
+    device.writes.set(id, { key, write: id === old.id ? Object.assign(write, next) : { ...next } });
+  }
+
+  // ---- connections
+
+  #newDevice(): Device {
+    const request: SimCluster["request"] = async (node, asked, options) => {
+      if (node !== device.node) throw new TypeError("this node is out of reach");
+      const response = await this.#request(device.node, asked, options);
+      return asked.method === "GET" && response.status === 200 ? noting(response, device.sent) : response;
+    };
+    const onBatch = (body: string, answer: string | null): void => {
+      if (answer !== null) this.#answered(device, body, answer);
+      else if (device.isSilent && !device.phone.isDeaf) this.#hear(device);
+      device.phone.isDeaf ||= device.isSilent;
+    };
+    const phone = new Phone({ cluster: this.#c, bucket: "b", nodes: NODES, rng: this.#rng.fork(), request, onBatch });
+    const known = { told: historiesOf(), everTold: historiesOf(), sent: new Set<Key>(), losses: 0 };
+    const device: Device = { phone, writes: new Map(), node: "eu1", isSilent: false, ...known };
+    return device;
+  }
+
+  #hear(device: Device): void {
+    for (const key of device.sent) {
+      device.told[key] = new Set(this.#at[device.node][key]);
+      for (const taking of device.told[key]) device.everTold[key].add(taking);
+    }
+    device.losses = this.#losses;
+  }
+
+  #answered(device: Device, body: string, answer: string): void {
+    const { items } = JSON.parse(body) as { items: { edit: { id: number; n: number } }[] };
+    const { type, detail, item } = JSON.parse(answer) as { type?: string; detail?: string; item?: number };
+    const numbers = items.map(({ edit }) => edit.n);
+    this.#log.push(`  ${device.node} gets ${numbers}: ${type ? `${type} ${detail?.slice(0, 130)}` : "taken"}`);
+    // A refusal of a later item is judged when the device sends that edit first.
+    for (const { edit } of type ? items.slice(0, Number(item === 0)) : items) {
+      const { key, write } = device.writes.get(edit.id) as { key: Key; write: Write };
+      const history = this.#at[device.node][key];
+      const isKnown = [...history].some((taking) => taking.write === write);
+      const reasons = reasonsFor(history, write, this.#losses);
+      const [, reason] = REASONS.find(([pattern]) => pattern.test(`${type} ${detail}`)) ?? [];
+      const ignored = Object.entries(reasons).find(([, { must }]) => must)?.[0];
+      const isRight = type ? !isKnown && reason && reasons[reason].may : isKnown || !ignored;
+      this.#count(type ? `refused: ${reason}` : "edits taken");
+      if (!isRight && this.#doubled.has(key)) this.#unjudged.add(key);
+      this.#check(isRight || this.#unjudged.has(key), type ? `a needless refusal: ${reason}` : `an edit was not refused: ${ignored}`);
+      if (!type) this.#take(device.node, key, write);
+    }
+  }
+
+  /** `follow`: the device sends nothing. `silence`: its first batch arrives, and then the line breaks. */
+  async #connect(device: Device, node: Node, how: "sync" | "follow" | "silence"): Promise<void> {
+    const { phone } = device;
+    const { kernel } = this.#c;
+    Object.assign(device, { node, isSilent: how === "silence" });
+    device.sent.clear();
+    Object.assign(phone, { isExpired: how === "follow", lostPercent: device.isSilent ? 100 : 0, isDeaf: false });
+    let hasBeenLive = false;
+    const stop = phone.copy.onChange(() => {
+      hasBeenLive ||= phone.copy.status === "live";
+    });
+    const isIdle = (): boolean => this.#stored(device).every(({ refusal, isConfirmed }) => refusal || isConfirmed);
+    const isDone = (): boolean => phone.isDeaf || (hasBeenLive && (how === "follow" || isIdle()));
+    phone.connect();
+    for (let leftMs = 150_000; !isDone() && leftMs > 0; leftMs -= 500) {
+      await kernel.sleep(500);
+      if (!phone.isDeaf && phone.copy.status !== "live") phone.copy.retry();
+    }
+    this.#check(isDone(), `a device is stuck: ${phone.copy.why}`);
+    // A batch may wait for a second at a node behind a partition.
+    await kernel.sleep(phone.isDeaf ? 4_000 : 700);
+    if (phone.isDeaf) this.#count("lost responses");
+    else this.#hear(device);
+    stop();
+    phone.disconnect();
+    await kernel.sleep(10);
+  }
+
+  // ---- comparing
+
+  async #compare(): Promise<void> {
+    for (const node of this.#isCut ? NODES : [this.#pick(NODES)]) {
+      const text = await (await this.#request(node, { method: "GET", path: "/v1/export?bucket=b" })).text();
+      const lines = text.split("\n").flatMap((line) => (line ? [JSON.parse(line) as Line] : []));
+      for (const key of KEYS) {
+        const { value = {}, siblings } = lines.find((line) => line.key === key) ?? {};
+        const fields = Object.entries(value).map(([name, field]) => [name, Object(field).value ?? field]);
+        this.#compareRecord(node, key, shownText(Object.fromEntries(fields), siblings), this.#at[node][key]);
+      }
+    }
+    for (const [at, device] of this.#devices.entries())
+      for (const key of KEYS) {
+        const { value, siblings } = device.phone.copy.at(key).shown;
+        this.#compareRecord(`device ${at}`, key, shownText(value as object, siblings), this.#deviceView(device, key));
+      }
+    if (this.#broken) throw new RuleBroken([...this.#log, this.#broken].join("\n"));
+  }
+
+  #compareRecord(where: string, key: Key, shown: string, of: History | ReturnType<typeof viewOf>): void {
+    const expected = textOf("shown" in of ? of : viewOf(of));
+    if (shown === expected || this.#unjudged.has(key)) return;
+    const withoutCounters = (text: string): string => text.replace(/,"[ck]":-?\d+/g, "");
+    if (!this.#doubled.has(key) || withoutCounters(shown) !== withoutCounters(expected))
+      this.#check(false, `${where} shows ${shown} in ${key}, and not ${expected}`);
+    this.#count("records in which a doubled count showed");
+    this.#unjudged.add(key);
+  }
+
+  /** Rules 1 and 5: in the end, each confirmed edit is there or listed. */
+  async #finish(): Promise<void> {
+    await this.#step("heal");
+    for (const device of this.#devices) {
+      await this.#step("sync", device, "eu1");
+      for (const { id = 0, n, isConfirmed, isLost, refusal } of this.#stored(device)) {
+        const own = device.writes.get(id);
+        const isThere = own && [...this.#at.eu1[own.key]].some(({ write }) => write === own.write);
+        this.#check(!isConfirmed || isThere, `the confirmed edit ${n} is neither there nor listed`);
+        this.#check(!(isLost && refusal && isThere), `edit ${n} is listed, although the cluster has it`);
+      }
+      await this.#step("again", device);
+      await this.#step("sync", device, "eu1");
+    }
+  }
+}
+
+const JSON_TYPE = { "content-type": "application/json" };
+
+interface Line {
+  readonly key: string;
+  readonly value?: object;
+  readonly siblings?: readonly { readonly value: unknown }[];
+}
+
+function shownText(record: object = {}, siblings: Line["siblings"] = []): string {
+  const { r, s = [], c, k } = record as { r?: number; s?: string[]; c?: number; k?: number };
+  const values = [...(r === undefined ? [] : [r]), ...siblings.map(({ value }) => value)];
+  return JSON.stringify({ r: values.sort(), s: [...s].sort(), c, k });
+}
+
+function jsonOf({ op, field, value, element }: Op): object[] {
+  const update = (inside: object): object => ({ op: "update", field, ops: [inside] });
+  if (op === "drop") return [{ op: "removeField", field }];
+  if (op === "restock") return [{ op: "removeField", field }, update({ op: "bound", value, min: 0 })];
+  if (op === "set") return [update({ op: "assign", value })];
+  if (op === "count" || op === "take") return [update(op === "take" ? { op } : { op: "increment", by: value })];
+  return [update({ op, elements: element && [element] })];
+}
+
+function change(record: Record<string, Record<string, (...args: unknown[]) => void>>, { op, field, value, element }: Op): void {
+  const args = op === "set" || op === "count" ? [value] : element ? [element] : [];
+  record[field]?.[op === "count" ? "increment" : op]?.(...args);
+}
+
+/** Notes the records that a change feed sends. */
+function noting<T extends Awaited<ReturnType<SimCluster["request"]>>>(response: T, sent: Set<Key>): T {
+  const reader = response.body?.getReader();
+  const read = async (): Promise<unknown> => {
+    const next = await reader?.read();
+    const text = new TextDecoder().decode(next?.value);
+    for (const key of KEYS) if (text.includes(`"key":"${key}"`) || text.includes('"kind":"snapshot"')) sent.add(key);
+    return next;
+  };
+  const { ok, status, headers } = response;
+  return { ok, status, headers, body: { getReader: () => ({ read, cancel: () => reader?.cancel() }) } } as unknown as T;
+}
