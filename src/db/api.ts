@@ -12,7 +12,7 @@
 
 export { clientAddressOf, isSecure, urlOf } from "./addresses.ts";
 export type { WatchRequest } from "./changes/changes.ts";
-export { idsHeader } from "./changes/edit-events.ts";
+export { idsHeaders } from "./changes/edit-events.ts";
 export { EVENTS, LINES, type Texts } from "./changes/feed-forms.ts";
 export type { Outcome } from "./conflicts/open-conflict.ts";
 export { shardOfConflict } from "./conflicts/scope.ts";

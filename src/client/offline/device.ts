@@ -108,6 +108,8 @@ export interface Place {
   readonly valueBytesMax?: number | undefined;
   /** Set if all records have names. It changes when the bucket moves. */
   readonly home?: string | undefined;
+  /** Names the keys that the person might read at the last snapshot. Nodes send it from feature level 5 on. */
+  readonly rights?: string | undefined;
   /** By the index of their shard. */
   readonly marks?: Readonly<Record<string, Mark>> | undefined;
   /** How often the cluster has lost writes that this device had seen. Absent on the disk of an earlier release. */

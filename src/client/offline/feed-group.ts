@@ -27,6 +27,7 @@ export interface FeedGroup {
   isLost?: boolean | undefined;
   /** Set if the stream names values. */
   readonly home?: string | undefined;
+  readonly rights?: string | undefined;
   /** True if the device has just taken a new name, to which the marks don't belong. */
   readonly isRenamed?: boolean;
   /** True if the person may read nothing, so that no mark will confirm an edit. */
@@ -39,7 +40,7 @@ export function newsOf(
   position: Pick<Place, "token" | "needsAnswer" | "valueBytesMax">,
 ): News {
   const { place, sending } = copy;
-  const { records: told, batches, isWhole = false, isRenamed, isForbidden, home } = group;
+  const { records: told, batches, isWhole = false, isRenamed, isForbidden, home, rights } = group;
   const events = isRenamed ? [] : group.marks;
   const marks = isRenamed ? {} : marksAfter(place.marks, events, isWhole);
   const numbers = events.flatMap((mark) => mark.batches.flatMap(({ edits }) => edits.map(({ n }) => n)));
@@ -62,7 +63,9 @@ export function newsOf(
     (isForbidden || isInMark(copy, edit, marks) !== false) &&
     edit.parts.some(({ key, ops }) => !told.get(key)?.type && ops[0]?.op !== "delete");
   const { gone, dropped } =
-    lost.length > 0 ? { gone: [], dropped: undefined } : dropping(copy, isWhole && !isLoss ? mayLackRights : undefined);
+    lost.length > 0
+      ? { gone: [], dropped: undefined }
+      : dropping(copy, isWhole && !isLoss && !(rights && rights === place.rights) ? mayLackRights : undefined);
 
   if (isWhole)
     for (const { key } of [...copy.records.values(), ...copy.journal.all().flatMap(({ parts }) => parts)])
@@ -87,6 +90,7 @@ export function newsOf(
       counted,
       serial: place.serial + 1,
       home: isWhole ? home : home && place.home,
+      rights: isWhole ? rights : place.rights,
       marks,
       losses: (place.losses ?? 0) + Number(isLoss || lost.length > 0),
       // Once an entry says that dropped edits are lost, no later loss has to.

@@ -201,7 +201,7 @@ export class Leader {
         if (kind === "record" || kind === "deleted") group.records.set(data.key, data);
         if (kind !== "token") continue;
         const isRenamed = await this.#sender.noteMarks(group);
-        await this.#keep({ ...group, home, isRenamed }, token);
+        await this.#keep({ ...group, home, rights: headers.get("starling-rights") ?? undefined, isRenamed }, token);
         // The stream has the marks of the device's old name.
         if (isRenamed) return;
         this.#needsNames = Boolean(home && !copy.place.home);

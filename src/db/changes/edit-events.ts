@@ -3,10 +3,13 @@ import { fieldsOf, placeOf, type Shown } from "../../core/conflicts/projection.t
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import { shardIndexOfMark } from "../../core/kernel/device-mark-keys.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { rangesMark } from "../../security/auth/covered-keys.ts";
+import type { Principal } from "../../security/auth/principal.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { readMark } from "../records/edits/marks.ts";
 import type { RecordNames } from "../records/edits/names.ts";
+import { scopeFor } from "../tokens/feed-token.ts";
 import type { View } from "../values/json.ts";
 
 // What the change feed sends to a device from feature level 5 on: the names of values, and the device's marks.
@@ -15,10 +18,19 @@ export function hasIds({ plane }: Pick<LocalShard, "plane">): boolean {
   return (plane.state?.featureLevel ?? 0) >= IDS_LEVEL;
 }
 
-/** The header that tells a device that this stream names values. Its value changes when the bucket moves. */
-export function idsHeader(local: Pick<LocalShard, "plane">, bucket: string): Readonly<Record<string, string>> {
+/** The headers that tell a device that this stream names values. The first changes when the bucket moves, and the second when the caller
+ *  may read other keys than before. */
+export function idsHeaders(
+  local: Pick<LocalShard, "plane">,
+  caller: Principal,
+  { bucket, prefix }: { readonly bucket: string; readonly prefix: string },
+): Readonly<Record<string, string>> {
   const { state } = local.plane;
-  return state && hasIds(local) ? { "starling-ids": String(homeOf(state, bucket)?.first ?? 0) } : {};
+  if (!state || !hasIds(local)) return {};
+  return {
+    "starling-ids": String(homeOf(state, bucket)?.first ?? 0),
+    "starling-rights": String(rangesMark(scopeFor(caller, bucket, prefix).ranges)),
+  };
 }
 
 /** The data of an event `edits`. */

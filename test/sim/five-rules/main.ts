@@ -1,4 +1,4 @@
-import { runSchedule } from "./schedule.ts";
+import { RuleBroken, runSchedule } from "./schedule.ts";
 
 // Runs many schedules of devices against the oracle: `node dist/test/sim/five-rules/main.js FIRST_SEED SEEDS`.
 
@@ -10,7 +10,7 @@ for (let seed = first; seed < first + seeds; seed++)
     for (const [what, count] of await runSchedule(seed)) totals.set(what, (totals.get(what) ?? 0) + count);
   } catch (error) {
     failed += 1;
-    console.log(`seed ${seed}:\n${error instanceof Error ? error.message : error}\n`);
+    console.log(`seed ${seed}:\n${error instanceof RuleBroken ? error.message : (error as Error).stack}\n`);
   }
 for (const [what, count] of [...totals].sort()) console.log(`${what}: ${count}`);
 console.log(`${seeds - failed} passed, ${failed} failed`);

@@ -5,6 +5,7 @@ import type { SimCluster } from "../cluster.ts";
 import { sendJson, setHome } from "../homes.ts";
 import { moved, movesEnded } from "../moves.ts";
 import { Phone } from "../phone.ts";
+import { put } from "../scenarios/kit.ts";
 import { restoredNode } from "../twins.ts";
 import {
   deviceViewOf,
@@ -20,7 +21,6 @@ import {
   viewOf,
   type Write,
 } from "./oracle.ts";
-import { put } from "../scenarios/kit.ts";
 
 // Runs a random schedule with two real nodes and two real offline clients, and compares each step with the oracle. Devices are offline
 // between their steps, and nodes that reach each other converge between steps. So the schedule knows what each of them has.
@@ -31,9 +31,32 @@ type Node = (typeof NODES)[number];
 const KEYS = ["dev-page-1", "dev-page-2", "dev-page-3"] as const;
 type Key = (typeof KEYS)[number];
 
-const OPS = ["set r", "add s", "count c", "remove s", "drop s", "reset c", "drop c", "delete", "take k", "drop k", "restock k"];
+const OPS = [
+  "set r",
+  "add s",
+  "count c",
+  "remove s",
+  "drop s",
+  "reset c",
+  "drop c",
+  "delete",
+  "take k",
+  "drop k",
+  "restock k",
+];
 const USUAL = { edit: 8, sync: 5, follow: 2, online: 4, again: 3 };
-const FAULTS = { cut: 1.5, heal: 1, silence: 2, move: 0.6, reshard: 0.3, backup: 1, restore: 0.5, lose: 0.4, restart: 0.3, dismiss: 0.3 };
+const FAULTS = {
+  cut: 1.5,
+  heal: 1,
+  silence: 2,
+  move: 0.6,
+  reshard: 0.3,
+  backup: 1,
+  restore: 0.5,
+  lose: 0.4,
+  restart: 0.3,
+  dismiss: 0.3,
+};
 type Step = keyof typeof USUAL | keyof typeof FAULTS;
 
 const REASONS: readonly (readonly [RegExp, Reason])[] = [
@@ -68,7 +91,9 @@ export class RuleBroken extends Error {}
 /** Resolves with how often each kind of step and of refusal has occurred. Rejects with RuleBroken, whose message has the steps. */
 export async function runSchedule(seed: number): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
-  await withBackups(seed, { eu: 1, us: 1 }, (c) => new Schedule(c, seededRng(seed), counts).run(), { everyMs: 36_000_000 });
+  await withBackups(seed, { eu: 1, us: 1 }, (c) => new Schedule(c, seededRng(seed), counts).run(), {
+    everyMs: 36_000_000,
+  });
   return counts;
 }
 
@@ -94,6 +119,7 @@ class Schedule {
 
   constructor(c: SimCluster, rng: Rng, counts: Map<string, number>) {
     [this.#c, this.#rng, this.#counts] = [c, rng, counts];
+    this.#join();
     const share = 3 + rng.below(7);
     this.#ops = [OPS[rng.below(3)] as string, ...OPS.filter(() => rng.below(10) < share)];
     this.#devices = [this.#newDevice(), this.#newDevice()];
@@ -102,7 +128,9 @@ class Schedule {
   async run(): Promise<void> {
     const rng = this.#rng;
     const kinds = [...Object.entries(USUAL), ...Object.entries(FAULTS).filter(() => rng.below(10) < 6)];
-    const weighted = kinds.flatMap(([kind, weight]) => Array<Step>(Math.ceil(weight * (2 + rng.below(12)))).fill(kind as Step));
+    const weighted = kinds.flatMap(([kind, weight]) =>
+      Array<Step>(Math.ceil(weight * (2 + rng.below(12)))).fill(kind as Step),
+    );
     try {
       // Only a bucket that has a record can move.
       await put(this.#c, "eu1", "anchor", 0);
@@ -169,7 +197,8 @@ class Schedule {
       [this.#isCut, this.#at.us1] = [true, historiesOf(this.#at.us1)];
     } else if (step === "backup") {
       if ((await backUpNow(c, "eu1")).state === "done") this.#backup = historiesOf(this.#at.eu1);
-    } else if (step === "lose" || step === "restart") await this.#restart(step === "lose" ? "us1" : node, step === "lose");
+    } else if (step === "lose" || step === "restart")
+      await this.#restart(step === "lose" ? "us1" : node, step === "lose");
     else await this.#heal();
     if (step === "move" || step === "reshard") await this.#relocate(step);
     return true;
@@ -195,7 +224,9 @@ class Schedule {
     this.#shards ||= 2;
     if (step === "reshard" && this.#isInHome) {
       this.#shards = 5 - this.#shards;
-      await (await sendJson(this.#c, "eu1", "PUT", "/cluster/homes/home", { ...settings, shards: this.#shards })).text();
+      await (
+        await sendJson(this.#c, "eu1", "PUT", "/cluster/homes/home", { ...settings, shards: this.#shards })
+      ).text();
       await this.#c.kernel.sleep(20_000);
       return movesEnded(this.#c);
     }
@@ -243,16 +274,27 @@ class Schedule {
 
   #deviceView(device: Device, key: Key): ReturnType<typeof deviceViewOf> {
     const live = this.#stored(device).flatMap(({ id = 0, refusal }) => (refusal ? [] : (device.writes.get(id) ?? [])));
-    return deviceViewOf(device.told[key], live.flatMap((own) => (own.key === key ? own.write : [])));
+    return deviceViewOf(
+      device.told[key],
+      live.flatMap((own) => (own.key === key ? own.write : [])),
+    );
   }
 
   /** Returns what the author of an edit sees now. */
   #look(device: Device, key: Key, write: Write): Write {
     const view = this.#deviceView(device, key);
-    const own = [...device.writes.values()].filter((other) => other.key === key && other.write.view?.shown.length === 0);
+    const own = [...device.writes.values()].filter(
+      (other) => other.key === key && other.write.view?.shown.length === 0,
+    );
     const created = [...device.everTold[key]].filter((taking) => taking.roots.includes(taking.write));
     const meant = new Set([...created, ...own].map((other) => other.write));
-    return { op: write.op, saw: new Set([...write.saw, ...seenAt(write.op, view.known)]), view, meant, losses: device.losses };
+    return {
+      op: write.op,
+      saw: new Set([...write.saw, ...seenAt(write.op, view.known)]),
+      view,
+      meant,
+      losses: device.losses,
+    };
   }
 
   async #edit(device: Device): Promise<void> {
@@ -282,14 +324,24 @@ class Schedule {
     }
   }
 
-  async #again(device: Device, entry: Phone["copy"]["refused"][number], old: Edit, { key, write }: { key: Key; write: Write }) {
+  async #again(
+    device: Device,
+    entry: Phone["copy"]["refused"][number],
+    old: Edit,
+    { key, write }: { key: Key; write: Write },
+  ) {
     const looksAgain = /seen-lost|precondition/.test(entry.slug) || (old.refusal?.isBehind && !old.isAsked);
     const next = looksAgain ? this.#look(device, key, old.isAsked ? write : { ...write, saw: new Set() }) : write;
     await this.#c.kernel.sleep(2);
     // The edit may no longer fit what shows, as a sale from a stock that is gone.
-    const isQueued = await entry.again().then(() => true, () => false);
+    const isQueued = await entry.again().then(
+      () => true,
+      () => false,
+    );
     const { id = 0, n, refusal } = this.#stored(device).at(-1) as Edit;
-    this.#log.push(`  edit ${old.n} (${entry.slug}) ${isQueued ? `is now ${n}` : "doesn't fit"}${refusal ? ", and listed" : ""}`);
+    this.#log.push(
+      `  edit ${old.n} (${entry.slug}) ${isQueued ? `is now ${n}` : "doesn't fit"}${refusal ? ", and listed" : ""}`,
+    );
     if (!isQueued || refusal) return;
     if (old.isLost) this.#count("lost edits sent again");
     device.writes.set(id, { key, write: id === old.id ? Object.assign(write, next) : { ...next } });
@@ -338,7 +390,10 @@ class Schedule {
       const isRight = type ? !isKnown && reason && reasons[reason].may : isKnown || !ignored;
       this.#count(type ? `refused: ${reason}` : "edits taken");
       if (!isRight && this.#doubled.has(key)) this.#unjudged.add(key);
-      this.#check(isRight || this.#unjudged.has(key), type ? `a needless refusal: ${reason}` : `an edit was not refused: ${ignored}`);
+      this.#check(
+        isRight || this.#unjudged.has(key),
+        type ? `a needless refusal: ${reason}` : `an edit was not refused: ${ignored}`,
+      );
       if (!type) this.#take(device.node, key, write);
     }
   }
@@ -441,7 +496,10 @@ function jsonOf({ op, field, value, element }: Op): object[] {
   return [update({ op, elements: element && [element] })];
 }
 
-function change(record: Record<string, Record<string, (...args: unknown[]) => void>>, { op, field, value, element }: Op): void {
+function change(
+  record: Record<string, Record<string, (...args: unknown[]) => void>>,
+  { op, field, value, element }: Op,
+): void {
   const args = op === "set" || op === "count" ? [value] : element ? [element] : [];
   record[field]?.[op === "count" ? "increment" : op]?.(...args);
 }

@@ -1,6 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
-import { EVENTS, idsHeader, LINES, type Texts, type WatchRequest } from "../../../db/api.ts";
+import { EVENTS, idsHeaders, LINES, type Texts, type WatchRequest } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders } from "../handler/api.ts";
 import { eventStream } from "../handler/sse.ts";
@@ -26,7 +26,8 @@ export async function watchChanges(api: Api, call: HttpRequest): Promise<Respons
   return changesResponse(api, call, request, await api.db.changes.watch(contextOf(call), request));
 }
 
-function changesResponse(api: Api, call: HttpRequest, { form, device, bucket }: WatchRequest, texts: Texts): Response {
+function changesResponse(api: Api, call: HttpRequest, request: WatchRequest, texts: Texts): Response {
+  const { form, device } = request;
   const isDevice = device !== undefined;
   // A device's initial sync is large, and often uses a slow connection.
   const mayCompress = form === LINES && isDevice && TAKES_GZIP.test(call.headers.get("accept-encoding") ?? "");
@@ -64,7 +65,7 @@ function changesResponse(api: Api, call: HttpRequest, { form, device, bucket }: 
       ...limit,
       ...clock,
       ...caller,
-      ...(isDevice && idsHeader(api, bucket)),
+      ...(isDevice && idsHeaders(api, call.caller, request)),
       "x-accel-buffering": "no",
       ...(gzip && { "content-encoding": "gzip" }),
     },
