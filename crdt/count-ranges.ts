@@ -1,10 +1,19 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import { compareText, type Reader, type Writer } from "../src/core/kernel/bytes.ts";
 import { type ActorId, parseActorId } from "../src/core/kernel/ids.ts";
-import type { SeenSums, Sums } from "./content.ts";
 
 // Ranges of counts. A run's sum of increments only grows, and so does its sum of decrements. So each increment has a fixed position in its
 // sum: if the sum stood at 6, an increment by 1 is the range from 6 to 7. A removal names ranges, and so removes exactly what it has seen.
+
+export interface Sums {
+  readonly plus: bigint;
+  readonly minus: bigint;
+}
+
+export interface SeenSums extends Sums {
+  readonly actor: ActorId;
+  readonly base: number;
+}
 
 /** A part of one run's sum. An empty range holds no count, and only names the sum. */
 export interface CountRange {

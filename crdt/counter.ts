@@ -1,9 +1,9 @@
 import { present } from "../src/core/kernel/assert.ts";
 import { compareText } from "../src/core/kernel/bytes.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../src/core/kernel/ids.ts";
-import type { Content, CounterContent, ResetContent, RunSums, SeenSums, Sums } from "./content.ts";
+import type { Content, CounterContent, ResetContent, RunSums } from "./content.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
-import type { RangesContent } from "./count-ranges.ts";
+import type { RangesContent, SeenSums, Sums } from "./count-ranges.ts";
 import type { Dot, DotKey } from "./dot.ts";
 
 // A PN-counter with observed reset, whose state grows with the number of runs and not of increments.

@@ -1,4 +1,4 @@
-import type { SeenSums } from "./content.ts";
+import type { SeenSums } from "./count-ranges.ts";
 import { runsOf, sumsKey } from "./counter.ts";
 import type { Row } from "./row.ts";
 

@@ -1,4 +1,4 @@
-import type { SeenSums } from "./content.ts";
+import type { SeenSums } from "./count-ranges.ts";
 import { baseOf, counter } from "./counter.ts";
 import { type DotKey, dotKey } from "./dot.ts";
 import { onceOf } from "./hidden-cells.ts";

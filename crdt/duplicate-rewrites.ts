@@ -1,4 +1,5 @@
-import type { Content, RunSums, Sums } from "./content.ts";
+import type { Content, RunSums } from "./content.ts";
+import type { Sums } from "./count-ranges.ts";
 import { inOrder, isLeft, runsOf, SPLIT_BASE, sumsKey, toKeep } from "./counter.ts";
 import { compareDots, type Dot } from "./dot.ts";
 import { EPOCH_VERSIONS } from "./duplicate-shares.ts";

@@ -11,9 +11,9 @@ import { compareHlc } from "./hlc.ts";
 import { shownRangesOf } from "./live-counts.ts";
 import { cellsMetBy, type Names, namedAmong, removesAllBelow, replacingOps, withCopiesIn } from "./names.ts";
 import { samePath, startsWith } from "./path.ts";
-import { type Cell, findCells, type Row } from "./row.ts";
-import { EMPTY_TOMBSTONE, namesSomething, type TombstoneCell, type TombstoneContent } from "./tombstone.ts";
-import { type IdRange, idOf, idOfBytes, memberOf, type ValueId } from "./value-id.ts";
+import { type Cell, findCells, idOf, type Row, type TombstoneCell } from "./row.ts";
+import { EMPTY_TOMBSTONE, namesSomething, type TombstoneContent } from "./tombstone.ts";
+import { type IdRange, idOfBytes, memberOf, type ValueId } from "./value-id.ts";
 import type { BackOp, Op, Seen } from "./write.ts";
 
 // Makes the removals of a write exact, from IDS_LEVEL on. The ordinary plan of a write removes dots. This file finds the dots of the values

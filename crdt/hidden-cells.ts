@@ -12,9 +12,9 @@ import {
   sumsKeysOf,
 } from "./live-counts.ts";
 import { samePath, startsWith } from "./path.ts";
-import { type Cell, filterRow, findCells, hasKind, type Row } from "./row.ts";
-import { isTombstone, LASTING_MS, type TombstoneCell } from "./tombstone.ts";
-import { idOf, idOfBytes, memberOf } from "./value-id.ts";
+import { type Cell, filterRow, findCells, hasKind, idOf, isTombstone, type Row, type TombstoneCell } from "./row.ts";
+import { LASTING_MS } from "./tombstone.ts";
+import { idOfBytes, memberOf } from "./value-id.ts";
 
 // The one place that decides which stored cells are hidden. A stored row may have tombstones, values that they name, and duplicates of
 // retried requests. Readers get a row from `onceOf`, and writers from `withoutHidden`. A row with only hidden cells is an absent record.

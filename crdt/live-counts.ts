@@ -1,4 +1,5 @@
-import type { Content, RunSums, SeenSums } from "./content.ts";
+import type { Content, RunSums } from "./content.ts";
+import type { SeenSums } from "./count-ranges.ts";
 import {
   type CountRange,
   compareRanges,

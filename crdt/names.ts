@@ -7,9 +7,9 @@ import { countersAmong, hasId, hidingIn } from "./hidden-cells.ts";
 import { shownRangesOf, sumsKeysOf, withOtherCopies } from "./live-counts.ts";
 import { samePath, startsWith } from "./path.ts";
 import { cellsBelow, elementsAt } from "./path-index.ts";
-import { type Cell, largeCells, type Row } from "./row.ts";
+import { type Cell, idOf, largeCells, type Row } from "./row.ts";
 import { slotTypeOfOp } from "./types.ts";
-import { type IdRange, idOf, memberOf, type ValueId } from "./value-id.ts";
+import { type IdRange, memberOf, type ValueId } from "./value-id.ts";
 import type { BackOp, Op } from "./write.ts";
 
 // Names of values: what a reader learns of a record, and what its later write says that it has seen.

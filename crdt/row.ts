@@ -1,11 +1,14 @@
 import { copyMap } from "../src/core/kernel/copy-map.ts";
 import type { Blocks, Summarizer } from "./blocks.ts";
-import type { Content, SeenSums, Sums } from "./content.ts";
+import type { Content } from "./content.ts";
+import type { SeenSums, Sums } from "./count-ranges.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
 import { DotMap } from "./dot-map.ts";
 import type { Amounts } from "./escrow-share.ts";
 import type { Stamp } from "./hlc.ts";
+import type { TombstoneContent } from "./tombstone.ts";
+import { idOfDot, idOfText, type ValueId } from "./value-id.ts";
 
 // The state of one key. Its causal context is the partition's version vector, so most removals need no tombstone. A row also records
 // which of its values are copies from one request; duplicates.ts has the rules for those.
@@ -17,6 +20,21 @@ export interface Cell {
   readonly path: readonly string[];
   readonly content: Content;
   readonly stamp: Stamp;
+}
+
+export type TombstoneCell = Cell & { readonly content: TombstoneContent };
+
+export function isTombstone(cell: Cell): cell is TombstoneCell {
+  return cell.content.kind === "tombstone";
+}
+
+/** The id of a value. Most cells store none, and have the id of the dot with which they were first written. All shares of a counter with
+ *  bounds have the id of that counter. Counts have no id: ranges name them (count-ranges.ts). */
+export function idOf({ dot, path, content }: Pick<Cell, "dot" | "path" | "content">): ValueId {
+  if ("id" in content && content.id !== undefined) return content.id;
+  // Counters with bounds from before IDS_LEVEL have no id, so all their shares get the same one.
+  if (content.kind === "share") return idOfText(JSON.stringify(path));
+  return idOfDot((content.kind === "register" && content.origin?.dot) || dot);
 }
 
 /** What is stored at one key: a dot store (Almeida et al. 2018) of live values, and stubs, which are dots that were removed before they

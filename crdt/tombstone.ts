@@ -4,7 +4,6 @@ import { parseActorId } from "../src/core/kernel/ids.ts";
 import { type CountRange, readRanges, writeRanges } from "./count-ranges.ts";
 import type { Dot } from "./dot.ts";
 import { readAmount, writeAmount } from "./escrow-share.ts";
-import type { Cell } from "./row.ts";
 import type { IdRange, ValueId } from "./value-id.ts";
 
 // Tombstones and their encoding. Most removals name dots and leave nothing behind. Two kinds of removal leave a tombstone:
@@ -35,8 +34,6 @@ export interface RemovedStock {
   readonly shares: readonly { readonly name: Dot; readonly version: number; readonly amount: bigint }[];
 }
 
-export type TombstoneCell = Cell & { readonly content: TombstoneContent };
-
 export const LASTING_MS: number = 30 * 86_400_000;
 
 /** It hides nothing. */
@@ -47,10 +44,6 @@ export const EMPTY_TOMBSTONE: TombstoneContent = {
   ranges: [],
   isLasting: false,
 };
-
-export function isTombstone(cell: Cell): cell is TombstoneCell {
-  return cell.content.kind === "tombstone";
-}
 
 export function namesSomething({ ids, ranges }: TombstoneContent): boolean {
   return ids.length + ranges.length > 0;

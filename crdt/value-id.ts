@@ -1,5 +1,4 @@
 import type { Dot } from "./dot.ts";
-import type { Cell } from "./row.ts";
 
 // Ids of values. A dot names a value in one replica only: a move writes the value again under a new dot. An id stays the same through
 // moves and restores, and an offline device can choose one before any node has the value. So a removal can name its values by id.
@@ -12,15 +11,6 @@ export type ValueId = number;
 
 /** The ids from `first` to `last`, inclusive. A device gives its edits consecutive ids. */
 export type IdRange = readonly [first: ValueId, last: ValueId];
-
-/** The id of a value. Most cells store none, and have the id of the dot with which they were first written. All shares of a counter with
- *  bounds have the id of that counter. Counts have no id: ranges name them (count-ranges.ts). */
-export function idOf({ dot, path, content }: Pick<Cell, "dot" | "path" | "content">): ValueId {
-  if ("id" in content && content.id !== undefined) return content.id;
-  // Counters with bounds from before IDS_LEVEL have no id, so all their shares get the same one.
-  if (content.kind === "share") return idOfText(JSON.stringify(path));
-  return idOfDot((content.kind === "register" && content.origin?.dot) || dot);
-}
 
 export function idOfDot({ actor, seq }: Dot): ValueId {
   return idOfText(`${actor}:${seq}`);

@@ -1,8 +1,8 @@
 // Any dot, content, cell, row, entry and vector, and what laws about them say.
 
 import fc from "fast-check";
-import type { SeenSums } from "../../crdt/content.ts";
 import type { Law } from "../../crdt/contract.test-kit.ts";
+import type { SeenSums } from "../../crdt/count-ranges.ts";
 import type { Cell, Content, Copies, Dot, Entry, Hlc, Origin, Row, Run, Stamp, Trace } from "../../crdt/index.ts";
 import {
   compareDots,

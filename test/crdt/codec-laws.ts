@@ -1,9 +1,9 @@
 // Laws of the codec: each state has one encoding, and any other bytes are refused.
 
 import fc from "fast-check";
-import type { SeenSums } from "../../crdt/content.ts";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import { decodesOneWay } from "../../crdt/contract.test-kit.ts";
+import type { SeenSums } from "../../crdt/count-ranges.ts";
 import { MAX_DOTS } from "../../crdt/dot.ts";
 import type { Content, Dot, Row, Stamp } from "../../crdt/index.ts";
 import {
