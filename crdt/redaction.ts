@@ -2,8 +2,10 @@ import { EMPTY_BYTES } from "../src/core/kernel/bytes.ts";
 import type { Content } from "./content.ts";
 import type { Part } from "./document-part.ts";
 import type { Entry } from "./entry.ts";
+import { isPresent } from "./hidden-cells.ts";
 import type { Stamp } from "./hlc.ts";
 import type { Cell, Row } from "./row.ts";
+import { EMPTY_TOMBSTONE } from "./tombstone.ts";
 
 // Redaction for crypto-shredding. Erases values and their authors, and keeps only the dots and the expiry of records. So replicas still
 // agree on what exists, what was removed and when records expire. Digests cover only dots and stay the same.
@@ -11,6 +13,7 @@ import type { Cell, Row } from "./row.ts";
 const NOTHING: Content = { kind: "register", contentType: "application/octet-stream", bytes: EMPTY_BYTES };
 
 function withoutValue(content: Content): Content {
+  if (content.kind === "tombstone") return EMPTY_TOMBSTONE;
   return content.kind === "expiry" ? content : NOTHING;
 }
 
@@ -18,9 +21,13 @@ function withoutWriter({ hlc, suspect }: Stamp): Stamp {
   return { hlc, suspect, author: "" };
 }
 
-export function remainsOfRow({ cells, stubs }: Row): Row {
+export function remainsOfRow(row: Row): Row {
+  const { cells, stubs } = row;
+  // A deleted record must stay deleted when its tombstones no longer name the values that they hide.
+  const isDeleted = !isPresent(row);
   const redact = ({ dot, content, stamp }: Cell): Cell => {
-    return { dot, path: [], content: withoutValue(content), stamp: withoutWriter(stamp) };
+    const left = isDeleted && content.kind !== "expiry" ? EMPTY_TOMBSTONE : withoutValue(content);
+    return { dot, path: [], content: left, stamp: withoutWriter(stamp) };
   };
   return { cells: new Map([...cells].map(([key, cell]) => [key, redact(cell)])), stubs };
 }

@@ -1,5 +1,5 @@
 import type { Dot, Op, Row } from "../../../crdt/index.ts";
-import { compareDots, countingFor, dotKey, planRecord, slotTypeOf } from "../../../crdt/index.ts";
+import { compareDots, countingFor, dotKey, planRecord, slotTypeOf, withoutHidden } from "../../../crdt/index.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { TakenCopy } from "./receipts.ts";
 
@@ -12,11 +12,12 @@ const LEVEL = 2;
 
 /** Plans how to undo a request that was also applied elsewhere: its increments are subtracted, and its other values are removed. */
 export function planCompensation(
-  row: Row,
+  stored: Row,
   { actor, first, last, counted, changed }: TakenCopy,
   by: ActorId,
   mayCountFor: (run: ActorId) => boolean,
 ): ReturnType<typeof planRecord> {
+  const row = withoutHidden({ cells: stored.cells, stubs: stored.stubs });
   const isOfCopy = (dot: Dot): boolean => dot.actor === actor && dot.seq >= first && dot.seq <= last;
   const own = [...row.cells.values()].filter(
     ({ dot, content }) => isOfCopy(dot) && !["counter", "bounded", "document"].includes(slotTypeOf(content)),
