@@ -14,6 +14,10 @@
 //  - A reset with a context counts a chain only if that reader's last increment of it is also the last one here: a node
 //    can't tell how much of a longer chain the reader saw, and what may be unseen stays.
 //
+// From feature level 5 on, removals are exact. A removal deletes for good the increments that it had seen, wherever their chain goes on.
+// A chain of which nothing else counts is absent. A context names the increments that its reader saw, so a reset with one is exact, too.
+// Only a removal of the whole record deletes increments of a chain that its node doesn't have.
+//
 // A share of a counter with bounds is what its run has counted in it: each change replaces the fact before. Who was refused is
 // not recorded.
 //
@@ -49,34 +53,60 @@ interface Fact {
   readonly end?: { readonly atMs: number | null; readonly covers: ReadonlySet<Fact> };
 }
 
+export interface TwinRequest extends RecordedRequest {
+  /** True if its removals are exact. */
+  readonly isExact?: boolean;
+  /** True if its context names counts. */
+  readonly namesCounts?: boolean | undefined;
+}
+
 interface Remembered {
   readonly key: string;
   readonly facts: readonly Fact[];
   readonly removed: ReadonlySet<Fact>;
+  /** The increments that an exact removal has deleted. */
+  readonly deleted: ReadonlySet<Fact>;
 }
 
 /** The slot's facts while one request is recorded: a later operation sees what an earlier one made. */
 interface Recording {
-  readonly request: RecordedRequest;
+  readonly request: TwinRequest;
   readonly visible: ReadonlySet<Fact>;
   readonly shown: ReadonlySet<Fact>;
   readonly removed: Set<Fact>;
   readonly made: Set<Fact>;
+  readonly deleted: Set<Fact>;
+  /** The increments that its context names. */
+  readonly named: ReadonlySet<Fact>;
 }
 
 export class NaiveTwin implements Twin {
   readonly #requests: Remembered[] = [];
   #facts = 0;
 
-  record(request: RecordedRequest): void {
+  record(request: TwinRequest): void {
     const life = judged(this.#live(request.key, request.here));
     const visible = new Set([...life.values].filter((fact) => life.untilMs(fact) > (request.wish?.nowMs ?? 0)));
     const shown = request.saw ? this.#live(request.key, request.saw) : new Set(visible);
-    const recording: Recording = { request, visible, shown, removed: new Set(), made: new Set() };
-    for (const op of request.ops) this.#operate(recording, op);
+    const named = new Set(request.isExact && request.namesCounts ? [...shown].flatMap(({ chain }) => chain) : []);
+    const spent = cancelledBy(visible, this.#deleted(request.key, request.here));
+    for (const fact of visible)
+      if (isOfChains(fact, named) && fact.chain.every((link) => named.has(link) || !counts(link, spent)))
+        shown.add(fact);
+    const [removed, made, deleted] = [new Set<Fact>(), new Set<Fact>(), new Set<Fact>()];
+    const recording: Recording = { request, visible, shown, removed, made, deleted, named };
+    for (const op of request.ops) {
+      if (request.isExact) deleteExactly(recording, op);
+      this.#operate(recording, op);
+    }
     this.#end(recording, life);
     const facts = [...recording.made].filter((fact) => !recording.removed.has(fact));
-    this.#requests[request.id] = { key: request.key, facts, removed: recording.removed };
+    this.#requests[request.id] = { key: request.key, facts, removed, deleted };
+  }
+
+  #deleted(key: string, requests: ReadonlySet<number>): Set<Fact> {
+    const known = [...requests].flatMap((id) => this.#requests[id] ?? []);
+    return new Set(known.flatMap((request) => (request.key === key ? [...request.deleted] : [])));
   }
 
   #live(key: string, requests: ReadonlySet<number>): Set<Fact> {
@@ -89,6 +119,11 @@ export class NaiveTwin implements Twin {
       for (const fact of request.facts) live.add(fact);
     }
     for (const { removed } of known) for (const fact of removed) live.delete(fact);
+    const deleted = this.#deleted(key, requests);
+    if (deleted.size === 0) return live;
+    const spent = cancelledBy(live, deleted);
+    const counting = new Set([...live].flatMap(({ chain }) => chain).filter((link) => counts(link, spent)));
+    for (const fact of live) if (isOfChains(fact, deleted) && !isOfChains(fact, counting)) live.delete(fact);
     return live;
   }
 
@@ -260,14 +295,16 @@ export class NaiveTwin implements Twin {
 
   show(key: string, requests: ReadonlySet<number>): string {
     const { ends, endMs, values, lasting, untilMs } = judged(this.#live(key, requests));
-    if (ends.length === 0) return this.#show(values);
+    const deleted = this.#deleted(key, requests);
+    if (ends.length === 0) return this.#show(values, deleted);
     const times = [...new Set([...[...values].map(untilMs), NEVER])].sort((a, b) => (a < b ? -1 : 1));
-    const until = (ms: number): string => this.#show(new Set([...values].filter((fact) => untilMs(fact) >= ms)));
+    const until = (ms: number): string =>
+      this.#show(new Set([...values].filter((fact) => untilMs(fact) >= ms)), deleted);
     const phases = times.map((ms) => `${until(ms)} until ${ms}`);
-    return `${phases.join(", then ")}; the last end is ${endMs}, and none covers ${this.#show(lasting)}`;
+    return `${phases.join(", then ")}; the last end is ${endMs}, and none covers ${this.#show(lasting, deleted)}`;
   }
 
-  #show(live: ReadonlySet<Fact>): string {
+  #show(live: ReadonlySet<Fact>, deleted: ReadonlySet<Fact>): string {
     const slots = new Map<string, { readonly type: SlotType; readonly facts: Fact[] }>();
     for (const fact of live) {
       const type = typeOf(fact.kind);
@@ -277,7 +314,7 @@ export class NaiveTwin implements Twin {
       slots.set(name, slot);
     }
     return [...slots]
-      .map(([name, { type, facts }]) => `${name} ${textOf(type, facts)}`)
+      .map(([name, { type, facts }]) => `${name} ${textOf(type, facts, deleted)}`)
       .sort()
       .join("\n");
   }
@@ -290,12 +327,12 @@ function typeOf(kind: Fact["kind"]): SlotType {
 }
 
 /** What facts of one type show together, as `show` writes it. */
-function textOf(type: SlotType, facts: readonly Fact[]): string {
+function textOf(type: SlotType, facts: readonly Fact[], deleted: ReadonlySet<Fact>): string {
   switch (type) {
     case "flag":
       return "true";
     case "counter":
-      return String(counted(facts));
+      return String(counted(facts, deleted));
     case "bounded":
       return String(facts.reduce((sum, fact) => sum + fact.by, 0n));
     case "register":
@@ -350,8 +387,39 @@ function judged(live: ReadonlySet<Fact>): Judged {
   return { ends, endMs, values: new Set(values), lasting: new Set(lasting), untilMs };
 }
 
-function counted(facts: readonly Fact[]): bigint {
-  const cancelled = new Set(facts.flatMap((fact) => [...fact.cancelled]));
+/** Notes the increments that an operation deletes for good. */
+function deleteExactly({ request, visible, shown, named, deleted }: Recording, op: Op): void {
+  const isWhole = op.path.length === 0 && ("removeAll" in op || op.slot.op === "assign");
+  const removes = isWhole || "removeAll" in op;
+  if (!removes && !("slot" in op && op.slot.op === "reset")) return;
+  const isMet = ({ path }: Fact): boolean =>
+    JSON.stringify(removes ? path.slice(0, op.path.length) : path) === JSON.stringify(op.path);
+  const here = [...visible].filter(isMet);
+  const seen = here.filter((fact) => shown.has(fact));
+  const chains = new Set(here.flatMap(({ chain }) => chain));
+  const links = [...named].filter((link) => isMet(link) && (isWhole || isOfChains(link, chains)));
+  if (removes) links.push(...seen.flatMap(({ chain, cancelled }) => [...chain, ...cancelled]));
+  // No other run continues the remover's own chain, and a reset cancels by itself what it finds.
+  const isSettled = ({ author, run }: Fact): boolean => !removes || (author === request.actor && run === author);
+  const settled = new Set(seen.filter(isSettled).flatMap(({ chain }) => chain));
+  for (const link of links) if (!settled.has(link)) deleted.add(link);
+}
+
+/** True if one of these increments belongs to the chain of the fact. */
+function isOfChains({ chain: [first] }: Fact, links: ReadonlySet<Fact>): boolean {
+  return first !== undefined && [...links].some(({ chain }) => chain[0] === first);
+}
+
+function cancelledBy(facts: Iterable<Fact>, deleted: ReadonlySet<Fact>): Set<Fact> {
+  return new Set([...deleted, ...[...facts].flatMap((fact) => [...fact.cancelled])]);
+}
+
+function counts(link: Fact, cancelled: ReadonlySet<Fact>): boolean {
+  return link.by !== 0n && !cancelled.has(link);
+}
+
+function counted(facts: readonly Fact[], deleted: ReadonlySet<Fact>): bigint {
+  const cancelled = cancelledBy(facts, deleted);
   const links = new Set(facts.flatMap((fact) => fact.chain).filter((link) => !cancelled.has(link)));
   return [...links].reduce((sum, link) => sum + link.by, 0n);
 }

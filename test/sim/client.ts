@@ -232,6 +232,7 @@ export class Client {
       doneMs: this.#o.cluster.kernel.nowMs,
       dots,
       ...(context !== null && { firstShard }),
+      ...(opened && "names" in opened && { namesCounts: true }),
       isAbsent,
       isMerged,
       session,

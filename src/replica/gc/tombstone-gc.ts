@@ -28,7 +28,7 @@ import { INDEX_PAGE, tombstoneRowOf } from "./tombstone-index.ts";
 // 2. All owners have those removals. Only now is the tombstone removed. Otherwise its removal could reach a node first, and a deleted
 //    counter would show again there.
 
-const COLLECTED = { author: "starling", reason: "all owners have its delete" };
+export const COLLECTED = { author: "starling", reason: "all owners have its delete" };
 
 /** The most records in one round. More: fewer rounds for a mass delete; fewer: less memory. */
 const ROUND_MAX = 100_000;

@@ -4,7 +4,7 @@ import { toHex } from "../../../src/core/kernel/bytes.ts";
 import type { Written } from "./disk-state.ts";
 import { textAfter } from "./documents.ts";
 import { keyId } from "./history.ts";
-import { liveCells, registerText } from "./naive.ts";
+import { liveCells, registerText, shownAmong } from "./naive.ts";
 
 /** Stands for the reason of each entry that a move, or a carrier of strays, has written. */
 export const CARRIED = "carried";
@@ -36,7 +36,7 @@ export class Origins {
 export function valuesText(writes: readonly Written[]): string {
   const [registers, others] = [[] as string[], new Set<string>()];
   const counters = new Map<string, Cell[]>();
-  for (const cell of liveCells(writes).values()) {
+  for (const cell of shownAmong(liveCells(writes)).values()) {
     const { content, stamp } = cell;
     const at = JSON.stringify(cell.path);
     if (content.kind === "register") registers.push(`${at} ${registerText(content)} by ${stamp.reason}`);

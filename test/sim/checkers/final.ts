@@ -5,7 +5,7 @@ import { PROMISED } from "../customer.ts";
 import type { Written } from "./disk-state.ts";
 import type { KeyId, Violations } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
-import { conflictDots, liveCells, without } from "./naive.ts";
+import { conflictDots, liveCells, shownAmong, without } from "./naive.ts";
 
 /** `GET /v1/explain/{bucket}/{key}`, as far as it is looked at. */
 export interface Explained {
@@ -77,7 +77,7 @@ function checkQuiet({ name, earlyEntries, queuedWrites }: FinalNode, orphans: nu
 function checkNode(node: FinalNode, kept: ReadonlyMap<KeyId, readonly Written[]>, violations: Violations): void {
   let records = 0;
   for (const [id, writes] of kept) {
-    const expected = liveCells(writes);
+    const expected = shownAmong(liveCells(writes));
     if (expected.size > 0) records += 1;
     // What ended is not shown before it is removed. Customers look at what shows by themselves.
     if (id.startsWith(`${PROMISED}/`)) continue;

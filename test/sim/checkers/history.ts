@@ -48,6 +48,8 @@ export interface Seen {
   readonly dots: ReadonlySet<DotKey> | null;
   /** From `Starling-Context`: the number of the first shard of the home that answered, 0 for everywhere. */
   readonly firstShard?: number;
+  /** True if the context also names the counts that the answer showed. */
+  readonly namesCounts?: boolean;
   /** There was no record: the context names what was seen of its removal. */
   readonly isAbsent?: boolean;
   /** The answer was merged from shards: its session leaves out what all holders have. */

@@ -1,5 +1,5 @@
 import type { Cell, CopiedValue, Copies, DotKey, Row } from "../../../crdt/index.ts";
-import { dotKey, EMPTY_ROW, withoutCopies } from "../../../crdt/index.ts";
+import { dotKey, EMPTY_ROW, onceOf } from "../../../crdt/index.ts";
 import { readJournalRecord } from "../../../src/replica/write/conflict-journal.ts";
 import type { JournalRecord } from "../../../src/storage/store.ts";
 import type { DiskState, Written } from "./disk-state.ts";
@@ -16,7 +16,7 @@ export function journalGap(
 ): DotKey[] {
   if (damaged.has(id)) return []; // what it can't read, it can't record
   // A copy of a value that is over shows to nobody.
-  const before = withoutCopies(rows.get(id) ?? EMPTY_ROW);
+  const before = onceOf(rows.get(id) ?? EMPTY_ROW);
   if (before.cells.size < 2) return [];
   // What ends goes without a record.
   if ([...before.cells.values()].some(({ content }) => content.kind === "expiry")) return [];

@@ -9,8 +9,8 @@ import type { Written } from "./disk-state.ts";
 import { updateOf } from "./documents.ts";
 import type { FinalNode } from "./final.ts";
 import { type History, keyId, type Violations, type WriteAttempt } from "./history.ts";
-import { levelOf } from "./naive.ts";
-import { checkShown, sawBy } from "./values.ts";
+import { collects, levelOf } from "./naive.ts";
+import { checkShown, exactAmong, sawBy } from "./values.ts";
 
 /** The time for which a bucket lives in one home. */
 export interface Stay {
@@ -46,7 +46,7 @@ export class Moved {
       (replica.ledger.byKey.get(keyId(key)) ?? []).flatMap((write) => {
         const stay = this.#stays.findLastIndex(({ sinceMs }) => sinceMs <= write.atMs);
         const isStray = this.#stays[stay]?.home !== replica.shard.home;
-        return origins.isCarried(write) ? [] : [{ write, replica, stay, isStray }];
+        return origins.isCarried(write) || collects(write) ? [] : [{ write, replica, stay, isStray }];
       }),
     );
     return placed.sort((a, b) => a.stay - b.stay);
@@ -97,6 +97,7 @@ export class Moved {
   #twinOf(writes: readonly Placed[], attempts: ReadonlyMap<string, WriteAttempt>): string | null {
     const twin = new NaiveTwin();
     const ids = new Map(writes.map(({ write }, id) => [write, id]));
+    const exact = exactAmong(ids.keys());
     const attemptOf = ({ write }: Placed): WriteAttempt | undefined => attempts.get(write.entry.stamp.reason ?? "");
     for (const [id, placed] of writes.entries()) {
       const [{ write, replica, stay, isStray }, attempt] = [placed, attemptOf(placed)];
@@ -117,7 +118,8 @@ export class Moved {
         return null;
       // A run's sums begin anew in each stay.
       const actor = `${stay}-${write.entry.actor}` as ActorId;
-      twin.record({ id, actor, key: "", ops: attempt.ops, here, saw, featureLevel: levelOf(write) });
+      const removal = { isExact: exact.has(write), namesCounts: attempt.context?.namesCounts };
+      twin.record({ id, actor, key: "", ops: attempt.ops, here, saw, featureLevel: levelOf(write), ...removal });
     }
     return twin.show("", new Set(ids.values()));
   }

@@ -28,8 +28,10 @@ export function historyOfShard(
       .filter(({ key, reply, tag }) => isHere(key, reply, tag))
       .map((attempt) => {
         const node = ledger.byTag.get(attempt.tag)?.[0]?.node ?? attempt.reply?.node ?? attempt.node;
+        // The dots of a context from before a move mean nothing here. `Moved` checks what such a write removes.
+        const isFromHere = (attempt.context?.firstShard ?? 0) === shard.number - shard.index;
         const [context, reply] = [
-          attempt.context && seenAt(attempt.context),
+          attempt.context && (isFromHere ? seenAt(attempt.context) : { ...attempt.context, dots: null }),
           attempt.reply && seenAt(attempt.reply, node),
         ];
         return { ...attempt, node, context, reply, session: local(attempt.session) };

@@ -1,5 +1,5 @@
 import type { Row } from "../../../crdt/index.ts";
-import { valuesOf } from "../../../crdt/index.ts";
+import { onceOf, valuesOf } from "../../../crdt/index.ts";
 import { project } from "../../../src/core/conflicts/projection.ts";
 import { toHex } from "../../../src/core/kernel/bytes.ts";
 import { EVERY } from "../../core/conflicts/rows.ts";
@@ -9,7 +9,7 @@ import type { KeyId, Violations } from "./history.ts";
  *  @param rows of one key, a node each */
 export function checkPolicies(id: KeyId, rows: readonly Row[], violations: Violations): void {
   for (const policy of EVERY) {
-    const shown = new Set(rows.map((row) => JSON.stringify(project(valuesOf(row), policy), plain)));
+    const shown = new Set(rows.map((row) => JSON.stringify(project(valuesOf(onceOf(row)), policy), plain)));
     if (shown.size > 1) violations.add("policies show the same", `${id} by ${policy.name}: ${[...shown].join(" or ")}`);
   }
 }

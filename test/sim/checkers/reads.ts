@@ -1,10 +1,10 @@
 import type { Dot, DotKey } from "../../../crdt/index.ts";
-import { dotKey, parseDotKey } from "../../../crdt/index.ts";
+import { dotKey, lastSeq, parseDotKey } from "../../../crdt/index.ts";
 import type { RowState, Written } from "./disk-state.ts";
 import type { History, Seen, Violations } from "./history.ts";
 import { keyId } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
-import { sameSet, without } from "./naive.ts";
+import { sameSet, shownAmong, without } from "./naive.ts";
 
 /** A store shows a commit a little before its process is told of it. */
 const NOTICE_MS = 1;
@@ -36,7 +36,7 @@ export function stateShown(seen: Seen, ledger: Ledger): RowState | undefined {
   if (!values) return undefined;
   return ledger
     .statesOf(node, keyId(key), sentMs, doneMs + NOTICE_MS)
-    .find(({ live }) => sameSet(new Set(live.keys()), values));
+    .find(({ live }) => sameSet(new Set(shownAmong(live).keys()), values));
 }
 
 /** The dots of the values that an answer showed; null where its context was too large to tell. */
@@ -48,7 +48,7 @@ export function valuesShown({ key, dots, isAbsent }: Seen, ledger: Ledger): Read
 /** The context of an absent record names the removal that its reader had seen. */
 export function withoutRemovals(dots: ReadonlySet<DotKey>, writes: readonly Written[]): ReadonlySet<DotKey> {
   const removals = writes
-    .filter(({ entry }) => entry.adds.length === 0)
-    .map(({ entry }) => dotKey({ actor: entry.actor, seq: entry.first }));
+    .filter(({ entry }) => entry.adds.every(({ content }) => content.kind === "tombstone"))
+    .map(({ entry }) => dotKey({ actor: entry.actor, seq: lastSeq(entry) }));
   return new Set(without(dots, new Set(removals)));
 }

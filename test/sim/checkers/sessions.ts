@@ -5,6 +5,7 @@ import type { Written } from "./disk-state.ts";
 import type { History, KeyId, Violations } from "./history.ts";
 import { keyId } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
+import { liveCells, shownAmong } from "./naive.ts";
 import { valuesShown } from "./reads.ts";
 
 /** Read-your-writes and monotonic reads by the tokens themselves: what a token covers is shown, or was removed by a
@@ -18,10 +19,10 @@ export function checkSessions(history: History, ledger: Ledger, violations: Viol
     const shown = reply.session ? coveredBy(reply.session, id, ledger) : everAt(reply.node, id, ledger);
     const elsewhere = (): Written[] =>
       (ledger.byKey.get(id) ?? []).filter((write) => ledger.isEverywhere(write, reply.doneMs));
+    const isGone = (dot: DotKey): boolean =>
+      isRemoved(dot, shown) || !shownAmong(liveCells([...known, ...shown, ...elsewhere()])).has(dot);
     for (const write of known) {
-      const missing = [...write.cells.keys()].filter(
-        (dot) => !reply.dots?.has(dot) && !isRemoved(dot, shown) && !isRemoved(dot, elsewhere()),
-      );
+      const missing = [...write.cells.keys()].filter((dot) => !reply.dots?.has(dot) && !isGone(dot));
       if (missing.length > 0) violations.add("session", `${what}: ${write.name} was seen before and is missing`);
     }
     for (const dot of valuesShown(reply, ledger) ?? [])

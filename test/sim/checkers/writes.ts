@@ -1,5 +1,5 @@
-import type { DotKey } from "../../../crdt/index.ts";
-import { dotKey, lastSeq } from "../../../crdt/index.ts";
+import type { Cell, DotKey } from "../../../crdt/index.ts";
+import { dotKey, isOfCounter, isTombstone, lastSeq } from "../../../crdt/index.ts";
 import { toHex } from "../../../src/core/kernel/bytes.ts";
 import { PROMISED } from "../customer.ts";
 import { TALLY_REASONS } from "../tally.ts";
@@ -9,7 +9,7 @@ import { keepsDocument, updateOf } from "./documents.ts";
 import type { History, Violations, WriteAttempt } from "./history.ts";
 import { keyId } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
-import { changesNothing, levelOf, removesOf, sameSet, without } from "./naive.ts";
+import { changesNothing, collects, levelOf, removesOf, sameSet, shownAmong, without } from "./naive.ts";
 import { withoutRemovals } from "./reads.ts";
 
 /** Each attempt against the entry that came of it: acknowledged means durable before, and names exactly what it may;
@@ -20,9 +20,10 @@ export function checkWrites(history: History, ledger: Ledger, violations: Violat
     if (
       !known.has(tag) &&
       !TALLY_REASONS.has(tag) &&
-      !entries.every((entry) => keepsDocument(entry) || isPromised(entry))
+      !entries.every((entry) => keepsDocument(entry) || isPromised(entry) || collects(entry))
     )
       violations.add("written by clients", `${entries[0]?.name} says ${JSON.stringify(tag)}`);
+  for (const write of ledger.written.values()) if (collects(write)) checkCollection(write, ledger, violations);
   for (const attempt of history.writes) {
     const entries = ledger.byTag.get(attempt.tag) ?? [];
     const [entry] = entries;
@@ -32,6 +33,16 @@ export function checkWrites(history: History, ledger: Ledger, violations: Violat
     if (entry) checkEntry(attempt, entry, ledger, violations);
     if (attempt.outcome === "acknowledged") checkAcknowledged(attempt, entry, ledger, violations);
   }
+}
+
+/** Collection removes only what readers don't see, and makes nothing visible again. */
+function checkCollection(write: Written, ledger: Ledger, violations: Violations): void {
+  if (isPromised(write)) return;
+  const [before, after] = [ledger.liveOf(write.here), ledger.liveAfter(write)].map((live) => [
+    ...shownAmong(live).keys(),
+  ]);
+  if (!sameSet(new Set(before), new Set(after)))
+    violations.add("collection changes nothing", `${write.name} has turned ${before} into ${after}`);
 }
 
 /** Customers judge by themselves what became of their requests. */
@@ -51,9 +62,13 @@ function checkEntry(attempt: WriteAttempt, written: Written, ledger: Ledger, vio
     violations.add("written by clients", `${attempt.tag} became ${written.name}: another key or node`);
   const saw = sawOf(attempt);
   if (saw === undefined) return;
-  const live = ledger.liveOf(here);
-  const named = written.removes;
+  const stored = ledger.liveOf(here);
+  const live = shownAmong(stored);
   const expected = removesOf(attempt.ops, live, saw, entry.actor, levelOf(written));
+  // A tombstone may replace another one. A context that names counts removes them under any dot; the twin checks which ones.
+  const isNamedOtherwise = (dot: DotKey, cell: Cell): boolean =>
+    !expected?.has(dot) && (isTombstone(cell) || (attempt.context?.namesCounts === true && isOfCounter(cell.content)));
+  const named = new Set(without(written.removes, new Map([...stored].filter((one) => isNamedOtherwise(...one)))));
   if (expected === null) {
     const might = new Set([...live.keys(), ...(saw ?? [])]);
     for (const dot of without(named, might))
@@ -85,7 +100,7 @@ function checkAcknowledged(
   const isSettled = reply.isMerged && ledger.isEverywhere(written, reply.doneMs);
   if (reply.session && !isSettled && (vector?.seq(written.entry.actor) ?? 0) < lastSeq(written.entry))
     violations.add("session", `the token of ${tag} does not cover ${written.name}`);
-  const shown = shownTo(attempt, written, new Set(ledger.liveAfter(written).keys()));
+  const shown = shownTo(attempt, written, new Set(shownAmong(ledger.liveAfter(written)).keys()));
   const told = reply.dots && withoutRemovals(reply.dots, ledger.byKey.get(keyId(written.key)) ?? []);
   if (told && shown && !sameSet(told, shown))
     violations.add("reply is exact", `${tag} (${written.name}) answered with ${[...reply.dots]}`);
@@ -110,7 +125,7 @@ function checkNothingToDo(attempt: WriteAttempt, ledger: Ledger, violations: Vio
   const saw = sawOf(attempt);
   if (!reply || saw === undefined) return;
   const states = ledger.statesOf(node, keyId(key), sentMs, reply.doneMs);
-  if (!states.some(({ live }) => changesNothing(ops, live, saw)))
+  if (!states.some(({ live }) => changesNothing(ops, shownAmong(live), saw)))
     violations.add(
       "acknowledged is durable",
       `${tag}: ${opsText(ops)} of ${keyId(key)} was acknowledged by ${node} and is in no log; there was ${states.map(({ live }) => `[${[...live.keys()]}]`)}, it saw ${saw && [...saw]}`,
