@@ -317,7 +317,7 @@ class Schedule {
   async #decide(device: Device, step: "again" | "dismiss"): Promise<void> {
     const listed = device.phone.copy.refused;
     for (const entry of step === "again" && this.#rng.below(3) > 0 ? listed : listed.slice(0, 1)) {
-      const old = this.#stored(device).find(({ refusal, atMs }) => refusal && atMs === entry.at.getTime()) as Edit;
+      const old = this.#stored(device).find(({ refusal, atMs }) => refusal && Math.floor(atMs) === entry.at.getTime()) as Edit;
       const own = device.writes.get(old.id ?? 0);
       if (step === "dismiss" || !own) await entry.dismiss();
       else await this.#again(device, entry, old, own);
