@@ -213,8 +213,8 @@ export class Sender {
       return await this.#taken({ ...attempt, edits }, await this.#link.within(end, answer, ANSWER_MS));
     } catch (error) {
       // Nothing was written, so this attempt must not put the refusal of a later one in doubt.
-      if (!before && (error as StarlingError | undefined)?.slug === "session-not-met")
-        await this.#note({ sent: undefined });
+      const { slug, status } = Object(error) as Partial<StarlingError>;
+      if (!before && (slug === "session-not-met" || status === 401)) await this.#note({ sent: undefined });
       // In a home, this node may have passed an earlier attempt to a holder that is away now.
       if (error instanceof StarlingError)
         return this.#notTaken(

@@ -126,8 +126,8 @@ export function withPart(before: readonly Item[], part: Pending, work: readonly 
     items = withoutNamed(items, part, at, work);
     items = withAdded(items, part, at);
   }
-  if (!edit.taken) return items;
-  // The edit was confirmed before. What later edits have removed of it stays removed, in whatever order the node gets them.
+  if (!edit.isAsked) return items;
+  // The edit was sent before. What later edits have removed of it stays removed, in whatever order the node gets them.
   const isOfEdit = ({ isOwn, names }: Item): unknown => isOwn && idIn(names[0] ?? "") === edit.id;
   let own = items.filter(isOfEdit);
   for (const other of work)

@@ -48,7 +48,8 @@ function termsOf(copy: Copy, part: Pending): object {
   const work = [...copy.work(key), ...listed.filter((other) => other.key === key)];
   // The node must hide the values of these edits if they arrive later.
   const missing = work.filter(
-    ({ edit: other }) => (other.refusal || isInMark(copy, other) === false) && sawEdit(saw, other.id),
+    ({ edit: other }) =>
+      other.isAsked && (!other.isConfirmed || isInMark(copy, other) === false) && sawEdit(saw, other.id),
   );
   const missingAt = ops.map((op) =>
     missing

@@ -1,4 +1,5 @@
 import type { Edit } from "../../../src/client/offline/device.ts";
+import { InputError } from "../../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -52,7 +53,7 @@ const FAULTS = {
   move: 0.6,
   reshard: 0.3,
   backup: 1,
-  restore: 0.5,
+  restore: 0.1,
   lose: 0.4,
   restart: 0.3,
   dismiss: 0.3,
@@ -135,7 +136,11 @@ class Schedule {
       // Only a bucket that has a record can move.
       await put(this.#c, "eu1", "anchor", 0);
       for (const device of this.#devices) await device.phone.load().then(() => this.#connect(device, "eu1", "sync"));
-      for (let left = 30 + rng.below(40); left > 0; left--) await this.#step(this.#pick(weighted));
+      const steps = Array.from({ length: 30 + rng.below(40) }, () => this.#pick(weighted));
+      // A restore ends all other faults, so it comes late.
+      if (rng.below(2) === 0) steps.splice(rng.below(12), 0, "backup");
+      if (steps.includes("backup")) steps.splice(-8 - rng.below(15), 0, "restore");
+      for (const step of steps) await this.#step(step);
       await this.#finish();
     } finally {
       for (const { phone } of this.#devices) phone.kill();
@@ -186,7 +191,15 @@ class Schedule {
   async #fault(step: Step, node: Node): Promise<boolean> {
     const c = this.#c;
     if (step === "restore" && this.#backup) {
-      this.#restored = await restoredNode(c, Number.POSITIVE_INFINITY, `restorer-${this.#losses++}`);
+      // The product refuses a backup from before a move that it knows of.
+      const restored = await restoredNode(c, Number.POSITIVE_INFINITY, `restorer-${this.#serial++}`).catch(
+        (error: unknown) => {
+          if (!(error instanceof InputError)) throw error;
+        },
+      );
+      if (!restored) return false;
+      this.#restored = restored;
+      this.#losses += 1;
       this.#isCut = false;
       this.#at.eu1 = this.#at.us1 = historiesOf(this.#backup);
       return true;
@@ -317,7 +330,9 @@ class Schedule {
   async #decide(device: Device, step: "again" | "dismiss"): Promise<void> {
     const listed = device.phone.copy.refused;
     for (const entry of step === "again" && this.#rng.below(3) > 0 ? listed : listed.slice(0, 1)) {
-      const old = this.#stored(device).find(({ refusal, atMs }) => refusal && Math.floor(atMs) === entry.at.getTime()) as Edit;
+      const old = this.#stored(device).find(
+        ({ refusal, atMs }) => refusal && Math.floor(atMs) === entry.at.getTime(),
+      ) as Edit;
       const own = device.writes.get(old.id ?? 0);
       if (step === "dismiss" || !own) await entry.dismiss();
       else await this.#again(device, entry, old, own);
