@@ -7,7 +7,7 @@ import type { OfflineStorage } from "./storage/types.ts";
 const TABLES = ["copy", "queue"];
 const NO_BROWSER = "a copy needs a storage, or a browser with https or localhost";
 
-/** Where copies are kept unless an application names another storage. */
+/** The default storage of copies. */
 export const browserStorage: OfflineStorage = {
   open: openBrowser,
   async names() {
@@ -31,7 +31,7 @@ export async function openBrowser(name: string): Promise<Device> {
   let isRemoved = false;
   const all = <T>(from: IDBTransaction, table: string, range?: IDBKeyRange): Promise<T[]> =>
     resultOf(from.objectStore(table).getAll(range));
-  // A browser that lacks room deletes the data of sites that haven't asked for this. Some browsers ask the person.
+  // When disk space runs short, a browser deletes the data of sites that haven't requested this. Some browsers prompt the user.
   navigator.storage.persist().catch(() => {});
   return {
     read() {
@@ -41,7 +41,7 @@ export async function openBrowser(name: string): Promise<Device> {
     queued: async (after) => all(database.transaction("queue"), "queue", IDBKeyRange.lowerBound(after, true)),
     async write(changes, ifQueued) {
       const key = await new Promise((resolve, reject) => {
-        // By default, the last seconds may be lost when the battery dies.
+        // By default, the last seconds of writes may be lost when the battery dies.
         const writing = database.transaction(TABLES, "readwrite", { durability: "strict" });
         if (ifQueued)
           writing.objectStore("queue").count(ifQueued).onsuccess = ({ target }) =>
@@ -55,7 +55,7 @@ export async function openBrowser(name: string): Promise<Device> {
                 ? store.delete(key)
                 : store.clear();
           } catch (error) {
-            // Else the changes before this one would be committed.
+            // Otherwise the changes before this one would be committed.
             writing.abort();
             throw error;
           }
@@ -79,7 +79,7 @@ export async function openBrowser(name: string): Promise<Device> {
     tell: (news) => channel.postMessage(news),
     listen(hear) {
       channel.onmessage = ({ data }) => hear(data as News);
-      // An open tab would block the removal of the database, and a newer version of it.
+      // An open tab would block the removal of the database, and any upgrade of its version.
       database.onversionchange = database.onclose = (event: Partial<IDBVersionChangeEvent>) => {
         isRemoved = !event.newVersion;
         hear({ isClosed: true });

@@ -4,13 +4,13 @@ import { refused } from "../json.ts";
 import { joined } from "./batch.ts";
 import type { Part } from "./device.ts";
 
-/** Throws if the key is outside the copy, which knows nothing of its record. */
+/** Throws if the key is outside the copy's prefix. */
 export function checkKey(key: string, prefix = ""): void {
   if (typeof key !== "string") throw refused("a key must be a string", "bad-key");
   if (!key.startsWith(prefix)) throw refused(`${key} has another prefix`, "not-seen");
 }
 
-/** Throws if a batch can't do what these parts say. */
+/** Throws if these parts can't be sent as a batch. */
 export function checkParts(parts: readonly Part[], prefix = ""): void {
   for (const { key, onlyIf, ttl } of parts) {
     if (typeof (ttl ?? "") !== "string") throw refused('a ttl is a text, such as "60s"', "bad-option");

@@ -15,10 +15,10 @@ export type Ask = (
 // An application may have to ask its issuer for a token.
 const TOKEN_MS = 60_000;
 
-/** Ends a connection that is to begin anew at once, as when its stream has other rights than the newest token. */
+/** The reason for closing a connection that must be reopened at once, as when a new token has other rights than its stream. */
 export const RECONNECT: symbol = Symbol();
 
-/** The requests of one copy. Each one carries a token of the copy's person, or isn't sent. */
+/** The requests of one copy. A request is sent only if its token belongs to the copy's user. */
 export class Link {
   declare readonly nodes: readonly string[];
   declare readonly bucket: string;
@@ -37,29 +37,29 @@ export class Link {
     this.#whose = whose;
   }
 
-  /** Ends the connection, and rejects, if the promise takes too long. */
+  /** Closes the connection, and rejects, if the promise takes too long. */
   within<T>(end: AbortController, promise: Promise<T>, ms = this.#options.timeoutMs ?? 5_000): Promise<T> {
     return new Promise((resolve, reject) => {
       void promise.then(resolve, reject).finally(this.#device.after(ms, () => reject(end.abort())));
     });
   }
 
-  /** Asks the application for a token, and checks whose it is. Throws RECONNECT if the connection's stream has other rights: it
-   *  might tell the mark of a batch without its records. */
+  /** Asks the application for a token, and checks its owner. Throws RECONNECT if the connection's stream has other rights,
+   *  because that stream might send the mark of a batch without its records. */
   async to(node: string, end: AbortController, wasRefused = false): Promise<Ask> {
     const token = await this.#token(node, end, wasRefused);
     const ask = this.#asking(node, end, token);
     const [open, ofStream] = this.#stream ?? [];
     if (open === end) {
       const isSame = haveSameRights(token, ofStream);
-      // Never twice in a row: a function whose tokens all differ would keep the queue from ever being sent.
+      // Never reconnect twice in a row. Otherwise a function whose tokens all differ would block the queue forever.
       this.#wasRenewed = !isSame && !this.#wasRenewed;
       if (this.#wasRenewed) throw RECONNECT;
       return isSame ? ask : this.#asking(node, end, ofStream);
     }
     if (this.#options.token) {
       const { person, issuer } = this.#whose;
-      // Only a node knows whose an API token is.
+      // Only a node knows the owner of an API token.
       const labelOf = async (): Promise<Claims> => ({
         sub: ((await (await ask("/v1/login")).json()) as { name: string }).name,
       });
@@ -76,7 +76,7 @@ export class Link {
     try {
       return typeof token === "function" ? await this.within(end, Promise.resolve(token(wasRefused)), TOKEN_MS) : token;
     } catch (cause) {
-      // The function throws without a network, too. The person needs to sign in only if a node answers.
+      // The token function also throws when there is no network. The user needs to sign in only if a node responds.
       await this.within(end, this.#asking(node, end)("/v1/login")).catch((error: unknown) => {
         if (!(error as StarlingError | undefined)?.status) throw error;
       });
@@ -95,7 +95,7 @@ export class Link {
       const problem = (await response.json().catch(() => ({}))) as { type?: string; detail: string };
       if (isSlug(problem.type)) throw new StarlingError(problem.type, problem.detail, status, problem);
       const detail = `a proxy at ${node} answered ${status}`;
-      // Any other refusal of a proxy, or the sign-in page of a hotel's network, says nothing about an edit.
+      // Any other error from a proxy, or the page of a captive portal, says nothing about an edit.
       throw new StarlingError("proxy", detail, status === 413 ? status : 0);
     };
   }

@@ -1,4 +1,4 @@
-// Downloads on a device: from the queue while it has the file, and else from a node.
+// Downloads a file: from the queue while an edit there has it, and otherwise from a node.
 
 import { StarlingError } from "../errors.ts";
 import { downloadOf, partOf } from "../files.ts";
@@ -7,7 +7,7 @@ import type { AttachedFile, DownloadOptions } from "../types.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 
-/** @param link of this download alone, since any tab may ask */
+/** @param link used only for this download, because any tab may download and only the leader has a link */
 export async function download(
   copy: Pick<Copy, "unsent" | "refused" | "device">,
   link: Link,
@@ -37,7 +37,7 @@ export async function download(
     };
     return copy.device.responseOf?.(body, init) ?? new Response(body, init);
   }
-  // What a node says counts for more than another one's silence.
+  // An error response from one node is more useful than no response from another.
   let said = new StarlingError("no-answer", "this file is not on the device, and no node answers", 0);
   for (const wasRefused of [false, true]) {
     for (const node of link.nodes) {

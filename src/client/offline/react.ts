@@ -1,5 +1,5 @@
 // `starlingdb/client/offline/react`: React hooks for a copy on the device. Without a copy, on a server, and while a page is
-// hydrated, they return what a copy has before it is loaded.
+// hydrated, they return the state of a copy that is not loaded yet.
 
 import { useCallback, useMemo, useRef, useSyncExternalStore } from "react";
 import type { Entry, Under, ValueOf } from "../types.ts";
@@ -12,13 +12,13 @@ const NO_RECORD: Shown<never> = { value: undefined, siblings: [], isUnsent: fals
 const NO_ENTRIES: readonly never[] = [];
 const NOT_LOADED: Sync = { status: "offline", why: undefined, isLoaded: false, unsent: [], refused: [] };
 
-/** Returns one record. The component renders again when it changes: here, in another tab, or at a node. */
+/** Returns one record. The component renders again when the record changes in any tab or at a node. */
 export function useOffline<S, K extends keyof S & string>(copy: Offline<S> | undefined, key: K): Shown<ValueOf<S[K]>> {
   return useRead(copy, (open) => open.at(key).shown as Shown<ValueOf<S[K]>>, NO_RECORD);
 }
 
-/** Returns the records whose keys begin with the prefix: all in the order of the keys, or those of the selection in its order.
- *  The array is the same as long as its records are, also if the selection's functions are made anew in each render. */
+/** Returns the records whose keys begin with the prefix, in key order, or filtered and sorted by the selection.
+ *  The array stays the same while its records do, even if each render passes new functions in the selection. */
 export function useEntries<S, P extends string = string>(
   copy: Offline<S> | undefined,
   prefix?: P,
@@ -35,12 +35,12 @@ export function useEntries<S, P extends string = string>(
   return last.current;
 }
 
-/** Returns the state of the copy, and the edits that wait or were refused. */
+/** Returns the state of the copy, and its unsent and refused edits. */
 export function useSync<S>(copy: Offline<S> | undefined): Sync {
   return useVersioned(copy, syncOf, NOT_LOADED);
 }
 
-/** When a page goes to another prefix, it renders with the old copy until the new one is open. */
+/** When a page switches to another prefix, it renders with the old copy until the new one is open. */
 function entriesOf<S, P extends string>(copy: Offline<S>, prefix: P | undefined): readonly Entry<Under<S, P>>[] {
   try {
     return copy.entries(prefix);

@@ -7,23 +7,23 @@ export type SortKey = string | number | bigint | boolean | Date | null | undefin
 type Pair = readonly [key: string, value: unknown];
 
 export interface Selection<E extends Pair> {
-  /** Keeps the records for which this returns something true. */
+  /** Keeps the records for which this returns a truthy value. */
   readonly where?: ((value: E[1], key: E[0]) => unknown) | undefined;
-  /** Returns what a record is sorted by. In an array, later elements decide between equals. The default is the key. */
+  /** Returns the value to sort a record by. In an array, later elements break ties. The default is the key. */
   readonly orderBy?: ((value: E[1], key: E[0]) => SortKey | readonly SortKey[]) | undefined;
   readonly descending?: boolean | undefined;
 }
 
 const KINDS = ["boolean", "number", "string"];
 
-/** Filters and sorts entries, such as those of `copy.entries(prefix)`. Equal ones keep their order, and those without a value to
- *  sort by come last. */
+/** Filters and sorts entries, such as those of `copy.entries(prefix)`. Equal entries keep their order, and entries without a
+ *  value to sort by come last. */
 export function select<E extends Pair>(entries: Iterable<E>, selection: Selection<E>): E[] {
   checkSelection(selection);
   const { where, orderBy = (_, key) => key, descending } = selection;
   const kept = [...entries].filter(([key, value]) => !where || atOnce(where(value, key)));
   const sorted = kept.map((entry) => ({ entry, by: [atOnce(orderBy(entry[1], entry[0]))].flat() }));
-  // A comparator gets the key as its second record. If records are numbers, it returns NaN for each.
+  // Detects a comparator passed by mistake. It gets the key as its second record, so for numbers it always returns NaN.
   const isNaNs = sorted.length > 1 && sorted.every(({ by }) => Number.isNaN(by[0]));
   if (orderBy.length > 1 && kept[0] && (isNaNs || readsFieldOfKey(orderBy, kept[0])))
     throw badOption("orderBy returns what one record is sorted by, as in (value) => value.n, and compares no two");
@@ -35,7 +35,7 @@ export function select<E extends Pair>(entries: Iterable<E>, selection: Selectio
   return sorted.map(({ entry }) => entry);
 }
 
-/** True if the function looks in the key for a field that no text has. */
+/** True if the function reads a property of the key that strings don't have. */
 function readsFieldOfKey<E extends Pair>(orderBy: NonNullable<Selection<E>["orderBy"]>, [key, value]: E): boolean {
   let isRead = false;
   const get = (text: object, name: string | symbol): unknown => {
@@ -45,11 +45,11 @@ function readsFieldOfKey<E extends Pair>(orderBy: NonNullable<Selection<E>["orde
   };
   try {
     orderBy(value, new Proxy(Object(key), { get }));
-  } catch {} // it may insist on a real text
+  } catch {} // the function may need a primitive string
   return isRead;
 }
 
-/** An option that was ignored would give a wrong list without a word. */
+/** Ignoring an unknown option would silently return a wrong list. */
 function checkSelection(selection: object): void {
   if (typeof selection !== "object") throw badOption("a selection is an object, such as { where: (value) => … }");
   const kinds: Record<string, string> = { where: "function", orderBy: "function", descending: "boolean" };
@@ -59,7 +59,7 @@ function checkSelection(selection: object): void {
   }
 }
 
-/** A promise would count as true, and as equal to each other one. */
+/** A promise would be truthy, and would sort as equal to every other promise. */
 function atOnce<T>(returned: T): T {
   if (returned instanceof Promise) throw badOption("where and orderBy can't be async functions");
   return returned;
@@ -69,7 +69,7 @@ function badOption(message: string): StarlingError {
   return new StarlingError("bad-option", message, 0);
 }
 
-/** Others may have written a value of any kind, so all kinds have a place in the order. */
+/** Others may have written a value of any type, so every type has a place in the order. */
 function compare(a: SortKey, b: SortKey, descending = false): number {
   const [kindA, kindB] = [kindOf(a), kindOf(b)];
   if (kindA < 0 || kindB < 0) return Number(kindA < 0) - Number(kindB < 0);
@@ -78,7 +78,7 @@ function compare(a: SortKey, b: SortKey, descending = false): number {
 }
 
 function kindOf(value: unknown): number {
-  // No record holds a Date, so the function has made it, and means it to be sorted.
+  // Records contain no Dates, so the function has created this one in order to sort by it.
   if (value instanceof Date) return Number.isNaN(value.getTime()) ? -1 : KINDS.indexOf("number");
   return Number.isNaN(value) ? -1 : KINDS.indexOf(typeof value === "bigint" ? "number" : typeof value);
 }

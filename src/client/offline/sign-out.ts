@@ -1,4 +1,4 @@
-// `starlingdb/client/offline/sign-out`: leaves nothing of a person's copies on the device.
+// `starlingdb/client/offline/sign-out`: deletes all of a user's copies from the device.
 
 import { StarlingError } from "../errors.ts";
 import { checkNames } from "../options.ts";
@@ -9,7 +9,7 @@ import type { OfflineStorage } from "./storage/types.ts";
 
 export interface RemoveOptions {
   readonly person: string;
-  /** Spares the copies that were opened with another issuer. */
+  /** Keeps the copies that were opened with another issuer. */
   readonly issuer?: string | undefined;
   /** The default is the browser's IndexedDB. */
   readonly storage?: OfflineStorage | undefined;
@@ -21,7 +21,7 @@ export interface CopyName {
   readonly prefix: string;
 }
 
-/** Whose a database is. */
+/** The owner of a database. */
 interface Owner {
   readonly name: string;
   readonly person: string;
@@ -29,8 +29,8 @@ interface Owner {
   readonly copy: CopyName;
 }
 
-/** Deletes all copies of a person, open or not, and closes them in all tabs. Resolves with those that there were.
- *  While one has unsent or refused edits, it deletes none, and rejects with `unsent`; `problem.copies` lists these. */
+/** Deletes all copies of a user, open or not, and closes them in all tabs. Resolves with the deleted copies.
+ *  If any copy has unsent or refused edits, it deletes nothing and rejects with `unsent`. `problem.copies` lists those copies. */
 export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> {
   const { person, storage = browserStorage, evenIfUnsent } = options;
   if (!person) throw new StarlingError("bad-value", "removeCopies needs a person", 0);
@@ -46,14 +46,14 @@ export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> 
     if (list)
       throw new StarlingError("unsent", `${person} has unsent or refused edits: ${list}`, 0, { copies: waiting });
   };
-  // Each removal is the check of the one before it. So all copies hold back their writes while the edits are counted.
+  // Each removal runs inside the check of the previous one. So all copies block their writes while the edits are counted.
   const removeFrom = async (at: number): Promise<void> => {
-    // The pause keeps the stack flat, however many copies there are.
+    // The await keeps the stack flat, however many copies there are.
     const device = await copies[at]?.[1];
     await (device ? device.remove(() => removeFrom(at + 1)) : check());
   };
   try {
-    // Two tabs that sign out together must take their locks in the same order.
+    // Two tabs that sign out concurrently must take their locks in the same order.
     const owners = [...(await storage.names())].sort().flatMap(ownerOf);
     checkNotMisnamed(owners, options);
     for (const { name, copy } of owners.filter((owner) => isHers(owner, options))) {
@@ -69,8 +69,8 @@ export async function removeCopies(options: RemoveOptions): Promise<CopyName[]> 
   }
 }
 
-/** With a name that is almost hers, a sign-out would succeed and leave her copies. Siblings name a person as `ISSUER:SUB`, and a cluster
- *  knows an issuer by a short name. */
+/** With a slightly wrong name, a sign-out would succeed and leave the user's copies. That mistake is easy to make, because siblings name
+ *  a user as `ISSUER:SUB`, and a cluster knows an issuer by a short name. */
 function checkNotMisnamed(owners: readonly Owner[], asked: RemoveOptions): void {
   if (owners.some((owner) => isHers(owner, asked))) return;
   const loose = (name: string): string => name.trim().toLowerCase().replace(/\/$/, "");
@@ -90,7 +90,7 @@ function isHers(owner: Owner, { person, issuer }: RemoveOptions): boolean {
   return owner.person === person && (!issuer || !owner.issuer || owner.issuer === issuer);
 }
 
-/** Reads the name that `openOffline` gives a copy. Returns nothing for other databases. */
+/** Parses the name that `openOffline` gives a copy. Returns nothing for other databases. */
 function ownerOf(name: string): Owner | [] {
   try {
     const [kind, issuer = null, person, bucket = "", prefix = ""] = JSON.parse(name) as string[];

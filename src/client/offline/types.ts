@@ -17,33 +17,33 @@ export type { AttachedFile, Attachment, AttachOptions, DownloadOptions } from ".
 export type { Op, Part };
 
 export interface OfflineOptions {
-  /** The copy has the records whose keys begin with this. The default is all that the person may read. */
+  /** The copy has the records whose keys begin with this. The default is everything that the user may read. */
   readonly prefix?: string;
-  /** Whose copy this is: the `sub` of the person's JWT, or the label of an API token. The copy uses no token of anybody else. */
+  /** The user who owns the copy: the `sub` of a JWT, or the label of an API token. The copy never uses another user's token. */
   readonly person: string;
-  /** The `iss` of the person's JWT. Name it if persons sign in at several issuers, which may have the same `sub`. */
+  /** The `iss` of the user's JWT. Set it if users sign in at several issuers, because two issuers may use the same `sub`. */
   readonly issuer?: string;
-  /** The version of the application, a whole number. Raise it when records get another shape. The default is 0. */
+  /** The version of the application, a whole number. Raise it when the shape of records changes. The default is 0. */
   readonly version?: number;
-  /** Rewrites an edit that a lower version has left. It may be called several times for one edit. If it throws, the edit is refused
+  /** Rewrites an edit that an older version made. It may be called several times for one edit. If it throws, the edit is refused
    *  with `upgrade-failed`. */
   readonly upgrade?: (parts: Part[], version: number) => readonly Part[];
 }
 
-/** Who wrote a value, and when. Both are undefined if a node of an earlier release told the record. */
+/** Who wrote a value, and when. Both are undefined if the record came from a node of an earlier release. */
 export interface Authorship {
-  /** The author as in histories: `ISSUER:sub` for a person, or the label of an API token. */
+  /** The author as in histories: `ISSUER:sub` for a user, or the label of an API token. */
   readonly by: string | undefined;
-  /** For a value of a device, the time of its edit. */
+  /** For a value from a device, this is the time of the edit, and not of its arrival. */
   readonly at: Date | undefined;
 }
 
-/** A value that stands beside the one that shows, because their authors had not seen each other's value. */
+/** A value that was written concurrently with the visible one, so that neither replaced the other. */
 export interface Sibling extends Authorship {
   /** The fields that lead to it in a map; empty for a register. */
   readonly path: readonly string[];
   readonly value: unknown;
-  /** Of the value that shows at this path. Undefined if a policy has put that value together from several. */
+  /** Who wrote the visible value at this path. Undefined if a policy has merged that value from several. */
   readonly shown: Authorship | undefined;
 }
 
@@ -53,18 +53,19 @@ export interface Shown<V> {
   readonly siblings: readonly Sibling[];
   /** True while an edit of this record waits for a node. */
   readonly isUnsent: boolean;
-  /** Why the record has no `value` although it exists: JavaScript can't hold it, such as a counter beyond 2^53. */
+  /** Why the record has no `value` although it exists: JavaScript can't represent it, as with a counter beyond 2^53. */
   readonly error?: Error;
 }
 
 export interface OfflineEditOptions extends Pick<WriteOptions, "ttl"> {
-  /** The edit is refused with `precondition-failed` if its node has no such record when it arrives. */
+  /** Applies the edit only to the record that the device shows. The edit is refused with `precondition-failed` if that record is gone,
+   *  and with `seen-lost` if another record was created at its key. A delete also needs the record to be unchanged. */
   readonly onlyIf?: "present" | undefined;
 }
 
-/** Edits show at once, and resolve when they are on this device's disk. They reject if no node would take them. */
+/** Edits show at once, and resolve when they are on this device's disk. They reject if they are invalid. */
 export interface OfflineRecord<T> {
-  /** What the nodes told last, with this device's edits on top. Throws the `error` of a record that can't be read. */
+  /** The value that the device last received, with this device's edits on top. Throws the `error` of a record that can't be read. */
   readonly now: ValueOf<T> | undefined;
   readonly siblings: readonly Sibling[];
   /** The same object until the record changes. */
@@ -72,17 +73,17 @@ export interface OfflineRecord<T> {
   edit(change: (value: EditOf<T>) => AtOnce, options?: OfflineEditOptions): Promise<void>;
   /** Removes what this device shows. What others wrote meanwhile stays. */
   delete(options?: Pick<OfflineEditOptions, "onlyIf">): Promise<void>;
-  /** Streams the bytes of one of this record's files: from the device while its edit waits or is refused, and else from a node. */
+  /** Streams the bytes of one of this record's files: from the device while its edit is unsent or refused, otherwise from a node. */
   download(file: AttachedFile, options?: DownloadOptions): Promise<Response>;
 }
 
 export interface OfflineRegister<V> extends OfflineRecord<Register<V>> {
-  /** Replaces the values that this device shows. What others wrote meanwhile stays beside the new one. */
+  /** Replaces the values that this device shows. A value that others wrote meanwhile stays as a sibling. */
   set(value: V, options?: OfflineEditOptions): Promise<void>;
 }
 
 export interface UnsentEdit {
-  /** The edit's first record; for a refused edit, the record that was the reason. */
+  /** The edit's first record; for a refused edit, the record that caused the refusal. */
   readonly key: string;
   readonly ops: readonly Op[];
   /** All records of the edit. */
@@ -91,27 +92,33 @@ export interface UnsentEdit {
 }
 
 export interface RefusedEdit extends UnsentEdit {
-  /** The reason, such as `out-of-bounds` or `forbidden`. With `outcome-unknown`, the edit may have counted. */
+  /** The reason, such as `out-of-bounds` or `forbidden`. With `outcome-unknown`, the edit may have been applied. */
   readonly slug: string;
   readonly detail: string;
   /** The field that a schema or a rule has refused. */
   readonly field: string | undefined;
-  /** Puts the edit at the end of the queue. It keeps its time, and replaces only what its author had seen; after `seen-lost` and `restored`, what
-   *  shows now. */
+  /** Puts the edit at the end of the queue. The edit keeps its time and removes only what its author saw, also after a restore.
+   *
+   *  The edit acts on what shows now instead after `seen-lost` or `precondition-failed`, or if it was refused only because a node
+   *  refused an earlier edit.
+   *
+   *  A lost edit returns to `refused` once, with a warning in `detail`, if the device saw others remove its values, if it is over 30 days
+   *  old, or if it names no values. It also returns while it depends on an earlier lost edit that is still listed. */
   again(): Promise<void>;
+  /** Discards the edit. */
   dismiss(): Promise<void>;
 }
 
 /** The state of a copy. */
 export interface Sync {
   readonly status: Status;
-  /** Why the copy is not live, or why its edits don't move. */
+  /** Why the copy is not live, or why its edits are stuck. */
   readonly why: string | undefined;
-  /** False until a node has told all records once. */
+  /** False until the device has received all records once. */
   readonly isLoaded: boolean;
   /** The edits that wait for a node, the oldest first. */
   readonly unsent: readonly UnsentEdit[];
-  /** The edits that nodes would not take. They stay until they are dismissed. */
+  /** The edits that nodes have refused or lost. They stay until they are sent again or dismissed. */
   readonly refused: readonly RefusedEdit[];
 }
 
@@ -124,21 +131,21 @@ export interface Offline<S> extends Sync {
   entries<P extends string = string>(prefix?: P): Entry<Under<S, P>>[];
   /** Returns the keys that `entries` leaves out, because their records can't be read. */
   unreadable(prefix?: string): string[];
-  /** Changes several records: all changes count, or none. */
+  /** Changes several records atomically. */
   edit(
     change: (
       at: <K extends keyof S & string>(key: K, options?: OfflineEditOptions) => EditOf<S[K]> & RecordEdit,
     ) => AtOnce,
     options?: OfflineEditOptions,
   ): Promise<void>;
-  /** Resolves when nodes have taken all edits that wait now, which may take weeks. Rejects if one of them is refused. */
+  /** Resolves when nodes have accepted all edits that are waiting now, which may take weeks. Rejects if one of them is refused. */
   arrived(): Promise<void>;
-  /** Calls the listener after each change, in whichever tab it was made. Returns a function that ends this. */
+  /** Calls the listener after each change, in any tab. Returns a function that unsubscribes. */
   onChange(listener: () => void): () => void;
-  /** Asks the nodes now instead of after a pause, for example after a sign-in. */
+  /** Tries the nodes now instead of after the backoff, for example after a sign-in. */
   retry(): void;
   /** Ends this tab's use of the copy. Records and edits stay on the device. */
   close(): void;
-  /** Deletes the copy from the device, and closes it in all tabs. Rejects with `unsent` while edits wait or are refused. */
+  /** Deletes the copy from the device, and closes it in all tabs. Rejects with `unsent` while edits are waiting or refused. */
   remove(options?: { readonly evenIfUnsent?: boolean }): Promise<void>;
 }

@@ -18,14 +18,14 @@ const TABLES = [
   "pieces (copy INTEGER NOT NULL, upload TEXT NOT NULL, n INTEGER NOT NULL, bytes BLOB NOT NULL, PRIMARY KEY (copy, upload, n))",
 ];
 
-// A write-ahead log, or a journal that stays, would keep records that the person may no longer read.
+// A write-ahead log, or a persistent journal, would keep records that the user may no longer read.
 const JOURNAL = "journal_mode = TRUNCATE";
 
 const SETTINGS = [
   JOURNAL,
   "secure_delete = ON",
   "synchronous = FULL",
-  // Without this, a sync on iOS and macOS ends in the cache of the disk.
+  // Without this, a sync on iOS and macOS reaches only the disk's cache.
   "fullfsync = ON",
 ];
 
@@ -33,13 +33,13 @@ export type Sql = <Row = never>(text: string, ...params: SqlValue[]) => Promise<
 
 /** The connection, which all copies of the file share. */
 export interface Database {
-  /** Runs one statement, outside of all transactions. */
+  /** Runs one statement, outside any transaction. */
   readonly sql: Sql;
   transaction<T>(work: (sql: Sql) => Promise<T>): Promise<T>;
   close(): Promise<void>;
 }
 
-/** Takes the file for this connection alone. The system frees the lock when the process ends, however it ends. */
+/** Locks the file exclusively. The operating system releases the lock when the process exits, even after a crash. */
 export async function openDatabase(driver: SqliteDriver): Promise<Database> {
   const inTurn = makeTurns();
   const sql: Sql = async (text, ...params) => {
@@ -69,7 +69,7 @@ export async function openDatabase(driver: SqliteDriver): Promise<Database> {
       "this database has no file, so edits would end with the program: open it with a path",
       0,
     );
-  // A lock doesn't keep out the same connection, which expo-sqlite gives to all who open one name. Only it sees its temporary tables.
+  // expo-sqlite returns one connection for all opens of a name, and a lock doesn't exclude that. A temporary table detects it.
   await sql("CREATE TEMP TABLE starling_in_use (n)");
   try {
     // The file shrinks when an attachment has been sent. This can only be chosen before the first table.
@@ -117,7 +117,7 @@ async function create(sql: Sql): Promise<void> {
   await sql(`PRAGMA user_version = ${FORMAT}`);
 }
 
-/** Drivers have different codes for an error, but all pass on SQLite's words. */
+/** Drivers have different codes for an error, but all pass on SQLite's message. */
 function named(cause: unknown): unknown {
   const said = String((cause as Error | undefined)?.message ?? cause);
   const because = (error: Error): Error => Object.assign(error, { cause });
@@ -131,7 +131,7 @@ function named(cause: unknown): unknown {
     return because(
       new StarlingError("bad-storage", "the file of this database was deleted or moved, or is read-only", 0),
     );
-  // Applications know a full disk by the name that browsers give it.
+  // Applications recognize a full disk by the name that browsers give it.
   if (/disk is full/.test(said)) return Object.assign(because(new Error(said)), { name: "QuotaExceededError" });
   return cause;
 }

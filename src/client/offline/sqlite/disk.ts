@@ -14,7 +14,7 @@ interface Row {
   readonly value: string;
 }
 
-/** In the place of each file stands its size. */
+/** Each file is replaced by its size. */
 type StoredEdit = Omit<Edit, "files"> & { readonly files?: Readonly<Record<string, number>> };
 
 export async function openDisk(database: Database, name: string): Promise<Disk> {
@@ -22,7 +22,7 @@ export async function openDisk(database: Database, name: string): Promise<Disk> 
     const find = (): Promise<readonly { id: number }[]> => sql("SELECT id FROM copies WHERE name = ?", name);
     if ((await find()).length === 0) await sql("INSERT INTO copies (name) VALUES (?)", name);
     const id = Number((await find())[0]?.id);
-    // A process may have ended between the pieces of a file and its edit.
+    // A process may have exited after it wrote the pieces of a file, and before it wrote their edit.
     await sweepFiles(sql, id);
     return id;
   });
@@ -91,7 +91,7 @@ async function apply(sql: Sql, copy: number, changes: readonly Change[]): Promis
     if (table === "queue") last = Math.max(last, n);
   }
   if (last > before) await sql("UPDATE copies SET last_number = ? WHERE id = ?", last, copy);
-  // Only now, since one write may take a file from an edit and give it to another.
+  // This comes last, because one write may move a file from one edit to another.
   if (attached && changes.some(([table]) => table === "queue")) await sweepFiles(sql, copy);
   return keys[0];
 }

@@ -1,8 +1,8 @@
-// The drivers of SQLite, told apart by their shapes, so that none of them is imported.
+// The SQLite drivers. They are detected by their methods, so that none of them has to be imported.
 
 import { StarlingError } from "../../errors.ts";
 
-/** How long a synchronous driver works before it lets the rest of the program run. */
+/** How long a synchronous driver works before it yields to the event loop. */
 const TURN_MS = 50;
 
 export type SqlValue = string | number | Uint8Array;
@@ -71,7 +71,7 @@ export function driverOf(database: SqliteDatabase): SqliteDriver {
   );
 }
 
-/** Promises alone would run thousands of waiting transactions in one turn, in which the program's timers and sockets stand still. */
+/** Promises alone would run thousands of waiting transactions in one turn of the event loop, and block timers and sockets. */
 function synchronousDriver(database: Synchronous): SqliteDriver {
   let busyMs = 0;
   return {

@@ -4,10 +4,10 @@ import { StarlingError } from "../../errors.ts";
 import type { FileBytes } from "../device.ts";
 import type { Database, Sql } from "./database.ts";
 
-// A part of the format of the file.
+// This size is part of the file format.
 const PIECE_BYTES = 1 << 20;
 
-/** Copies a file, unless an edit of the copy has it already. Each piece is a transaction, so that other copies go on meanwhile. */
+/** Copies a file, unless an edit of the copy has it already. Each piece is a transaction, so that other copies aren't blocked. */
 export async function storeFile({ sql }: Database, copy: number, upload: string, file: FileBytes): Promise<void> {
   if ((await sql("SELECT 1 FROM attachments WHERE copy = ? AND upload = ? LIMIT 1", copy, upload)).length > 0) return;
   for (let from = 0; from < file.size; from += PIECE_BYTES) {
@@ -19,7 +19,7 @@ export async function storeFile({ sql }: Database, copy: number, upload: string,
   }
 }
 
-/** Returns a file that reads its pieces when they are asked for. */
+/** Returns a file that reads its pieces on demand. */
 export function storedFile({ sql }: Database, copy: number, upload: string, size: number): FileBytes {
   const read = async (from: number, to: number): Promise<ArrayBuffer> => {
     const bytes = new Uint8Array(Math.max(0, to - from));

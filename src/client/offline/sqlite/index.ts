@@ -8,7 +8,7 @@ import { driverOf, type SqliteDatabase } from "./drivers.ts";
 
 export type { SqliteDatabase, SqliteDriver, SqlValue } from "./drivers.ts";
 
-/** Makes a storage of a database that is used for nothing else. The storage's `close` closes the database.
+/** Creates a storage from a database that is used for nothing else. The storage's `close` closes the database.
  *  Rejects with `in-use` while another process, or another call of this function, has the file. */
 export async function openSqlite(database: SqliteDatabase): Promise<Required<OfflineStorage>> {
   const file = await openDatabase(driverOf(database));

@@ -5,7 +5,7 @@ type Tagged =
   | { readonly $: "number"; readonly v: string }
   | { readonly $: "map" | "object"; readonly v: [string, unknown][] };
 
-/** Throws for anything but JSON values, undefined, all numbers, and Maps. Take `files` out of an edit first. */
+/** Throws for anything but JSON values, undefined, all numbers, and Maps. Remove `files` from an edit first. */
 export function encode(value: unknown): string {
   return JSON.stringify(value, function (this: Record<string, unknown>, name: string): unknown {
     // The second argument has been through `toJSON`, which would hide a Date.

@@ -1,4 +1,4 @@
-// `starlingdb/client/offline/storage`: for those who keep copies in a store of their own.
+// `starlingdb/client/offline/storage`: for applications that keep copies in their own store.
 
 export { fileOf, responseOf } from "../../portable-files.ts";
 export { browserStorage } from "../browser.ts";

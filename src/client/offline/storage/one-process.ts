@@ -1,4 +1,4 @@
-// The lock, the channel and the timers of copies whose store one process has to itself.
+// The lock, the channel and the timers of copies whose store only one process uses.
 
 import { StarlingError } from "../../errors.ts";
 import { fileOf, responseOf } from "../../portable-files.ts";
@@ -7,7 +7,7 @@ import { checkRuntime } from "./runtime.ts";
 import { type InTurn, makeTurns } from "./turns.ts";
 import type { Disk, Disks, OfflineStorage } from "./types.ts";
 
-/** One open of a copy. */
+/** One open instance of a copy. */
 interface Tab {
   hear?: (news: News) => void;
   readonly timers: Set<ReturnType<typeof setTimeout>>;
@@ -15,19 +15,19 @@ interface Tab {
   unlock?: () => void;
 }
 
-/** What all opens of a copy share. */
+/** What all open instances of a copy share. */
 interface Shared {
   readonly tabs: Set<Tab>;
   readonly withLock: InTurn;
-  /** The calls of all tabs take turns, so that no write comes between the check of a removal and its deletion. */
+  /** Serializes the calls of all tabs, so that no write comes between the check of a removal and its deletion. */
   readonly inTurn: InTurn;
-  /** The reads of such a check can't wait for their turn, but the disk still gets one call at a time. */
+  /** The reads of such a check can't wait in that queue, but the disk still gets one call at a time. */
   readonly onDisk: InTurn;
   /** Undefined before the first open, and after a removal. */
   disk?: Disk | undefined;
 }
 
-/** Makes a storage of a store that no other process uses. A copy can be open several times in this process. */
+/** Creates a storage from a store that no other process uses. A copy can be open several times in this process. */
 export function storageOn(disks: Disks): Required<OfflineStorage> {
   const copies = new Map<string, Shared>();
   let closing: Promise<void> | undefined;
@@ -124,7 +124,7 @@ function deviceOf(shared: Shared, disk: Disk): Device {
   };
 }
 
-/** No timer is left, so that a program can exit. */
+/** Cancels all timers, so that the program can exit. */
 function end({ tabs }: Shared, tab: Tab): void {
   tabs.delete(tab);
   for (const timer of tab.timers) clearTimeout(timer);

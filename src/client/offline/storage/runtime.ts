@@ -1,11 +1,11 @@
-// What a copy needs of the JavaScript around it. A copy that lacked one of these would only seem to be offline.
+// The features that a copy needs from the JavaScript runtime. Without one of them, the copy would just appear to be offline.
 
 import { StarlingError } from "../../errors.ts";
 import type { Options } from "../../transport.ts";
 
 const NEEDS: Readonly<Record<string, () => unknown>> = {
   "crypto.getRandomValues": () => crypto.getRandomValues(new Uint8Array(1)),
-  // The reason tells a refused token from a lost connection.
+  // The reason distinguishes a refused token from a lost connection.
   "AbortController with signal.reason": () => {
     const end = new AbortController();
     end.abort("why");
@@ -19,10 +19,10 @@ const NEEDS: Readonly<Record<string, () => unknown>> = {
   "Array.prototype.findLast": () => [1].findLast(Boolean),
 };
 
-/** Throws `unsupported`, with the names of all that is missing. */
+/** Throws `unsupported`, with the names of all missing features. */
 export function checkRuntime({ fetch: send = globalThis.fetch }: Pick<Options, "fetch"> = {}): void {
   const missing = Object.entries(NEEDS).flatMap(([name, probe]) => (works(probe) ? [] : [name]));
-  // React Native's own fetch is whatwg-fetch, which marks itself so. It answers only when a body has ended, and a feed never ends.
+  // React Native's own fetch is whatwg-fetch, which has this property. It resolves only at the end of a body, and a feed never ends.
   if (!send || Reflect.get(send, "polyfill"))
     missing.push("a fetch with streamed bodies (give `connect` one, such as that of expo/fetch)");
   if (missing.length > 0)

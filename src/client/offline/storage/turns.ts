@@ -1,4 +1,4 @@
-/** Runs a piece of work when all earlier ones have ended, whether they failed or not. */
+/** Runs a task when all earlier tasks have finished, whether they failed or not. */
 export type InTurn = <T>(work: () => Promise<T> | T) => Promise<T>;
 
 export function makeTurns(): InTurn {

@@ -5,7 +5,7 @@ import type { Change, Device, Edit, Stored } from "../device.ts";
 
 /** Keeps any number of copies, each under a name. */
 export interface OfflineStorage {
-  /** Opens a copy, which is empty if it is new. Several opens of one name are like the tabs of a browser.
+  /** Opens a copy, which is empty if it is new. Several open instances of one name are like the tabs of a browser.
    *  @param options how the copy will reach its nodes */
   open(name: string, options?: Pick<Options, "fetch">): Promise<Device>;
   /** Returns the names of all copies that were opened and not removed. */
@@ -14,9 +14,9 @@ export interface OfflineStorage {
   close?(): Promise<void>;
 }
 
-/** The smaller interface, for a store that one process has to itself. `storageOn` makes a storage of it. */
+/** The smaller interface, for a store that only one process uses. `storageOn` turns it into a storage. */
 export interface Disks {
-  /** Is not called for a copy that is open. */
+  /** Never called for a copy that is already open. */
   open(name: string): Promise<Disk>;
   names(): Promise<readonly string[]>;
   close?(): Promise<void>;
@@ -31,6 +31,6 @@ export interface Disk {
   /** Writes all changes or none. Resolves, once they are durable, with the key of the first one.
    *  @param ifQueued unless the queue has the edit with this number, nothing is written, and the result is null */
   write(changes: readonly Change[], ifQueued?: number): Promise<unknown>;
-  /** Deletes the copy with its name. No call follows. */
+  /** Deletes the copy and its name. No further call follows. */
   remove(): Promise<void>;
 }

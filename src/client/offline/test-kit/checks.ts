@@ -1,4 +1,4 @@
-// What a copy relies on in its storage, each promise as a check.
+// The guarantees that a copy needs from its storage, with one check for each.
 
 import { blobOf, type FileSource } from "../../recorder.ts";
 import type { Link } from "../connection.ts";
@@ -9,9 +9,9 @@ import { rejects, same } from "./expect.ts";
 export interface Trial {
   /** A new copy. */
   readonly device: Device;
-  /** Opens it once more, or with a suffix another copy. */
+  /** Opens the copy again. With a suffix, it opens another copy. */
   open(suffix?: string): Promise<Device>;
-  /** Closes all, starts the storage anew, and opens the copy. */
+  /** Closes all copies, restarts the storage, and opens the copy. */
   restart(): Promise<Device>;
   isListed(): Promise<boolean>;
 }

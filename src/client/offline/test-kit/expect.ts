@@ -1,6 +1,6 @@
 // The assertions of the checks.
 
-/** Compares in depth. A member that is undefined equals one that is absent. */
+/** Compares deeply. A member that is undefined equals one that is absent. */
 export function same(found: unknown, wanted: unknown, where: string): void {
   if (Object.is(found, wanted)) return;
   if (kindOf(found) !== kindOf(wanted) || typeof wanted !== "object")

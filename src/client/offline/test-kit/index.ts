@@ -4,7 +4,7 @@ import type { Device } from "../device.ts";
 import type { OfflineStorage } from "../storage/types.ts";
 import { CHECKS, type Trial } from "./checks.ts";
 
-// A call that never ends is a failure, too.
+// A call that hangs is a failure too.
 const CHECK_MS = 30_000;
 
 export interface Failure {
@@ -12,8 +12,8 @@ export interface Failure {
   readonly error: unknown;
 }
 
-/** Resolves with the names of the checks, if all pass. Else it rejects with an error whose `failures` says which did not.
- *  It uses copies of its own, and removes them.
+/** Resolves with the names of the checks, if all pass. Otherwise it rejects with an error whose `failures` lists the failed ones.
+ *  It creates its own copies, and removes them.
  *  @param start opens the storage, each time on the same data. It is called again after each `close` of the storage. */
 export async function checkStorage(start: () => OfflineStorage | Promise<OfflineStorage>): Promise<string[]> {
   const failures: Failure[] = [];
