@@ -202,6 +202,8 @@ export interface Edit extends LegacyEdit {
   readonly name: string;
   /** The id of the values that it writes. Absent if the edit names no values (legacy/). */
   readonly id?: number | undefined;
+  /** The ids that it had before it was refused and sent again. */
+  readonly formerIds?: readonly number[];
   /** One for each record. */
   readonly parts: readonly Part[];
   /** The feed's token of what its author saw. Empty if no token covers that. */

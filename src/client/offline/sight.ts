@@ -4,6 +4,7 @@ import { plain } from "../typed-values.ts";
 import type { Copy } from "./copy.ts";
 import { dependentsOf } from "./dependent-edits.ts";
 import type { Edit, Part, Refusal, Saw } from "./device.ts";
+import { type Pending, partsOf } from "./edit-index.ts";
 import { legacySight } from "./legacy/sight.ts";
 import { sawEdit } from "./names.ts";
 import { type Item, itemsOf, meets, withPart } from "./values.ts";
@@ -45,7 +46,11 @@ export function sightOf(copy: Copy, parts: readonly Part[], id = copy.newId()): 
 export function sightAgain(copy: Copy, old: Edit): Sight {
   const { n: _, parts, refusal, ...kept } = old;
   const { slug, detail, isBehind, warning } = refusal as Refusal;
-  const same = { ...kept, name: copy.device.newName() };
+  const same = {
+    ...kept,
+    name: copy.device.newName(),
+    saw: old.saw && partsOf(old).map((part) => withNewOwnIds(copy, part)),
+  };
   const reason = warning ?? (old.isLost && copy.device.nowMs() - old.atMs > LASTING_MS && OLD);
   if (reason) return { ...same, refusal: { ...refusal, slug, detail: `${reason}: decide again`, warning: "" } };
   const earlier = copy.refused.filter(({ id, isAsked }) => isAsked && old.saw?.some((saw) => sawEdit(saw, id)));
@@ -55,7 +60,11 @@ export function sightAgain(copy: Copy, old: Edit): Sight {
   const looksAgain = old.id
     ? /seen-lost|precondition/.test(slug) || (isBehind && !old.isAsked)
     : old.isLost || old.repeats || /seen-lost|restored|own-edit-away/.test(slug);
-  if (!old.id || !old.isAsked) return looksAgain ? sightOf(copy, parts) : withNewId(same, old.id && copy.newId());
+  if (!old.id) return looksAgain ? sightOf(copy, parts) : same;
+  if (!old.isAsked) {
+    const formerIds = [...(old.formerIds ?? []), old.id];
+    return { ...(looksAgain ? sightOf(copy, parts) : withNewId(same, copy.newId())), formerIds };
+  }
   if (!looksAgain) return same;
   // A node may have values of the edit, and may get those that it has named. No one token covers all that it names now.
   const now = sightOf(copy, parts, old.id);
@@ -68,10 +77,16 @@ export function sightAgain(copy: Copy, old: Edit): Sight {
 }
 
 /** A later edit may have named the old id, although this edit had been refused. */
-function withNewId(sight: Sight, id: number | undefined): Sight {
-  return id
-    ? { ...sight, id, saw: sight.saw?.map((saw) => (saw.isNew ? { ...saw, incarnations: [id] } : saw)) }
-    : sight;
+function withNewId(sight: Sight, id: number): Sight {
+  return { ...sight, id, saw: sight.saw?.map((saw) => (saw.isNew ? { ...saw, incarnations: [id] } : saw)) };
+}
+
+/** The author may have seen edits that were refused, too, and have been sent again under new ids. */
+function withNewOwnIds(copy: Copy, { key, saw }: Pending): Saw {
+  const own = [...(saw?.own ?? [])];
+  for (const { edit } of copy.work(key))
+    if (edit.id && edit.formerIds?.some((id) => sawEdit(saw, id))) own.push([edit.id, edit.id]);
+  return { ...(saw as Saw), own };
 }
 
 function sawOf(copy: Copy, part: Part, id: number): Saw {

@@ -56,7 +56,9 @@ function sightAfter({ parts, saw, id = 0 }: Edit, { key, ops }: Part): Saw {
     old.findIndex((one) => (onlyRemoves(op) ? toJson(one) === toJson(op) : areAlong(one, op))),
   );
   return {
-    incarnations: [id],
+    // At a new key, the author has seen only the device's earlier edits, which have moved there, too.
+    own: saw?.flatMap(({ own = [] }) => own) ?? [],
+    incarnations: saw?.flatMap(({ incarnations = [] }) => incarnations) ?? [],
     ...then,
     // The members that a value changes are known only if the operation has stayed as it was. Null keeps a node from replacing what the
     // author saw at a place that the author didn't mean.
