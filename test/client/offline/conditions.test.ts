@@ -8,6 +8,7 @@ const PRESENT = { onlyIf: "present" } as const;
 test("an edit that needs its record doesn't bring back a deleted one, and the edits around it count", async () => {
   const kit = await deviceKit();
   for (const key of ["cart/gone", "cart/here"] as const) await kit.shop.at(key).edit((it) => it.note.set("old"));
+  await kit.shop.at("count/a").edit((it) => it.increment(100));
   const copy = await kit.opened();
   await kit.goOffline(copy);
   await copy.at("cart/here").edit((it) => it.tags.add("rust"), PRESENT);
@@ -21,7 +22,7 @@ test("an edit that needs its record doesn't bring back a deleted one, and the ed
   expect(new Set(shown)).toEqual(new Set([undefined]));
   expect(copy.entries()).toEqual([
     ["cart/here", { note: "old", tags: ["rust"] }],
-    ["count/a", 1],
+    ["count/a", 101],
   ]);
   await expect(copy.refused[0]?.again()).rejects.toMatchObject({ slug: "precondition-failed" });
   expect(copy.refused).toHaveLength(1);
@@ -48,7 +49,7 @@ test("the record may be one that an earlier edit of the queue creates", async ()
   await count.edit((it) => it.increment());
   for (let i = 0; i < 5; i++) await count.edit((it) => it.increment(), PRESENT);
   await kit.goOnline(copy);
-  expect([await kit.shop.at("count/a").get(), copy.refused, kit.batches().length]).toEqual([6, [], 2]);
+  expect([await kit.shop.at("count/a").get(), copy.refused, kit.batches().length]).toEqual([6, [], 1]);
 });
 
 test("an edit with bytes that are no base64 is refused, and the edits behind it count", async () => {
@@ -172,7 +173,7 @@ test("a file at a key with half a character is refused, and the queue goes on", 
   expect([copy.refused.map(({ slug }) => slug), await kit.shop.at("note/b").get()]).toEqual([["bad-key"], "next"]);
 });
 
-test("a drop of a counter is refused if others have added to the sum that the device saw", async () => {
+test("a drop of a counter leaves what others have added to the sum that the device saw", async () => {
   const kit = await deviceKit();
   await kit.shop.at("cart/a").edit((it) => [it.milk.increment(3), it.note.set("stays")]);
   const copy = await kit.opened();
@@ -180,7 +181,7 @@ test("a drop of a counter is refused if others have added to the sum that the de
   await copy.at("cart/a").edit((it) => it.milk.drop());
   await kit.shop.at("cart/a").edit((it) => it.milk.increment());
   await kit.goOnline(copy);
-  expect(copy.refused).toMatchObject([{ slug: "seen-lost" }]);
+  expect([copy.refused, await kit.shop.at("cart/a").get()]).toEqual([[], { milk: 1, note: "stays" }]);
 });
 
 test("a draft that somebody has edited meanwhile isn't published, since its rest could be published again", async () => {
@@ -203,7 +204,7 @@ test.each([false, true])("a draft isn't published with what others have removed 
   const kit = await deviceKit();
   const copy = await kit.opened();
   await (isOwn ? copy.at("cart/draft") : kit.shop.at("cart/draft")).edit((it) => it.tags.add("ring", "gold"));
-  await kit.until(copy, () => copy.at("cart/draft").now && kit.device.queue.size === 0);
+  await kit.until(copy, () => copy.at("cart/draft").now && kit.queued().length === 0);
   await kit.goOffline(copy);
   await copy.edit((at) => [at("cart/published").tags.add("ring", "gold"), at("cart/draft", PRESENT).delete()]);
   await kit.shop.at("cart/draft").edit((it) => it.tags.remove("gold"));
@@ -268,7 +269,7 @@ test("a removal of what the device doesn't show is refused if the node has it", 
   expect([copy.entries(), copy.refused]).toEqual([[["cart/c", { tags: ["zed"] }]], []]);
 });
 
-test.each([false, true])("a drop of a conflict is refused only if it was settled meanwhile (%s)", async (isSettled) => {
+test.each([false, true])("a drop of a conflict leaves only a later resolution (%s)", async (isSettled) => {
   const kit = await deviceKit();
   const copy = await kit.opened();
   await kit.goOffline(copy);
@@ -279,7 +280,7 @@ test.each([false, true])("a drop of a conflict is refused only if it was settled
   await copy.at("cart/a").edit((it) => it.note.drop());
   await kit.shop.at("cart/a").edit((it) => (isSettled ? it.note.set("other") : it.milk.increment()));
   await kit.goOnline(copy);
-  expect([copy.at("cart/a").now, copy.refused.length]).toEqual(isSettled ? [{ note: "other" }, 1] : [{ milk: 1 }, 0]);
+  expect([copy.at("cart/a").now, copy.refused.length]).toEqual([isSettled ? { note: "other" } : { milk: 1 }, 0]);
 });
 
 test("arrived() rejects for an edit that a listener dismisses at once", async () => {
@@ -336,7 +337,7 @@ test.each([false, true])(
   },
 );
 
-test("an approval is refused with the publication of a revision that it follows", async () => {
+test("all later edits of its records are refused with an edit that deletes one of them", async () => {
   const kit = await deviceKit();
   await kit.shop.edit((at) => [at("cart/report").note.set("old"), at("cart/draft").note.set("new")]);
   const copy = await kit.opened();
@@ -398,7 +399,7 @@ test.each(["tag", "count", "note"])("nor does it behind a %s without a condition
   expect(keys.map((key) => copy.at(key).now?.tags?.includes("approved") ?? false)).toEqual([false, true]);
 });
 
-test("a delete that would leave the counts which the device saw is refused, with the edits behind it", async () => {
+test("a delete of a counter takes the counts that showed, and leaves those of others and its own later ones", async () => {
   const kit = await deviceKit();
   await kit.shop.at("count/a").edit((it) => it.increment(5));
   const copy = await kit.opened();
@@ -407,10 +408,7 @@ test("a delete that would leave the counts which the device saw is refused, with
   await copy.at("count/a").edit((it) => it.increment(100));
   await kit.shop.at("count/a").edit((it) => it.increment());
   await kit.goOnline(copy);
-  expect([copy.at("count/a").now, copy.refused.map(({ slug }) => slug)]).toEqual([6, ["seen-lost", "seen-lost"]]);
-  for (const { again } of copy.refused) await again();
-  await kit.settled(copy);
-  expect(await kit.shop.at("count/a").get()).toBe(100);
+  expect([await kit.shop.at("count/a").get(), copy.refused]).toEqual([101, []]);
 });
 
 test("a drop of a field that doesn't show is refused if the node has it, also beside other changes", async () => {
@@ -489,7 +487,7 @@ test.for([
   [409, "wrong-type"],
   [413, "value-too-large"],
 ] as const)(
-  "an approval is refused with the correction before it (%i), but a count and a second try are not",
+  "an edit with a condition is refused with an earlier edit of its record (%i), and one without is not",
   async ([status, slug]) => {
     const kit = await deviceKit();
     await kit.shop.at("cart/a").edit((it) => it.note.set("old"));
@@ -498,33 +496,12 @@ test.for([
     const cart = copy.at("cart/a");
     await cart.edit((it) => it.note.set("invalid"), PRESENT);
     await cart.edit((it) => Object(it).approved.enable(), PRESENT);
-    await cart.edit((it) => it.milk.increment(), PRESENT);
-    await cart.edit((it) => it.note.set("valid"), PRESENT);
+    await cart.edit((it) => it.milk.increment());
+    await cart.edit((it) => it.note.set("valid"));
     kit.fate = ({ body }) => (JSON.stringify(body)?.includes("invalid") ? problem(status, slug) : undefined);
     await kit.settled(copy);
     expect(copy.refused.map(({ ops }) => ops[0]?.field)).toEqual(["note", "approved"]);
     expect(await kit.shop.at("cart/a").get()).toEqual({ note: "valid", milk: 1 });
-  },
-);
-
-test.for([false, true])(
-  "an approval that shares a field with a refused edit must replace all of it (%s)",
-  async (isAll) => {
-    const kit = await deviceKit();
-    await kit.shop.at("cart/a").edit((it) => it.note.set("old"));
-    const copy = await kit.opened();
-    await kit.goOffline(copy);
-    const cart = copy.at("cart/a");
-    await cart.edit((it) => [it.note.set("invalid"), Object(it).changed.set(1)]);
-    await cart.edit(
-      (it) => [Object(it).approved.enable(), Object(it).changed.set(2), isAll && it.note.set("new")],
-      PRESENT,
-    );
-    kit.fate = ({ body }) => (JSON.stringify(body)?.includes("invalid") ? problem(422, "invalid-record") : undefined);
-    await kit.settled(copy);
-    expect(await kit.shop.at("cart/a").get()).toEqual(
-      isAll ? { note: "new", approved: true, changed: 2 } : { note: "old" },
-    );
   },
 );
 
@@ -548,5 +525,40 @@ test.for(["kept", "deleted", "replaced"])(
     kit.fate = () => undefined;
     await kit.settled(copy);
     expect(copy.refused.map(({ ops }) => ops[0]?.field)).toEqual(fate === "kept" ? [] : ["approved"]);
+  },
+);
+
+test("a removal that is sent again takes the value of an edit that was refused and sent again before it", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("cart/a").edit((it) => it.tags.add("stays"));
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("cart/a").edit((it) => [it.tags.add("goes"), it.milk.increment(), it.note.set("first")]);
+  await copy.at("cart/a").edit((it) => [it.tags.remove("goes"), it.milk.drop(), it.note.set("last")]);
+  kit.fate = ({ body }) => body && problem(403, "forbidden");
+  await kit.settled(copy);
+  expect(copy.refused).toHaveLength(2);
+  await kit.goOffline(copy);
+  for (const { again } of copy.refused) await again();
+  const expected = { value: { tags: ["stays"], note: "last" }, siblings: [] };
+  expect(copy.at("cart/a").shown).toEqual({ ...expected, isUnsent: true });
+  await kit.goOnline(copy);
+  expect([copy.at("cart/a").shown, copy.refused]).toEqual([{ ...expected, isUnsent: false }, []]);
+});
+
+test.each([false, true])(
+  "a removal of over 20,000 values needs its record unchanged (changed: %s)",
+  async (isChanged) => {
+    const kit = await deviceKit({}, { rowBytes: 4 * 2 ** 20 });
+    const stored = kit.shop.at("cart/a");
+    for (let from = 0; from < 21_000; from += 3_000)
+      await stored.edit((it) => it.tags.add(...Array.from({ length: 3_000 }, (_, n) => `${from + n}`)));
+    const copy = await kit.opened();
+    await kit.goOffline(copy);
+    await copy.at("cart/a").delete();
+    if (isChanged) await stored.edit((it) => it.note.set("unseen"));
+    await kit.goOnline(copy);
+    expect(copy.refused.map(({ slug }) => slug)).toEqual(isChanged ? ["seen-lost"] : []);
+    expect((await stored.get())?.tags?.length).toBe(isChanged ? 21_000 : undefined);
   },
 );

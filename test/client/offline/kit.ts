@@ -1,4 +1,5 @@
 import { expect } from "vitest";
+import { IDS_LEVEL } from "../../../crdt/index.ts";
 import {
   type Counter,
   connect,
@@ -7,6 +8,7 @@ import {
   type Register,
   type SetOf,
 } from "../../../src/client/index.ts";
+import type { Edit } from "../../../src/client/offline/device.ts";
 import { openOn } from "../../../src/client/offline/offline.ts";
 import type { Offline, OfflineOptions } from "../../../src/client/offline/types.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";
@@ -77,6 +79,11 @@ export async function deviceKit(options: Partial<Options> = {}, limits: Paramete
     openOn: undefined as typeof openOn | undefined,
     asked: [] as Request[],
     fate: (_: Request): Fate => undefined,
+    /** Below level 5, nodes send no names, and the library uses src/client/offline/legacy/. */
+    setLevel(featureLevel: number): void {
+      node.replica.owners.featureLevel = featureLevel;
+      node.plane.seenAs = (state) => ({ ...state, featureLevel });
+    },
     batches: () => kit.asked.filter(({ body }) => body),
     async open(whose: Partial<OfflineOptions> = {}, device?: MemoryDevice): Promise<Copy> {
       const tab = (device ?? kit.device).tab();
@@ -114,9 +121,31 @@ export async function deviceKit(options: Partial<Options> = {}, limits: Paramete
       await kit.settled(copy);
     },
     settled: (copy: Copy): Promise<void> =>
-      kit.until(copy, () => copy.status === "live" && [...kit.device.queue.values()].every(({ refusal }) => refusal)),
+      kit.until(copy, () => copy.status === "live" && kit.queued().every(({ refusal }) => refusal)),
+    /** The edits on the disk that are not in the journal. */
+    queued: (device?: MemoryDevice): Edit[] =>
+      [...(device ?? kit.device).queue.values()].filter(({ isConfirmed }) => !isConfirmed),
   };
+  kit.setLevel(IDS_LEVEL);
   return kit;
+}
+
+export type Kit = Awaited<ReturnType<typeof deviceKit>>;
+
+/** The same in a cluster of this feature level. */
+export async function kitAtLevel(level: number, options?: Partial<Options>): Promise<Kit> {
+  const kit = await deviceKit(options);
+  kit.setLevel(level);
+  return kit;
+}
+
+/** Another cluster for the kit's device, as if restored from a backup that has no records. */
+export async function restoredEmpty({ device }: Kit): Promise<Kit> {
+  const restored = await deviceKit();
+  restored.device = device;
+  restored.fate = ({ path }) =>
+    restored.asked.length === 1 && path.includes("since=") ? problem(400, "bad-feed") : undefined;
+  return restored;
 }
 
 /** A node's refusal. */

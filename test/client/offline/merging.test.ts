@@ -1,11 +1,9 @@
 import { expect, test } from "vitest";
-import { type Copy, deviceKit, problem } from "./kit.ts";
+import { type Copy, deviceKit, type Kit, problem } from "./kit.ts";
 
 // How edits merge with what others wrote meanwhile. test/sim/scenarios/device-as-region.test.ts compares random edits with a region's.
 
 const HOUR_MS = 3_600_000;
-
-type Kit = Awaited<ReturnType<typeof deviceKit>>;
 
 function pass(kit: Kit, ms: number): void {
   kit.node.advance(ms);
@@ -114,7 +112,7 @@ test("a tag that the feed told while another edit of its record waited can be re
   expect([await kit.shop.at("cart/a").get(), copy.refused]).toEqual([{ note: "mine" }, []]);
 });
 
-test("a reset that can't tell its counts from later ones is refused, and `again` resets what shows then", async () => {
+test("a reset takes the counts that showed, and leaves later ones of the same node", async () => {
   const kit = await deviceKit();
   const count = (by: number) => kit.shop.at("count/a").edit((it) => it.increment(by));
   await count(4);
@@ -123,57 +121,50 @@ test("a reset that can't tell its counts from later ones is refused, and `again`
   await copy.at("count/a").edit((it) => it.reset());
   await count(1);
   await kit.goOnline(copy);
-  expect([copy.at("count/a").now, copy.refused.map(({ slug }) => slug)]).toEqual([5, ["seen-lost"]]);
-  await copy.refused[0]?.again();
-  await kit.settled(copy);
-  expect([copy.at("count/a").now, copy.refused]).toEqual([0, []]);
+  expect([copy.at("count/a").now, copy.refused]).toEqual([1, []]);
 });
 
-test("a count beside unseen ones leaves later edits of other fields exact, and no later reset passes for done", async () => {
+test("a reset takes the device's own count out of a sum with unseen ones", async () => {
   const kit = await deviceKit();
   await kit.shop.at("cart/1").edit((it) => it.note.set("old"));
   const copy = await kit.opened();
   await kit.goOffline(copy);
   await kit.shop.at("cart/1").edit((it) => [it.milk.increment(5), it.note.set("bob")]);
-  // Edits with different TTLs travel in different batches.
-  await copy.at("cart/1").edit((it) => it.milk.increment(), { ttl: "none" });
-  await copy.at("cart/1").edit((it) => it.note.set("ada"), { ttl: "2h" });
-  await copy.at("cart/1").edit((it) => it.milk.reset(), { ttl: "3h" });
+  await copy.at("cart/1").edit((it) => it.milk.increment());
+  await copy.at("cart/1").edit((it) => it.note.set("ada"));
+  await copy.at("cart/1").edit((it) => it.milk.reset());
   await kit.goOnline(copy);
-  expect(copy.refused).toMatchObject([{ slug: "seen-lost", ops: [{ field: "milk" }] }]);
+  expect(copy.refused).toEqual([]);
   const { now, siblings } = copy.at("cart/1");
-  expect([now?.milk, [now?.note, ...siblings.map(({ value }) => value)].sort()]).toEqual([6, ["ada", "bob"]]);
+  expect([now?.milk, [now?.note, ...siblings.map(({ value }) => value)].sort()]).toEqual([5, ["ada", "bob"]]);
 });
 
-test("after a delete that is refused with seen-lost, the edits of the new record don't land on the old one", async () => {
+test("a delete takes the device's confirmed and waiting counts, and leaves the count of another writer", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();
   const count = () => kit.shop.at("cart/1").edit((it) => it.milk.increment());
   await copy.at("cart/1").edit((it) => it.milk.increment(3));
   await kit.settled(copy);
   await kit.goOffline(copy);
-  await copy.at("cart/1").edit((it) => it.milk.increment(), { ttl: "none" });
+  await copy.at("cart/1").edit((it) => it.milk.increment());
   await copy.at("cart/1").delete();
   await copy.at("cart/1").edit((it) => it.milk.increment(50));
   await count();
   await kit.goOnline(copy);
-  expect([await kit.shop.at("cart/1").get(), copy.refused.map(({ slug }) => slug)]).toEqual([
-    { milk: 5 },
-    ["seen-lost", "seen-lost"],
-  ]);
+  expect([await kit.shop.at("cart/1").get(), copy.refused.map(({ slug }) => slug)]).toEqual([{ milk: 51 }, []]);
 });
 
-test("a delete behind a batch whose answer is lost for good is refused, not dropped", async () => {
+test("a delete behind a batch whose answer is lost for good takes the value of that batch", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();
   await kit.goOffline(copy);
   await copy.at("note/a").set("draft");
-  await copy.at("note/a").delete();
   kit.fate = ({ body }) => (body ? "lost" : kit.batches().length > 0 ? "down" : undefined);
   await kit.until(copy, () => kit.batches().length > 0 && copy.status === "offline");
+  await copy.at("note/a").delete();
   kit.time.advance(48 * HOUR_MS);
   await kit.goOnline(copy);
-  expect([copy.at("note/a").now, copy.refused.map(({ slug }) => slug)]).toEqual(["draft", ["seen-lost"]]);
+  expect([await kit.shop.at("note/a").get(), copy.refused]).toEqual([undefined, []]);
 });
 
 test("a take waits for stock that all nodes only have to hear of", async () => {
@@ -234,28 +225,34 @@ test("an edit that the feed has told hides nothing while its answer is missing, 
   expect([copy.refused, await kit.shop.at("cart/1").get()]).toEqual([[], { tags: ["of Bob"] }]);
 });
 
-test("again() asks for a second decision also if the device has forgotten its later work", async () => {
+test("a refused value that is sent again stands beside the device's later one", async () => {
   const kit = await deviceKit();
+  await kit.shop.at("note/a").set("stored");
   const copy = await kit.opened();
-  const cart = copy.at("cart/1");
   kit.fate = ({ body }) => (body ? problem(422, "invalid-record") : undefined);
-  await cart.edit((it) => it.note.set("old"));
+  await copy.at("note/a").set("old");
   await kit.until(copy, () => copy.refused.length > 0);
   kit.fate = () => undefined;
-  await cart.edit((it) => it.note.set("corrected"));
+  await copy.at("note/a").set("corrected");
   await kit.settled(copy);
-  for (let n = 0; n < 250; n++) await cart.edit((it) => it.milk.increment());
-  const notes = [];
-  for (const _ of [1, 2]) {
-    await kit.settled(copy);
-    await copy.refused[0]?.again();
-    await kit.settled(copy);
-    notes.push([cart.now?.note, copy.refused.length]);
-  }
-  expect(notes).toEqual([
-    ["corrected", 1],
-    ["old", 0],
-  ]);
+  await copy.refused[0]?.again();
+  await kit.settled(copy);
+  expect([(await kit.shop.at("note/a").read()).siblings.toSorted(), copy.refused]).toEqual([["corrected", "old"], []]);
+});
+
+test("two tabs that have not heard of each other's value leave siblings, and the next edit replaces both", async () => {
+  const kit = await deviceKit();
+  await kit.shop.at("note/a").set("stored");
+  const [first, second] = [await kit.opened(), await kit.opened()];
+  await kit.goOffline(first);
+  await Promise.all([first.at("note/a").set("first"), second.at("note/a").set("second")]);
+  await kit.until(first, () => [first, second].every((tab) => tab.at("note/a").siblings.length === 1));
+  await kit.goOnline(first);
+  const stored = async (): Promise<unknown[]> => (await kit.shop.at("note/a").read()).siblings.toSorted();
+  expect([await stored(), first.refused]).toEqual([["first", "second"], []]);
+  await second.at("note/a").set("both");
+  await kit.settled(first);
+  expect(await stored()).toEqual(["both"]);
 });
 
 test("bytes show their type while they wait, as they do afterwards", async () => {

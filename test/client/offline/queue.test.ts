@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { AttachmentEdit } from "../../../src/client/types.ts";
-import { type Copy, deviceKit, problem, type Request } from "./kit.ts";
+import { type Copy, deviceKit, kitAtLevel, problem, type Request } from "./kit.ts";
 
 // How edits get from the queue to a node: once, in order, and never dropped.
 
@@ -17,16 +17,16 @@ function silentFeed(ends: (() => void)[] = []): Response {
   return new Response(new ReadableStream({ start }), { headers: { "starling-node": "eu" } });
 }
 
-test("an edit whose answer was lost counts once, and later edits of its record replace it", async () => {
-  const kit = await deviceKit();
+test.each([4, 5])("an edit whose answer was lost counts once, and later edits replace it (level %i)", async (level) => {
+  const kit = await kitAtLevel(level);
   const first = await kit.opened();
   // The device hears nothing more, so all its edits have seen the same.
   await kit.goOffline(first);
   await first.edit((at) => [at("count/a").increment(), at("note/a").set("first")]);
   await first.at("note/a").delete();
   await first.at("note/a").set("last");
-  kit.fate = ({ body }) => (body ? "lost" : undefined);
-  await kit.until(first, () => kit.batches().length > 1);
+  kit.fate = ({ body }) => (body ? "lost" : kit.batches().length > 0 ? "down" : undefined);
+  await kit.until(first, () => kit.batches().length > 0 && first.status === "offline");
   first.tab.kill();
   const copy = await kit.open();
   await kit.goOnline(copy);
@@ -169,7 +169,7 @@ test("a confirmed edit that a disk has lost is sent again as it was, before the 
   copy.onChange(() => reasons.push(copy.why));
   await kit.until(copy, () => {
     kit.time.advance(5_000);
-    return kit.device.queue.size === 0 && !copy.why;
+    return kit.queued().length === 0 && !copy.why;
   });
   expect(reasons).toContainEqual(expect.stringContaining("lacks an earlier edit"));
   const [lost, again, next] = kit.batches().map(({ body }) => body);
@@ -214,6 +214,7 @@ test("a copy of an earlier release, whose last batch was taken and not told, ope
 
 test("a node that may have taken an edit is asked first after a day; if it stays away, the person is", async () => {
   const kit = await deviceKit(BOTH);
+  await kit.shop.at("count/a").edit((it) => it.increment(100));
   const copy = await kit.opened();
   let isAsked = false;
   kit.fate = ({ body }) => {
@@ -231,7 +232,7 @@ test("a node that may have taken an edit is asked first after a day; if it stays
   kit.time.advance(30_000);
   await kit.settled(copy);
   expect(copy.refused).toMatchObject([{ slug: "outcome-unknown", ops: [{ by: 1 }] }]);
-  expect(await kit.shop.at("count/a").get()).toBe(10);
+  expect(await kit.shop.at("count/a").get()).toBe(110);
 });
 
 test("a refusal is not final while another node may have taken the edit; its mark ends the doubt", async () => {
@@ -253,7 +254,7 @@ test("a refusal is not final while another node may have taken the edit; its mar
   expect(copy.at("count/a").now).toBe(1);
 });
 
-test("a delete behind a count that two nodes may have taken is refused, and says so", async () => {
+test("a delete behind a count that went to a second node takes that count", async () => {
   const kit = await deviceKit(BOTH);
   const copy = await kit.opened();
   kit.fate = () => "down";
@@ -262,8 +263,25 @@ test("a delete behind a count that two nodes may have taken is refused, and says
   await kit.until(copy, () => copy.status === "offline");
   kit.fate = ({ node }) => (node === "eu" ? "down" : undefined);
   await kit.settled(copy);
-  expect(copy.refused).toMatchObject([{ slug: "seen-lost", detail: expect.stringContaining("another node") }]);
-  expect(await kit.shop.at("count/a").get()).toBe(1);
+  expect([copy.refused, await kit.shop.at("count/a").get()]).toEqual([[], undefined]);
+});
+
+test("a removal of a count whose outcome is unknown is refused with it", async () => {
+  const kit = await deviceKit(BOTH);
+  await kit.shop.at("count/a").edit((it) => it.increment(100));
+  const copy = await kit.opened();
+  kit.fate = () => "down";
+  await count(copy);
+  await copy.at("count/a").edit((it) => it.reset());
+  await kit.until(copy, () => copy.status === "offline");
+  kit.time.advance(2 * DAY_MS);
+  kit.fate = ({ node }) => (node === "eu" ? "down" : undefined);
+  await kit.until(copy, () => {
+    kit.time.advance(5_000);
+    return copy.unsent.length === 0;
+  });
+  expect(copy.refused.map(({ slug }) => slug)).toEqual(["outcome-unknown", "outcome-unknown"]);
+  expect(await kit.shop.at("count/a").get()).toBe(100);
 });
 
 test("a full disk stops new edits, and never the sending", async () => {
@@ -281,7 +299,7 @@ test("a full disk stops new edits, and never the sending", async () => {
 
   kit.fate = () => undefined;
   const second = await kit.open();
-  await kit.until(second, () => kit.device.queue.size === 0);
+  await kit.until(second, () => second.status === "full" && second.isLoaded && kit.queued().length === 0);
   expect([second.at("count/a").now, await kit.shop.at("count/a").get()]).toEqual([7, 7]);
   // What the disk refused is written with the next step that it takes.
   kit.device.isFull = false;
@@ -309,8 +327,8 @@ test("without a connection the pauses grow to 30 s, and an edit ends them", asyn
   await expect.poll(() => kit.asked.length).toBeGreaterThan(0);
 });
 
-test("a value that the feed told while an edit of its record lay on top of it was never seen, and stays", async () => {
-  const kit = await deviceKit();
+test("at level 4, a value that the feed told while an edit lay on top of it was never seen, and stays", async () => {
+  const kit = await kitAtLevel(4);
   const copy = await kit.opened();
   await kit.goOffline(copy);
   await copy.at("note/a").set("first");
@@ -324,6 +342,20 @@ test("a value that the feed told while an edit of its record lay on top of it wa
   expect((await kit.shop.at("note/a").read()).siblings.toSorted()).toEqual(["second", "theirs"]);
 });
 
+test("a value that arrives while an edit of its place waits shows as a sibling, and the next edit replaces it", async () => {
+  const kit = await deviceKit();
+  const copy = await kit.opened();
+  await kit.goOffline(copy);
+  await copy.at("note/a").set("first");
+  await kit.shop.at("note/a").set("theirs");
+  kit.fate = ({ body }) => (body ? problem(503, "overloaded") : undefined);
+  await kit.until(copy, () => copy.at("note/a").siblings.length > 0);
+  expect(copy.at("note/a").shown).toMatchObject({ value: "first", siblings: [{ value: "theirs" }] });
+  await copy.at("note/a").set("second");
+  await kit.goOnline(copy);
+  expect((await kit.shop.at("note/a").read()).siblings).toEqual(["second"]);
+});
+
 test("an edit that counts as having seen an older token still replaces the device's own values", async () => {
   const kit = await deviceKit();
   const copy = await kit.opened();
@@ -332,7 +364,7 @@ test("an edit that counts as having seen an older token still replaces the devic
   // A reset goes in a batch of its own.
   await copy.at("count/a").edit((it) => it.reset());
   kit.fate = ({ body }) => (body?.items.length === 1 ? "down" : undefined);
-  await kit.until(copy, () => kit.device.queue.size === 1);
+  await kit.until(copy, () => kit.queued().length === 1);
   // The node takes the reset, and the feed doesn't tell it yet.
   const ends: (() => void)[] = [];
   kit.fate = ({ body }) => (body ? undefined : silentFeed(ends));
@@ -348,7 +380,7 @@ test("a device that is restored from its own backup counts nothing twice, and it
   const count = (copy: Copy, by: number): Promise<void> => copy.at("count/a").edit((it) => it.increment(by));
   const first = await kit.opened();
   await count(first, 1);
-  await kit.until(first, () => kit.device.queue.size === 0);
+  await kit.until(first, () => kit.queued().length === 0);
   first.tab.kill();
   kit.fate = () => "down";
   const before = await kit.open();
@@ -356,7 +388,7 @@ test("a device that is restored from its own backup counts nothing twice, and it
   const backup = kit.device.backup();
   await count(before, 100);
   kit.fate = () => undefined;
-  await kit.until(before, () => kit.device.queue.size === 0);
+  await kit.until(before, () => kit.queued().length === 0);
   before.tab.kill();
 
   const copy = await kit.open({}, backup);
@@ -364,12 +396,12 @@ test("a device that is restored from its own backup counts nothing twice, and it
   expect(copy.refused).toMatchObject([{ slug: "outcome-unknown", ops: [{ by: 10 }] }]);
   expect(copy.at("count/a").now).toBe(111);
   await count(copy, 1_000);
-  await kit.until(copy, () => backup.queue.size === 1);
+  await kit.until(copy, () => kit.queued(backup).length === 1);
   expect([copy.at("count/a").now, await kit.shop.at("count/a").get()]).toEqual([1_111, 1_111]);
 });
 
-test("an edit that waits on a disk counts once if two copies of the disk go on, and connect together", async () => {
-  const kit = await deviceKit();
+test.each([4, 5])("a waiting edit counts once if two copies of its disk connect together (level %i)", async (level) => {
+  const kit = await kitAtLevel(level);
   const count = (copy: Copy, by: number): Promise<void> => copy.at("count/a").edit((it) => it.increment(by));
   const first = await kit.opened();
   await kit.goOffline(first);
@@ -383,12 +415,13 @@ test("an edit that waits on a disk counts once if two copies of the disk go on, 
   kit.fate = ({ body }) => (body ? problem(503, "overloaded") : undefined);
   for (const [at, copy] of copies.entries())
     await kit.until(copy, () => [...(disks[at]?.copy.values() ?? [])].some(({ sending }) => sending?.sent));
-  // Nodes count the batches of one name once.
-  await kit.until(copies[0], () => kit.batches().length > 1);
-  expect(new Set(kit.batches().map(({ body }) => Reflect.get(body ?? {}, "mark").value)).size).toBe(1);
   kit.fate = () => undefined;
   for (const copy of copies) await kit.until(copy, () => copy.unsent.length === 0);
-  expect(Number(await kit.shop.at("count/a").get()) % 100).toBe(10);
+  const counted = Number(await kit.shop.at("count/a").get());
+  expect(counted % 100).toBe(10);
+  // Each of the later edits has counted, or is listed.
+  const listed = copies.flatMap(({ refused }) => refused.map(({ ops }) => ops[0]?.by));
+  expect([100, 1_000].filter((by) => Math.floor(counted / by) % 10 !== 1 && !listed.includes(by))).toEqual([]);
 });
 
 test("a record that an edit has emptied begins anew, without the ttl of before", async () => {

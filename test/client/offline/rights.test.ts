@@ -3,7 +3,7 @@ import { connect, type Options } from "../../../src/client/index.ts";
 import { grantOf } from "../../../src/security/auth/grant-text.ts";
 import type { Grant } from "../../../src/security/auth/principal.ts";
 import { CUSTOMER, trustIn, withPersons } from "../../security/oidc/persons.ts";
-import { deviceKit, problem } from "./kit.ts";
+import { deviceKit, problem, restoredEmpty } from "./kit.ts";
 
 // Rights and a copy on the device together.
 
@@ -64,6 +64,7 @@ test("a refused delete of a record that its author could not see doesn't pass fo
   await setRole(["read:shop", "write:shop/cart/"].map((right) => grantOf(right) as Grant));
   await kit.until(copy, () => cart.now !== undefined);
   await copy.refused[0]?.again();
+  await kit.settled(copy);
   expect(copy.refused).toMatchObject([{ slug: "seen-lost" }]);
   await copy.refused[0]?.again();
   await kit.settled(copy);
@@ -125,7 +126,6 @@ test("a person who may read nothing any more keeps only her refused edits, and c
 
 test("after a refused delete, the edits of the new record with that key don't land on the old one", async () => {
   const { kit, setRole } = await customers();
-  kit.node.replica.owners.featureLevel = 4;
   await setRole(["read:shop", "create:shop/cart/", "update:shop/cart/"].map((right) => grantOf(right) as Grant));
   const copy = await kit.opened();
   await kit.goOffline(copy);
@@ -138,16 +138,15 @@ test("after a refused delete, the edits of the new record with that key don't la
 
 test("edits of a record whose creation rules refuse don't land on somebody else's record with that key", async () => {
   const { kit, setRole } = await customers();
-  kit.node.replica.owners.featureLevel = 4;
   await setRole(["read:shop", "write(note=unchanged):shop/cart/"].map((right) => grantOf(right) as Grant));
   const copy = await kit.opened();
   await kit.goOffline(copy);
   const present = { onlyIf: "present" } as const;
   for (const key of ["cart/taken", "cart/free"] as const) {
     await copy.at(key).edit((it) => it.note.set("of Ada"));
-    // The record of this refused edit is her own, so the next edit goes on.
+    // The record of this refused edit is her own, so the next edit, which has no condition, goes on.
     if (key === "cart/free") await copy.at(key).edit((it) => it.note.set("of Cy"), present);
-    await copy.at(key).edit((it) => it.milk.increment(), present);
+    await copy.at(key).edit((it) => it.milk.increment());
   }
   await kit.shop.at("cart/taken").edit((it) => it.note.set("of Bob"));
   await kit.goOnline(copy);
@@ -189,7 +188,6 @@ test.each([true, false])(
 
 test("whatever refuses a creation also refuses the edits that build on it, and those that build on these", async () => {
   const kit = await deviceKit();
-  kit.node.replica.owners.featureLevel = 4;
   const copy = await kit.opened();
   await kit.goOffline(copy);
   await copy.at("cart/taken").edit((it) => it.note.set("of Ada"));
@@ -255,7 +253,7 @@ test("`arrived` rejects once for an edit that was refused before the call", asyn
   await expect(entry?.again()).rejects.toMatchObject({ slug: "dismissed" });
 });
 
-test("`again` keeps the order of refused edits, and asks before it replaces what the device has written since", async () => {
+test("`again` keeps the order of refused edits, and their times", async () => {
   const { kit, setRole } = await customers();
   const copy = await kit.opened();
   const [first, second] = [copy.at("cart/ada/1"), copy.at("cart/ada/2")];
@@ -267,17 +265,15 @@ test("`again` keeps the order of refused edits, and asks before it replaces what
   kit.time.advance(1_000);
   await second.edit((it) => it.note.set("new"));
   await kit.settled(copy);
+  await kit.goOffline(copy);
   for (const edit of copy.refused.slice(0, 3)) await edit.again();
-  await kit.settled(copy);
+  expect(copy.unsent.map(({ at }) => at.getTime())).toEqual([editedMs, editedMs, editedMs]);
+  await kit.goOnline(copy);
   expect([await kit.shop.at("cart/ada/1").read(), await kit.shop.at("cart/ada/2").get()]).toMatchObject([
     { value: { note: "old" }, conflict: null },
     { note: "new" },
   ]);
-  const overtaken = copy.refused.find(({ slug }) => slug === "seen-lost");
-  expect(overtaken?.at).toEqual(new Date(editedMs));
-  await overtaken?.again();
-  await kit.settled(copy);
-  expect(await kit.shop.at("cart/ada/2").get()).toEqual({ note: "older" });
+  expect(second.siblings).toMatchObject([{ value: "older" }]);
 });
 
 test("after a restore, a device names the work that it forgot with a right, and keeps the condition of other work", async () => {
@@ -293,12 +289,10 @@ test("after a restore, a device names the work that it forgot with a right, and 
   await kit.settled(copy);
   copy.tab.kill();
 
-  const restored = await deviceKit();
-  restored.device = kit.device;
-  restored.fate = ({ path }) => (path.includes("since=") ? problem(400, "bad-feed") : undefined);
+  const restored = await restoredEmpty(kit);
   const after = await restored.opened();
   await expect(after.arrived()).rejects.toMatchObject({ slug: "restored" });
-  const [conditional, forgotten] = after.refused;
+  const [forgotten, conditional] = after.refused.toSorted((a, b) => a.ops.length - b.ops.length);
   expect([after.refused.length, forgotten?.ops]).toEqual([2, []]);
   await expect(forgotten?.again()).rejects.toThrow("no longer has it");
   await expect(conditional?.again()).rejects.toMatchObject({ slug: "precondition-failed" });
@@ -308,6 +302,7 @@ test("after a restore, a device names the work that it forgot with a right, and 
 
 test("a batch without an answer is not repeated under another name of the person, where it would count again", async () => {
   const { kit, issuer } = await customers();
+  await kit.shop.at("cart/ada/1").edit((it) => it.milk.increment(100));
   const copy = await kit.opened();
   kit.fate = ({ body }) => {
     if (!body) return kit.batches().length > 0 ? "down" : undefined;
@@ -322,7 +317,7 @@ test("a batch without an answer is not repeated under another name of the person
   await kit.node.json("PUT", "/v1/issuers/renamed", trustIn(issuer, "customer"));
   kit.node.advance(5_000);
   await kit.goOnline(copy);
-  expect([await kit.shop.at("cart/ada/1").get(), copy.at("cart/ada/1").now]).toEqual([{ milk: 11 }, { milk: 11 }]);
+  expect([await kit.shop.at("cart/ada/1").get(), copy.at("cart/ada/1").now]).toEqual([{ milk: 111 }, { milk: 111 }]);
   expect(copy.refused).toMatchObject([{ slug: "outcome-unknown", ops: [{ ops: [{ by: 10 }] }] }]);
 });
 

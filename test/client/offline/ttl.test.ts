@@ -1,15 +1,14 @@
 import { expect, test } from "vitest";
 import { RESTORED } from "../../../src/core/kernel/restore-reason.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { deviceKit, problem } from "./kit.ts";
+import { deviceKit, type Kit, problem } from "./kit.ts";
 
-// Edits with different TTLs travel in different batches, and each must know what the earlier ones wrote.
+// The TTL of an edit covers what its author saw, including the values of the device's earlier edits.
 
 const HOUR_MS = 3_600_000;
 const SEEDS = Number(process.env.TTL_SEEDS ?? 4);
 const TTLS = [undefined, undefined, "1h", "9h", "none"];
 
-type Kit = Awaited<ReturnType<typeof deviceKit>>;
 type Cart = Parameters<Parameters<ReturnType<typeof cartAt>["edit"]>[0]>[0];
 
 const cartAt = (kit: Kit, key: string) => kit.shop.at(`cart/${key}`);
@@ -148,6 +147,8 @@ test.each([
   "after %s, a record with the ttl %s gets the ttl %s of an edit, or that is refused",
   async (event, before, ttl, slugs, later) => {
     const kit = await deviceKit();
+    // From level 5 on, an edit needs no token.
+    if (event !== "a restore") kit.setLevel(4);
     const options = before ? { ttl: before } : {};
     await cartAt(kit, "a").edit((it) => it.note.set("old"), options);
     const copy = await kit.opened();

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { deviceKit } from "./kit.ts";
+import { deviceKit, kitAtLevel } from "./kit.ts";
 
 // A copy notes each batch on its disk before it sends it. These are the cases in which that write fails.
 
@@ -17,8 +17,8 @@ test("a copy that is closed before the note sends nothing, also through a fetch 
   expect([kit.batches().length, await kit.shop.at("count/a").get()]).toEqual([1, 1]);
 });
 
-test("a delete doesn't miss a value that an earlier tab has sent from a full disk", async () => {
-  const kit = await deviceKit();
+test("at level 4, a delete doesn't miss a value that an earlier tab has sent from a full disk", async () => {
+  const kit = await kitAtLevel(4);
   const first = await kit.opened();
   await kit.goOffline(first);
   for (const tag of ["one", "two"]) await first.at("cart/a").edit((it) => it.tags.add(tag));
@@ -34,4 +34,21 @@ test("a delete doesn't miss a value that an earlier tab has sent from a full dis
   await next.refused[0]?.again();
   await kit.settled(next);
   expect(await kit.shop.at("cart/a").get()).toBeUndefined();
+});
+
+test("edits that an earlier tab has sent from a full disk count once", async () => {
+  const kit = await deviceKit();
+  const first = await kit.opened();
+  await kit.goOffline(first);
+  for (const by of [1, 2]) await first.at("count/a").edit((it) => it.increment(by));
+  await first.at("count/a").edit((it) => it.reset());
+  await first.at("count/a").edit((it) => it.increment(4));
+  kit.device.isFull = true;
+  kit.fate = ({ body }) => void (body && Promise.resolve().then(first.tab.kill));
+  await kit.until(first, () => first.status === "closed");
+  await expect.poll(() => kit.shop.at("count/a").get()).toBe(3);
+  kit.device.isFull = false;
+  const next = await kit.open();
+  await kit.goOnline(next);
+  expect([next.refused, await kit.shop.at("count/a").get()]).toEqual([[], 4]);
 });

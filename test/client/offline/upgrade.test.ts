@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { OfflineOptions } from "../../../src/client/offline/types.ts";
 import type { AttachmentEdit } from "../../../src/client/types.ts";
-import { type Copy, deviceKit, problem } from "./kit.ts";
+import { type Copy, deviceKit, type Kit, problem, restoredEmpty } from "./kit.ts";
 
 // Edits that an older version of the application has left. In version 2, counts are called `count/new/…`.
 
@@ -9,8 +9,6 @@ const V2 = {
   version: 2,
   upgrade: (parts) => parts.map((part) => ({ ...part, key: part.key.replace("count/", "count/new/") })),
 } satisfies Partial<OfflineOptions>;
-
-type Kit = Awaited<ReturnType<typeof deviceKit>>;
 
 /** Leaves increments of version 1 in the queue, without a connection. */
 async function leftBehind(...keys: `count/${string}`[]): Promise<Kit> {
@@ -23,6 +21,7 @@ async function leftBehind(...keys: `count/${string}`[]): Promise<Kit> {
 }
 
 const keysSent = (kit: Kit): unknown[] => kit.batches().map(({ body }) => body?.items.map(({ key }) => key));
+const valuesAt = async (kit: Kit, key: `note/${string}`) => (await kit.shop.at(key).read()).siblings.toSorted();
 const slugsOf = (copy: Copy): string[] => copy.refused.map(({ slug }) => slug);
 
 test.each([false, true])("old edits show and count in the new shape, once (the disk is full: %s)", async (isFull) => {
@@ -33,7 +32,7 @@ test.each([false, true])("old edits show and count in the new shape, once (the d
   await copy.at("count/new/a").edit((it) => it.increment());
   kit.device.isFull = isFull;
   kit.fate = ({ body }) => (body && kit.batches().length === 1 ? "lost" : undefined);
-  await kit.until(copy, () => kit.device.queue.size === 0);
+  await kit.until(copy, () => kit.queued().length === 0);
   expect([copy.entries(), copy.refused, [...versions]]).toEqual([[["count/new/a", 3]], [], [1]]);
   expect(new Set(keysSent(kit).flat())).toEqual(new Set(["count/new/a"]));
 });
@@ -42,7 +41,7 @@ test.each([
   ["has counted", "lost", { "count/a": 2, "count/new/b": 1 }],
   ["never arrived", "down", { "count/a": 2, "count/new/b": 1 }],
   ["is refused", "refused", { "count/new/a": 2, "count/new/b": 1 }],
-] as const)("a batch that may have been sent is repeated as it was, and %s", async (_, fate, counts) => {
+] as const)("a batch that may have been sent is not rewritten, and %s", async (_, fate, counts) => {
   const kit = await leftBehind("count/a", "count/a");
   const first = fate === "lost" ? fate : "down";
   kit.fate = ({ body }) => (body ? first : kit.batches().length > 0 ? "down" : undefined);
@@ -50,12 +49,15 @@ test.each([
   await kit.until(old, () => kit.batches().length > 0 && old.status === "offline");
   await old.at("count/b").edit((it) => it.increment());
   old.tab.kill();
-  kit.asked = [];
   kit.fate = ({ body }) =>
     fate === "refused" && body?.items[0]?.key === "count/a" ? problem(422, "invalid-record") : undefined;
   const copy = await kit.open(V2);
   await kit.settled(copy);
-  expect([keysSent(kit)[0], Object.fromEntries(copy.entries()), copy.refused]).toEqual([["count/a"], counts, []]);
+  // The list has the edits in their new shape.
+  expect(copy.refused.map(({ key }) => key)).toEqual(fate === "refused" ? ["count/new/a", "count/new/a"] : []);
+  for (const { again } of copy.refused) await again();
+  await kit.settled(copy);
+  expect([Object.fromEntries(copy.entries()), copy.refused]).toEqual([counts, []]);
 });
 
 test.each<[string, OfflineOptions["upgrade"]]>([
@@ -155,27 +157,11 @@ test("the edits of an old tab are rewritten by the new one that leads, and repla
   await old.edit((at) => [at("note/a").set("mine"), at("note/b").set("mine")]);
   await kit.shop.at("note/b").set("unseen");
   await kit.goOnline(copy);
-  const values = async (key: `note/${string}`) => (await kit.shop.at(key).read()).siblings.toSorted();
-  expect([await values("note/a"), await values("note/b")]).toEqual([["mine!"], ["mine!", "unseen"]]);
+  expect([await valuesAt(kit, "note/a"), await valuesAt(kit, "note/b")]).toEqual([["mine!"], ["mine!", "unseen"]]);
   await expect(kit.open({ version: "2" as never })).rejects.toMatchObject({ slug: "bad-option" });
 });
 
-test("while an old tab leads, a new tab's removal of what it shows as rewritten is refused", async () => {
-  const kit = await deviceKit();
-  const old = await kit.opened({ version: 1 });
-  await kit.goOffline(old);
-  await old.at("count/a").edit((it) => it.increment());
-  const copy = await kit.open(V2);
-  await copy.at("count/new/a").delete();
-  await kit.goOnline(old);
-  await kit.until(copy, () => copy.unsent.length === 0);
-  expect([copy.entries(), slugsOf(copy)]).toEqual([[["count/a", 1]], ["seen-lost"]]);
-  await copy.at("count/a").delete();
-  await kit.until(copy, () => copy.unsent.length === 0);
-  expect([copy.entries(), slugsOf(copy)]).toEqual([[], ["seen-lost"]]);
-});
-
-test("work that a restore has lost is offered by its versions, and a file apart from the rest", async () => {
+test("each edit that a restore has lost is listed in the shape of this version", async () => {
   const kit = await deviceKit();
   // This node has no store for chunks, so the file becomes a plain value on its way.
   const { call } = kit.node;
@@ -196,14 +182,13 @@ test("work that a restore has lost is offered by its versions, and a file apart 
   await kit.settled(copy);
   copy.tab.kill();
 
-  const restored = await deviceKit();
-  restored.device = kit.device;
-  restored.fate = ({ path }) => (path.includes("since=") ? problem(400, "bad-feed") : undefined);
+  const restored = await restoredEmpty(kit);
   const after = await restored.opened({ version: 2, upgrade });
   expect(after.refused.map(({ slug, ops }) => [slug, ...ops.map((op) => op.ops)])).toMatchObject([
     ["restored", [{ by: 1_000 }]],
-    ["restored", [{ by: 20 }], [{ op: "add" }]],
+    ["restored", [{ by: 20 }]],
     ["restored", [{ op: "attach" }]],
+    ["restored", [{ op: "add" }]],
   ]);
   await expect(after.arrived()).rejects.toMatchObject({ slug: "restored" });
 });
@@ -214,8 +199,7 @@ test("a value that upgrade moves replaces none that its new place had, and the d
   const old = await kit.opened({ version: 1 });
   await kit.goOffline(old);
   for (const key of ["note/taken", "note/free", "note/raced"] as const) await old.at(key).set("of Ada");
-  // Its TTL puts this edit into a batch of its own.
-  await old.at("note/free").set("her last", { ttl: "1h" });
+  await old.at("note/free").set("her last", { onlyIf: "present" });
   old.tab.kill();
   await kit.shop.at("note/new/raced").set("of Bob");
   const copy = await kit.open({
@@ -223,12 +207,8 @@ test("a value that upgrade moves replaces none that its new place had, and the d
     upgrade: (parts) => parts.map((part) => ({ ...part, key: part.key.replace("/", "/new/") })),
   });
   await kit.goOnline(copy);
-  expect(copy.refused).toMatchObject([{ key: "note/new/taken", slug: "seen-lost" }]);
-  const [taken, free, raced] = ["taken", "free", "raced"].map((name) => copy.at(`note/new/${name}`));
-  expect([taken?.now, free?.now, free?.siblings, raced?.siblings.length]).toEqual(["of Bob", "her last", [], 1]);
-  await copy.refused[0]?.again();
-  await kit.settled(copy);
-  expect([taken?.now, taken?.siblings]).toEqual(["of Ada", []]);
+  const values = await Promise.all(["taken", "free", "raced"].map((name) => valuesAt(kit, `note/new/${name}`)));
+  expect([values, copy.refused]).toEqual([[["of Ada", "of Bob"], ["her last"], ["of Ada", "of Bob"]], []]);
 });
 
 const inLowerCase: OfflineOptions["upgrade"] = (parts) =>
@@ -239,36 +219,40 @@ test.each([
   ["is moved onto a value", "cart/a", "cart/A", "set"],
   ["is moved, as that value was", "cart/Ab", "cart/aB", "set"],
   ["deletes the moved value's record", "cart/A", "cart/a", "delete"],
-] as const)("a waiting edit that %s is refused, and the earlier value stays", async (_, first, second, verb) => {
-  const kit = await deviceKit();
-  const old = await kit.opened({ version: 1 });
-  await kit.goOffline(old);
-  await old.at(first).edit((it) => it.note.set("first"));
-  await old.at(second).edit((it) => it.milk.increment());
-  await (verb === "set" ? old.at(second).edit((it) => it.note.set("second")) : old.at(second).delete());
-  old.tab.kill();
-  const copy = await kit.open({ version: 2, upgrade: inLowerCase });
-  await kit.goOnline(copy);
-  expect([copy.entries(), slugsOf(copy)]).toEqual([[[first.toLowerCase(), { note: "first", milk: 1 }]], ["seen-lost"]]);
-  await expect(copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
-});
+] as const)(
+  "a waiting edit that %s leaves the value that its author had not seen there",
+  async (_, first, second, verb) => {
+    const kit = await deviceKit();
+    const old = await kit.opened({ version: 1 });
+    await kit.goOffline(old);
+    await old.at(first).edit((it) => it.note.set("first"));
+    await old.at(second).edit((it) => it.milk.increment());
+    await (verb === "set" ? old.at(second).edit((it) => it.note.set("second")) : old.at(second).delete());
+    old.tab.kill();
+    const copy = await kit.open({ version: 2, upgrade: inLowerCase });
+    await kit.goOnline(copy);
+    const { now, siblings } = copy.at(first.toLowerCase() as "cart/");
+    const notes = [now?.note, ...siblings.map(({ value }) => value)].sort();
+    expect([notes, now?.milk, copy.refused]).toEqual(
+      verb === "set" ? [["first", "second"], 1, []] : [["first"], undefined, []],
+    );
+  },
+);
 
-test("two values of one edit that upgrade brings to one field are refused, but not a field that it adds to each edit", async () => {
+test("a field that upgrade adds to each edit has one value", async () => {
   const kit = await deviceKit();
   const old = await kit.opened({ version: 1 });
   await kit.goOffline(old);
-  await old.edit((at) => [at("cart/a").note.set("first"), at("cart/A").note.set("second")]);
   await old.at("cart/b").edit((it) => it.milk.increment());
   await old.at("cart/b").edit((it) => it.tags.add("red"));
   old.tab.kill();
   const stamp = { op: "update", field: "note", ops: [{ op: "assign", value: "version 2" }] };
   const copy = await kit.open({
     version: 2,
-    upgrade: (parts) =>
-      parts.map(({ key, ops }) => ({ key: key.toLowerCase(), ops: key === "cart/b" ? [...ops, stamp] : ops })),
+    upgrade: (parts) => parts.map(({ key, ops }) => ({ key, ops: [...ops, stamp] })),
   });
   await kit.goOnline(copy);
-  expect(copy.refused).toMatchObject([{ key: "cart/a", slug: "seen-lost" }]);
+  expect(copy.refused).toEqual([]);
   expect(copy.entries()).toEqual([["cart/b", { milk: 1, tags: ["red"], note: "version 2" }]]);
 });
 
@@ -283,5 +267,5 @@ test("a value is not moved over one that was under way when the version changed"
   kit.fate = () => undefined;
   const copy = await kit.open({ version: 2, upgrade: inLowerCase });
   await kit.settled(copy);
-  expect([copy.entries(), slugsOf(copy)]).toEqual([[["note/a", "first"]], ["seen-lost"]]);
+  expect([await valuesAt(kit, "note/a"), copy.refused]).toEqual([["first", "second"], []]);
 });
