@@ -147,7 +147,9 @@ class Tombstones {
     this.#stocks.add(key);
     const cells = met.filter((cell) => cell.content.kind === "share" && stockKey(cell) === key);
     const named = namings.map(({ names }) => names.stocks.get(id)).find((value) => value !== undefined);
-    const stock = { value: named ?? clientsPartOf(cells).value, shares: cells.flatMap(amountIn) };
+    // The counters that one write created have the same id, and the writer names only the sum of their values.
+    const isSum = findCells(this.#write.shown, "share").some((cell) => idOf(cell) === id && stockKey(cell) !== key);
+    const stock = { value: (isSum ? undefined : named) ?? clientsPartOf(cells).value, shares: cells.flatMap(amountIn) };
     this.#drafts.push({ path: share.path, content: { ...EMPTY_TOMBSTONE, ids: [[id, id]], stock } });
   }
 
