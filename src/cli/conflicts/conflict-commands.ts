@@ -218,9 +218,18 @@ export function showExplanation(out: Output, response: ExplainResponse): void {
   }
   if (journal.length === 0) return;
   out.line(`history (${formatCount(journal.length)} last):`);
-  for (const { time, event, by, lost } of journal) {
+  for (const { time, event, by, lost, taken } of journal) {
     const who = by ? ` by ${by.author}${by.reason === undefined ? "" : `: ${by.reason}`}` : "";
     const gone = lost.filter(({ value }) => value !== undefined).map(({ value }) => valueText(value));
-    out.line(`  ${time}  ${event}${who}${gone.length === 0 ? "" : `; gone: ${gone.join(", ")}`}`);
+    if (taken) out.line(`  ${time}  taken with the delete${who}; ${takenText(taken)}`);
+    else out.line(`  ${time}  ${event}${who}${gone.length === 0 ? "" : `; gone: ${gone.join(", ")}`}`);
   }
+}
+
+/** Describes the concurrent changes that went with a deleted bounded counter. */
+function takenText({ path, amount, seen, changes }: NonNullable<ExplainResponse["journal"][number]["taken"]>): string {
+  const counter = path.length === 0 ? "the counter" : path.join(".");
+  const writers = changes.map(({ author, node }) => `${author === undefined ? "" : `by ${author} `}through ${node}`);
+  const last = writers.length === 0 ? "" : `, last ${writers.join(" and ")}`;
+  return `it saw ${counter} at ${seen}, and missed changes of ${Number(amount) > 0 ? "+" : ""}${amount} in total${last}`;
 }

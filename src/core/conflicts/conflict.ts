@@ -78,7 +78,7 @@ const ID_PREFIX = "c";
 
 /** The id of a record's conflicts: the key's hash (16 bytes) and a hash of the sibling dots (8 bytes). So the id is the same wherever the
  *  same siblings are seen. If the siblings have changed, the id still finds the key (docs/internals/data.md, Conflicts). */
-export function conflictId(sha256: Sha256, keyHash: Uint8Array, conflicts: readonly Conflict[]): string {
+export function conflictId(sha256: Sha256, keyHash: Uint8Array, conflicts: readonly Pick<Conflict, "cells">[]): string {
   const dots = new Map<DotKey, Cell["dot"]>();
   for (const { cells } of conflicts) for (const { dot } of cells) dots.set(dotKey(dot), dot);
   const out = new Writer();

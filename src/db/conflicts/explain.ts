@@ -12,6 +12,7 @@ import type { View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";
 import { shownView } from "../values/values.ts";
+import { takenView } from "./taken.ts";
 
 // Explains a read: each value of a key with its writer, and why the policy shows or hides it.
 
@@ -76,7 +77,8 @@ async function deletionView(local: LocalShard, key: RowKey): Promise<View> {
 }
 
 function journalView(local: LocalShard, record: JournalRecord): View {
-  const { seq, atMs, event, before, id, lost, by } = readJournalRecord(record);
+  const entry = readJournalRecord(record);
+  const { seq, atMs, event, before, id, lost, by } = entry;
   return {
     seq,
     time: rfc3339(atMs),
@@ -85,6 +87,7 @@ function journalView(local: LocalShard, record: JournalRecord): View {
     id: id && idIn(local.shard, id),
     by: by && { author: by.author, reason: by.reason, time: rfc3339(by.hlcMs) },
     lost: lost.slice(0, LOST_SHOWN).map((cell) => lostView(local, cell)),
+    taken: takenView(local, entry),
   };
 }
 

@@ -185,8 +185,9 @@ class Simulation {
   #compareRecord(record: JournalRecord): Difference | null {
     const { bucket, key } = record;
     if (bucket !== this.#place.bucket || !this.#appliesTo({ bucket, key })) return null;
-    const { before, lost, dropped } = readJournalRecord(record);
-    if (before === null) return null;
+    const { event, before, lost, dropped } = readJournalRecord(record);
+    // No policy affects what the delete of a counter takes.
+    if (before === null || event === "taken") return null;
     const row: Row = { cells: new Map(lost.map((cell) => [dotKey(cell.dot), cell])), stubs: new Map() };
     // The conflict's id names all of its values. If one is missing here, nothing is guessed.
     const id = conflictId(this.#local.env.sha256, hashOf(this.#local, record), conflictsOf(row));

@@ -24,6 +24,7 @@ import { isObject, member, parseJson, type View } from "../values/json.ts";
 import { rfc3339 } from "../values/rfc3339.ts";
 import { cellView } from "../values/typed-values.ts";
 import { noteAct, type Outcome } from "./open-conflict.ts";
+import { takenHasNoUndo, takenView } from "./taken.ts";
 
 // Undoes the resolution of a conflict with a compensating write. The journal keeps the values that the resolution removed.
 
@@ -54,7 +55,7 @@ async function findSettled(local: LocalShard, named: string): Promise<Settled | 
       // Most records are about other conflicts: searching their text costs less than decoding them.
       if (!fromUtf8(record.body).includes(id)) continue;
       const entry = readJournalRecord(record);
-      if (entry.before === id && entry.lost.length + entry.dropped > 0)
+      if (entry.before === id && (entry.event === "taken" || entry.lost.length + entry.dropped > 0))
         return { key: { bucket: record.bucket, key: record.key }, record, entry };
     }
     beforeSeq = records.at(-1)?.seq;
@@ -87,7 +88,8 @@ export async function getSettled(local: LocalShard, context: Context, id: string
       ...cellView(cell),
     })),
     values: entry.lost.length + entry.dropped,
-    kept: entry.dropped === 0,
+    kept: entry.dropped === 0 && entry.event !== "taken",
+    taken: takenView(local, entry),
     record: toBase64Url(record.body),
   };
 }
@@ -127,6 +129,7 @@ export async function undoSettling(
   if (!settled || !context.caller.mayRecord("read", settled.key.bucket, settled.key.key)) throw unknownResolution();
   context.caller.mustRecord("resolve", settled.key.bucket, settled.key.key);
   const { key, entry } = settled;
+  if (entry.event === "taken") throw takenHasNoUndo();
   if (entry.dropped > 0)
     throw new ProblemError(
       "not-kept",

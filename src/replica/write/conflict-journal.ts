@@ -1,15 +1,17 @@
-import type { Cell, DotKey, Entry, Life, Row, Stamp } from "../../../crdt/index.ts";
+import type { Cell, DotKey, Entry, Life, Row, Stamp, TakenStock } from "../../../crdt/index.ts";
 import { compareDots, decodeRow, dotKey, encodeRow, parseDotKey, splitCell } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
 import { fromBase64Url, fromUtf8, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
+import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { JournalRecord } from "../../storage/store.ts";
 
 // The records of the conflict journal, an audit trail of how each conflict was opened, changed and resolved.
 
 /** What happened to a conflict, as the journal keeps it (docs/internals/data.md, Conflicts). JSON. */
 export interface JournalBody {
-  readonly event: "opened" | "changed" | "settled";
+  /** `taken`: the delete of a counter with bounds has won over concurrent changes. That conflict is never open, and has only `before`. */
+  readonly event: "opened" | "changed" | "settled" | "taken";
   /** The conflict's id before and after; null if there was, or is, none. */
   readonly before: string | null;
   readonly id: string | null;
@@ -25,6 +27,16 @@ export interface JournalBody {
   /** The dots of the values that the same write added. */
   readonly added?: readonly string[];
   readonly by?: { readonly author: string; readonly reason?: string; readonly hlcMs: number };
+  /** Only for the event `taken`, where `by` is the delete. */
+  readonly taken?: JournalTaken;
+}
+
+/** What a delete has taken so far (crdt/taken-stock.ts). The amounts are decimal integers. */
+interface JournalTaken {
+  readonly path: readonly string[];
+  readonly amount: string;
+  readonly seen: string;
+  readonly changes: readonly { readonly node: NodeId; readonly by?: NonNullable<JournalBody["by"]> }[];
 }
 
 interface JournalValue {
@@ -86,6 +98,24 @@ export function journalRecord({ before, row, was, is, entry, life, copies }: Row
     ...(dropped > 0 && { dropped }),
     ...(added.length > 0 && { added: added.map(({ dot }) => dotKey(dot)) }),
     ...(stamp && { by: writerOf(stamp) }),
+  };
+  return utf8(JSON.stringify(body));
+}
+
+/** The journal's record of what a delete has taken. All records of one delete and counter have the same id. */
+export function takenRecord(sha256: Sha256, keyHash: Uint8Array, taken: TakenStock): Uint8Array {
+  const { tombstone, path, amount, seen } = taken;
+  const changes = taken.changes.map(({ share, isByClient }) => ({
+    node: nodeOfActor(share.dot.actor),
+    ...(isByClient && { by: writerOf(share.stamp) }),
+  }));
+  const body: JournalBody = {
+    event: "taken",
+    before: conflictId(sha256, keyHash, [{ cells: [tombstone] }]),
+    id: null,
+    lost: [],
+    by: writerOf(tombstone.stamp),
+    taken: { path, amount: String(amount), seen: String(seen), changes },
   };
   return utf8(JSON.stringify(body));
 }

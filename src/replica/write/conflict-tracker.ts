@@ -1,11 +1,11 @@
 import type { Entry, Row } from "../../../crdt/index.ts";
-import { lifeOf, onceOf, valuesOf } from "../../../crdt/index.ts";
+import { lifeOf, onceOf, takenBy, valuesOf } from "../../../crdt/index.ts";
 import { staysConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
 import { conflictIndexEntryOf } from "../../core/conflicts/index-entry.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
-import { type ConflictState, conflictState, journalRecord } from "./conflict-journal.ts";
+import { type ConflictState, conflictState, journalRecord, takenRecord } from "./conflict-journal.ts";
 
 // Tracks conflicts inside a transaction, so that their index and journal commit together with the rows (I7).
 
@@ -54,13 +54,15 @@ export class ConflictTracker {
   note(
     { id, place, row: old }: { readonly id: string; readonly place: RowKey & { keyHash: Uint8Array }; row: Row },
     becomes: Row,
-    entry: (Writer & Pick<Entry, "adds">) | null,
+    entry: Entry | null,
   ): void {
+    const { bucket, key, keyHash } = place;
+    for (const taken of takenBy(old, becomes, entry))
+      this.#records.push({ key: { bucket, key }, body: takenRecord(this.#sha256, keyHash, taken) });
     if (old.cells.size < 2 && becomes.cells.size < 2) return; // most rows
     const known = this.#tracked.get(id);
     if (entry && !known?.is.id && staysConflictFree(old, becomes, entry.adds)) return;
     const [before, row] = [valuesOf(onceOf(old)), valuesOf(onceOf(becomes))];
-    const { bucket, key, keyHash } = place;
     const was = known?.is ?? conflictState(this.#sha256, keyHash, before);
     const is = conflictState(this.#sha256, keyHash, row);
     // A writer that changes another field, or an undisputed value, didn't open or resolve the conflict.

@@ -78,12 +78,12 @@ function Journal({ entries }: { entries: Explained["journal"] }) {
     <>
       <h2>Its conflicts</h2>
       <Table heads={["when", "what", "by", "gone", "undo"]} label="Its conflicts">
-        {entries.map(({ time, event, before, by, lost }) => (
-          <tr key={`${time} ${event}`}>
+        {entries.map(({ seq, time, event, before, by, lost, taken }) => (
+          <tr key={seq}>
             <td>
               <Ago at={time} />
             </td>
-            <td>{event}</td>
+            <td>{event === "taken" ? "taken with a delete" : event}</td>
             <td>
               {by?.author}
               {by?.reason !== undefined && (
@@ -99,11 +99,36 @@ function Journal({ entries }: { entries: Explained["journal"] }) {
                   <Value value={value} cut={120} />
                 </div>
               ))}
+              {taken && <Taken {...taken} />}
             </td>
-            <td>{event === "settled" && typeof before === "string" && lost.length > 0 && <Undo id={before} />}</td>
+            <td>
+              {event === "settled" && typeof before === "string" && lost.length > 0 && <Undo id={before} />}
+              {event === "taken" && <span class="quiet">No undo: create the counter again.</span>}
+            </td>
           </tr>
         ))}
       </Table>
+    </>
+  );
+}
+
+/** The concurrent changes that went with a deleted bounded counter. */
+function Taken({ path, amount, seen, changes }: NonNullable<Explained["journal"][number]["taken"]>) {
+  return (
+    <>
+      <div>
+        {path.length > 0 && <bdi class="quiet">{path.join(" › ")} </bdi>}
+        {`Changes of ${Number(amount) > 0 ? "+" : ""}${amount} in total. The delete saw ${seen}.`}
+      </div>
+      {changes.map(({ node, region, author, time, ...rest }) => (
+        <div key={`${node} ${time}`}>
+          {author === undefined || time === undefined ? (
+            <b>{region ?? node}</b>
+          ) : (
+            <Who dot={{ node, region, author, time, ...rest }} />
+          )}
+        </div>
+      ))}
     </>
   );
 }

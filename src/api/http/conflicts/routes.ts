@@ -128,7 +128,7 @@ function resolveRoutes(api: Api, path: string): Route[] {
       answers: {
         200: "`place` says whether the values replace the resolution, or become siblings of later writes",
         404: "`unknown`: the conflict was not resolved, or too long ago",
-        409: "`undone-already`; `not-kept`: a value was too large, or its document is gone",
+        409: "`undone-already`; `not-kept`: a value was too large, its document is gone, or the id is that of a deleted bounded counter",
       },
       handle: (call, id) => undoResolution(api, call, id),
     },

@@ -1,5 +1,17 @@
 import { z } from "@hono/zod-openapi";
-import { conflictIdOrNull, context, count, dot, path, policy, sibling, time, type, value } from "../records/schemas.ts";
+import {
+  conflictIdOrNull,
+  context,
+  count,
+  dot,
+  path,
+  policy,
+  sibling,
+  taken,
+  time,
+  type,
+  value,
+} from "../records/schemas.ts";
 
 // Schemas of the responses about conflicts, and about earlier values.
 
@@ -121,12 +133,13 @@ export const resolvedAll = z
 export const settledConflict = z
   .object({
     ...named,
-    event: z.enum(["opened", "changed", "settled"]),
+    event: z.enum(["opened", "changed", "settled", "taken"]),
     time,
     by: z.object({ author: z.string(), reason: z.string().optional(), time }).optional(),
     lost: z.array(dot.extend(written).extend({ path })),
     values: count.openapi({ description: "How many values were removed; `lost` has the first 100." }),
     kept: z.boolean().openapi({ description: "True if all values are stored in full, so that they can be restored." }),
+    taken: taken.optional(),
     record: z.string().openapi({ description: "The id of the same event on other nodes." }),
   })
   .openapi("SettledConflict");

@@ -189,7 +189,34 @@ const vector = z
   .record(z.string(), count)
   .openapi({ description: "For each run of a node: how many of its writes are here." });
 export const vectorOfPartition = vector;
-const amount = z.union([z.int(), z.string()]).nullable();
+const integer = z.union([z.int(), z.string()]);
+const amount = integer.nullable();
+export const taken = z
+  .object({
+    path,
+    amount: integer.openapi({
+      description:
+        "The sum of all changes that the delete had not seen, as far as this node knew them at that time. Sales are negative.",
+    }),
+    seen: integer.openapi({ description: "The value that the deleting client saw." }),
+    changes: z
+      .array(
+        z.object({
+          node: z.string(),
+          region: z.string().nullable(),
+          author: z.string().optional(),
+          reason: z.string().optional(),
+          time: time.optional(),
+        }),
+      )
+      .openapi({
+        description: "Where the changes that this event adds were made, and who made the last one, if known.",
+      }),
+  })
+  .openapi("Taken", {
+    description:
+      "For the event `taken`: the concurrent changes that went with a deleted bounded counter. `by` is the delete.",
+  });
 export const explained = z
   .object({
     bucket: z.string(),
@@ -253,6 +280,7 @@ export const explained = z
             time,
           }),
         ),
+        taken: taken.optional(),
       }),
     ),
   })
