@@ -34,8 +34,10 @@ interface Request {
   readonly offline?: OfflineWrite;
 }
 
-/** Returns undefined unless the request comes from an offline device. */
-export function writerOf({ seen, offline }: Request, next: Dot): Writer | undefined {
+/** Returns undefined unless the request comes from an offline device.
+ *  @param removes the values that the write replaces */
+export function writerOf({ seen, offline }: Request, next: Dot, removes: readonly Dot[]): Writer | undefined {
+  if (offline?.vector) return { ...offline, dots: removes, vector: offline.vector, next };
   if (!offline || seen === "blind" || !seen.vector) return undefined;
   return { ...offline, dots: seen.dots ?? [], vector: seen.vector, next };
 }

@@ -1,4 +1,4 @@
-import type { Add, Dot, Hlc, Row, Stamp } from "../../../crdt/index.ts";
+import type { Add, Dot, Hlc, Row, Stamp, VersionVector } from "../../../crdt/index.ts";
 import { compareHlc, dotKey, samePath, tickHlc } from "../../../crdt/index.ts";
 import { originOf } from "./orderings.ts";
 import type { Policy } from "./policy.ts";
@@ -23,6 +23,8 @@ export interface OfflineWrite {
   readonly device: number;
   /** By the JSON of the value's path. */
   readonly assigned: ReadonlyMap<string, Assigned>;
+  /** For an edit that names its values: the writes that the device had received, as far as its token tells. It removes nothing. */
+  readonly vector?: VersionVector;
 }
 
 interface Write {

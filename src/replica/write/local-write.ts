@@ -221,7 +221,7 @@ function planOf(
       : planExactly({ request, stored: row, shown, next }, ops, seen, planWith);
   const isMerged = owners.featureLevel >= 2 && policies.of(request.bucket, request.key).name === "json-merge";
   if (!isMerged) return plan;
-  return { ...plan, adds: withTraces(shown(), plan, writerOf(request, next)) };
+  return { ...plan, adds: withTraces(shown(), plan, writerOf(request, next, plan.removes)) };
 }
 
 function refusingTooManyLifetimes<T>(plan: () => T): T {

@@ -1,4 +1,4 @@
-import { AbsentValues, IDS_LEVEL, type Row, SIDES } from "../../../../crdt/index.ts";
+import { AbsentValues, IDS_LEVEL, type Row, SIDES, VersionVector } from "../../../../crdt/index.ts";
 import { InputError, present } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { markKey } from "../../../core/kernel/device-mark-keys.ts";
@@ -24,7 +24,6 @@ import {
 } from "../batch.ts";
 import { MARK_TTL_MS, marksOf } from "../device-marks.ts";
 import { meetClaim, notHere } from "../seen.ts";
-import type { EditItem } from "./checks.ts";
 import { type ItemState, requestOfItem } from "./item.ts";
 import { editMarksOf, hasNumber, type Mark, markOps, reaches, readMark, type TakenEdit } from "./marks.ts";
 import { RecordNames } from "./names.ts";
@@ -35,6 +34,10 @@ import type { EditCount, EditsOfDevice, NamedEdit } from "./types.ts";
 // has its own idempotency receipt. So a device may group its edits differently when it sends them again.
 
 type Item = Extract<BatchItem, { readonly action: "ops" | "delete" }> & { readonly edit: NamedEdit };
+
+type Received = Pick<ItemState, "received" | "vector">;
+
+const UNKNOWN: Received = { received: "unknown", vector: new VersionVector() };
 
 /** Throws InputError unless the batch is atomic, and has only edits of one bucket. */
 export function checkEditBatch({ isAtomic, items, terms }: Batch): readonly Item[] {
@@ -131,24 +134,27 @@ class BatchWriter {
   }
 
   /** For each item, whether this node has all that its author saw. Waits briefly for what is missing. */
-  async #received(): Promise<EditItem["received"][]> {
+  async #received(): Promise<Received[]> {
     const targets = this.#items.map(({ bucket, key }) => ({ bucket, key, offline: { revision: "" } }));
     const claim = (isLate: boolean): ReturnType<typeof meetClaim> =>
       meetClaim(this.#local, this.#context.caller, { token: this.#terms.seen, isLate }, targets);
     try {
-      const { doubts } = await claim(this.#terms.isLate).catch((error: unknown) => {
+      const { doubts, seen } = await claim(this.#terms.isLate).catch((error: unknown) => {
         if (error instanceof InputError && error.slug === "session-not-met") return claim(true);
         throw error;
       });
-      return doubts.map((doubt) => (doubt === null ? "all" : doubt === "not-here" ? "behind" : "unknown"));
+      return doubts.map((doubt, at) => ({
+        received: doubt === null ? "all" : doubt === "not-here" ? "behind" : "unknown",
+        vector: (seen[at] ?? UNKNOWN).vector,
+      }));
     } catch (error) {
       // A restored cluster knows no earlier token.
-      if (error instanceof InputError && error.slug === "bad-feed") return targets.map(() => "unknown");
+      if (error instanceof InputError && error.slug === "bad-feed") return targets.map(() => UNKNOWN);
       throw error;
     }
   }
 
-  async #attempt(received: readonly EditItem["received"][], isComplete: boolean): Promise<WriteResult[] | RefusedItem> {
+  async #attempt(received: readonly Received[], isComplete: boolean): Promise<WriteResult[] | RefusedItem> {
     const [local, context] = [this.#local, this.#context];
     const mark = readMark((await local.replica.read(this.#markKey)).row);
     const open = this.#notTaken(mark);
@@ -157,7 +163,7 @@ class BatchWriter {
     const common = { isMarkBehind, isComplete, isLate, arrivalMs: this.#arrivalMs, device: fnv1a(utf8(this.#marks)) };
     const requests = open.map((at) => {
       const { edit, offline: terms = {} } = this.#items[at] as Item;
-      return this.#requestOf(at, { ...common, edit, terms, received: received[at] ?? "unknown" });
+      return this.#requestOf(at, { ...common, edit, terms, ...(received[at] ?? UNKNOWN) });
     });
     const outcomes = await writeAllWithFiles(local, context, [...requests, this.#markRequest(open)], true);
     const [outcome] = outcomes;

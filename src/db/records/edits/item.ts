@@ -13,6 +13,7 @@ import {
   samePath,
   sizeOf,
   startsWith,
+  type VersionVector,
 } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { WriteRequest } from "../../../replica/api.ts";
@@ -29,6 +30,8 @@ import { NAMES_MAX, type NamedEdit, OWN_IDS_MAX } from "./types.ts";
 
 /** What a batch has found out about one of its items. */
 export interface ItemState extends Pick<EditItem, "edit" | "terms" | "received"> {
+  /** The writes that the author had received. Empty if the token can't tell. */
+  readonly vector: VersionVector;
   /** True if this node may be missing earlier edits that the device believes it to have. */
   readonly isMarkBehind: boolean;
   /** True if this node has just caught up with all owners, so that no absent value is on its way. */
@@ -74,7 +77,7 @@ export function requestOfItem(local: LocalShard, request: WriteRequest, state: I
     seen,
     guard,
     named: { id: edit.id, namings: item.namings, all: request.life === undefined ? undefined : all },
-    offline: { device, assigned: assignedBy(terms, arrivalMs) },
+    offline: { device, assigned: assignedBy(terms, arrivalMs), vector: state.vector },
   };
 }
 
