@@ -24,7 +24,7 @@ import { outlives } from "../../../core/conflicts/settled.ts";
 import { toHex } from "../../../core/kernel/bytes.ts";
 import type { WriteRequest } from "../../../replica/api.ts";
 import type { OfflineTerms } from "../seen.ts";
-import { type Ends, type Receiver, whyExpiryDiffers } from "./expiry.ts";
+import { type Ends, type Receiver, whyExpiryDiffers, wouldMissTtl } from "./expiry.ts";
 import type { Reason } from "./refusals.ts";
 import { isRestored } from "./rewritten-values.ts";
 import type { NamedEdit } from "./types.ts";
@@ -143,6 +143,9 @@ function whyExpiryFails(item: EditItem, { row, stored, ends }: Found, receiver: 
   const { request, edit, terms, policy, shown, received } = item;
   const cells = request.life === undefined ? [] : [...row.cells.values()];
   const known = shown ? namedAmong(cells, withOwn(shown, edit.own), stored) : cells;
+  // The name of a counter with bounds covers all its shares, also those in which others have counted since.
+  const shortened = known.filter((cell) => request.life !== null && wouldMissTtl(request, cell, ends, receiver.nowMs));
+  if (shown && hasOtherStock(cells, shortened, shown)) return "shared";
   const seen = { dots: known.map(({ dot }) => dot), vector: new VersionVector() };
   const doubt = received === "behind" ? "not-here" : null;
   const isOwn = memberOf(edit.own ?? []);
