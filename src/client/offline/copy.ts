@@ -243,7 +243,11 @@ export class Copy {
     if (onTop.length === 0) return itemsOf(this.told(key));
     let [items, count] = this.#applied.get(key) ?? [itemsOf(this.told(key)), 0];
     const work = count < onTop.length ? this.work(key) : [];
-    for (const part of onTop.slice(count)) items = withPart(items, part, work);
+    const later = new Set(onTop.slice(count).map(({ edit }) => edit));
+    for (const part of onTop.slice(count)) {
+      later.delete(part.edit);
+      items = withPart(items, part, work, later);
+    }
     this.#applied.set(key, [items, onTop.length]);
     return items;
   }

@@ -117,8 +117,14 @@ function countsLeft(item: Item, removed: readonly Range[]): Item[] {
 }
 
 /** Returns the items after one part of an edit.
- *  @param work all edits of the record */
-export function withPart(before: readonly Item[], part: Pending, work: readonly Pending[]): readonly Item[] {
+ *  @param work all edits of the record
+ *  @param later those that are applied after this one. They remove its values in their turn, since a condition must still find them */
+export function withPart(
+  before: readonly Item[],
+  part: Pending,
+  work: readonly Pending[],
+  later?: ReadonlySet<unknown>,
+): readonly Item[] {
   const { edit, ops, onlyIf } = part;
   if (onlyIf && before.length === 0) return before;
   let items = before;
@@ -131,7 +137,7 @@ export function withPart(before: readonly Item[], part: Pending, work: readonly 
   const isOfEdit = ({ isOwn, names }: Item): unknown => isOwn && idIn(names[0] ?? "") === edit.id;
   let own = items.filter(isOfEdit);
   for (const other of work)
-    if (other.edit.id !== edit.id && other.edit.id)
+    if (other.edit.id !== edit.id && other.edit.id && !later?.has(other.edit))
       for (const at of other.ops.keys()) own = withoutNamed(own, other, at, work);
   return [...items.filter((item) => !isOfEdit(item)), ...own];
 }
