@@ -1,11 +1,8 @@
 import type { Offline } from "../../src/client/offline/types.ts";
 import { MARK_KEYS } from "../../src/core/kernel/device-mark-keys.ts";
 import { type Rng, shuffle } from "../../src/core/kernel/rng.ts";
-import { openCoverage } from "../../src/db/tokens/feed-token.ts";
-import { fromFull, readPlaces } from "../../src/db/tokens/shard-positions.ts";
-import { Tokens } from "../../src/db/tokens/tokens.ts";
 import type { Asker } from "./asker.ts";
-import { checkEdits, type DeviceEdit, type Final, UNKNOWN } from "./checkers/device-edits.ts";
+import { checkEdits, type DeviceEdit, type Final } from "./checkers/device-edits.ts";
 import type { Violations } from "./checkers/history.ts";
 import { type Customer, PROMISED, recordPath } from "./customer.ts";
 import { DEVICE_KEYS, Phone, type Records } from "./phone.ts";
@@ -59,12 +56,11 @@ export class Devices implements Customer {
       .flatMap((line) => (line === "" ? [] : [JSON.parse(line) as Line]));
     const conflicts = JSON.stringify(await cluster.getJson(node, `/v1/conflicts?bucket=${PROMISED}`));
     if (conflicts.includes(MARK_KEYS)) violations.add("marks are hidden", `${node} lists a mark as a conflict`);
-    const late = new Set(this.#people.filter(({ isLate }) => isLate).map(({ name }) => name));
     for (const key of KEYS) {
       const [value, siblings = []] = [shown.get(key), lines.find((line) => line.key === key)?.siblings];
       const final: Final = { values: valuesOf(value, siblings), counts: Object(value) };
       const edits = this.#edits.filter((edit) => edit.key === key);
-      checkEdits(edits, final, { mayForget: this.#mayForget, late }, violations);
+      checkEdits(edits, final, this.#mayForget, violations);
     }
   }
 }
@@ -82,8 +78,6 @@ function valuesOf(value: unknown, siblings: readonly { readonly value: unknown }
 
 class Person {
   readonly name: string;
-  /** True once the manual allows that a value of this phone stays beside its next one. */
-  isLate = false;
   readonly #asker: Asker;
   readonly #rng: Rng;
   readonly #phone: Phone;
@@ -106,9 +100,6 @@ class Person {
       bucket: PROMISED,
       nodes: shuffle([...asker.nodes], this.#rng),
       rng: this.#rng.fork(),
-      onBatch: (body, answer) => {
-        this.isLate ||= `${body}${answer}`.includes('"late":true') || this.#isAhead(JSON.parse(body).seen);
-      },
       onChange: (copy) => this.#look(copy),
     });
   }
@@ -143,7 +134,6 @@ class Person {
     else if (percent < 83) {
       // To the phone it seems that nodes have forgotten the name of its last batch.
       phone.aheadMs += DAY_MS;
-      this.isLate = true;
     } else {
       phone.isExpired = false;
       phone.connect();
@@ -180,22 +170,6 @@ class Person {
         if (typeof count === "number" && count > 1 && copy.unsent.length === 0)
           this.#shownTwice.add(`${name} of ${key}`);
     }
-    this.isLate ||= copy.refused.some(({ slug }) => slug === UNKNOWN);
-  }
-
-  /** Did the phone come from a node that had more than the one which made this token? */
-  #isAhead(token: string): boolean {
-    if (token === "") return false;
-    const { cluster, replicas } = this.#asker;
-    const { salt, id: clusterId } = cluster.config(cluster.names[0] ?? "").cluster;
-    const tokens = new Tokens({ sha256: cluster.sha256, salt, clusterId });
-    const { place } = openCoverage(tokens, token);
-    if ("seen" in place) return tokens.openFeed(token).some(({ partition }) => partition >> 15 === 1);
-    const { number, index } = replicas.of({ bucket: PROMISED, key: TITLE }).shard;
-    const starts = readPlaces(place.inShards, number - index)?.map(({ start }) => start) ?? [];
-    return starts.some(
-      (start) => typeof start === "object" && "vectors" in start && fromFull(start).reached.ahead.length > 0,
-    );
   }
 
   /** @param shown what nodes show in the end */

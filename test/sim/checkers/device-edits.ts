@@ -21,42 +21,35 @@ export interface Final {
   readonly counts: Readonly<Record<string, unknown>>;
 }
 
-export interface Leeway {
-  /** Disks have lost writes, or clocks have made nodes forget names. */
-  readonly mayForget: boolean;
-  /** Devices that had a reason, as the manual names them, to leave their own earlier values standing. */
-  readonly late: ReadonlySet<string>;
-}
-
 /** The client says that it doesn't know whether the edit counted. */
-export const UNKNOWN = "outcome-unknown";
+const UNKNOWN = "outcome-unknown";
 
-/** @param edits of one record, in the order in which they were made */
-export function checkEdits(edits: readonly DeviceEdit[], final: Final, leeway: Leeway, violations: Violations): void {
+/** @param edits of one record, in the order in which they were made
+ *  @param mayForget true if disks have lost writes, or clocks have made nodes forget receipts */
+export function checkEdits(edits: readonly DeviceEdit[], final: Final, mayForget: boolean, violations: Violations): void {
   /** Null if nobody can know. */
   const timesOf = ({ name, isCounted, refusal }: DeviceEdit): number | null => {
     if (isCounted) return Number(final.counts[name] ?? 0);
-    return leeway.mayForget || refusal === UNKNOWN ? null : Number(refusal === undefined);
+    return mayForget || refusal === UNKNOWN ? null : Number(refusal === undefined);
   };
   for (const [at, edit] of edits.entries()) {
     const { name, key, device, refusal } = edit;
     const times = timesOf(edit);
-    // A node that can't tell what the person saw refuses the edit whole.
-    const isRefused = ["seen-lost", "seen-not-here", "own-edit-away"].includes(refusal ?? "");
+    const isRefused = refusal === "seen-lost" || refusal === "seen-not-here";
     if (isRefused) {
-      if (times && !leeway.mayForget)
+      if (times && !mayForget)
         violations.add("edits of devices count once", `${name} of ${key} counted although it is refused`);
     } else if (refusal !== undefined && refusal !== UNKNOWN)
       violations.add("devices keep their edits", `${name} of ${key} was given up: ${refusal}`);
-    else if (times !== null && times !== 1 && !leeway.mayForget && !(times === 0 && refusal === UNKNOWN))
+    else if (times !== null && times !== 1 && !mayForget && !(times === 0 && refusal === UNKNOWN))
       violations.add("edits of devices count once", `${name} of ${key} counted ${times} times`);
     if (!edit.isWrite || !times) continue;
     const later = edits.slice(at + 1);
     const isStanding = final.values.includes(name);
-    if (!isStanding && !later.some((other) => other.saw.includes(name) && (leeway.mayForget || timesOf(other) !== 0)))
+    if (!isStanding && !later.some((other) => other.saw.includes(name) && (mayForget || timesOf(other) !== 0)))
       violations.add("nothing is overwritten unseen", `${name} of ${key} is gone, and no later writer had seen it`);
     const next = later.find((other) => other.device === device && timesOf(other));
-    if (isStanding && next && !leeway.mayForget && !leeway.late.has(device))
+    if (isStanding && next && !mayForget)
       violations.add("edits of a device count in order", `${name} of ${key} stands after ${next.name}`);
   }
 }

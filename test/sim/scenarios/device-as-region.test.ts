@@ -39,10 +39,10 @@ it.each([
 
 // Bob writes 50. Ada's 90 arrives first and is settled; her last value follows in a later batch.
 it.each([
-  { last: "10", isAnswerLost: false, shown: "90", refused: ["seen-lost"] },
-  { last: "10", isAnswerLost: true, shown: "90", refused: ["seen-lost"] },
-  { last: "95", isAnswerLost: false, shown: "95", refused: [] },
-])("under max --settle, no edit loses in silence to an earlier one of its queue: %j", async (expected) => {
+  { last: "10", isAnswerLost: false },
+  { last: "10", isAnswerLost: true },
+  { last: "95", isAnswerLost: false },
+])("under max --settle, an edit replaces the device's earlier value that has won a conflict: %j", async (expected) => {
   const run = async (c: SimCluster) => {
     await founded(c);
     await sendJson(c, "eu1", "PUT", "/v1/policies/b", { show: "max", settle: true });
@@ -65,14 +65,14 @@ it.each([
     phone.connect();
     await c.until(() => phone.copy.status === "live" && phone.copy.unsent.length === 0, 120_000, "all is sent");
     await c.kernel.sleep(5_000);
-    expect([score.now, phone.copy.refused.map(({ slug }) => slug)]).toEqual([expected.shown, expected.refused]);
+    expect([score.now, phone.copy.refused.map(({ slug }) => slug)]).toEqual([expected.last, []]);
     phone.kill();
   };
   await inCluster(1, run, { nodes: nodesIn({ eu: 1 }) });
 });
 
 it.each(["set", "delete"])(
-  "under max --settle, a %s that saw the winner of a conflict doesn't pass for done",
+  "under max --settle, a %s that saw a conflict takes its winner, although the conflict was settled since",
   async (verb) => {
     const run = async (c: SimCluster) => {
       await founded(c);
@@ -92,8 +92,6 @@ it.each(["set", "delete"])(
       await c.kernel.sleep(30_000);
       phone.connect();
       await c.until(() => phone.copy.status === "live" && phone.copy.unsent.length === 0, 120_000, "all is sent");
-      expect([score.now, phone.copy.refused.map(({ slug }) => slug)]).toEqual(["50", ["seen-lost"]]);
-      await phone.copy.refused[0]?.again();
       await c.kernel.sleep(10_000);
       expect([score.now, phone.copy.refused]).toEqual([verb === "set" ? "20" : undefined, []]);
       phone.kill();

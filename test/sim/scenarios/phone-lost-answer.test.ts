@@ -6,7 +6,7 @@ import { founded, nodesIn } from "../homes.ts";
 import { Phone } from "../phone.ts";
 import { get } from "./kit.ts";
 
-it("a delete doesn't miss a batch that only the feed has confirmed, and that the other side of a cut refuses", () => {
+it("a delete takes an increment that only the feed has confirmed, also on the other side of a partition", () => {
   const run = async (c: SimCluster): Promise<void> => {
     await founded(c);
     let eu: "answers" | "loses the answer" | "is away" = "answers";
@@ -35,18 +35,16 @@ it("a delete doesn't miss a batch that only the feed has confirmed, and that the
       counted.edit((it) => it.e1?.increment(100)),
     ]);
     await c.kernel.sleep(120_000);
-    expect(phone.copy.refused.map(({ slug }) => slug)).toEqual(["seen-lost", "seen-lost"]);
+    expect([counted.now, phone.copy.unsent]).toEqual([{ e1: 100 }, []]);
     c.heal();
     await c.kernel.sleep(20_000);
-    for (const { again } of phone.copy.refused) await again();
-    await c.kernel.sleep(5_000);
     expect([await get(c, "eu1", "dev-page-1"), phone.copy.refused]).toEqual([{ e1: 100 }, []]);
     phone.kill();
   };
   return inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 2 }) });
 });
 
-it("a delete behind a cut doesn't miss a batch that an earlier tab has sent from a full disk", () => {
+it("a delete takes the values that an earlier tab has sent from a full disk to the other side of a partition", () => {
   const run = async (c: SimCluster): Promise<void> => {
     await founded(c);
     let eu: "answers" | "ends the tab" | "tells its feed" | "is away" = "answers";
@@ -65,22 +63,20 @@ it("a delete behind a cut doesn't miss a batch that an earlier tab has sent from
     await c.kernel.sleep(3_000);
     c.cutRegion("eu");
     phone.disconnect();
-    await page.edit((it) => it.tags.add("new"));
+    // A removal of an increment has to wait for the next batch.
+    await page.edit((it) => [it.tags.add("new"), it.e1?.increment()]);
     await page.delete();
     await c.kernel.sleep(3_000);
     [phone.disk.isFull, eu] = [true, "ends the tab"];
     phone.connect();
     await c.kernel.sleep(3_000);
-    expect(await get(c, "eu1", "dev-page-1")).toEqual({ tags: ["new", "old"] });
+    expect(await get(c, "eu1", "dev-page-1")).toEqual({ e1: 1, tags: ["new", "old"] });
     [phone.disk.isFull, eu] = [false, "tells its feed"];
     await phone.load();
     await c.kernel.sleep(120_000);
     c.heal();
     await c.kernel.sleep(20_000);
-    expect(phone.copy.refused).toMatchObject([{ slug: "seen-lost" }]);
-    await phone.copy.refused[0]?.again();
-    await c.kernel.sleep(10_000);
-    expect([phone.copy.entries(), phone.copy.refused]).toEqual([[], []]);
+    expect([await get(c, "eu1", "dev-page-1"), phone.copy.entries(), phone.copy.refused]).toEqual([404, [], []]);
     phone.kill();
   };
   return inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 2 }) });

@@ -11,7 +11,7 @@ import { del, get, ops } from "./kit.ts";
 
 const KEY = "dev-page-1";
 
-/** One holder takes an edit behind a cut, and its answer is lost. The other one has deleted the record, and so refuses the edit. */
+/** One holder takes an edit behind a partition, and its response is lost. The other one has deleted the record, and so refuses the edit. */
 async function story(body: (c: SimCluster, phone: Phone) => Promise<void>): Promise<void> {
   const run = async (c: SimCluster): Promise<void> => {
     await founded(c);
@@ -71,7 +71,7 @@ it("the terms of an offline edit reach the holder", () => {
   return inCluster(1, run, { nodes: nodesIn({ eu: 1, ap: 1 }) });
 });
 
-it("a reset is refused if a holder has restarted, and has folded the moved sum into a later count", () => {
+it("a reset takes a moved sum and leaves a later increment, also if the holder has restarted", () => {
   const run = async (c: SimCluster): Promise<void> => {
     await founded(c);
     await setHome(c, "home", { buckets: ["h-"], regions: { eu: "all" }, shards: 1 });
@@ -88,13 +88,14 @@ it("a reset is refused if a holder has restarted, and has folded the moved sum i
     await c.kernel.sleep(20_000);
     await ops(c, "eu1", "dev-title", [{ op: "increment" }]);
     phone.connect();
-    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
+    await phone.copy.arrived();
+    expect(await get(c, "ap1", "dev-title")).toBe(1);
     phone.kill();
   };
   return inCluster(1, run, { nodes: nodesIn({ eu: 1, ap: 1 }) });
 });
 
-it("a removal that only had to wait for an absent holder is refused without doubt", () => {
+it("a removal of a value that only an absent holder has is accepted, and takes effect when that holder returns", () => {
   const run = async (c: SimCluster): Promise<void> => {
     await founded(c);
     await setHome(c, "home", { buckets: ["b"], regions: { eu: "all", us: "all" }, shards: 1 });
@@ -112,7 +113,11 @@ it("a removal that only had to wait for an absent holder is refused without doub
     await c.kernel.sleep(30_000);
     phone.connect();
     await phone.copy.at(KEY).edit((it) => it.tags.remove("eve"));
-    await expect(phone.copy.arrived()).rejects.toMatchObject({ slug: "seen-not-here" });
+    await phone.copy.arrived();
+    c.heal();
+    c.start("eu1");
+    await c.kernel.sleep(30_000);
+    for (const node of ["eu1", "us1"]) expect(await get(c, node, KEY)).toEqual({ tags: ["ada"] });
     phone.kill();
   };
   return inCluster(1, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });

@@ -6,7 +6,7 @@ import { founded, nodesIn, setHome } from "../homes.ts";
 import { Phone } from "../phone.ts";
 import { pick } from "../workload.ts";
 
-// The only writer of some records goes back and forth across a cut. Each record must end as its edits say, unless one of them is refused.
+// The only writer of some records goes back and forth across a partition. No edit is refused, and each record ends as its edits say.
 
 type Page = ReturnType<typeof pageOf>;
 type Model = { tags?: boolean; e1?: number };
@@ -32,7 +32,13 @@ const STEPS: readonly Step[] = [
 ];
 const RECORDS = 40;
 
-it.each([1, 2, 3, 4])("seed %i", (seed) => {
+/** A removal of what the device doesn't show may be refused, so the phone makes none. */
+function stepsFor({ now }: Page): Step[] {
+  const targets: Record<string, unknown> = { remove: now?.tags, reset: now?.e1, drop: now?.e1, delete: now };
+  return STEPS.filter(([name]) => !(name in targets) || targets[name] !== undefined);
+}
+
+it.each([1, 2, 3, 4])("edits on both sides of a partition act as if they had gone to one node (seed %i)", (seed) => {
   const run = async (c: SimCluster): Promise<void> => {
     await founded(c);
     if (seed % 2 === 0) await setHome(c, "home", { buckets: ["b"], regions: { eu: "all", us: "all" }, shards: 1 });
@@ -53,7 +59,7 @@ it.each([1, 2, 3, 4])("seed %i", (seed) => {
       for (let round = 0; round < rounds; round++) {
         for (const [n, record] of records.entries()) {
           if (rng.below(3) === 0) continue;
-          const [name, edit, model] = pick(STEPS, rng);
+          const [name, edit, model] = pick(stepsFor(pageOf(phone, n)), rng);
           await edit(pageOf(phone, n));
           Object.assign(record, { model: model(record.model), story: `${record.story} ${name}@${node}` });
         }
@@ -68,13 +74,11 @@ it.each([1, 2, 3, 4])("seed %i", (seed) => {
     c.heal();
     await drained();
     await c.kernel.sleep(30_000);
-    const refused = new Set(phone.copy.refused.map(({ key }) => key));
-    const taken = [...records.entries()].filter(([n]) => !refused.has(`dev-page-${n}`));
+    expect(phone.copy.refused).toEqual([]);
     const viewOf = (story: string, { tags, e1 = 0 }: { tags?: unknown; e1?: unknown } = {}): string =>
       `${story}: ${Boolean(tags)} ${e1}`;
-    expect(taken.length).toBeGreaterThan(RECORDS / 8);
-    expect(taken.map(([n, { story }]) => viewOf(story, pageOf(phone, n).now))).toEqual(
-      taken.map(([, { story, model }]) => viewOf(story, model)),
+    expect(records.map(({ story }, n) => viewOf(story, pageOf(phone, n).now))).toEqual(
+      records.map(({ story, model }) => viewOf(story, model)),
     );
     phone.kill();
   };

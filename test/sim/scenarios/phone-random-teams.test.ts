@@ -7,7 +7,7 @@ import { moved, setApart } from "../moves.ts";
 import { Phone } from "../phone.ts";
 import { pick } from "../workload.ts";
 
-// Phones share records through cuts, crashes, moves, lost answers and refusals, in any order. Each value is written once. It must stay unless an edit
+// Phones share records through partitions, crashes, moves, lost responses and refusals, in any order. Each value is written once. It must stay unless an edit
 // has removed it while it showed, and must be gone if one has.
 
 const NODES = ["eu1", "us1", "ap1"];
@@ -61,8 +61,8 @@ async function randomEdit(phone: Phone, key: Key, earlier: readonly Entry[], kin
 class Team {
   readonly entries: Entry[] = [];
   readonly log: string[] = [];
-  /** The times of the edits that were refused, and sent again. */
-  readonly repeated = new Set<number>();
+  /** By the time of an edit that was refused, when it was last sent again. */
+  readonly repeated = new Map<number, number>();
   readonly phones: Phone[];
   /** The first phone hears changes, and gets no edit through. */
   isUplinkDown = false;
@@ -112,8 +112,7 @@ class Team {
     const phone = this.phones[0] as Phone;
     await this.#c.until(() => phone.copy.unsent.length === 0, 900_000, "the queue is empty");
     await phone.unanswered(async () => {
-      // A batch with a removal is mostly refused behind a cut.
-      const kinds = pick([["count"], ["count"], ["add", "count"], KINDS], this.#rng);
+      const kinds = pick([["count"], ["add", "count"], KINDS], this.#rng);
       for (const { key } of this.entries.slice(-3)) {
         await this.#c.kernel.sleep(2);
         await this.#edit(phone, key, kinds);
@@ -182,8 +181,8 @@ class Team {
   /** Sends the refused edits again that keep what their author had seen. */
   async repeat({ copy }: Phone): Promise<void> {
     for (const { slug, at, again } of copy.refused) {
-      if (/seen-lost|own-edit-away|unknown/.test(slug)) continue;
-      this.repeated.add(at.getTime());
+      if (/seen-lost|unknown/.test(slug)) continue;
+      this.repeated.set(at.getTime(), this.#c.kernel.nowMs);
       await again();
     }
   }
@@ -211,9 +210,9 @@ function faultOf({ entries, phones, repeated }: Team, entry: Entry, value: strin
       (one) => one.phone === phone && one.key === key && one.atMs > atMs && !one.doubted.includes(Math.floor(atMs)),
     );
   const removals = entries.filter(({ removed }) => removed.includes(value));
-  // A delete leaves a sum in which others have counted.
-  const isExact = ({ kind }: Entry): boolean => entry.kind !== "count" || kind === "reset";
-  const taken = removals.filter((one) => fateOf(one) === "taken" && isExact(one));
+  // A refused edit that is sent again writes new values, which no earlier removal names.
+  const writtenMs = repeated.get(Math.floor(entry.atMs)) ?? entry.atMs;
+  const taken = removals.filter((one) => fateOf(one) === "taken" && one.atMs > writtenMs);
   const isRepeated = ({ atMs }: Entry): boolean => repeated.has(Math.floor(atMs));
   // Edits that are sent again act in their order, also on values that didn't show while they were refused.
   const mayBeReplaced = isRepeated(entry) && laterOnPhone(entry).some(isRepeated);
@@ -245,7 +244,6 @@ function check(team: Team): void {
 
 // TEAM_SEEDS=1..50 runs more.
 const [FIRST, LAST = FIRST] = process.env.TEAM_SEEDS?.split("..").map(Number) ?? [];
-// In these, a phone removes its own value behind a cut, and after a move away and back.
 const SEEDS = FIRST && LAST ? Array.from({ length: LAST - FIRST + 1 }, (_, n) => FIRST + n) : [1, 22];
 
 function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>): Promise<void> {
@@ -269,7 +267,7 @@ function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>
   return inCluster(seed, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });
 }
 
-it.each(SEEDS)("seed %i", (seed) =>
+it.each(SEEDS)("a value stays unless an edit that showed it has removed it (seed %i)", (seed) =>
   play(seed, async (team) => {
     for (let round = 0; round < ROUNDS; round++) {
       await team.work();
@@ -279,8 +277,8 @@ it.each(SEEDS)("seed %i", (seed) =>
   }),
 );
 
-// Waiting edits hide what the feed tells, so a queue has edits that saw less behind edits that saw more.
-it.each(SEEDS)("seed %i, with a stalled uplink", (seed) =>
+// Waiting edits hide what the feed sends, so a queue has edits that saw less behind edits that saw more.
+it.each(SEEDS)("the same with a stalled uplink (seed %i)", (seed) =>
   play(seed, async (team) => {
     team.isUplinkDown = true;
     for (const phone of [1, 1, 0, 1, 0, 0, 0]) await team.workOnAll(phone);
@@ -291,8 +289,7 @@ it.each(SEEDS)("seed %i, with a stalled uplink", (seed) =>
   }),
 );
 
-// In these, an edit in doubt is confirmed, and a refused removal outlasts a turn.
-it.each(FIRST ? SEEDS : [4, 8])("seed %i, with batches that both sides of a cut take", (seed) =>
+it.each(FIRST ? SEEDS : [4, 8])("the same with batches that both sides of a partition accept (seed %i)", (seed) =>
   play(seed, async (team, c) => {
     await team.work();
     if (seed % 2 === 0) await team.move();

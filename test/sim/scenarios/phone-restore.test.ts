@@ -1,5 +1,4 @@
-import { expect, it } from "vitest";
-import { RESTORED } from "../../../src/core/kernel/restore-reason.ts";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { archiveIn, backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -13,7 +12,9 @@ import { withPhone } from "./phone-restore-kit.ts";
 
 withRealLayout();
 
-it("work that nodes confirmed after the backup stands among the refused edits, and only the device's own counts again", () =>
+// A restore undoes the writes that its backup is missing. The phone lists its own lost edits, and sends them again unchanged.
+
+it("a device lists each of its edits that the backup is missing, and sends only its own writes again", () =>
   withPhone(async ({ c, phone, restoreCluster }) => {
     phone.connect();
     await phone.load();
@@ -35,11 +36,11 @@ it("work that nodes confirmed after the backup stands among the refused edits, a
     await c.until(() => copy.unsent.length === 0, 120_000, "the edit that waited has its answer");
     await phone.load();
     const { refused } = phone.copy;
-    expect(refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual([
-      "dev-page-1 restored",
+    // The last one had waited, and depends on the edit that created its record.
+    expect(refused.map(({ parts, slug }) => `${parts.map(({ key }) => key)} ${slug}`)).toEqual([
+      "dev-page-1,dev-title restored",
       "dev-page-2 restored",
       "dev-page-2 restored",
-      "dev-title restored",
     ]);
     expect(phone.copy.unsent).toEqual([]);
     for (const edit of refused) await edit.again();
@@ -54,9 +55,9 @@ it("work that nodes confirmed after the backup stands among the refused edits, a
   }));
 
 it.each([
-  { confirmedBy: "feed", lostPercent: 100, isDeaf: false, counted: 5, offered: 1 },
-  { confirmedBy: "answer", lostPercent: 0, isDeaf: true, counted: 25, offered: 0 },
-])("a lost edit that only its $confirmedBy has confirmed is either offered or sent at once", (one) =>
+  { confirmedBy: "feed", lostPercent: 100, isDeaf: false, counted: 5, listed: 1 },
+  { confirmedBy: "response", lostPercent: 0, isDeaf: true, counted: 25, listed: 0 },
+])("a lost edit that only its $confirmedBy has confirmed is either listed or sent at once", (one) =>
   withPhone(async ({ c, phone, request, restoreCluster }) => {
     const count = (by: number): Promise<void> => phone.copy.at("dev-title").edit((it) => it.increment(by));
     const counted = async (): Promise<unknown> =>
@@ -75,14 +76,14 @@ it.each([
     Object.assign(phone, { lostPercent: 0, isDeaf: false });
     await phone.load();
     await c.kernel.sleep(5_000);
-    expect([await counted(), phone.copy.refused.length]).toEqual([one.counted, one.offered]);
+    expect([await counted(), phone.copy.refused.length]).toEqual([one.counted, one.listed]);
     await phone.copy.refused[0]?.again();
     await c.kernel.sleep(60_000);
     expect([await counted(), phone.copy.at("dev-title").now]).toEqual([25, 25]);
   }),
 );
 
-it("arrived() on a copy that has just opened waits for a node, which tells of lost work", () =>
+it("arrived() on a copy that has just opened waits for a node, which reveals lost edits", () =>
   withPhone(async ({ c, phone, restoreCluster }) => {
     phone.connect();
     await phone.load();
@@ -130,26 +131,7 @@ it("arrived() after each change tries the nodes once a second at most", () =>
     expect(changes).toBeLessThan(40);
   }));
 
-it("a lost count that a restore of the bucket may have brought back needs a second decision", () =>
-  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
-    phone.connect();
-    await phone.load();
-    await backUpNow(c, "eu1");
-    const count = phone.copy.at("dev-title");
-    await count.edit((it) => it.increment(10));
-    await c.kernel.sleep(2_000);
-    await reconnectAfterRestore();
-    const headers = { "content-type": "application/json", "starling-reason": `${RESTORED}today` };
-    const body = JSON.stringify({ ops: [{ op: "increment", by: 10 }] });
-    await request("eu1", { method: "POST", path: "/v1/ops/b/dev-title", headers, body });
-    for (const after of [[10, "seen-lost"], [20]]) {
-      await phone.copy.refused[0]?.again();
-      await c.kernel.sleep(2_000);
-      expect([count.now, ...phone.copy.refused.map(({ slug }) => slug)]).toEqual(after);
-    }
-  }));
-
-it("through restores of older and newer backups, a device offers exactly the work that each one lacks", () =>
+it("through restores of older and newer backups, a device lists exactly the edits that each one is missing", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
     await phone.load();
@@ -157,7 +139,7 @@ it("through restores of older and newer backups, a device offers exactly the wor
     const told = (): Promise<void> => c.kernel.sleep(3_000);
     const count = (by: number): Promise<void> => copy.at("dev-title").edit((it) => it.increment(by));
     let restores = 0;
-    /** Returns the operations that the device offers afterwards. */
+    /** Returns the operations that the device lists afterwards. */
     const restore = async (atMs: number): Promise<unknown[]> => {
       await reconnectAfterRestore(atMs, `restorer${++restores}`);
       return copy.refused.flatMap(({ ops }) => ops.map(({ op, by }) => by ?? op)).sort();
@@ -166,7 +148,6 @@ it("through restores of older and newer backups, a device offers exactly the wor
       for (const edit of copy.refused) await edit.again();
       await told();
     };
-    // These edits have the same time, and the mark names only the last one.
     await Promise.all([
       count(1),
       copy.at("dev-status").set("draft"),
@@ -203,13 +184,13 @@ it("through restores of older and newer backups, a device offers exactly the wor
   }));
 
 it.each([
-  { isHealed: false, offered: ["dev-page-1 outcome-unknown", "dev-title outcome-unknown"] },
-  { isHealed: true, offered: [] },
-  { isHealed: false, isRepeated: true, offered: ["dev-page-1 outcome-unknown", "dev-title outcome-unknown"] },
-  { isHealed: true, isRepeated: true, offered: [] },
+  { isHealed: false, listed: ["dev-title restored"] },
+  { isHealed: true, listed: [] },
+  { isHealed: false, isRepeated: true, listed: ["dev-title restored"] },
+  { isHealed: true, isRepeated: true, listed: [] },
 ])(
-  "a later batch at another node doesn't vouch for an earlier one behind a cut: %j",
-  ({ isHealed, isRepeated, offered }) =>
+  "an edit that only the other side of a partition had is listed, although the backup has a later one: %j",
+  ({ isHealed, isRepeated, listed }) =>
     withBackups(
       1,
       { eu: 1, us: 1 },
@@ -257,37 +238,14 @@ it.each([
         await c.kernel.sleep(3_000);
         request = await restoredNode(c);
         await reconnect();
-        expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual(offered);
+        expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual(listed);
         phone.kill();
       },
       { everyMs: 3_600_000, tuning: () => ({}) },
     ),
 );
 
-it("without a mark in the backup, work is offered as unsure, also that on a record which others have deleted since", () =>
-  withPhone(async ({ c, phone, restoreCluster }) => {
-    await ops(c, "eu1", "dev-title", [{ op: "increment", by: 1 }]);
-    await c.kernel.sleep(5_000);
-    await backUpNow(c, "eu1");
-    phone.connect();
-    await phone.load();
-    const { copy } = phone;
-    await copy.edit((at) => [at("dev-title").increment(10), at("dev-status").set("new")]);
-    await c.kernel.sleep(3_000);
-    await c.request("eu1", { method: "DELETE", path: "/v1/kv/b/dev-title" });
-    await c.until(() => copy.at("dev-title").now === undefined, 10_000, "the delete is told");
-    phone.disconnect();
-    await c.until(() => copy.status === "offline", 10_000, "the phone is offline");
-    await restoreCluster();
-    phone.connect();
-    await c.until(() => copy.at("dev-title").now === 1, 60_000, "the snapshot of the restored cluster");
-    expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual([
-      "dev-status restored",
-      "dev-title outcome-unknown",
-    ]);
-  }));
-
-it("lost work that is queued again doesn't count twice if a newer backup is restored before it is sent", () =>
+it("a lost edit that is queued again counts once if a newer backup is restored before it is sent", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
     await phone.load();
@@ -307,10 +265,10 @@ it("lost work that is queued again doesn't count twice if a newer backup is rest
     expect(phone.copy.unsent).toHaveLength(1);
     await reconnectAfterRestore(undefined, "restorer2");
     await c.kernel.sleep(10_000);
-    expect([counter.now, phone.copy.refused.map(({ slug }) => slug)]).toEqual([11, ["outcome-unknown"]]);
+    expect([counter.now, phone.copy.refused.map(({ slug }) => slug)]).toEqual([11, []]);
   }));
 
-it("an edit that waits goes after the lost work of its record, and hides none of it", () =>
+it("waiting edits are listed after a lost delete of their record, and a waiting delete also takes a lost count", () =>
   withPhone(async ({ c, phone, restoreCluster }) => {
     phone.connect();
     await phone.load();
@@ -338,18 +296,14 @@ it("an edit that waits goes after the lost work of its record, and hides none of
       "restored",
       "dev-title increment",
       "dev-page-1 delete",
-      "dev-title delete",
       "dev-page-1 update",
     ]);
-    for (const [at, edit] of copy.refused.entries()) await (at === 2 ? edit.dismiss() : edit.again());
+    for (const edit of copy.refused) await edit.again();
     await c.kernel.sleep(5_000);
-    expect(copy.entries()).toEqual([
-      ["dev-page-1", { note: "new" }],
-      ["dev-title", 15],
-    ]);
+    expect([copy.entries(), copy.refused]).toEqual([[["dev-page-1", { note: "new" }]], []]);
   }));
 
-it("work on a record that has expired is not offered with that on a new record at its key", () =>
+it("a lost count that had expired doesn't add to the record that was created at its key later", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     await c.kernel.sleep(5_000);
     await backUpNow(c, "eu1");
@@ -366,9 +320,8 @@ it("work on a record that has expired is not offered with that on a new record a
     expect(copy.entries()).toEqual([["dev-title", 1]]);
   }));
 
-it("a delete is offered however many operations have followed it", () =>
+it("hundreds of lost edits are all listed in order, and give the same result again", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
-    await c.kernel.sleep(5_000);
     phone.connect();
     await phone.load();
     const { copy } = phone;
@@ -376,145 +329,42 @@ it("a delete is offered however many operations have followed it", () =>
     await c.kernel.sleep(3_000);
     await backUpNow(c, "eu1");
     await copy.at("dev-title").delete();
-    for (let i = 0; i < 200; i++) await copy.at("dev-title").edit((it) => it.increment(1));
+    for (let i = 0; i < 250; i++) await copy.at("dev-title").edit((it) => it.increment(1));
     await c.kernel.sleep(5_000);
     await reconnectAfterRestore();
-    expect(copy.refused.map(({ ops }) => [ops[0]?.op, ops.length])).toEqual([
-      ["delete", 1],
-      ["increment", 199],
-    ]);
-    expect(copy.refused[1]?.detail).toContain("only the last 200 operations");
+    expect(copy.refused.map(({ ops }) => ops[0]?.op)).toEqual(["delete", ...Array(250).fill("increment")]);
+    for (const edit of copy.refused) await edit.again();
+    await c.kernel.sleep(5_000);
+    expect([copy.entries(), copy.unsent, copy.refused]).toEqual([[["dev-title", 250]], [], []]);
   }));
 
-it("a lost delete of a record that the backup lacks is offered when somebody else brings the record back", () =>
-  withPhone(async ({ c, phone, reconnectAfterRestore, request }) => {
+it("a lost edit leaves what its device has written since the restore, unless it is a removal that is sent twice", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
     await phone.load();
     const { copy } = phone;
-    await copy.at("dev-title").edit((it) => it.increment(1));
-    await c.kernel.sleep(3_000);
-    await backUpNow(c, "eu1");
-    for (const key of ["dev-status", "dev-page-1"]) await put(c, "eu1", key, "of somebody else");
-    await c.kernel.sleep(3_000);
-    for (const key of ["dev-status", "dev-page-1"] as const) await copy.at(key).delete();
-    await c.kernel.sleep(3_000);
-    await reconnectAfterRestore();
-    expect(copy.refused).toEqual([]);
-
-    await copy.at("dev-page-1").edit((it) => it.note.set("its own"));
-    await request("eu1", { method: "PUT", path: "/v1/kv/b/dev-status", body: "again" });
-    await c.kernel.sleep(3_000);
-    expect(copy.refused.map(({ key, slug, ops }) => [key, slug, ops])).toEqual([
-      ["dev-status", "outcome-unknown", [{ op: "delete" }]],
-    ]);
-    await copy.refused[0]?.again();
-    await c.kernel.sleep(3_000);
-    expect([copy.entries().map(([key]) => key), copy.refused]).toEqual([["dev-page-1", "dev-title"], []]);
-  }));
-
-it("a lost removal of a part that the backup lacks is offered when somebody else brings that part back", () =>
-  withPhone(async ({ c, phone, reconnectAfterRestore, request }) => {
-    const inField = (field: string, op: object): object => ({ op: "update", field, ops: [op] });
-    const add = (element: string): object => inField("tags", { op: "add", elements: [element] });
-    const assign = (field: string): object => inField(field, { op: "assign", value: "other" });
-    const write = async (...all: object[]): Promise<void> => {
-      const [headers, body] = [{ "content-type": "application/json" }, JSON.stringify({ ops: all })];
-      await request("eu1", { method: "POST", path: "/v1/ops/b/dev-page-1", headers, body });
+    const [assigned, deleted] = [copy.at("dev-page-1"), copy.at("dev-page-2")];
+    const write = async (note: string): Promise<void> => {
+      for (const page of [assigned, deleted]) await page.edit((it) => it.note.set(note));
       await c.kernel.sleep(3_000);
     };
-    phone.connect();
-    await phone.load();
-    const { copy } = phone;
-    const page = copy.at("dev-page-1");
-    await page.edit((it) => it.tags.add("ada"));
-    await c.kernel.sleep(3_000);
-    await backUpNow(c, "eu1");
-    await write(add("eve"), add("cy"), assign("note"));
-    await page.edit((it) => [it.tags.remove("eve"), it.tags.remove("cy"), it.note.drop()]);
-    await c.kernel.sleep(3_000);
-    await reconnectAfterRestore();
-    await page.edit((it) => it.tags.add("cy"));
-    await write(add("bob"));
-    expect(copy.refused).toEqual([]);
-
-    await write(add("eve"));
-    await write(assign("note"));
-    expect(copy.refused.map(({ slug, ops }) => [slug, ops])).toEqual([
-      ["outcome-unknown", [inField("tags", { op: "remove", elements: ["eve"] })]],
-      ["outcome-unknown", [{ op: "removeField", field: "note" }]],
-    ]);
-    for (const edit of copy.refused) await edit.again();
-    await c.kernel.sleep(3_000);
-    expect([page.now, copy.refused]).toEqual([{ tags: ["ada", "bob", "cy"] }, []]);
-  }));
-
-it("a record that a lost ttl had ended is offered as a delete", () =>
-  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
-    phone.connect();
-    await phone.load();
-    const { copy } = phone;
-    await copy.at("dev-title").edit((it) => it.increment(1));
-    await c.kernel.sleep(3_000);
-    await backUpNow(c, "eu1");
-    await copy.at("dev-title").edit((it) => it.increment(1), { ttl: "5s" });
-    await c.kernel.sleep(12_000);
-    await reconnectAfterRestore();
-    expect(copy.refused.map(({ key, slug, ops }) => [key, slug, ops])).toEqual([
-      ["dev-title", "restored", [{ op: "delete" }]],
-    ]);
-  }));
-
-it("work on a record that has expired by another's ttl is offered if the backup has the record", () =>
-  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
-    phone.connect();
-    await phone.load();
-    const { copy } = phone;
-    await ops(c, "eu1", "dev-title", [{ op: "increment", by: 11 }]);
-    await c.kernel.sleep(3_000);
-    await backUpNow(c, "eu1");
-    await copy.edit((at) => [at("dev-title").increment(5), at("dev-status").set("new")]);
-    await c.kernel.sleep(3_000);
-    await ops(c, "eu1", "dev-title", [{ op: "increment", by: 1 }], "?ttl=2s");
-    await put(c, "eu1", "dev-status", "last", "?ttl=2s");
-    await c.kernel.sleep(12_000);
-    await reconnectAfterRestore();
-    expect(copy.refused.map(({ key, ops }) => [key, ops])).toEqual([["dev-title", [{ op: "increment", by: 5 }]]]);
-  }));
-
-it("lost work that would undo what the device has done since is repeated only after a second decision", () =>
-  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
-    phone.connect();
-    await phone.load();
-    const { copy } = phone;
-    const told = (): Promise<void> => c.kernel.sleep(3_000);
-    const pages = [1, 2, 3, 4, 5].map((n) => copy.at(`dev-page-${n}`));
-    for (const page of pages) await page.edit((it) => it.note.set("first"));
-    await told();
-    await backUpNow(c, "eu1");
-    await pages[0]?.edit((it) => it.note.set("lost"));
-    await pages[1]?.delete();
-    await pages[2]?.edit((it) => it.tags.add("dan"));
-    await pages[3]?.edit((it) => it.e1?.increment());
-    await pages[4]?.edit((it) => it.tags.add("lost"));
-    await told();
-    await reconnectAfterRestore();
-
-    for (const page of pages.slice(0, 2)) await page.edit((it) => it.note.set("since"));
-    await pages[2]?.edit((it) => it.tags.add("dan"));
-    await pages[2]?.edit((it) => it.tags.remove("dan"));
-    await pages[3]?.delete();
-    await pages[4]?.edit((it) => [it.tags.add("since", "gone"), it.tags.remove("gone")]);
-    await told();
-    const repeatAll = async (): Promise<unknown[]> => {
+    const sendAgain = async (): Promise<void> => {
       for (const edit of copy.refused) await edit.again();
-      await told();
-      return pages.map(({ now }) => now);
+      await c.kernel.sleep(3_000);
     };
-    const last = { note: "first", tags: ["lost", "since"] };
-    expect(await repeatAll()).toEqual([{ note: "since" }, { note: "since" }, { note: "first" }, undefined, last]);
-    expect(copy.refused.map(({ slug }) => slug)).toEqual(Array(4).fill("seen-lost"));
-    expect(await repeatAll()).toEqual([{ note: "lost" }, undefined, { note: "first", tags: ["dan"] }, { e1: 1 }, last]);
-    expect(copy.refused).toEqual([]);
+    await write("first");
+    await backUpNow(c, "eu1");
+    await assigned.edit((it) => it.note.set("lost"));
+    await deleted.delete();
+    await c.kernel.sleep(3_000);
+    await reconnectAfterRestore();
+    await write("since");
+
+    await sendAgain();
+    expect([assigned.now?.note, ...assigned.siblings.map(({ value }) => value)]).toEqual(["since", "lost"]);
+    expect([deleted.now, copy.refused]).toMatchObject([{ note: "since" }, [{ key: "dev-page-2", slug: "seen-lost" }]]);
+    await sendAgain();
+    expect([deleted.now, copy.refused]).toEqual([undefined, []]);
   }));
 
 it.each([
@@ -522,7 +372,7 @@ it.each([
   { shard: "home.1", is: "older" },
   { shard: "home.0", is: "left out" },
   { shard: "home.1", is: "left out" },
-])("the marks of other shards don't vouch for $shard, which is $is", ({ shard, is }) =>
+])("the edits of $shard, which is $is in the backup, are listed and count once", ({ shard, is }) =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     await setHome(c, "home", { regions: { eu: 1 }, shards: 2 });
     phone.connect();
@@ -534,9 +384,10 @@ it.each([
       await c.kernel.sleep(60_000);
       await backUpNow(c, "eu1");
     };
-    // The marks of this work move with the bucket, and still vouch for it.
-    await countAndBackUp();
+    // The mark of edits from before a move goes to one shard only, so it is missing or wrong if a shard is left out.
+    await (is === "older" ? countAndBackUp() : put(c, "eu1", "other", "creates the bucket"));
     await moved(c, "eu1", "home");
+    if (is === "left out") await countAndBackUp();
     await countAndBackUp();
     await countAndBackUp();
     const archive = archiveIn(c, "eu");
@@ -546,17 +397,17 @@ it.each([
           c.kernel.places.get("/eu")?.delete(one.pathOfManifest(name));
     await reconnectAfterRestore(Infinity, "restorer", is === "left out" ? shard : undefined);
 
-    const slug = is === "older" ? "restored" : "outcome-unknown";
-    const behind = pages.flatMap(({ now }, n) => (now?.e1 === 3 ? [] : `dev-page-${n} ${slug}`));
-    expect(behind.length).toBeGreaterThan(0);
-    expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`).sort()).toEqual(behind.sort());
+    const missing = pages.flatMap(({ now }, n) => Array(3 - (now?.e1 ?? 0)).fill(`dev-page-${n}`));
+    const listed = copy.refused.map(({ key }) => key);
+    expect(missing.length).toBeGreaterThan(0);
+    expect(listed.sort()).toEqual(missing.sort());
     for (const edit of copy.refused) await edit.again();
     await c.kernel.sleep(60_000);
     expect(pages.map(({ now }) => now)).toEqual(pages.map(() => ({ e1: 3 })));
   }),
 );
 
-it("repeated work gives each record the TTL that it had, also if the edit with that TTL has left no value", () =>
+it("lost edits that are sent again give each record the TTL that it had, also if the edit with that TTL has left no value", () =>
   withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
     phone.connect();
     await phone.load();
@@ -591,7 +442,7 @@ it("repeated work gives each record the TTL that it had, also if the edit with t
   }));
 
 it.each([false, true])(
-  "a second restore puts lost work in doubt if its mark names an unanswered batch (repeated: %s)",
+  "a newer backup that has the lost edits takes them off the list (sent again meanwhile: %s)",
   (isRepeated) =>
     withPhone(async ({ c, phone, reconnectAfterRestore }) => {
       phone.connect();
@@ -614,18 +465,15 @@ it.each([false, true])(
       await backUpNow(c, "eu1");
 
       await reconnectAfterRestore(earlyMs, "first");
-      expect(phone.copy.refused.map(({ slug }) => slug)).toEqual(["restored", "restored"]);
+      expect(phone.copy.refused.map(({ slug }) => slug)).toEqual(["restored"]);
       for (const lost of isRepeated ? phone.copy.refused : []) await lost.again();
       await c.kernel.sleep(5_000);
       await reconnectAfterRestore(Infinity, "second");
-      expect([phone.copy.at("dev-title").now, new Set(phone.copy.refused.map(({ slug }) => slug))]).toEqual([
-        111,
-        new Set(["outcome-unknown"]),
-      ]);
+      expect([phone.copy.at("dev-title").now, phone.copy.refused]).toEqual([111, []]);
     }),
 );
 
-it("lost work that a listener repeats as soon as it is listed counts once", () =>
+it("a lost edit that a listener sends again as soon as it is listed counts once", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
     await phone.load();
@@ -635,103 +483,77 @@ it("lost work that a listener repeats as soon as it is listed counts once", () =
     await backUpNow(c, "eu1");
     await copy.edit((at) => [at("dev-title").increment(5), at("dev-status").set("new")]);
     await c.kernel.sleep(2_000);
-    const slugs = new Set<string>();
     copy.onChange(() => {
-      for (const lost of copy.refused) lost.again().catch(({ slug }) => slugs.add(slug));
+      for (const lost of copy.refused) void lost.again();
     });
     await reconnectAfterRestore();
     await c.kernel.sleep(5_000);
-    expect([Object.fromEntries(copy.entries()), copy.refused, [...slugs]]).toEqual([
-      { "dev-status": "new", "dev-title": 15 },
-      [],
-      ["not-loaded"],
-    ]);
+    expect([Object.fromEntries(copy.entries()), copy.refused]).toEqual([{ "dev-status": "new", "dev-title": 15 }, []]);
   }));
 
-it("repeated work doesn't bring back a TTL that the device or another writer has removed", () =>
-  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
-    phone.connect();
-    await phone.load();
-    const { copy } = phone;
-    await backUpNow(c, "eu1");
-    await copy.at("dev-status").set("draft", { ttl: "1h" });
-    await copy.at("dev-status").set("final");
-    await copy.at("dev-title").edit((it) => it.increment(), { ttl: "1h" });
-    await c.kernel.sleep(5_000);
-    await ops(c, "eu1", "dev-title", [{ op: "increment" }], "?ttl=none");
-    await c.kernel.sleep(5_000);
-    await reconnectAfterRestore();
-    for (const lost of copy.refused) await lost.again();
-    await c.kernel.sleep(5_000);
-    for (const [key, text] of Object.entries({ "dev-status": '"final"', "dev-title": "1" })) {
-      const answer = await request("eu1", { method: "GET", path: `/v1/kv/b/${key}` });
-      expect([await answer.text(), answer.headers.get("starling-expires")]).toEqual([text, null]);
-    }
-  }));
-
-it("a device that has deleted more records than it remembers says that a restore has lost more than it lists", () =>
+it("lost edits with a condition count again, also after the lost creation of their record", () =>
   withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
     await phone.load();
     const { copy } = phone;
-    const pages = Array.from({ length: 201 }, (_, n) => copy.at(`dev-page-${n}`));
-    for (const page of pages) await page.edit((it) => it.note.set("old"));
-    await c.kernel.sleep(10_000);
-    await backUpNow(c, "eu1");
-    for (const page of pages) await page.delete();
-    await c.kernel.sleep(10_000);
-    await reconnectAfterRestore();
-    expect(copy.refused.map(({ ops }) => ops.length)).toEqual([...Array(200).fill(1), 0]);
-  }));
-
-it("lost work keeps its condition, unless the creation of its record is lost, too", () =>
-  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
-    phone.connect();
-    await phone.load();
     const write = async (key: `dev-page-${string}`, note: string, options = {}): Promise<void> => {
-      await phone.copy.at(key).edit((it) => it.note.set(note), options);
+      await copy.at(key).edit((it) => it.note.set(note), options);
       await c.kernel.sleep(2_000);
     };
+    const keys = ["dev-page-kept", "dev-page-lost"] as const;
     await write("dev-page-kept", "new");
     await backUpNow(c, "eu1");
     await write("dev-page-lost", "new");
-    for (const key of ["dev-page-kept", "dev-page-lost"] as const)
-      for (const note of ["second", "third"]) await write(key, note, { onlyIf: "present" });
+    for (const key of keys) await write(key, "second", { onlyIf: "present" });
+    phone.disconnect();
+    for (const key of keys) await write(key, "third", { onlyIf: "present" });
     await reconnectAfterRestore();
-    expect(phone.copy.refused.map(({ key, parts }) => [key, parts[0]?.onlyIf])).toEqual([
-      ["dev-page-kept", "present"],
-      ["dev-page-lost", undefined],
-    ]);
+    expect(copy.refused.map(({ parts }) => parts[0]?.onlyIf)).toEqual([undefined, ...Array(4).fill("present")]);
+    for (const edit of copy.refused) await edit.again();
+    await c.kernel.sleep(5_000);
+    expect(copy.refused).toEqual([]);
+    for (const key of keys) expect(copy.at(key).shown).toMatchObject({ value: { note: "third" }, siblings: [] });
   }));
 
-it.each([
-  ["its device", "1h", "none"],
-  ["its device", "none", "30d"],
-  ["another writer", "1h", "none"],
-  ["another writer", "none", "30d"],
-])("lost work needs a second decision if %s has written since (TTL %s after %s)", (writer, ttl, laterTtl) =>
-  withPhone(async ({ c, phone, request, reconnectAfterRestore }) => {
+it("the TTL of a lost edit doesn't expire what was written after the restore", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
     phone.connect();
     await phone.load();
     await backUpNow(c, "eu1");
     const page = phone.copy.at("dev-page-1");
-    await page.edit((it) => it.tags.add("bin"), { ttl });
+    await page.edit((it) => it.tags.add("bin"), { ttl: "2m" });
     await c.kernel.sleep(2_000);
     await reconnectAfterRestore();
-    const body = JSON.stringify({ ops: [{ op: "update", field: "note", ops: [{ op: "assign", value: "later" }] }] });
-    const headers = { "content-type": "application/json" };
-    if (writer === "its device") await page.edit((it) => it.note.set("later"), { ttl: laterTtl });
-    else await request("eu1", { method: "POST", path: `/v1/ops/b/dev-page-1?ttl=${laterTtl}`, headers, body });
+    await page.edit((it) => it.note.set("later"));
     await c.kernel.sleep(2_000);
-    for (const after of [[undefined, "seen-lost"], [["bin"]]]) {
-      await phone.copy.refused[0]?.again();
-      await c.kernel.sleep(2_000);
-      expect([page.now?.tags, ...phone.copy.refused.map(({ slug }) => slug)]).toEqual(after);
-    }
-  }),
-);
+    await phone.copy.refused[0]?.again();
+    await c.kernel.sleep(2_000);
+    expect([page.now, phone.copy.refused]).toEqual([{ note: "later", tags: ["bin"] }, []]);
+    await c.kernel.sleep(130_000);
+    expect(page.now).toEqual({ note: "later" });
+  }));
 
-it.each([0, 1])("arrived() waits for a lost edit that the feed had not told, after %i earlier ones", (earlier) =>
+it("a lost edit with a file says that the file is gone, and is refused whole", () =>
+  withPhone(async ({ c, phone, reconnectAfterRestore }) => {
+    phone.connect();
+    await phone.load();
+    // A Blob is read by the real event loop, which stands still in a simulation.
+    const reading = vi.spyOn(Blob.prototype, "arrayBuffer").mockResolvedValue(Uint8Array.of(1).buffer);
+    onTestFinished(() => reading.mockRestore());
+    const page = phone.copy.at("dev-page-1");
+    await page.edit((it) => Object(it).photo.set("old"));
+    await c.kernel.sleep(3_000);
+    await backUpNow(c, "eu1");
+    await page.edit((it) => [Object(it).photo.drop(), Object(it).scan.attach(Uint8Array.of(1))]);
+    await c.kernel.sleep(3_000);
+    await reconnectAfterRestore();
+    expect(phone.copy.refused).toMatchObject([{ detail: expect.stringContaining("no longer has its file") }]);
+    await phone.copy.refused[0]?.again();
+    await c.kernel.sleep(3_000);
+    expect([page.now, phone.copy.refused]).toMatchObject([{ photo: "old" }, [{ slug: "upload-incomplete" }]]);
+  }));
+
+it.each([0, 1])("arrived() waits for a lost edit that the feed had not confirmed, after %i earlier ones", (earlier) =>
   withPhone(async ({ c, phone, request, restoreCluster }) => {
     const count = () => phone.copy.at("dev-title").edit((it) => it.increment());
     phone.connect();

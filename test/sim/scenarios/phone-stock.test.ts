@@ -9,6 +9,8 @@ import { Phone } from "../phone.ts";
 
 const pageOf = ({ copy }: Phone, name: string) => copy.at(`dev-page-${name}`);
 
+const isConfirmed = (edit: unknown): boolean => Object(edit).isConfirmed;
+
 const REMOVALS: Record<string, (page: ReturnType<typeof pageOf>) => Promise<unknown>> = {
   delete: (page) => page.delete(),
   drop: (page) => page.edit((it) => it.e1?.drop()),
@@ -35,7 +37,7 @@ it.each([
     await c.kernel.sleep(2_000);
     for (const name of names) await pageOf(phone, name).edit((it) => it.e1?.keepWithin({ value: 90, min: 0 }));
     // The nodes spread the stock when the phone no longer hears them.
-    await c.until(() => phone.disk.queue.size === 0, 5_000, "the feed has told the stocks");
+    await c.until(() => [...phone.disk.queue.values()].every(isConfirmed), 5_000, "the feed has sent the stocks");
     phone.disconnect();
     await c.kernel.sleep(10_000);
     for (const [name, removal] of Object.entries(REMOVALS)) {

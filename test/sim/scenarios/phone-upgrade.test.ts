@@ -29,10 +29,12 @@ function editOld({ copy }: Phone, key: typeof TAKEN | typeof FREE, value: string
   return copy.at(key).edit(change, ttl ? { ttl } : {});
 }
 
-const notesOn = ({ copy }: Phone) => [TAKEN, FREE].map((key) => copy.at(key).now?.note);
+/** The note of each record, with its siblings. */
+const notesOn = ({ copy }: Phone) =>
+  [TAKEN, FREE].map((key) => [copy.at(key).now?.note, ...copy.at(key).siblings.map(({ value }) => value)].sort());
 
 it.each([false, true])(
-  "after a move, an upgraded edit spares the device's own value (behind another edit: %s)",
+  "after a move, an upgraded edit keeps the value at its new place as a sibling (behind another edit: %s)",
   (isBehind) =>
     withPhone(async (scene) => {
       const { c, phone } = scene;
@@ -40,19 +42,20 @@ it.each([false, true])(
       phone.disconnect();
       if (isBehind) await phone.copy.at(TAKEN).edit((it) => it.tags.add("rust"));
       await editOld(phone, TAKEN, "second");
-      // Edits with different TTLs travel apart.
       for (const ttl of ["1h", "2h"]) await editOld(phone, FREE, ttl, ttl);
       await setHome(c, "home", { buckets: ["h-"], regions: { eu: 1 }, shards: 1 });
       await moved(c, "eu1", "home");
       await phone.load(RELEASE);
       phone.connect();
       await c.kernel.sleep(30_000);
-      expect(phone.copy.refused).toMatchObject([{ slug: "seen-lost", key: TAKEN }]);
-      expect(notesOn(phone)).toEqual(["do not sail", "2h"]);
+      expect([phone.copy.refused, ...notesOn(phone)]).toEqual([[], ["do not sail", "second"], ["2h"]]);
     }),
 );
 
-it.each(["second", null])("lost work that an upgrade has moved to another value returns once (%s)", (value) =>
+it.each([
+  { value: "second", first: ["do not sail", "second"], refused: [], last: ["do not sail", "second"] },
+  { value: null, first: ["do not sail"], refused: ["seen-lost"], last: [undefined] },
+])("a lost edit that an upgrade has moved doesn't take an unseen value at its new place ($value)", ({ value, first, refused, last }) =>
   withPhone(async (scene) => {
     const { c, phone } = scene;
     await written(scene);
@@ -64,10 +67,9 @@ it.each(["second", null])("lost work that an upgrade has moved to another value 
     await scene.reconnectAfterRestore();
     for (const entry of phone.copy.refused) await entry.again();
     await c.kernel.sleep(3_000);
-    expect(phone.copy.refused).toMatchObject([{ key: TAKEN, detail: expect.stringContaining("upgrade has moved") }]);
-    expect(notesOn(phone)).toEqual(["do not sail", "second"]);
+    expect([phone.copy.refused.map(({ slug }) => slug), ...notesOn(phone)]).toEqual([refused, first, ["second"]]);
     await phone.copy.refused[0]?.again();
     await c.kernel.sleep(3_000);
-    expect([phone.copy.refused, notesOn(phone)]).toEqual([[], [value ?? undefined, "second"]]);
+    expect([phone.copy.refused, ...notesOn(phone)]).toEqual([[], last, ["second"]]);
   }),
 );

@@ -8,7 +8,7 @@ import { Phone } from "../phone.ts";
 import { get, put } from "./kit.ts";
 import { edit, Handheld, monthPasses, plus } from "./seen-kit.ts";
 
-it("batches whose answers were lost count once after a month, by the feed's word or by the node's", () =>
+it("a batch whose response was lost counts once after a month, whether the device reads the feed or retries", () =>
   inCluster(
     1,
     async (cluster) => {
@@ -43,7 +43,7 @@ it("batches whose answers were lost count once after a month, by the feed's word
   ));
 
 it.each([false, true])(
-  "a delete is not confirmed in vain after a move between earlier edits (others wrote: %s)",
+  "a delete after a move takes the device's earlier edits, and nothing else (others wrote: %s)",
   (isChanged) =>
     inCluster(
       1,
@@ -85,11 +85,8 @@ it.each([false, true])(
         }
         await moved(cluster, "eu1", "home");
         batchesLeft = Infinity;
-        expect(await phone.copy.arrived().catch(({ slug }) => slug)).toBe(isChanged ? "seen-lost" : undefined);
-        await cluster.kernel.sleep(2_000);
-        await phone.copy.refused[0]?.again();
         await phone.copy.arrived();
-        expect(await get(cluster, "eu1", "dev-page-1")).toBe(404);
+        expect(await get(cluster, "eu1", "dev-page-1")).toEqual(isChanged ? { tags: ["c"] } : 404);
         phone.kill();
       },
       { nodes: nodesIn({ eu: 2 }) },
