@@ -1,5 +1,4 @@
 import type { Edit } from "../../../src/client/offline/device.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -106,7 +105,7 @@ class Schedule {
   readonly #devices: Device[];
   readonly #ops: string[];
   #at: Record<Node, Histories> = { eu1: historiesOf(), us1: historiesOf() };
-  #backup: Histories | undefined;
+  #backup: { readonly atMs: number; readonly histories: Histories } | undefined;
   #restored: SimCluster["request"] | undefined;
   #isCut = false;
   #shards = 0;
@@ -191,17 +190,10 @@ class Schedule {
   async #fault(step: Step, node: Node): Promise<boolean> {
     const c = this.#c;
     if (step === "restore" && this.#backup) {
-      // The product refuses a backup from before a move that it knows of.
-      const restored = await restoredNode(c, Number.POSITIVE_INFINITY, `restorer-${this.#serial++}`).catch(
-        (error: unknown) => {
-          if (!(error instanceof InputError)) throw error;
-        },
-      );
-      if (!restored) return false;
-      this.#restored = restored;
+      this.#restored = await restoredNode(c, this.#backup.atMs, `restorer-${this.#losses}`);
       this.#losses += 1;
       this.#isCut = false;
-      this.#at.eu1 = this.#at.us1 = historiesOf(this.#backup);
+      this.#at.eu1 = this.#at.us1 = historiesOf(this.#backup.histories);
       return true;
     }
     if (this.#restored || step === "restore" || (step === "cut" && this.#isCut)) return false;
@@ -209,7 +201,10 @@ class Schedule {
       c.cutRegion("us");
       [this.#isCut, this.#at.us1] = [true, historiesOf(this.#at.us1)];
     } else if (step === "backup") {
-      if ((await backUpNow(c, "eu1")).state === "done") this.#backup = historiesOf(this.#at.eu1);
+      const { state } = await backUpNow(c, "eu1");
+      const atMs = Math.ceil(c.member("eu1").node?.env.clock.wallMs() ?? 0);
+      if (state === "done") this.#backup = { atMs, histories: historiesOf(this.#at.eu1) };
+      await c.kernel.sleep(2_000);
     } else if (step === "lose" || step === "restart")
       await this.#restart(step === "lose" ? "us1" : node, step === "lose");
     else await this.#heal();
@@ -223,6 +218,8 @@ class Schedule {
     c.crash(node);
     if (losesDisk) {
       c.wipe(node);
+      // What the node has sent into the partition must not arrive after it.
+      await c.kernel.sleep(30_000);
       c.heal();
       [this.#isCut, this.#at.us1] = [false, this.#at.eu1];
       this.#losses += 1;
