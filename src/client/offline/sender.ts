@@ -346,7 +346,7 @@ export class Sender {
       const change = {
         sent: sent && edits.length > 0 && sent.to > answered ? sent : undefined,
         answered,
-        inDoubt: isAsked ? answered : inDoubt,
+        inDoubt: refusal?.slug === UNKNOWN.slug ? answered : inDoubt,
       };
       return {
         sending: { ...copy.sending, ...change, ...ending.sending },

@@ -24,7 +24,8 @@ const OLD = "it is over 30 days old, and may bring back what was removed since";
 type Sight = Omit<Edit, "n" | "parts">;
 
 /** Returns what a new edit with these parts stores beside them. */
-export function sightOf(copy: Copy, parts: readonly Part[], id = copy.newId()): Sight {
+export function sightOf(copy: Copy, parts: readonly Part[]): Sight {
+  const id = copy.newId();
   const { place, sending, device } = copy;
   const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, losses: place.losses };
   const saw = parts.map((part) => sawOf(copy, part, id));
@@ -61,19 +62,17 @@ export function sightAgain(copy: Copy, old: Edit): Sight {
     ? /seen-lost|precondition/.test(slug) || (isBehind && !old.isAsked)
     : old.isLost || old.repeats || /seen-lost|restored|own-edit-away/.test(slug);
   if (!old.id) return looksAgain ? sightOf(copy, parts) : same;
-  if (!old.isAsked) {
-    const formerIds = [...(old.formerIds ?? []), old.id];
-    return { ...(looksAgain ? sightOf(copy, parts) : withNewId(same, copy.newId())), formerIds };
-  }
-  if (!looksAgain) return same;
-  // A node may have values of the edit, and may get those that it has named. No one token covers all that it names now.
-  const now = sightOf(copy, parts, old.id);
+  const formerIds = [...(old.formerIds ?? []), old.id];
+  if (!looksAgain) return old.isAsked ? same : { ...withNewId(same, copy.newId()), formerIds };
+  const now = { ...sightOf(copy, parts), formerIds };
+  if (!old.isAsked || !now.id) return now;
+  // What the old edit has named may still come back, and must stay removed. No one token covers all that the new edit names.
   const saw = now.saw?.map((part, at): Saw => {
     const then = old.saw?.[at];
     const names = part.names?.map((list, i) => [...(then?.names?.[i] ?? []), ...list]);
     return { ...part, names, own: [...(then?.own ?? []), ...(part.own ?? [])] };
   });
-  return { ...same, ...now, seen: "", saw };
+  return { ...now, seen: "", saw };
 }
 
 /** A later edit may have named the old id, although this edit had been refused. */

@@ -68,14 +68,18 @@ export function deviceViewOf(told: History, own: readonly Write[]): View & { rea
   const taken = new Set([...told].map(({ write }) => write));
   const known = [...viewOf(told).shown];
   const stands = (write: Write): boolean => !own.some(({ saw }) => saw.has(write));
+  const idle = new Set<Write>();
   let sales = 0;
   for (const write of own.filter((candidate) => !taken.has(candidate))) {
     // An edit with a condition doesn't bring back a record that the node no longer has.
-    const isIdle = write.op.onlyIf && known.every((other) => own.slice(0, own.indexOf(write)).some(({ saw }) => saw.has(other)));
+    const isIdle =
+      write.op.onlyIf &&
+      known.every((other) => idle.has(other) || own.slice(0, own.indexOf(write)).some(({ saw }) => saw.has(other)));
     if (write.op.op === "take") sales += 1;
-    else if (hasValue(write) && !isIdle && !isUnseenReset(write)) known.push(write);
+    else if (hasValue(write)) known.push(write);
+    if (isIdle || isUnseenReset(write)) idle.add(write);
   }
-  const shown = known.filter(stands);
+  const shown = known.filter((write) => stands(write) && !idle.has(write));
   return { known, shown, stock: stockIn(told, shown) - sales };
 }
 
@@ -107,7 +111,9 @@ export function textOf({ shown, stock }: View): string {
   const of = (name: string): Op[] => shown.map(({ op }) => op).filter(({ op }) => op === name);
   const hasCounter = of("count").length + of("reset").length > 0;
   return JSON.stringify({
-    r: of("set").map(({ value }) => value).sort(),
+    r: of("set")
+      .map(({ value }) => value)
+      .sort(),
     s: [...new Set(of("add").map(({ element }) => element))].sort(),
     c: hasCounter ? of("count").reduce((sum, { value }) => sum + value, 0) : undefined,
     k: of("restock").length > 0 ? stock : undefined,
@@ -117,7 +123,11 @@ export function textOf({ shown, stock }: View): string {
 export type Reason = "absent" | "replaced" | "changed" | "stock" | "missed" | "lost" | "bounds";
 
 /** For each reason, whether the rules demand it, and whether they allow it. */
-export function reasonsFor(history: History, write: Write, losses: number): Record<Reason, { must: boolean; may: boolean }> {
+export function reasonsFor(
+  history: History,
+  write: Write,
+  losses: number,
+): Record<Reason, { must: boolean; may: boolean }> {
   const { op, saw, view, meant } = write;
   const { shown, stock } = viewOf(history);
   const isAsShown = shown.length === view?.shown.length && shown.every((other) => view.shown.includes(other));

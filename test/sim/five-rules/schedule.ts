@@ -1,4 +1,5 @@
 import type { Edit } from "../../../src/client/offline/device.ts";
+import { InputError } from "../../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -190,7 +191,14 @@ class Schedule {
   async #fault(step: Step, node: Node): Promise<boolean> {
     const c = this.#c;
     if (step === "restore" && this.#backup) {
-      this.#restored = await restoredNode(c, this.#backup.atMs, `restorer-${this.#losses}`);
+      // A restore refuses a time at which it can't tell where the bucket lived.
+      const restored = await restoredNode(c, this.#backup.atMs, `restorer-${this.#serial++}`).catch(
+        (error: unknown) => {
+          if (!(error instanceof InputError)) throw error;
+        },
+      );
+      if (!restored) return false;
+      this.#restored = restored;
       this.#losses += 1;
       this.#isCut = false;
       this.#at.eu1 = this.#at.us1 = historiesOf(this.#backup.histories);
