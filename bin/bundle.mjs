@@ -36,6 +36,11 @@ const BROWSER_EXPORTS = {
   "client/react": "src/client/react.ts",
 };
 
+/** What an entry loads on demand, by the entry's name. Each is bundled by itself, so that the entry stays one file. */
+const ON_DEMAND = {
+  "client/offline": { name: "client/offline/legacy", source: "src/client/offline/legacy/wire.ts" },
+};
+
 /** What these import all the same, since an application has its own, and two of them would not work together. */
 const OF_THE_APPLICATION = ["react"];
 
@@ -91,6 +96,7 @@ const { bundles: pages } = await import("./pages.mjs");
 rmSync(out, { recursive: true, force: true });
 const bundles = [...pages, await bundleProgram()];
 for (const [name, source] of Object.entries(BROWSER_EXPORTS)) bundles.push(await bundleForBrowsers(name, source));
+for (const { name, source } of Object.values(ON_DEMAND)) bundles.push(await bundleForBrowsers(name, source));
 for (const { file } of PACKAGE_FILES)
   writeFileSync(
     join(out, basename(file)),
@@ -196,14 +202,20 @@ function compress(bytes) {
 
 async function bundleForBrowsers(name, source) {
   const [, errors] = ERRORS_FROM.find(([names]) => names.test(name)) ?? [];
-  const resolveId = (id) => (errors && id.endsWith("/errors.ts") ? { id: errors, external: true } : null);
+  const later = ON_DEMAND[name];
+  const laterFile = later && `./${withSlashes(relative(dirname(name), later.name))}.js`;
+  const resolveId = (id, importer) => {
+    if (errors && id.endsWith("/errors.ts")) return { id: errors, external: true };
+    const isLater = later && importer && join(dirname(importer), id) === join(root, later.source);
+    return isLater ? { id: laterFile, external: true } : null;
+  };
   const bundle = await build({
     cwd: root,
     input: join(root, source),
     platform: "browser",
     external: OF_THE_APPLICATION,
     makeAbsoluteExternalsRelative: false,
-    plugins: [{ name: "shared errors", resolveId }],
+    plugins: [{ name: "other files of the package", resolveId }],
     output: {
       file: join(out, "exports", `${name}.js`),
       format: "esm",
@@ -213,7 +225,7 @@ async function bundleForBrowsers(name, source) {
     },
   });
   const imports = bundle.output.flatMap((chunk) => chunk.imports ?? []);
-  const foreign = imports.filter((target) => target !== errors && !OF_THE_APPLICATION.includes(target));
+  const foreign = imports.filter((target) => ![errors, laterFile].includes(target) && !OF_THE_APPLICATION.includes(target));
   if (foreign.length > 0) throw new Error(`starlingdb/${name} is for browsers and imports ${foreign.join(", ")}`);
   return bundle;
 }
