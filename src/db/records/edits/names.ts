@@ -16,7 +16,8 @@ import type { LocalShard } from "../../local-shard.ts";
 const MAC_CHARS = 16;
 
 const RANGE = /^([+-])(.+):(\d{1,16}),(\d{1,39}),(\d{1,39}),([\w-]+)$/;
-const ID = /^(\d{1,16})(?:=(-?\d{1,39}))?$/;
+/** A tombstone stores the value of a counter with bounds in 128 bits, which hold any 38 digits. */
+const ID = /^(\d{1,16})(?:=(-?\d{1,38}))?$/;
 
 /** Writes and reads the names of one record. A range has a MAC for its end, because a client that could make up ranges could cancel future
  *  counts. The MAC depends only on the cluster's salt, so it survives a restore. */
