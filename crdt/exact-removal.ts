@@ -1,7 +1,7 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import type { ActorId } from "../src/core/kernel/ids.ts";
 import { type Content, isOfCounter } from "./content.ts";
-import { type CountRange, subtract, unite } from "./count-ranges.ts";
+import { type CountRange, intersect, subtract, unite } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
 import { compareDots, type Dot, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
@@ -26,8 +26,9 @@ export interface Naming {
   /** More ids that it removes. This node is known to have received their values. */
   readonly received?: readonly IdRange[] | undefined;
   /** What happens if the row doesn't have a value of `names`. `ignore`: the value is known to be removed already. `hide`: a tombstone
-   *  hides the value if it arrives. `hide-lasting`: a lasting tombstone does. `refuse`: the write throws AbsentValues. */
-  readonly absent: "ignore" | "hide" | "hide-lasting" | "refuse";
+   *  hides the value if it arrives. `hide-lasting`: a lasting tombstone does. `refuse`: the write throws AbsentValues.
+   *  `spare`: like `ignore`, but the write cancels only the counts that the row has, so that rules can validate it. */
+  readonly absent: "ignore" | "hide" | "hide-lasting" | "refuse" | "spare";
 }
 
 /** A write names values that this node doesn't have, and can't leave a tombstone for them. */
@@ -169,12 +170,10 @@ class Tombstones {
       const here = shownRangesOf(cells);
       const sums = new Set(here.map(sumsKey));
       live.push(...here);
-      this.#cancel(
-        (cells[0] as Cell).path,
-        ranges.filter((range) => sums.has(sumsKey(range))),
-      );
+      const named = ranges.filter((range) => sums.has(sumsKey(range)));
+      this.#cancel((cells[0] as Cell).path, absent === "spare" ? intersect(named, here) : named);
     }
-    if (absent === "ignore") return;
+    if (absent === "ignore" || absent === "spare") return;
     const found = new Set(met.filter(hasId).map(idOf));
     const sums = new Set(live.map(sumsKey));
     const missing = {

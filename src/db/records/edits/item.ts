@@ -109,7 +109,9 @@ function namingsOf({ ops, judge }: WriteRequest, state: ItemState, names: Record
   return ops.flatMap((op, at): Naming[] => {
     if (!edit.names || !replaces(op)) return [];
     const listed: Names = edit.names[at] ? names.parse(edit.names[at]) : NO_NAMES;
-    const absent = hasAll ? "ignore" : judge?.mayRemoveUnseen?.(op.path) === false ? "refuse" : "hide-lasting";
+    const mayHide = judge?.mayRemoveUnseen?.(op.path) ?? true;
+    // A client may send an older token than the one that it has seen, so `hasAll` must grant no right.
+    const absent = hasAll ? (mayHide ? "ignore" : "spare") : mayHide ? "hide-lasting" : "refuse";
     return [
       isMarkBehind
         ? { op, names: { ...listed, ids: [...listed.ids, ...own] }, absent }
