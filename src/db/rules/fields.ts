@@ -83,6 +83,24 @@ export function whyNotLeft(
   return lost ? partialDelete(`they would lack the field ${lost.field}`) : null;
 }
 
+/** Null unless a delete removes some values of these fields, and leaves others. An edit chooses the values that its delete names, so it could
+ *  otherwise change one guarded field, and keep the rest of the record. */
+export function whyNotSplit(
+  fields: readonly FilledField[],
+  before: Row,
+  left: Row,
+  read: ReadMembers,
+): ProblemError | null {
+  const valuesOf = (row: Row, { field }: FilledField): Set<string> => valuesAt(row, field.split("."), read);
+  const kept = fields.find((rule) => valuesOf(left, rule).size > 0);
+  const loses = (rule: FilledField): boolean => {
+    const now = valuesOf(left, rule);
+    return [...valuesOf(before, rule)].some((value) => !now.has(value));
+  };
+  const changed = kept && fields.find(loses);
+  return changed ? partialDelete(`they would have the field ${kept.field}, while ${changed.field} would change`) : null;
+}
+
 export function partialDelete(why: string): ProblemError {
   return new ProblemError(
     "partial-delete",

@@ -12,7 +12,7 @@ import type { DatabaseDeps } from "../deps.ts";
 import { STEPS_MAX } from "../schemas/budget.ts";
 import { type Validator, validatorOf } from "../schemas/validator.ts";
 import type { ReadMembers } from "./field-values.ts";
-import { partialDelete, whyNotChanged, whyNotDeleted, whyNotLeft } from "./fields.ts";
+import { partialDelete, whyNotChanged, whyNotDeleted, whyNotLeft, whyNotSplit } from "./fields.ts";
 import { outcomesOf } from "./outcomes.ts";
 
 // The single validation of client writes: the verbs of the caller's rules, their conditions on fields, and the schema. Only the node that
@@ -78,13 +78,19 @@ class RecordJudge implements Judge {
     if (effect.lasting) this.#mustLeaveValid(bucket, { before, after: effect.lasting });
   }
 
-  /** A tombstone counts as a removal of whatever may be at its path, so no condition on a field may concern that path. */
+  /** A tombstone counts as a removal of whatever may be at its path, so no condition on a field may concern that path. The
+   *  tombstone of a delete may name only some of the record's values, so the conditions for updates concern it, too. */
   mayRemoveUnseen(path: readonly string[]): boolean {
-    const verb = path.length === 0 ? "delete" : "update";
     const isAlong = (field: readonly string[]): boolean => startsWith(field, path) || startsWith(path, field);
-    const allows = (rule: WriteRule): boolean =>
-      (rule.verb === verb || rule.verb === "write") && !rule.fields.some(({ field }) => isAlong(field.split(".")));
-    return this.#rules?.some(allows) ?? true;
+    const allows = ({ fields }: WriteRule): boolean => !fields.some(({ field }) => isAlong(field.split(".")));
+    if (!this.#rules) return true;
+    const updates = this.#rulesFor("update");
+    if (path.length > 0) return updates.some(allows);
+    return this.#rulesFor("delete").some(allows) && (updates.length === 0 || updates.some(allows));
+  }
+
+  #rulesFor(verb: Effect): readonly WriteRule[] {
+    return this.#rules?.filter((rule) => rule.verb === verb || rule.verb === "write") ?? [];
   }
 
   #mustDelete(bucket: string, row: Row, why?: string): void {
@@ -95,8 +101,11 @@ class RecordJudge implements Judge {
 
   /** What a delete or a TTL leaves must be a valid record. The writer can still reread and retry, whereas a merge can't refuse. */
   #mustLeaveValid(bucket: string, { before, after }: Pick<WriteEffect, "before" | "after">): void {
-    if ([...before.cells.keys()].every((dot) => after.cells.has(dot))) return;
     const read: ReadMembers = new Map();
+    // A delete may cancel a part of a counter and remove no cell.
+    if (this.#rulesFor("update").length > 0)
+      this.#must("update", bucket, ({ fields }) => whyNotSplit(fields, before, after, read));
+    if ([...before.cells.keys()].every((dot) => after.cells.has(dot))) return;
     // A rule that doesn't allow the delete must neither excuse it nor give the reason.
     const rules = this.#rules?.filter(({ fields }) => !whyNotDeleted(fields, before, read));
     if (rules) this.#must("delete", bucket, ({ fields }) => whyNotLeft(fields, before, after, read), "", rules);
