@@ -13,6 +13,7 @@ import { ofTheObjects } from "./of-the-objects.ts";
 import { ofThePlane } from "./of-the-plane.ts";
 import { ofThePromises } from "./of-the-promises.ts";
 import { ofTheRaft } from "./of-the-raft.ts";
+import { ofTheRemovals } from "./of-the-removals.ts";
 import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
 import { ofTheStore } from "./of-the-store.ts";
 import { ofTheKernel, ofTheTypes } from "./of-the-types.ts";
@@ -37,6 +38,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheHomes,
   ...ofTheObjects,
   ...ofTheDevices,
+  ...ofTheRemovals,
 ];
 
 /** Every mutant of the model, by name: those here and those that can't be. */

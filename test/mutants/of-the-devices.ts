@@ -9,6 +9,7 @@ const MONTH: Finder = { tests: "test/sim/scenarios/phone.test.ts", named: /month
 const QUEUE: Finder = { tests: "test/client/offline/queue.test.ts", named: /lay on top/ };
 const TWINS: Finder = { tests: "test/sim/scenarios/device-as-region.test.ts", named: /behind a cut/ };
 
+const batch = inFile("src/db/records/edits/batch.ts");
 const sender = inFile("src/client/offline/sender.ts");
 
 export const ofTheDevices: readonly Mutant[] = [
@@ -16,31 +17,19 @@ export const ofTheDevices: readonly Mutant[] = [
     "      await this.#follow(await",
     "      sending = this.#send(node, end).catch(stop);\n      await this.#follow(await",
   ]),
-  inFile("src/db/records/device-marks.ts")("node-ignores-mark", MONTH, [
-    "if (namesIn(row).includes(name))",
-    "if (namesIn(row).includes(name.repeat(2)))",
+  batch("node-ignores-mark", MONTH, ["this.#notTaken(mark);", "[...this.#items.keys()];"]),
+  batch("mark-in-another-batch", drawn(7), [
+    "const outcomes = await writeAllWithFiles(",
+    "await local.replica.writeAll([this.#markRequest([])], true);\n    const outcomes = await writeAllWithFiles(",
   ]),
-  inFile("src/db/records/legacy-offline/batch.ts")("mark-in-another-batch", drawn(7), [
-    "const outcomes = await writeAllWithFiles(local, context, named, true);",
-    "if (mark) await local.replica.writeAll(named.slice(0, 1), true);\n  const outcomes = await writeAllWithFiles(local, context, named, true);",
-  ]),
-  sender(
-    "blind-after-reload",
-    drawn(71),
-    ["    this.#save = save;", "    this.#save = save;\n    Object.assign(this, { loadedMs: copy.device.nowMs() });"],
-    [
-      'seen: seen === this.#unknownToken ? "" : seen,',
-      'seen: (edits[0] as Edit).atMs < Reflect.get(this, "loadedMs") ? this.#copy.place.token : seen,',
-    ],
-  ),
   sender("drop-on-401", drawn(39), ["[401, 408,", "[408,"]),
-  inFile("src/client/offline/edit-context.ts")("hidden-value-counts-as-seen", QUEUE, [
-    "edit.seen !== place.token",
-    "edit.seen === place.token",
+  inFile("src/client/offline/legacy/sight.ts")("hidden-value-counts-as-seen", QUEUE, [
+    "waiting?.[0]?.edit.seen !== place.token",
+    "waiting?.[0]?.edit.seen === place.token",
   ]),
-  inFile("src/db/records/legacy-offline/checks.ts")("removal-misses-in-silence", TWINS, [
-    "if (removals.length === 0) return null;",
-    "if (removals.length === 0 || doubt) return null;",
+  inFile("src/db/records/edits/checks.ts")("removal-misses-in-silence", TWINS, [
+    "if (item.unseen.some((op) => leaves(op).length > 0))",
+    "if (false)",
   ]),
   inFile("src/core/conflicts/offline-timestamps.ts")("edit-dated-at-arrival", TWINS, [
     "if (compareHlc(hlc, stamp.hlc) > 0) hlc",

@@ -69,8 +69,8 @@ const ofTheWritePath: readonly Mutant[] = [
     "    if (body && before.cells.size < 2) this.#records.push(",
   ]),
   batch("records-counted-wrong", BY_SIM, [
-    "Number(row.cells.size > 0) - Number(working.row.cells.size > 0);",
-    "Number(row.cells.size > 0 && working.row.cells.size === 0);",
+    "Number(isPresent(working.row)) - Number(wasPresent),",
+    "Number(isPresent(working.row) && !wasPresent),",
   ]),
 ];
 

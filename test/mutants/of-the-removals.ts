@@ -1,0 +1,77 @@
+// Wrong forms of tombstones, ids and incarnations at the nodes, as small patches.
+
+import { type Finder, inFile, type Mutant } from "./mutant.ts";
+
+const by = (file: string, named: RegExp): Finder => ({ tests: `test/db/exact/${file}.test.ts`, named });
+const ABSENT_VALUES = by("deletes", /absent values/);
+
+const removal = inFile("crdt/exact-removal.ts");
+const collection = inFile("src/replica/gc/tombstone-gc.ts");
+const carried = inFile("src/replica/migration/values.ts");
+const item = inFile("src/db/records/edits/item.ts");
+const checks = inFile("src/db/records/edits/checks.ts");
+const judge = inFile("src/db/rules/judge.ts");
+
+export const ofTheRemovals: readonly Mutant[] = [
+  removal("no-tombstone-for-counts", by("deletes", /across a partition/), [
+    "for (const [at, ranges] of this.#counts)",
+    "for (const [at, ranges] of [])",
+  ]),
+  removal("no-tombstone-for-stock", by("deletes", /created again/), ["if (this.#stocks.has(key)) return;", "return;"]),
+  removal("undo-keeps-tombstone", by("deletes", /an undo/), ["tombstones.release(op);", ";"]),
+  removal("oldest-tombstones-dropped", by("deletes", /the oldest/), [
+    "idle.slice(TOMBSTONES_MAX / 2, TOMBSTONES_MAX / 2 + Math.max(0, excess))",
+    "idle.slice(0, Math.max(0, excess))",
+  ]),
+  item("no-tombstone-for-absent-id", by("rules", /may change/), ['? "hide-lasting" :', '? "ignore" :']),
+  item("queue-without-ids", by("rules", /not given out/), ['edit.names ? { dots: [] } : "blind"', '"blind"']),
+  item("no-lasting-tombstone", ABSENT_VALUES, ['? "hide-lasting" :', '? "hide" :']),
+  item("own-edits-count-as-here", by("edits", /own value/), [
+    "const { edit, isMarkBehind } = state;",
+    "const { edit } = state, isMarkBehind = false;",
+  ]),
+  item("repeated-count-gets-new-id", by("edits", /keeps its range/), [
+    "if (counts.length === 0) return ops;",
+    "return ops;",
+  ]),
+  inFile("src/replica/write/exact-plan.ts")("repeated-value-gets-new-id", ABSENT_VALUES, [
+    "withId(planned.adds, named.id)",
+    "planned.adds",
+  ]),
+  collection("collected-before-stable", by("deletes", /however long/), [
+    "if (!this.#isEverywhere(round.vectors)) return POLL_MS;",
+    "",
+  ]),
+  collection("collected-in-one-round", by("deletes", /what it hid/), [
+    "{ idle, vectors: this.#vectors() }",
+    "{ idle, vectors: round.vectors }",
+  ]),
+  carried("move-drops-tombstones", ABSENT_VALUES, ["[...values, ...tombstonesOf(stored)]", "values"]),
+  carried("move-gives-new-ids", by("deletes", /survives a move/), ["id: idOf(cell) }", "id: idOf(cell) ^ 1 }"]),
+  checks("no-incarnation", by("edits", /its incarnation/), ["if (!incarnations) return null;", "return null;"]),
+  inFile("crdt/incarnation.ts")("inherits-one-incarnation", by("edits", /created twice/), [
+    "found.slice(0, INCARNATIONS_MAX)",
+    "found.slice(0, 1)",
+  ]),
+  checks("stock-not-compared", by("edits", /at the number/), [
+    "if (hasOtherStock(met, removed, naming.names))",
+    "if (false)",
+  ]),
+  checks("removal-may-miss-after-loss", by("edits", /before a loss/), ["edit.beforeLoss || ", ""]),
+  inFile("src/replica/read/bucket-counts.ts")("hidden-rows-counted-after-restart", by("absence", /without a home/), [
+    "if (!isMarkKey(key)) addTo(this.#hidden, bucket, 1);",
+    ";",
+  ]),
+  inFile("src/db/records/edits/names.ts")(
+    "range-end-not-signed",
+    by("rules", /not given out/),
+    ["{ actor, base, side, to }: Omit", "{ actor, base, side }: Omit"],
+    ["const { env, config } = this.#local;", "const { env, config } = this.#local, to = 0;"],
+  ),
+  item("old-token-cancels-counts", by("rules", /whatever token/), [': "spare")', ': "ignore")']),
+  judge("tombstone-not-judged", by("rules", /may change/), ["return updates.some(allows);", "return true;"]),
+  judge("delete-changes-guarded-field", by("rules", /only a guarded field/), [
+    "whyNotSplit(fields, before, after, read)",
+    "null",
+  ]),
+];
