@@ -58,7 +58,12 @@ export function requestOfItem(local: LocalShard, request: WriteRequest, state: I
     unseen: (edit.unseen ?? []).map(removalOf),
   };
   const seen = edit.names ? { dots: [] } : "blind";
-  const all = item.shown && { ...item.shown, ids: [...item.shown.ids, ...(edit.own ?? [])] };
+  // A sum expires as a whole, so `ttl=none` covers all of a sum whose counts the author saw, unless the edit removes counts.
+  const keepsSums = request.life === null && item.namings.every((naming) => naming.names.ranges.length === 0);
+  const whole = (range: CountRange): CountRange[] =>
+    SIDES.map((side) => ({ ...range, side, from: 0n, to: 2n ** 128n }));
+  const ranges = item.shown?.ranges.flatMap((range) => (keepsSums ? whole(range) : range)) ?? [];
+  const all = item.shown && { ...item.shown, ranges, ids: [...item.shown.ids, ...(edit.own ?? [])] };
   const guard: WriteRequest["guard"] = (row, alike, ends = {}, _, stored = row) => {
     request.guard?.(row, alike);
     if (!edit.names && !hasRevision(local, request, row, terms)) throw refusalFor("too-large");
