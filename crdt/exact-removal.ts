@@ -9,7 +9,16 @@ import { clientsPartOf } from "./escrow-counter.ts";
 import { countersAmong, hasId, hidingIn, rangesIn, withoutHidden } from "./hidden-cells.ts";
 import { compareHlc } from "./hlc.ts";
 import { shownRangesOf } from "./live-counts.ts";
-import { cellsMetBy, type Names, namedAmong, removesAllBelow, replacingOps, withCopiesIn } from "./names.ts";
+import {
+  cellsMetBy,
+  type Names,
+  namedAmong,
+  removesAllBelow,
+  replacingOps,
+  seenValueOf,
+  stockKey,
+  withCopiesIn,
+} from "./names.ts";
 import { samePath, startsWith } from "./path.ts";
 import { type Cell, findCells, idOf, type Row, type TombstoneCell } from "./row.ts";
 import { EMPTY_TOMBSTONE, namesSomething, type TombstoneContent } from "./tombstone.ts";
@@ -79,10 +88,6 @@ export function seenByName({ stored, shown, ops, namings }: ExactWrite, seen: Se
   return [...dots, ...shares.filter((share) => counters.has(stockKey(share))).map(({ dot }) => dot)];
 }
 
-function stockKey(share: Cell): string {
-  return `${idOf(share)} ${JSON.stringify(share.path)}`;
-}
-
 /** Adds the tombstones that a plan needs. Throws AbsentValues.
  *  @param seen the result of `seenByName` */
 export function withTombstones<T extends Plan>(write: ExactWrite, seen: Seen, plan: T): T {
@@ -147,10 +152,8 @@ class Tombstones {
     if (this.#stocks.has(key)) return;
     this.#stocks.add(key);
     const cells = met.filter((cell) => cell.content.kind === "share" && stockKey(cell) === key);
-    const named = namings.map(({ names }) => names.stocks.get(id)).find((value) => value !== undefined);
-    // The counters that one write created have the same id, and the writer names only the sum of their values.
-    const isSum = findCells(this.#write.shown, "share").some((cell) => idOf(cell) === id && stockKey(cell) !== key);
-    const stock = { value: (isSum ? undefined : named) ?? clientsPartOf(cells).value, shares: cells.flatMap(amountIn) };
+    const named = seenValueOf(share, { stocks: namings.flatMap(({ names }) => names.stocks) });
+    const stock = { value: named ?? clientsPartOf(cells).value, shares: cells.flatMap(amountIn) };
     this.#drafts.push({ path: share.path, content: { ...EMPTY_TOMBSTONE, ids: [[id, id]], stock } });
   }
 
@@ -201,11 +204,15 @@ class Tombstones {
     if (absent === "refuse") throw new AbsentValues();
     const base = { ...EMPTY_TOMBSTONE, isLasting: absent === "hide-lasting" };
     for (const range of ids) {
-      const value = missing.stocks.get(range[0]);
-      if (value !== undefined)
+      // The tombstone covers all counters with this id at the path and below.
+      const places = new Map(
+        missing.stocks.filter(({ id }) => id === range[0]).map(({ place, value }) => [place, value]),
+      );
+      const value = [...places.values()].reduce((sum, seen) => sum + seen, 0n);
+      if (places.size > 0)
         this.#drafts.push({ path, content: { ...base, ids: [range], stock: { value, shares: [] } } });
     }
-    const others = ids.filter(([first]) => !missing.stocks.has(first));
+    const others = ids.filter(([first]) => !missing.stocks.some(({ id }) => id === first));
     this.#drafts.push({ path, content: { ...base, ids: others, elements, ranges: unite(ranges) } });
   }
 

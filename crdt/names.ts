@@ -9,7 +9,7 @@ import { samePath, startsWith } from "./path.ts";
 import { cellsBelow, elementsAt } from "./path-index.ts";
 import { type Cell, idOf, largeCells, type Row } from "./row.ts";
 import { slotTypeOfOp } from "./types.ts";
-import { type IdRange, memberOf, type ValueId } from "./value-id.ts";
+import { type IdRange, idOfText, memberOf, type ValueId } from "./value-id.ts";
 import type { BackOp, Op } from "./write.ts";
 
 // Names of values: what a reader learns of a record, and what its later write says that it has seen.
@@ -17,23 +17,50 @@ import type { BackOp, Op } from "./write.ts";
 export interface Names {
   readonly ids: readonly IdRange[];
   readonly ranges: readonly CountRange[];
-  /** For the counters with bounds among `ids`: the value that the reader saw. */
-  readonly stocks: ReadonlyMap<ValueId, bigint>;
+  /** The counters with bounds among `ids`. */
+  readonly stocks: readonly NamedStock[];
 }
 
-export const NO_NAMES: Names = { ids: [], ranges: [], stocks: new Map() };
+export interface NamedStock {
+  readonly id: ValueId;
+  /** The hash of its path, because the counters that one write creates have the same id. If absent, any path matches. */
+  readonly place?: ValueId | undefined;
+  /** The value that the reader saw. */
+  readonly value: bigint;
+}
+
+function placeOfStock(path: readonly string[]): ValueId {
+  return idOfText(JSON.stringify(path));
+}
+
+/** The value at which the reader last saw the counter of this share. */
+export function seenValueOf(share: Cell, { stocks }: Pick<Names, "stocks">): bigint | undefined {
+  const [id, here] = [idOf(share), placeOfStock(share.path)];
+  return stocks.findLast((stock) => stock.id === id && (stock.place ?? here) === here)?.value;
+}
+
+export const NO_NAMES: Names = { ids: [], ranges: [], stocks: [] };
 
 /** @param cells from a row as readers see it */
 export function namesOf(cells: readonly Cell[]): Names {
   const ids = [...new Set(cells.filter(hasId).map(idOf))];
-  const shares = new Map<ValueId, Cell[]>();
-  for (const cell of cells)
-    if (cell.content.kind === "share") shares.set(idOf(cell), [...(shares.get(idOf(cell)) ?? []), cell]);
+  const shares = new Map<string, [Cell, ...Cell[]]>();
+  for (const cell of cells.filter(({ content }) => content.kind === "share"))
+    shares.set(stockKey(cell), [cell, ...(shares.get(stockKey(cell)) ?? [])]);
   return {
     ids: ids.map((id) => [id, id]),
     ranges: countersAmong(cells).flatMap(shownRangesOf),
-    stocks: new Map([...shares].map(([id, ofCounter]) => [id, clientsPartOf(ofCounter).value])),
+    stocks: [...shares.values()].map((all) => ({
+      id: idOf(all[0]),
+      place: placeOfStock(all[0].path),
+      value: clientsPartOf(all).value,
+    })),
   };
+}
+
+/** Equal for the shares of one counter with bounds. */
+export function stockKey(share: Cell): string {
+  return `${idOf(share)} ${JSON.stringify(share.path)}`;
 }
 
 /** The cells of which the names cover everything. A sum with one unnamed count is not among them.

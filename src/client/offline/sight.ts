@@ -112,9 +112,10 @@ function sawOf(copy: Copy, part: Part, id: number): Saw {
 
 /** The names that an operation needs. `Saw.own` covers own values, but not the number at which an own counter with bounds stands. */
 function namesOf(items: readonly Item[]): string[] {
-  const names = items.flatMap(({ names, isOwn }) => (isOwn && !names[0]?.includes("=") ? [] : names));
-  // Of two names of one counter with bounds, the later one has the number that shows.
-  return [...new Map(names.map((name) => [name.split("=")[0], name])).values()];
+  // The counters with bounds that one write created have the same id. Of two names of one counter, nodes take the later number.
+  const withPath = ({ names, path, isOwn }: Item): readonly string[] =>
+    names[0]?.includes("=") ? [`${names[0]}=${JSON.stringify(path)}`] : isOwn ? [] : names;
+  return [...new Set(items.flatMap(withPath).reverse())].reverse();
 }
 
 /** A value that a policy has merged is not stored. An own count is named by its edit, until its ranges are known. */

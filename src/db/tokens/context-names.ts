@@ -41,11 +41,11 @@ export function writeNames(out: Writer, row: Row, dots: readonly Dot[]): void {
   const cells = [...row.cells.values()];
   const { stocks } = namesOf(findCells(row, "share"));
   const ids = new Set(cells.filter((cell) => hasId(cell) && idOf(cell) !== idOfDot(cell.dot)).map(idOf));
-  const values = [...ids].filter((id) => !stocks.has(id));
+  const values = [...ids].filter((id) => !stocks.some((stock) => stock.id === id));
   out.uint(values.length);
   for (const id of values) out.uint(id);
-  out.uint(stocks.size);
-  for (const [id, value] of stocks) out.uint(id).text(String(value));
+  out.uint(stocks.length);
+  for (const { id, place = 0, value } of stocks) out.uint(id).uint(place).text(String(value));
   const [actors, sums] = [actorsOf(dots), countersAmong(cells).flatMap((counter) => runsOf(counter, null))];
   out.uint(sums.length);
   for (const { actor, base, plus, minus } of sums) {
@@ -58,13 +58,17 @@ export function writeNames(out: Writer, row: Row, dots: readonly Dot[]): void {
 /** Returns the names of counters, and the ids of the other values that don't follow from their dots. */
 export function readNames(input: Reader, dots: readonly Dot[]): { counters: Names; ids: number[] } {
   const ids = Array.from({ length: input.count(1) }, () => input.uint());
-  const stocks = new Map(Array.from({ length: input.count(2) }, () => [input.uint(), BigInt(input.text())] as const));
+  const stocks = Array.from({ length: input.count(3) }, () => ({
+    id: input.uint(),
+    place: input.uint(),
+    value: BigInt(input.text()),
+  }));
   const actors = actorsOf(dots);
   const ranges = Array.from({ length: input.count(4) }, () => {
     const actor = actors[input.uint() - 1] ?? parseActorId(input.text());
     return rangesOfSums({ actor, base: input.uint(), plus: input.bigUint(), minus: input.bigUint() });
   }).flat();
-  return { counters: { ids: [...stocks.keys()].map((id) => [id, id]), ranges, stocks }, ids };
+  return { counters: { ids: stocks.map(({ id }) => [id, id]), ranges, stocks }, ids };
 }
 
 function actorsOf(dots: readonly Dot[]): Dot["actor"][] {

@@ -15,6 +15,7 @@ import {
   onlyRemoves,
   type Row,
   samePath,
+  seenValueOf,
   subtract,
   VersionVector,
   withCopiesIn,
@@ -113,11 +114,12 @@ function withOwn(names: Names, own: readonly IdRange[] = []): Names {
   return { ...names, ids: [...names.ids, ...own] };
 }
 
-function hasOtherStock(met: readonly Cell[], removed: readonly Cell[], { stocks }: Names): boolean {
+function hasOtherStock(met: readonly Cell[], removed: readonly Cell[], names: Names): boolean {
   const shares = met.filter(({ content }) => content.kind === "share");
   return removed.some((share) => {
     const counter = shares.filter(({ path }) => share.content.kind === "share" && samePath(path, share.path));
-    const shown = [...new Set(counter.map(idOf))].reduce((sum, id) => sum + (stocks.get(id) ?? 0n), 0n);
+    const values = new Map(counter.map((cell) => [idOf(cell), seenValueOf(cell, names) ?? 0n]));
+    const shown = [...values.values()].reduce((sum, value) => sum + value, 0n);
     return counter.length > 0 && clientsPartOf(counter).value !== shown;
   });
 }

@@ -1,4 +1,12 @@
-import { type Cell, type CountRange, type IdRange, type Names, namesOf, type ValueId } from "../../../../crdt/index.ts";
+import {
+  type Cell,
+  type CountRange,
+  type IdRange,
+  idOfText,
+  type NamedStock,
+  type Names,
+  namesOf,
+} from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { toBase64Url, utf8, Writer } from "../../../core/kernel/bytes.ts";
 import { parseActorId } from "../../../core/kernel/ids.ts";
@@ -10,6 +18,7 @@ import type { LocalShard } from "../../local-shard.ts";
 //
 //   4503599627370497                      the id of a value
 //   4503599627370497=25                   the id of a counter with bounds, and its value
+//   4503599627370497=25=["stock"]         the same in an edit, with the counter's path
 //   +eu@17.9c2f:5,6,7,MAC                 the counts from 6 to 7 in one run's sum of increments; `-` for its sum of decrements
 
 /** 12 bytes in base64url. */
@@ -17,7 +26,7 @@ const MAC_CHARS = 16;
 
 const RANGE = /^([+-])(.+):(\d{1,16}),(\d{1,39}),(\d{1,39}),([\w-]+)$/;
 /** A tombstone stores the value of a counter with bounds in 128 bits, which hold any 38 digits. */
-const ID = /^(\d{1,16})(?:=(-?\d{1,38}))?$/;
+const ID = /^(\d{1,16})(?:=(-?\d{1,38})(?:=(\[.*\]))?)?$/s;
 
 /** Writes and reads the names of one record. A range has a MAC for its end, because a client that could make up ranges could cancel future
  *  counts. The MAC depends only on the cluster's salt, so it survives a restore. */
@@ -34,7 +43,7 @@ export class RecordNames {
   of(cells: readonly Cell[]): string[] {
     const { ids, ranges, stocks } = namesOf(cells);
     return [
-      ...ids.map(([id]) => (stocks.has(id) ? `${id}=${stocks.get(id)}` : String(id))),
+      ...ids.map(([id]) => [id, ...stocks.filter((stock) => stock.id === id).map(({ value }) => value)].join("=")),
       ...ranges.map((range) => this.ofRange(range)),
     ];
   }
@@ -46,13 +55,14 @@ export class RecordNames {
 
   /** Throws `bad-item`. */
   parse(texts: readonly string[]): Names {
-    const [ids, ranges, stocks]: [IdRange[], CountRange[], Map<ValueId, bigint>] = [[], [], new Map()];
+    const [ids, ranges, stocks]: [IdRange[], CountRange[], NamedStock[]] = [[], [], []];
     for (const text of texts) {
-      const [, digits, value] = ID.exec(text) ?? [];
+      const [, digits, value, path] = ID.exec(text) ?? [];
       const id = Number(digits);
       if (!Number.isSafeInteger(id)) ranges.push(this.parseRange(text));
       else ids.push([id, id]);
-      if (value !== undefined) stocks.set(id, BigInt(value));
+      if (value !== undefined)
+        stocks.push({ id, value: BigInt(value), place: path === undefined ? undefined : idOfText(path) });
     }
     return { ids, ranges, stocks };
   }

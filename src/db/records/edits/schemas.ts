@@ -9,7 +9,7 @@ import { type EditsOfDevice, NAMES_MAX, type NamedEdit } from "./types.ts";
 const whole = z.int().min(0);
 const pair = z.tuple([whole, whole]);
 const path = z.array(z.string()).max(MAX_DEPTH);
-const name = z.string().max(256);
+const name = z.string();
 const names = z.array(name).max(NAMES_MAX);
 
 export const editSchema: z.ZodType<NamedEdit> = z.strictObject({
