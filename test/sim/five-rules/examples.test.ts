@@ -1,0 +1,274 @@
+import { expect, it } from "vitest";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
+import type { SimCluster } from "../cluster.ts";
+import { sendJson, setHome } from "../homes.ts";
+import { moved, movesEnded } from "../moves.ts";
+import { Phone } from "../phone.ts";
+import { restoredNode } from "../twins.ts";
+
+// Situations whose results a reader can predict from the five rules of docs/build/offline.md.
+
+const KEY = "dev-page-1";
+type Field = Record<"set" | "add" | "remove" | "clear" | "increment" | "reset" | "take", (...args: unknown[]) => void>;
+type Change = (record: Record<"note" | "tags" | "milk" | "stock", Field>) => unknown;
+const field = (name: string, op: object): object => ({ op: "update", field: name, ops: [op] });
+const note = (value: string): object => field("note", { op: "assign", value });
+const milk = (by: number): object => field("milk", { op: "increment", by });
+const add = (element: string): object => field("tags", { op: "add", elements: [element] });
+const stock = (value: number, name = "stock"): object => field(name, { op: "bound", value, min: 0 });
+const SALE = field("stock", { op: "take" });
+const IF = { onlyIf: "present" } as const;
+const HOME = { regions: { eu: 1, us: 1 }, shards: 2 };
+
+/** Two nodes, and the devices of Ada and Bob. A device is offline except during `sync`. */
+class Scene {
+  readonly c: SimCluster;
+  readonly ada: Phone;
+  readonly bob: Phone;
+  #request: SimCluster["request"];
+  #node = "eu1";
+
+  constructor(c: SimCluster) {
+    this.c = c;
+    this.#request = c.request.bind(c);
+    const request: SimCluster["request"] = (node, ...rest) =>
+      node === this.#node ? this.#request(node, ...rest) : Promise.reject(new TypeError("out of reach"));
+    const phone = (seed: number): Phone =>
+      new Phone({ cluster: c, bucket: "b", nodes: ["eu1", "us1"], rng: seededRng(seed), request });
+    [this.ada, this.bob] = [phone(1), phone(2)];
+  }
+
+  /** A write of the online client; without operations, a delete. */
+  async write(node: string, ...ops: object[]): Promise<void> {
+    const post = {
+      method: "POST",
+      path: `/v1/ops/b/${KEY}`,
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ ops }),
+    };
+    const response = await this.#request(node, ops.length > 0 ? post : { method: "DELETE", path: `/v1/kv/b/${KEY}` });
+    expect(response.status, await response.text()).toBeLessThan(300);
+    await this.c.kernel.sleep(2_000);
+  }
+
+  async edit(phone: Phone, change: Change | "delete", options = {}): Promise<void> {
+    const record = phone.copy.at(KEY);
+    await this.c.kernel.sleep(5);
+    await (change === "delete" ? record.delete(options) : record.edit(change as never, options));
+  }
+
+  async sync(phone: Phone, node = "eu1"): Promise<void> {
+    this.#node = node;
+    phone.connect();
+    for (let turns = 0; turns < 3 || phone.copy.status !== "live" || phone.copy.unsent.length > 0; turns++) {
+      expect(turns).toBeLessThan(100);
+      await this.c.kernel.sleep(1_000);
+      phone.copy.retry();
+    }
+    phone.disconnect();
+  }
+
+  async again(phone: Phone): Promise<void> {
+    await this.sync(phone);
+    for (const entry of phone.copy.refused) await entry.again();
+    await this.sync(phone);
+  }
+
+  async heal(): Promise<void> {
+    this.c.heal();
+    await this.c.kernel.sleep(20_000);
+  }
+
+  async move(): Promise<void> {
+    await setHome(this.c, "home", HOME);
+    await moved(this.c, "eu1", "home");
+  }
+
+  async restore(): Promise<void> {
+    this.#request = await restoredNode(this.c);
+  }
+
+  /** The record with the siblings of its note, and the slugs of Ada's and Bob's listed edits. */
+  async result(): Promise<string> {
+    for (const phone of [this.ada, this.bob]) await this.sync(phone);
+    const { value, siblings } = this.bob.copy.at(KEY).shown;
+    const { note: shown, ...others } = Object(value);
+    const notes = [shown ?? [], siblings.map((sibling) => sibling.value)].flat().sort();
+    const record = value
+      ? JSON.stringify({ ...(shown && { note: notes.join("+") }), ...others }).replaceAll('"', "")
+      : "absent";
+    return [record, ...[this.ada, this.bob].flatMap(({ copy }) => copy.refused.map(({ slug }) => slug))].join(" ");
+  }
+}
+
+/** @param first the operations that create the record */
+function example(title: string, first: readonly object[], result: string, steps: (s: Scene) => Promise<unknown>): void {
+  const run = async (c: SimCluster): Promise<void> => {
+    const scene = new Scene(c);
+    await scene.write("eu1", ...first);
+    for (const phone of [scene.ada, scene.bob]) await phone.load().then(() => scene.sync(phone));
+    await steps(scene);
+    expect(await scene.result()).toBe(result);
+    for (const phone of [scene.ada, scene.bob]) phone.kill();
+  };
+  it(title, () => withBackups(1, { eu: 1, us: 1 }, run, { everyMs: 36_000_000 }));
+}
+
+example("a reset leaves unseen counts", [milk(4)], "{milk:3}", async (s) => {
+  await s.edit(s.ada, (it) => it.milk.increment(2));
+  await s.edit(s.ada, (it) => it.milk.reset());
+  await s.write("eu1", milk(3));
+});
+
+example("a clear leaves an element that was added again", [add("x"), add("y")], "{tags:[y]}", async (s) => {
+  await s.edit(s.ada, (it) => it.tags.clear());
+  await s.write("eu1", add("y"));
+});
+
+example("an edit of a deleted record creates it again", [note("a"), milk(4)], "{milk:1}", async (s) => {
+  await s.edit(s.ada, (it) => it.milk.increment(1));
+  await s.write("eu1");
+});
+
+example("the removal of an unseen element is refused", [add("x")], "{tags:[x,y]} seen-lost", async (s) => {
+  await s.edit(s.ada, (it) => [it.tags.remove("y"), it.note.set("a")]);
+  await s.write("eu1", add("y"));
+});
+
+const STOCKS = [stock(10), stock(5, "boxes")];
+
+example("the delete of a changed stock is refused", STOCKS, "{boxes:5,stock:9} seen-lost", async (s) => {
+  await s.edit(s.ada, "delete");
+  await s.write("eu1", SALE);
+});
+
+example("the delete of a stock wins over a sale behind a partition", STOCKS, "absent", async (s) => {
+  await s.edit(s.ada, "delete");
+  s.c.cutRegion("us");
+  await s.write("us1", SALE);
+  await s.sync(s.ada);
+  await s.heal();
+});
+
+example("a removal reaches a value that its node is missing", [note("a")], "{note:a}", async (s) => {
+  s.c.cutRegion("us");
+  await s.write("eu1", add("x"));
+  await s.sync(s.ada);
+  await s.edit(s.ada, (it) => it.tags.remove("x"));
+  await s.sync(s.ada, "us1");
+  await s.heal();
+});
+
+example("an edit replaces its device's value across a partition", [note("a")], "{note:c}", async (s) => {
+  s.c.cutRegion("us");
+  await s.edit(s.ada, (it) => it.note.set("b"));
+  await s.sync(s.ada);
+  await s.edit(s.ada, (it) => it.note.set("c"));
+  await s.sync(s.ada, "us1");
+  await s.heal();
+});
+
+example("both sides of a partition accept a condition", [note("a")], "{tags:[paid]}", async (s) => {
+  await s.edit(s.ada, "delete", IF);
+  await s.edit(s.bob, (it) => it.tags.add("paid"), IF);
+  s.c.cutRegion("us");
+  await s.sync(s.ada);
+  await s.sync(s.bob, "us1");
+  await s.heal();
+});
+
+example("a count that both sides of a partition take counts once", [milk(4)], "{milk:6}", async (s) => {
+  s.c.cutRegion("us");
+  await s.c.kernel.sleep(100);
+  s.ada.connect();
+  await s.c.until(() => s.ada.copy.status === "live", 60_000, "a connection");
+  await s.ada.unanswered(() => s.edit(s.ada, (it) => it.milk.increment(2)));
+  await s.sync(s.ada, "us1");
+  await s.heal();
+});
+
+example("a delete is exact after a move", [note("a"), milk(4)], "{milk:2}", async (s) => {
+  await s.edit(s.ada, "delete");
+  await s.write("eu1", milk(2));
+  await s.move();
+});
+
+example("concurrent values become siblings after a resharding", [note("a")], "{note:b+c}", async (s) => {
+  await s.edit(s.ada, (it) => it.note.set("b"), IF);
+  await s.move();
+  await s.write("eu1", note("c"));
+  await (await sendJson(s.c, "eu1", "PUT", "/cluster/homes/home", { ...HOME, shards: 3 })).text();
+  await s.c.kernel.sleep(20_000);
+  await movesEnded(s.c);
+});
+
+example("a condition fails for an equal new record after a move", [note("a")], "{note:a} seen-lost", async (s) => {
+  await s.edit(s.ada, (it) => it.tags.add("paid"), IF);
+  await s.write("eu1");
+  await s.write("eu1", note("a"));
+  await s.move();
+});
+
+example("a conditional delete fails after any change", [note("a")], "{note:a,tags:[x]} seen-lost", async (s) => {
+  await s.edit(s.ada, "delete", IF);
+  await s.write("eu1", add("x"));
+});
+
+const BOTH_REFUSED = "{milk:1,stock:0} out-of-bounds out-of-bounds";
+
+example("a refused edit takes only later conditional edits along", [stock(1)], BOTH_REFUSED, async (s) => {
+  await s.edit(s.ada, (it) => [it.stock.take(), it.note.set("mine")]);
+  await s.edit(s.ada, (it) => it.tags.add("paid"), IF);
+  await s.edit(s.ada, (it) => it.milk.increment(1));
+  await s.write("eu1", SALE);
+});
+
+example("a restore lists each lost edit", [milk(4)], "{milk:4} restored restored", async (s) => {
+  await backUpNow(s.c, "eu1");
+  await s.edit(s.ada, (it) => it.milk.increment(1));
+  await s.edit(s.ada, (it) => it.milk.increment(2));
+  await s.sync(s.ada);
+  await s.write("eu1", milk(10));
+  await s.restore();
+});
+
+example("a repeated reset removes a count that is repeated later", [milk(4)], "{milk:0}", async (s) => {
+  await backUpNow(s.c, "eu1");
+  await s.edit(s.ada, (it) => it.milk.increment(2));
+  await s.sync(s.ada);
+  await s.sync(s.bob);
+  await s.edit(s.bob, (it) => it.milk.reset());
+  await s.sync(s.bob);
+  await s.restore();
+  await s.again(s.bob);
+  await s.again(s.ada);
+});
+
+example("a clear fails if a restore brings back more", [add("x"), add("y")], "{tags:[x,y]} seen-lost", async (s) => {
+  await backUpNow(s.c, "eu1");
+  await s.write("eu1", field("tags", { op: "remove", elements: ["x"] }));
+  await s.sync(s.ada);
+  await s.edit(s.ada, (it) => it.tags.clear());
+  await s.restore();
+});
+
+example("a value that a restore brings back becomes a sibling", [note("a")], "{note:a+c}", async (s) => {
+  await backUpNow(s.c, "eu1");
+  await s.write("eu1", note("b"));
+  await s.sync(s.ada);
+  await s.edit(s.ada, (it) => it.note.set("c"));
+  await s.restore();
+});
+
+example("an edit that only a lost disk had is listed", [note("a")], "{note:a} outcome-unknown", async (s) => {
+  s.c.cutRegion("us");
+  await s.edit(s.ada, (it) => it.note.set("b"));
+  await s.sync(s.ada, "us1");
+  s.c.crash("us1");
+  s.c.wipe("us1");
+  await s.c.kernel.sleep(30_000);
+  s.c.heal();
+  s.c.start("us1");
+  await s.c.kernel.sleep(60_000);
+});
