@@ -328,9 +328,15 @@ function changeRoutes(api: Api): Route[] {
       path: "/v1/changes",
       id: "streamChanges",
       right: "read keys",
-      responseHeaders: ["Starling-Value-Bytes-Max", "Starling-Clock", "Starling-Caller"],
+      responseHeaders: [
+        "Starling-Value-Bytes-Max",
+        "Starling-Clock",
+        "Starling-Caller",
+        "Starling-Ids",
+        "Starling-Rights",
+      ],
       summary:
-        "Sends the records of a bucket as they are now, and then each record that changes (SSE or NDJSON): `snapshot`, `record`, `deleted`, `token`, and for a device `mark` and `lost`. Send such a token as `since` to any node to continue, or `now`",
+        "Sends the records of a bucket as they are now, and then each record that changes (SSE or NDJSON): `snapshot`, `record`, `deleted`, `token`, and for a device `edits`, `mark` and `lost`. Send such a token as `since` to any node to continue, or `now`",
       query: ["bucket", "prefix", "since", "device"],
       required: ["bucket"],
       headers: ["Last-Event-ID", "Starling-Session", "Prefer"],

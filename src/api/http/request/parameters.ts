@@ -224,6 +224,9 @@ export const RESPONSE_HEADERS = {
   "Starling-Clock": "For a `device`: the time of this node, in milliseconds since 1970.",
   "Starling-Caller":
     "For a `device`: the caller's name, percent-encoded. Marks and idempotency keys are scoped to this name.",
+  "Starling-Ids":
+    "For a `device`, from feature level 5 on: the stream names values. The header changes when the bucket moves.",
+  "Starling-Rights": "For a `device`, from feature level 5 on: it changes when the caller may read other keys.",
   "Starling-Value-Bytes-Max": "For a `device`: the size of the largest value that this node takes.",
   "Starling-Request-Id": "The id of the request. The log of the node has it, too.",
   "Starling-Session":
