@@ -137,9 +137,15 @@ export function withPart(
   const isOfEdit = ({ isOwn, names }: Item): unknown => isOwn && idIn(names[0] ?? "") === edit.id;
   let own = items.filter(isOfEdit);
   for (const other of work)
-    if (other.edit.id !== edit.id && other.edit.id && !later?.has(other.edit))
+    if (own.length > 0 && mayName(other, part) && !later?.has(other.edit))
       for (const at of other.ops.keys()) own = withoutNamed(own, other, at, work);
   return [...items.filter((item) => !isOfEdit(item)), ...own];
+}
+
+/** False if the first part can't remove a value of the second. It is fast, because a record may have thousands of edits in the journal. */
+function mayName({ edit: { id }, saw }: Pending, { edit, counts }: Pending): unknown {
+  const isOfEdit = (name: string): boolean => (counts.length > 0 && name.includes(",")) || idIn(name) === edit.id;
+  return id && id !== edit.id && (sawEdit(saw, edit.id) || (saw?.names?.some((list) => list.some(isOfEdit)) ?? true));
 }
 
 function withAdded(items: readonly Item[], { edit, ops, saw, counts }: Pending, at: number): readonly Item[] {
