@@ -205,7 +205,9 @@ export class Leader {
         // The stream has the marks of the device's old name.
         if (isRenamed) return;
         this.#needsNames = Boolean(home && !copy.place.home);
-        if (this.#needsNames) throw RECONNECT;
+        // Names in a stream without a home mean that the feature level has risen since it began.
+        const hasRisen = !home && [...group.records.values()].some(({ names }) => names);
+        if (this.#needsNames || hasRisen) throw RECONNECT;
         group = emptyGroup();
         onLive();
       }

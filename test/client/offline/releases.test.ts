@@ -114,8 +114,7 @@ test.each(["live", "offline"])("a copy that is %s while the level rises to 5 goe
   await copy.edit((at) => [at("count/a").increment(100), at("note/a").set("before")]);
   await kit.goOnline(copy);
   expect(areNamed(kit)).toEqual([false, false]);
-  await kit.goOffline(copy);
-  await kit.goOnline(copy);
+  await kit.until(copy, () => kit.device.copy.get("state")?.place?.home);
 
   await kit.goOffline(copy);
   await copy.edit((at) => [at("count/a").reset(), at("note/a").set("after")]);

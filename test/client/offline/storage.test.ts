@@ -188,9 +188,11 @@ test("the encoding keeps what JSON loses, and refuses what it would change", () 
 test("the entry of browsers has nothing of other storages", async () => {
   const input = fileURLToPath(new URL("../../../src/client/offline/index.ts", import.meta.url));
   const { output } = await build({ input, platform: "browser", write: false });
-  expect(output[0].moduleIds.filter((id) => /offline\/(?:sqlite|storage|test-kit|select|sign-out)/.test(id))).toEqual(
-    [],
-  );
+  expect(
+    output
+      .flatMap((chunk) => ("moduleIds" in chunk ? chunk.moduleIds : []))
+      .filter((id) => /offline\/(?:sqlite|storage|test-kit|select|sign-out)/.test(id)),
+  ).toEqual([]);
 });
 
 test("a write rejects once the file is deleted", async () => {
