@@ -4,7 +4,7 @@ import type { Change, Clock, Device, Edit, LinkState, News, Place, Sending, Told
 import { Journal, type Pending, partsOf } from "./edit-index.ts";
 import type { Authorship, OfflineOptions, Shown } from "./types.ts";
 import { upgraded } from "./upgrade.ts";
-import { type Item, itemsOf, valueOf, withPart } from "./values.ts";
+import { combinedValue, type Item, itemsOf, withPart } from "./values.ts";
 
 // Timers overflow after 24 days.
 const TIMER_MAX_MS = 1_000_000_000;
@@ -255,7 +255,7 @@ export class Copy {
   /** Returns the record with those edits on top.
    *  @param siblings gets the values that stand beside those that show */
   typed(key: string, siblings: Set<ToldSibling> = new Set()): Typed | undefined {
-    if (this.onTop(key).length > 0) return valueOf(this.items(key), siblings);
+    if (this.onTop(key).length > 0) return combinedValue(this.items(key), siblings);
     const told = this.told(key);
     for (const sibling of told?.siblings ?? []) siblings.add(sibling);
     return told?.type ? (told as Typed) : undefined;

@@ -185,7 +185,7 @@ function assignedIn({ op, ops, field: _, upload, ...args }: Op): object {
 
 /** Returns the value that these items make up. The first type at a place wins, and among registers the last own value.
  *  @param siblings gets the values that lose */
-export function valueOf(items: readonly Item[], siblings: Set<ToldSibling>, depth = 0): Typed | undefined {
+export function combinedValue(items: readonly Item[], siblings: Set<ToldSibling>, depth = 0): Typed | undefined {
   const [first] = items;
   if (!first) return undefined;
   const typeOf = ({ path, typed }: Item): string => (path.length > depth ? "map" : typed.type);
@@ -198,7 +198,7 @@ export function valueOf(items: readonly Item[], siblings: Set<ToldSibling>, dept
       const field = item.path[depth] as string;
       if (!fields.get(field)?.push(item)) fields.set(field, [item]);
     }
-    const members = [...fields].map(([field, inside]) => [field, valueOf(inside, siblings, depth + 1)]);
+    const members = [...fields].map(([field, inside]) => [field, combinedValue(inside, siblings, depth + 1)]);
     return { type, value: Object.fromEntries(members) };
   }
   if (type === "set")
