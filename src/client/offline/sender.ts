@@ -233,7 +233,7 @@ export class Sender {
     const { sent } = copy.sending;
     // A batch that another version may have sent stays as it is. One of this version is still old on a disk that was full.
     if (sent && sent.version !== copy.options.version) return stored;
-    const all = upgradedQueue(stored, copy.options);
+    const all = upgradedQueue(stored, copy.options, copy.journal);
     const changed = all.filter((edit, at) => edit !== stored[at]);
     // An edit that was dismissed meanwhile must not come back. With `sending`, the news doesn't wake the sender again.
     if (changed.length > 0)

@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { OfflineOptions } from "../../../src/client/offline/types.ts";
 import type { AttachmentEdit } from "../../../src/client/types.ts";
-import { type Copy, deviceKit, type Kit, problem, restoredEmpty } from "./kit.ts";
+import { type Copy, deviceKit, type Kit, kitAtLevel, problem, restoredEmpty } from "./kit.ts";
 
 // Edits that an older version of the application has left. In version 2, counts are called `count/new/…`.
 
@@ -161,6 +161,21 @@ test("the edits of an old tab are rewritten by the new one that leads, and repla
   await expect(kit.open({ version: "2" as never })).rejects.toMatchObject({ slug: "bad-option" });
 });
 
+test("while an old tab leads, a new tab's removal of what it shows as rewritten is refused", async () => {
+  const kit = await deviceKit();
+  const old = await kit.opened({ version: 1 });
+  await kit.goOffline(old);
+  await old.at("count/a").edit((it) => it.increment());
+  const copy = await kit.open(V2);
+  await copy.at("count/new/a").delete();
+  await kit.goOnline(old);
+  await kit.until(copy, () => copy.unsent.length === 0);
+  expect([copy.entries(), slugsOf(copy)]).toEqual([[["count/a", 1]], ["seen-lost"]]);
+  await copy.at("count/a").delete();
+  await kit.until(copy, () => copy.unsent.length === 0);
+  expect([copy.entries(), slugsOf(copy)]).toEqual([[], ["seen-lost"]]);
+});
+
 test("each edit that a restore has lost is listed in the shape of this version", async () => {
   const kit = await deviceKit();
   // This node has no store for chunks, so the file becomes a plain value on its way.
@@ -269,3 +284,28 @@ test("a value is not moved over one that was under way when the version changed"
   await kit.settled(copy);
   expect([await valuesAt(kit, "note/a"), copy.refused]).toEqual([["first", "second"], []]);
 });
+
+test.each([
+  ["sets the moved value's place", "cart/A", "cart/a", "set"],
+  ["is moved onto a value", "cart/a", "cart/A", "set"],
+  ["is moved, as that value was", "cart/Ab", "cart/aB", "set"],
+  ["deletes the moved value's record", "cart/A", "cart/a", "delete"],
+] as const)(
+  "without names, a waiting edit that %s is refused, and the earlier value stays",
+  async (_, first, second, verb) => {
+    const kit = await kitAtLevel(4);
+    const old = await kit.opened({ version: 1 });
+    await kit.goOffline(old);
+    await old.at(first).edit((it) => it.note.set("first"));
+    await old.at(second).edit((it) => it.milk.increment());
+    await (verb === "set" ? old.at(second).edit((it) => it.note.set("second")) : old.at(second).delete());
+    old.tab.kill();
+    const copy = await kit.open({ version: 2, upgrade: inLowerCase });
+    await kit.goOnline(copy);
+    expect([copy.entries(), slugsOf(copy)]).toEqual([
+      [[first.toLowerCase(), { note: "first", milk: 1 }]],
+      ["seen-lost"],
+    ]);
+    await expect(copy.arrived()).rejects.toMatchObject({ slug: "seen-lost" });
+  },
+);
