@@ -52,10 +52,9 @@ test("a removal that would leave a restored value is refused, and `again` remove
   expect(copy.refused.map(({ key, slug }) => `${key} ${slug}`)).toEqual([
     "members seen-lost",
     "task/deleted seen-lost",
-    "task/renamed seen-lost",
   ]);
 
-  // The feed tells in order, so the copy then has all that the restore wrote.
+  // The feed is in order, so the copy then has all that the restore wrote.
   await expect.poll(() => copy.at("task/tagged").now?.title, SLOW).toBe("old");
   for (const edit of [...copy.refused]) await edit.again();
   await expect.poll(() => copy.unsent.length, SLOW).toBe(0);
@@ -63,7 +62,9 @@ test("a removal that would leave a restored value is refused, and `again` remove
   expect(await team.at("members").get()).toEqual(["ada"]);
   expect(await Promise.all(tasks.map((key) => team.at(key).get()))).toEqual([
     undefined,
-    { title: "new" },
+    { title: "old" },
     { title: "old", tags: ["urgent"] },
   ]);
+  // An assignment is not refused: the restore is the later write, and the device's value is its sibling.
+  await expect.poll(() => copy.at("task/renamed").siblings, SLOW).toMatchObject([{ path: ["title"], value: "new" }]);
 });
