@@ -63,7 +63,7 @@ export interface Told extends Partial<Typed> {
   readonly revision?: string;
   /** Nodes send these two from feature level 5 on. */
   readonly names?: NameTree;
-  readonly incarnations?: readonly number[];
+  readonly incarnations?: readonly number[] | undefined;
   /** The ids of this device's confirmed edits that the node was missing when it sent the record. */
   readonly without?: readonly number[];
 }
@@ -173,7 +173,7 @@ export interface Saw extends LegacySaw {
   /** For a TTL, and for a delete with a condition: the names of all values that showed. */
   readonly shown?: readonly string[] | undefined;
   /** The incarnations of the record that showed, or the id of the edit if it creates the record. */
-  readonly incarnations?: readonly number[];
+  readonly incarnations?: readonly number[] | undefined;
 }
 
 /** The operations of an edit on one record. */

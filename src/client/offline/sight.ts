@@ -46,7 +46,7 @@ export function sightOf(copy: Copy, parts: readonly Part[]): Sight {
 /** Returns what a listed edit stores when it is sent again. It has a refusal if it must return to the list. */
 export function sightAgain(copy: Copy, old: Edit): Sight {
   const { n: _, parts, refusal, ...kept } = old;
-  const { slug, detail, isBehind, warning } = refusal as Refusal;
+  const { slug, detail, warning } = refusal as Refusal;
   const same = {
     ...kept,
     name: copy.device.newName(),
@@ -59,7 +59,7 @@ export function sightAgain(copy: Copy, old: Edit): Sight {
     return { ...same, refusal };
   // After these refusals, the person decides on what shows now.
   const looksAgain = old.id
-    ? /seen-lost|precondition/.test(slug) || (isBehind && !old.isAsked)
+    ? /seen-lost|precondition/.test(slug)
     : old.isLost || old.repeats || /seen-lost|restored|own-edit-away/.test(slug);
   if (!old.id) return looksAgain ? sightOf(copy, parts) : same;
   const formerIds = [...(old.formerIds ?? []), old.id];
@@ -83,9 +83,21 @@ function withNewId(sight: Sight, id: number): Sight {
 /** The author may have seen edits that were refused, too, and have been sent again under new ids. */
 function withNewOwnIds(copy: Copy, { key, saw }: Pending): Saw {
   const own = [...(saw?.own ?? [])];
+  const newIds = new Map<number, number>();
   for (const { edit } of copy.work(key))
-    if (edit.id && edit.formerIds?.some((id) => sawEdit(saw, id))) own.push([edit.id, edit.id]);
-  return { ...(saw as Saw), own };
+    for (const id of edit.formerIds ?? [])
+      if (edit.id && sawEdit(saw, id)) {
+        own.push([edit.id, edit.id]);
+        newIds.set(id, edit.id);
+      }
+  const renamed = (name: string): string => name.replace(/^\d+/, (id) => `${newIds.get(Number(id)) ?? id}`);
+  return {
+    ...(saw as Saw),
+    own,
+    names: saw?.names?.map((names) => names.map(renamed)),
+    shown: saw?.shown?.map(renamed),
+    incarnations: saw?.incarnations?.map((id) => newIds.get(id) ?? id),
+  };
 }
 
 function sawOf(copy: Copy, part: Part, id: number): Saw {

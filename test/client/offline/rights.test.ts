@@ -267,8 +267,7 @@ test("`again` keeps the order of refused edits, and their times", async () => {
   await kit.settled(copy);
   await kit.goOffline(copy);
   for (const edit of copy.refused.slice(0, 3)) await edit.again();
-  // The second edit was refused only with the creation before it, so it is made anew on what shows now.
-  expect(copy.unsent.map(({ at }) => at.getTime())).toEqual([editedMs, editedMs + 1_000, editedMs]);
+  expect(copy.unsent.map(({ at }) => at.getTime())).toEqual([editedMs, editedMs, editedMs]);
   await kit.goOnline(copy);
   expect([await kit.shop.at("cart/ada/1").read(), await kit.shop.at("cart/ada/2").get()]).toMatchObject([
     { value: { note: "old" }, conflict: null },

@@ -350,7 +350,7 @@ class Schedule {
     old: Edit,
     { key, write }: { key: Key; write: Write },
   ) {
-    const looksAgain = /seen-lost|precondition/.test(entry.slug) || (old.refusal?.isBehind && !old.isAsked);
+    const looksAgain = /seen-lost|precondition/.test(entry.slug);
     const next = looksAgain ? this.#look(device, key, old.isAsked ? write : { ...write, saw: new Set() }) : write;
     await this.#c.kernel.sleep(2);
     // The edit may no longer fit what shows, as a sale from a stock that is gone.

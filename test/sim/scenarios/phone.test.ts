@@ -2,10 +2,10 @@ import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
 import type { SimCluster } from "../cluster.ts";
-import { founded, nodesIn, setHome } from "../homes.ts";
+import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
 import { moved } from "../moves.ts";
 import { Phone } from "../phone.ts";
-import { get, put } from "./kit.ts";
+import { get, ops, put } from "./kit.ts";
 import { edit, Handheld, monthPasses, plus } from "./seen-kit.ts";
 
 it("a batch whose response was lost counts once after a month, whether the device reads the feed or retries", () =>
@@ -92,3 +92,34 @@ it.each([false, true])(
       { nodes: nodesIn({ eu: 2 }) },
     ),
 );
+
+it("edits that were refused with the creation of their record still remove only what their author saw", () =>
+  inCluster(
+    1,
+    async (cluster) => {
+      await founded(cluster);
+      await sendJson(cluster, "eu1", "PUT", "/v1/schemas/b", { required: ["e1"] });
+      const phone = new Phone({ cluster, bucket: "b", nodes: ["eu1"], rng: seededRng(1) });
+      phone.connect();
+      await phone.load();
+      await cluster.until(() => phone.copy.isLoaded, 10_000, "the copy has loaded");
+      phone.disconnect();
+      const [shared, own] = [phone.copy.at("dev-page-1"), phone.copy.at("dev-page-2")];
+      for (const page of [shared, own]) await page.edit((it) => it.tags.add("seen"));
+      await shared.edit((it) => it.tags.clear());
+      await own.edit((it) => [it.tags.clear(), it.note.set("approved")], { onlyIf: "present" });
+      phone.connect();
+      await cluster.until(() => phone.copy.refused.length === 4, 10_000, "all edits are refused");
+
+      await sendJson(cluster, "eu1", "PUT", "/v1/schemas/b", { type: "object" });
+      await ops(cluster, "eu1", "dev-page-1", [
+        { op: "update", field: "tags", ops: [{ op: "add", elements: ["later"] }] },
+      ]);
+      await cluster.kernel.sleep(2_000);
+      for (const { again } of phone.copy.refused) await again();
+      await cluster.kernel.sleep(2_000);
+      expect([shared.now, own.now, phone.copy.refused]).toEqual([{ tags: ["later"] }, { note: "approved" }, []]);
+      phone.kill();
+    },
+    { nodes: nodesIn({ eu: 1 }) },
+  ));
