@@ -29,7 +29,7 @@ export function serveFiles(files: Readonly<Record<string, string>>): Promise<Ser
   );
 }
 
-/** Bundles a script as an application would. */
+/** Bundles a script into one file, as an application would. */
 export async function bundled(input: string): Promise<string> {
   const source = (name: string): string =>
     fileURLToPath(new URL(`../../src/client/offline/${name}.ts`, import.meta.url));
@@ -37,6 +37,7 @@ export async function bundled(input: string): Promise<string> {
     input,
     platform: "browser",
     write: false,
+    output: { codeSplitting: false },
     resolve: {
       alias: { "starlingdb/client/offline/react": source("react"), "starlingdb/client/offline": source("index") },
     },

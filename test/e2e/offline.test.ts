@@ -387,13 +387,13 @@ describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium
 
   // The last test: the clocks stay ahead.
   test.skipIf(!existsSync(FAKETIME))(
-    "after a month, an edit whose answer was lost counts once (skipped without libfaketime)",
+    "after a month, an edit whose response was lost counts once (skipped without libfaketime)",
     async () => {
       await ops("eu", "month/n", { op: "increment", by: 10 });
       const one = await way("eu");
       const first = await open("month", [one]);
       await settled(first);
-      // The answer is lost, and the feed tells nothing more.
+      // The response is lost, and the feed sends nothing more.
       one.tells = false;
       one.loses = () => true;
       await first.evaluate(`copy.at("n").edit((it) => it.increment())`);
@@ -421,10 +421,10 @@ describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium
       one.heal();
       await settled(page);
       expect([await page.evaluate(`copy.at("n").now`), await at("eu", "month").at("n").get()]).toEqual([11, 11]);
-      // The name alone would not have done it.
-      const { name = "", body = "" } = one.batches[0] ?? {};
-      const { mark: _, ...unmarked } = JSON.parse(body) as { mark: unknown };
-      await fetch(`${urlOf("eu")}/v1/batch?atomic`, json("POST", unmarked, { "idempotency-key": name }));
+      // The edit's receipt has expired, so only the device's mark has kept it from counting twice.
+      const batch = JSON.parse(one.batches[0]?.body ?? "") as { edits: object };
+      const unmarked = { ...batch, edits: { ...batch.edits, device: "another-device" } };
+      await fetch(`${urlOf("eu")}/v1/batch?atomic`, json("POST", unmarked));
       expect(await at("eu", "month").at("n").get()).toBe(12);
     },
   );
