@@ -8,6 +8,7 @@ const drawn = (seed: number): Finder => ({ sim: "drawn", seeds: Array.from({ len
 const MONTH: Finder = { tests: "test/sim/scenarios/phone.test.ts", named: /month/ };
 const QUEUE: Finder = { tests: "test/client/offline/queue.test.ts", named: /lay on top/ };
 const TWINS: Finder = { tests: "test/sim/scenarios/device-as-region.test.ts", named: /behind a cut/ };
+const atNode = (named: RegExp): Finder => ({ tests: "test/db/exact/edits.test.ts", named });
 
 const batch = inFile("src/db/records/edits/batch.ts");
 const sender = inFile("src/client/offline/sender.ts");
@@ -17,8 +18,12 @@ export const ofTheDevices: readonly Mutant[] = [
     "      await this.#follow(await",
     "      sending = this.#send(node, end).catch(stop);\n      await this.#follow(await",
   ]),
-  batch("node-ignores-mark", MONTH, ["this.#notTaken(mark);", "[...this.#items.keys()];"]),
-  batch("mark-in-another-batch", drawn(7), [
+  batch("node-ignores-mark", atNode(/by the mark/), ["this.#notTaken(mark);", "[...this.#items.keys()];"]),
+  inFile("src/db/records/legacy-offline/marks.ts")("node-ignores-old-mark", MONTH, [
+    "if (namesIn(row).includes(name))",
+    "if (namesIn(row).includes(name.repeat(2)))",
+  ]),
+  batch("mark-in-another-batch", atNode(/leaves no mark/), [
     "const outcomes = await writeAllWithFiles(",
     "await local.replica.writeAll([this.#markRequest([])], true);\n    const outcomes = await writeAllWithFiles(",
   ]),
@@ -27,7 +32,7 @@ export const ofTheDevices: readonly Mutant[] = [
     "waiting?.[0]?.edit.seen !== place.token",
     "waiting?.[0]?.edit.seen === place.token",
   ]),
-  inFile("src/db/records/edits/checks.ts")("removal-misses-in-silence", TWINS, [
+  inFile("src/db/records/edits/checks.ts")("removal-misses-in-silence", atNode(/didn't show/), [
     "if (item.unseen.some((op) => leaves(op).length > 0))",
     "if (false)",
   ]),

@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import type { Json } from "../../api/http/harness.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
+import { monthPasses } from "../../sim/scenarios/seen-kit.ts";
 import { assign, feedOf, field, increment, inScene, removeField, type Scene } from "./kit.ts";
 
 // What a node does with the names in a device's edit. The batches are written out, so that no client library decides anything.
@@ -86,4 +87,32 @@ it("a count that is sent again keeps its range, so its removal takes both copies
     await scene.delete("ap1", "k");
     await scene.heal();
     await scene.shows("k", 404);
+  }));
+
+it("an edit that is sent again after its receipt has expired counts once, by the mark", () =>
+  inScene(async (scene, c) => {
+    const count = () => send(scene, "eu1", 1, { ops: [increment(3)] }, { names: [[]] });
+    expect(await count()).toBe("ok");
+    await monthPasses(c);
+    expect(await count()).toBe("ok");
+    await scene.replicate();
+    await scene.shows("k", 3);
+  }));
+
+it("the removal of a field that the device didn't show is refused if the node has it", () =>
+  inScene(async (scene) => {
+    await scene.write("eu1", "k", [field("note", assign("theirs"))]);
+    const remove = (name: string) =>
+      send(scene, "eu1", 1, { ops: [removeField(name)] }, { names: [[]], unseen: [{ path: [name] }] });
+    expect([await remove("note"), await remove("other")]).toEqual(["seen-lost", "ok"]);
+  }));
+
+it("a refused edit leaves no mark, so it counts when it is sent again", () =>
+  inScene(async (scene) => {
+    const pay = () => send(scene, "eu1", 1, PAY, { names: [[]] });
+    expect(await pay()).not.toBe("ok");
+    await scene.write("eu1", "k", [field("item", assign("tea"))]);
+    expect(await pay()).toBe("ok");
+    await scene.replicate();
+    await scene.shows("k", { item: "tea", paid: true });
   }));
