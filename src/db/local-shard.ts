@@ -57,7 +57,7 @@ function open(deps: DatabaseDeps, shard: Shard, policies: Policies, idempotency:
     clusterId,
     endedRuns: deps.replica.owners.endedRuns,
     shard,
-    featureLevel: () => deps.plane.state?.featureLevel ?? 0,
+    featureLevel: () => deps.replica.owners.featureLevel,
   });
   const views = makeRecordViews({ sha256, salt, tokens, shard }, policies);
   // Rights are checked before an edit reaches its room, so only the schema remains to be checked.

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
-import { replicateAtLevelThree } from "../sim/level-three.ts";
+import { replicateAtLevel } from "../sim/level-three.ts";
 import { withRealLayout } from "../sim/real-layout.ts";
 import { recordPeerFrames, samplesOf } from "./peer-recording.ts";
 
@@ -18,10 +18,15 @@ function atLevel(recordedLevel: number, frames: string): string {
 }
 
 test("below feature level 4, nodes without homes send each other the recorded frames", async () => {
-  replicateAtLevelThree();
+  replicateAtLevel(3);
   await expect(atLevel(3, samplesOf(await recordPeerFrames()))).toMatchFileSnapshot("peer-frames.txt");
 });
 
 test("from feature level 4 on, they also send watermarks, subscriptions and differences of vectors", async () => {
+  replicateAtLevel(4);
   await expect(atLevel(4, samplesOf(await recordPeerFrames()))).toMatchFileSnapshot("peer-frames-level-4.txt");
+});
+
+test("from feature level 5 on, stamps name incarnations, and contexts name counts", async () => {
+  await expect(atLevel(5, samplesOf(await recordPeerFrames()))).toMatchFileSnapshot("peer-frames-level-5.txt");
 });
