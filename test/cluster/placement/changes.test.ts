@@ -189,6 +189,8 @@ describe("the changes of a bucket that moves", () => {
         await following;
         expect([reader.records, snapshots(reader), reader.told.length]).toEqual([all, 1, 1 + all.size]);
         following = reader.follow(c, "us1", 600_000);
+        // A record that is written during the snapshot may be sent twice.
+        await c.kernel.sleep(1_000);
         await write(c, "us1", home, 1, all);
         await c.kernel.sleep(1_000);
         expect([reader.records, snapshots(reader)]).toEqual([all, 1]);

@@ -189,13 +189,22 @@ it("refuses moves that make no sense, and the removal of a home that a bucket ha
     expect(await move("b", { too: "eu" })).toMatch(/^400 .*bad-move/);
     expect(await post(c, "us1", "/v1/buckets/b/move/cancel", {})).toMatch(/^404 .*no-such-move/);
     await put(c, "us1", "k", 1);
-    const { headers } = await c.request("us1", { method: "GET", path: "/v1/kv/b/k" });
     await moved(c, "us1", "eu");
-    const context = { "starling-context": headers.get("starling-context") ?? "" };
-    expect(await said(await put(c, "us1", "k", 2, "", context))).toMatch(/^400 .*bad-context/);
     const removal = { kind: "set-home", home: "eu", settings: null, holders: [] as string[][] } as const;
     const result = c.member("us1").running?.plane.preview({ ...removal, by: "tester", reason: null, ifVersion: null });
     expect(result).toMatchObject({ ok: false, slug: "home-in-use" });
+  }));
+
+it("a context from before a move replaces what its reader saw", () =>
+  withHome(5, async (c) => {
+    await put(c, "us1", "k", 1);
+    const read = (): ReturnType<typeof put> => c.request("us1", { method: "GET", path: "/v1/kv/b/k" });
+    const context = { "starling-context": (await read()).headers.get("starling-context") ?? "" };
+    await moved(c, "us1", "eu");
+    expect(await said(await put(c, "us1", "k", 2, "", context))).toBe("204 ");
+    await c.converged();
+    const after = await read();
+    expect([after.headers.get("starling-conflict"), await said(after)]).toEqual([null, "200 2"]);
   }));
 
 it("an encrypted bucket moves from one home to a larger one, sealed on every disk, and its fields still merge", () =>
