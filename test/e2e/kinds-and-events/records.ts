@@ -146,6 +146,23 @@ const ESCROW: Kind = {
   isObservedOnce: true,
 };
 
+/** The delete has seen only the first increment. Its tombstone stays as long as the counter does. */
+const PARTLY_DELETED: Kind = {
+  name: "a counter of which a delete has removed a part",
+  cells: KEPT,
+  bucket: PLAIN,
+  isUnreleased: true,
+  plant: async (site) => {
+    const place = `${PLAIN}/bottles`;
+    await withOps({ op: "increment", by: 6 })(site, place);
+    const context = (await site.must(`GET /v1/kv/${place}`)).headers.get("starling-context") ?? "";
+    await withOps({ op: "increment", by: 1 })(site, place);
+    await site.must(`DELETE /v1/kv/${place}`, undefined, { "starling-context": context });
+  },
+  observe: (site) => site.json(`GET /v1/kv/${PLAIN}/bottles`).then((value) => ({ value })),
+  planted: { value: 1 },
+};
+
 export const HOLD_PATH = `/v1/holds/${PLAIN}/cart`;
 const PLAIN_HOLD = "A hold becomes a plain value, which gives nothing back.";
 
@@ -201,6 +218,7 @@ export const RECORDS: readonly Kind[] = [
   ...Object.entries({ ...TYPES, siblings: SIBLINGS }).flatMap(([key, written]) => withEachExpiry(key, written)),
   CLASH,
   ESCROW,
+  PARTLY_DELETED,
   HOLD,
   FILE,
 ];
