@@ -401,9 +401,10 @@ describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium
       await first.close();
       await cluster.converged();
       await Promise.all(REGIONS.map((region) => cluster.kill(region, "SIGTERM")));
+      // Nodes reuse their buckets of receipts every ten days, so after exactly 30 they could still find this one.
       const later = {
         LD_PRELOAD: FAKETIME,
-        FAKETIME: "+30d",
+        FAKETIME: "+33d",
         DONT_FAKE_MONOTONIC: "1",
         FAKETIME_DONT_FAKE_MONOTONIC: "1",
       };
@@ -415,7 +416,7 @@ describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium
         20_000,
       );
       one.cut();
-      const page = await open("month", [one], { laterMs: String(30 * DAY_MS) });
+      const page = await open("month", [one], { laterMs: String(33 * DAY_MS) });
       expect(await page.evaluate("copy.unsent.length")).toBe(1);
       Object.assign(one, { tells: true, loses: () => false });
       one.heal();
@@ -424,7 +425,8 @@ describe.skipIf(CHROMIUM === "")("offline in a browser (skipped without chromium
       // The edit's receipt has expired, so only the device's mark has kept it from counting twice.
       const batch = JSON.parse(one.batches[0]?.body ?? "") as { edits: object };
       const unmarked = { ...batch, edits: { ...batch.edits, device: "another-device" } };
-      await fetch(`${urlOf("eu")}/v1/batch?atomic`, json("POST", unmarked));
+      const response = await fetch(`${urlOf("eu")}/v1/batch?atomic`, json("POST", unmarked));
+      expect(response.status, await response.text()).toBe(200);
       expect(await at("eu", "month").at("n").get()).toBe(12);
     },
   );
