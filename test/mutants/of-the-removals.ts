@@ -1,10 +1,13 @@
-// Wrong forms of tombstones, ids and incarnations at the nodes, as small patches.
+// Wrong forms of tombstones, ids and incarnations, as small patches.
 
 import { type Finder, inFile, type Mutant } from "./mutant.ts";
 
 const by = (file: string, named: RegExp): Finder => ({ tests: `test/db/exact/${file}.test.ts`, named });
 const ABSENT_VALUES = by("deletes", /absent values/);
+const example = (named: RegExp): Finder => ({ tests: "test/sim/five-rules/examples.test.ts", named });
+const schedule = (named: RegExp): Finder => ({ tests: "test/sim/five-rules/five-rules.test.ts", named });
 
+const dependents = inFile("src/client/offline/dependent-edits.ts");
 const removal = inFile("crdt/exact-removal.ts");
 const collection = inFile("src/replica/gc/tombstone-gc.ts");
 const carried = inFile("src/replica/migration/values.ts");
@@ -73,5 +76,26 @@ export const ofTheRemovals: readonly Mutant[] = [
   judge("delete-changes-guarded-field", by("rules", /only a guarded field/), [
     "whyNotSplit(fields, before, after, read)",
     "null",
+  ]),
+  carried("move-forgets-copies", example(/a repeated count that it saw/), [
+    "copiedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? [])",
+    "[]",
+  ]),
+  inFile("src/db/records/edits/marks.ts")("mark-is-last-number", schedule(/schedule 6$/), [
+    "[from, Math.max(...numbers)]",
+    "[0, Math.max(...numbers)]",
+  ]),
+  inFile("src/client/offline/values.ts")("own-counts-not-named", schedule(/schedule 20$/), [
+    "!/delete|Field|reset/.test(placeOf(op)[0].op)",
+    "true",
+  ]),
+  inFile("src/client/offline/sight.ts")("names-only-what-shows", schedule(/schedule 29$/), [
+    "[...itemsOf(told), ...shown]",
+    "shown",
+  ]),
+  dependents("condition-ignores-refused-edit", example(/conditional edits along/), ["later.onlyIf ||", ""]),
+  dependents("removal-ignores-count-in-doubt", example(/count in doubt/), [
+    "isAsked && !taken && !refusal?.isBehind",
+    "false",
   ]),
 ];

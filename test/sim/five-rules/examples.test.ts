@@ -179,11 +179,7 @@ example("both sides of a partition accept a condition", [note("a")], "{tags:[pai
 });
 
 example("a count that both sides of a partition take counts once", [milk(4)], "{milk:6}", async (s) => {
-  s.c.cutRegion("us");
-  await s.c.kernel.sleep(100);
-  s.ada.connect();
-  await s.c.until(() => s.ada.copy.status === "live", 60_000, "a connection");
-  await s.ada.unanswered(() => s.edit(s.ada, (it) => it.milk.increment(2)));
+  await unansweredInPartition(s, (it) => it.milk.increment(2));
   await s.sync(s.ada, "us1");
   await s.heal();
 });
@@ -272,3 +268,30 @@ example("an edit that only a lost disk had is listed", [note("a")], "{note:a} ou
   s.c.start("us1");
   await s.c.kernel.sleep(60_000);
 });
+
+/** Ada's edit arrives at eu1 during a partition, but the response is lost. */
+async function unansweredInPartition(s: Scene, change: Change, options = {}): Promise<void> {
+  s.c.cutRegion("us");
+  await s.c.kernel.sleep(100);
+  s.ada.connect();
+  await s.c.until(() => s.ada.copy.status === "live", 60_000, "a connection");
+  await s.ada.unanswered(() => s.edit(s.ada, change, options));
+}
+
+example("a reset is listed behind a count in doubt", [milk(4)], "{milk:2} outcome-unknown", async (s) => {
+  await unansweredInPartition(s, (it) => it.milk.increment(2), IF);
+  await s.edit(s.ada, (it) => it.milk.reset());
+  await s.write("us1");
+  await s.sync(s.ada, "us1");
+  await s.heal();
+});
+
+for (const node of ["eu1", "us1"])
+  example(`after a move, a reset removes a repeated count that it saw at ${node}`, [milk(4)], "{milk:0}", async (s) => {
+    await unansweredInPartition(s, (it) => it.milk.increment(2));
+    await s.sync(s.ada, "us1");
+    await s.sync(s.bob, node);
+    await s.edit(s.bob, (it) => it.milk.reset());
+    await s.heal();
+    await s.move();
+  });
