@@ -5,6 +5,7 @@ import type { Saw } from "./device.ts";
 //   4503599627370497            the id of a value
 //   4503599627370497=25         the id of a counter with bounds, and its value
 //   +eu@17.9c2f:5,6,7,MAC       the counts from 6 to 7 in one sum of increments; `-` for a sum of decrements
+//   +eu@17.9c2f:5,2,4,MAC@7     a part of a range that ends at 7, for which the MAC was made
 
 export type Range = readonly [sum: string, from: bigint, to: bigint, mac: string];
 
@@ -29,7 +30,7 @@ export function rangesLeft(range: Range, removed: readonly Range[]): Range[] {
       if (from === to) return cutSum.slice(1) === sum.slice(1) ? [] : [part];
       if (cutSum !== sum || cutTo <= from || to <= cutFrom) return [part];
       const pieces: Range[] = [
-        [sum, from, cutFrom, mac],
+        [sum, from, cutFrom, mac.includes("@") ? mac : `${mac}@${to}`],
         [sum, cutTo, to, mac],
       ];
       return pieces.filter(([, start, end]) => start < end);

@@ -130,6 +130,8 @@ it("a range that the cluster has not given out is refused", () =>
     const real: string = (await seenAt(team, "eu")).names.votes;
     const forged = [
       real.replace(",0,6,", ",0,1000,"),
+      `${real.replace(",0,6,", ",0,1000,")}@6`,
+      `${real}@1000`,
       real.replace(",0,6,", ",7,6,"),
       real.replace("+", "-"),
       real.replace("+eu", "+us"),

@@ -24,7 +24,7 @@ import type { LocalShard } from "../../local-shard.ts";
 /** 12 bytes in base64url. */
 const MAC_CHARS = 16;
 
-const RANGE = /^([+-])(.+):(\d{1,16}),(\d{1,39}),(\d{1,39}),([\w-]+)$/;
+const RANGE = /^([+-])(.+):(\d{1,16}),(\d{1,39}),(\d{1,39}),([\w-]+)(?:@(\d{1,39}))?$/;
 /** A tombstone stores the value of a counter with bounds in 128 bits, which hold any 38 digits. */
 const ID = /^(\d{1,16})(?:=(-?\d{1,38})(?:=(\[.*\]))?)?$/s;
 
@@ -69,10 +69,11 @@ export class RecordNames {
 
   /** Throws `bad-item`. */
   parseRange(text: string): CountRange {
-    const [, sign, actor = "", base, from = "0", to = "0", mac = ""] = RANGE.exec(text) ?? [];
+    const [, sign, actor = "", base, from = "0", to = "0", mac = "", end = to] = RANGE.exec(text) ?? [];
     const side = sign === "+" ? "plus" : "minus";
     const range = { actor, base: Number(base), side, from: BigInt(from), to: BigInt(to) } as const;
-    if (!sign || range.from > range.to || !equalMacs(utf8(mac), utf8(this.#macOf(range))))
+    const signed = { ...range, to: BigInt(end) };
+    if (!sign || range.from > range.to || range.to > signed.to || !equalMacs(utf8(mac), utf8(this.#macOf(signed))))
       throw new InputError(
         "bad-item",
         `${JSON.stringify(text.slice(0, 120))} is not a name that this cluster has given to a value of this record: copy it unchanged from the change feed`,
