@@ -106,7 +106,7 @@ class Schedule {
   readonly #devices: Device[];
   readonly #ops: string[];
   #at: Record<Node, Histories> = { eu1: historiesOf(), us1: historiesOf() };
-  #backup: { readonly atMs: number; readonly histories: Histories } | undefined;
+  #backup: { readonly atMs: number; readonly histories: Histories; readonly isCut: boolean } | undefined;
   #restored: SimCluster["request"] | undefined;
   #isCut = false;
   #shards = 0;
@@ -117,6 +117,8 @@ class Schedule {
   /** Two nodes have taken one count or sale of these records. A removal that knows one copy may miss the other, as the manual says. */
   readonly #doubled = new Set<Key>();
   readonly #unjudged = new Set<Key>();
+  /** The new id of each edit that was sent again under one. */
+  readonly #repeats = new Map<Write, number>();
 
   constructor(c: SimCluster, rng: Rng, counts: Map<string, number>) {
     [this.#c, this.#rng, this.#counts] = [c, rng, counts];
@@ -211,7 +213,7 @@ class Schedule {
     } else if (step === "backup") {
       const { state } = await backUpNow(c, "eu1");
       const atMs = Math.ceil(c.member("eu1").node?.env.clock.wallMs() ?? 0);
-      if (state === "done") this.#backup = { atMs, histories: historiesOf(this.#at.eu1) };
+      if (state === "done") this.#backup = { atMs, histories: historiesOf(this.#at.eu1), isCut: this.#isCut };
       await c.kernel.sleep(2_000);
     } else if (step === "lose" || step === "restart")
       await this.#restart(step === "lose" ? "us1" : node, step === "lose");
@@ -237,6 +239,8 @@ class Schedule {
   }
 
   async #relocate(step: "move" | "reshard"): Promise<void> {
+    // A move may start a backup, from which a restore also takes the older writes of the other side of a partition.
+    if (this.#backup?.isCut) this.#backup = undefined;
     const settings = { regions: { eu: 1, us: 1 }, shards: 2 };
     if (this.#shards === 0) await setHome(this.#c, "home", settings);
     this.#shards ||= 2;
@@ -351,7 +355,9 @@ class Schedule {
     { key, write }: { key: Key; write: Write },
   ) {
     const looksAgain = /seen-lost|precondition/.test(entry.slug);
-    const next = looksAgain ? this.#look(device, key, old.isAsked ? write : { ...write, saw: new Set() }) : write;
+    const next = looksAgain
+      ? this.#look(device, key, old.isAsked ? write : { ...write, saw: new Set() })
+      : { ...write, saw: this.#withRepeats(device, write.saw) };
     await this.#c.kernel.sleep(2);
     // The edit may no longer fit what shows, as a sale from a stock that is gone.
     const isQueued = await entry.again().then(
@@ -364,7 +370,21 @@ class Schedule {
     );
     if (!isQueued || refusal) return;
     if (old.isLost) this.#count("lost edits sent again");
-    device.writes.set(id, { key, write: id === old.id ? Object.assign(write, next) : { ...next } });
+    device.writes.set(id, { key, write: id === old.id ? Object.assign(write, next) : next });
+    if (id !== old.id) this.#repeats.set(write, id);
+  }
+
+  /** An edit that is sent again also removes the repeats of the device's edits that its author saw, unless those are listed. */
+  #withRepeats(device: Device, saw: ReadonlySet<Write>): Set<Write> {
+    const all = new Set(saw);
+    const live = this.#stored(device).flatMap(({ id, refusal }) => (refusal ? [] : id));
+    const repeatOf = (write: Write): Write | undefined => {
+      const id = this.#repeats.get(write) ?? 0;
+      const repeat = device.writes.get(id)?.write;
+      return !repeat || live.includes(id) ? repeat : repeatOf(repeat);
+    };
+    for (const write of saw) all.add(repeatOf(write) ?? write);
+    return all;
   }
 
   // ---- connections
@@ -390,6 +410,12 @@ class Schedule {
     for (const key of device.sent) {
       device.told[key] = new Set(this.#at[device.node][key]);
       for (const taking of device.told[key]) device.everTold[key].add(taking);
+    }
+    // The feed has no event for a record that stays absent, but the mark tells which edits it has.
+    for (const key of KEYS) {
+      const both = new Set([...device.told[key], ...this.#at[device.node][key]]);
+      const isAbsent = [device.told[key], this.#at[device.node][key]].every((one) => viewOf(one).shown.length === 0);
+      if (isAbsent) device.told[key] = both;
     }
     device.losses = this.#losses;
   }
