@@ -1,6 +1,7 @@
 import { type Op, onlyRemoves } from "../op.ts";
 import { isObject, memberOf, type Path, placeOf, removes } from "../places.ts";
 import { plain } from "../typed-values.ts";
+import { hasBounds } from "./apply.ts";
 import type { Copy } from "./copy.ts";
 import { dependentsOf } from "./dependent-edits.ts";
 import type { Edit, Part, Refusal, Saw } from "./device.ts";
@@ -105,7 +106,7 @@ function sawOf(copy: Copy, part: Part, id: number): Saw {
   const [told, onTop, shown] = [copy.told(key), copy.onTop(key), copy.items(key)];
   // A waiting edit may hide a received value. If that edit is refused, this one must still remove the value.
   const received = ops.some((op) => !/crement|take|give/.test(placeOf(op)[0].op)) ? [...itemsOf(told), ...shown] : [];
-  const names = ops.map((op) => namesOf(received.filter(meets(op))));
+  const names = ops.map((op) => namesOf([...received.filter(meets(op)), ...stocksAt(op, shown)]));
   const all = ttl || (onlyIf && ops[0]?.op === "delete") ? shown.flatMap(shownNames) : undefined;
   const fits = Math.max(names.flat().length, all?.length ?? 0) <= NAMES_MAX;
   const isNew = shown.length === 0;
@@ -123,6 +124,14 @@ function sawOf(copy: Copy, part: Part, id: number): Saw {
 }
 
 /** The names that an operation needs. `Saw.own` covers own values, but not the number at which an own counter with bounds stands. */
+/** A sale or a delivery names its counter with bounds, so that a node which only has an older one doesn't take it. */
+function stocksAt(outer: Op, shown: readonly Item[]): Item[] {
+  const [{ op }, path] = placeOf(outer);
+  return /crement|take|give/.test(op)
+    ? shown.filter((item) => hasBounds(item.typed) && `${item.path}` === `${path}`)
+    : [];
+}
+
 function namesOf(items: readonly Item[]): string[] {
   // The counters with bounds that one write created have the same id. Of two names of one counter, nodes take the later number.
   const withPath = ({ names, path, isOwn }: Item): readonly string[] =>

@@ -295,3 +295,27 @@ for (const node of ["eu1", "us1"])
     await s.heal();
     await s.move();
   });
+
+const RESTOCK = [{ op: "removeField", field: "stock" }, stock(3)];
+
+example("a sale waits for the counter that its device showed", [stock(10)], "{stock:2}", async (s) => {
+  s.c.cutRegion("us");
+  await s.write("eu1", ...RESTOCK);
+  await s.sync(s.ada);
+  await s.edit(s.ada, (it) => it.stock.take());
+  await s.sync(s.ada, "us1");
+  expect(s.ada.copy.refused).toMatchObject([{ slug: "seen-not-here" }]);
+  await s.heal();
+  await s.again(s.ada);
+});
+
+example("a sale counts in a newer counter, also during a partition", [stock(10)], "{stock:2}", async (s) => {
+  s.c.cutRegion("us");
+  await s.write("eu1", ...RESTOCK);
+  await s.write("us1", note("a"));
+  await s.write("us1", { op: "removeField", field: "note" });
+  await s.sync(s.ada, "us1");
+  await s.edit(s.ada, (it) => it.stock.take());
+  await s.sync(s.ada);
+  await s.heal();
+});

@@ -120,7 +120,7 @@ export function textOf({ shown, stock }: View): string {
   });
 }
 
-export type Reason = "absent" | "replaced" | "changed" | "stock" | "missed" | "lost" | "bounds";
+export type Reason = "absent" | "replaced" | "changed" | "stock" | "missed" | "lost" | "bounds" | "older-stock";
 
 /** For each reason, whether the rules demand it, and whether they allow it. */
 export function reasonsFor(
@@ -135,6 +135,10 @@ export function reasonsFor(
   const roots = rootsOf(history, shown);
   const exactly = (holds: unknown): { must: boolean; may: boolean } => ({ must: Boolean(holds), may: Boolean(holds) });
   const isOther = roots.some((root) => !meant?.has(root));
+  const isStock = (one: Write): boolean => one.op.op === "restock";
+  const isTaken = (one: Write): boolean => [...history].some((taking) => taking.write === one);
+  const lacksStock = shown.some(isStock) && Boolean(view?.shown.some((one) => isStock(one) && !isTaken(one)));
+  const wasLoss = (write.losses ?? 0) < losses;
   return {
     absent: exactly(op.onlyIf && shown.length === 0),
     // A record that was created several times may count as another record.
@@ -142,7 +146,11 @@ export function reasonsFor(
     changed: exactly(op.onlyIf && op.op === "delete" && !isAsShown),
     stock: exactly(shown.some((other) => other.op.op === "restock" && saw.has(other)) && stock !== view?.stock),
     missed: exactly(left.length > 0 && !view?.shown.some((other) => takesAway(op, other))),
-    lost: { must: false, may: left.length > 0 && (write.losses ?? 0) < losses },
+    lost: { must: false, may: left.length > 0 && wasLoss },
+    "older-stock": {
+      must: op.op === "take" && lacksStock && !wasLoss,
+      may: op.op === "take" && shown.some(isStock) && !view?.shown.some((one) => isStock(one) && shown.includes(one)),
+    },
     bounds: { must: op.op === "take" && stock <= 0, may: op.op === "take" },
   };
 }

@@ -68,6 +68,7 @@ const REASONS: readonly (readonly [RegExp, Reason])[] = [
   [/can only be removed whole/, "stock"],
   [/has not seen, and the node has one/, "missed"],
   [/has lost or rewritten values/, "lost"],
+  [/^seen-not-here/, "older-stock"],
 ];
 
 type Histories = Record<Key, Set<Taking>>;

@@ -42,6 +42,8 @@ export interface EditItem {
   readonly shown: Names | undefined;
   /** Removals of the fields and elements that the author didn't see. */
   readonly unseen: readonly Op[];
+  /** The counters with bounds that the edit changes, if this node may not have received them yet. */
+  readonly stocks: readonly { readonly path: Op["path"]; readonly ids: readonly IdRange[] }[];
   /** `all`: this node has received all that the author saw. `behind`: another node may have more. `unknown`: the token can't tell. */
   readonly received: "all" | "behind" | "unknown";
 }
@@ -55,7 +57,18 @@ export interface Found {
 
 /** Returns the first reason to refuse the item, or null. */
 export function whyRefused(item: EditItem, found: Found, receiver: Receiver): Reason | null {
+  if (item.stocks.some((stock) => isStillOnItsWay(stock, found))) return "not-here";
   return whyConditionFails(item, found) ?? whyInexact(item, found) ?? whyExpiryFails(item, found, receiver);
+}
+
+/** True if the node has another counter at this place, and has never had the named one. The named one may replace the other counter, and a
+ *  sale would then be removed with it. */
+function isStillOnItsWay({ path, ids }: EditItem["stocks"][number], { row, stored }: Found): boolean {
+  const isNamed = memberOf(ids);
+  const here = ({ cells }: Row): Cell[] => [...cells.values()].filter((cell) => samePath(cell.path, path));
+  const isKnown = (cell: Cell): boolean =>
+    cell.content.kind === "tombstone" ? cell.content.ids.some(([id]) => isNamed(id)) : isNamed(idOf(cell));
+  return here(row).some(({ content }) => content.kind === "share") && !here(stored).some(isKnown);
 }
 
 function whyConditionFails({ request, edit, terms, shown }: EditItem, found: Found): Reason | null {

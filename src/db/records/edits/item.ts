@@ -54,6 +54,7 @@ export function requestOfItem(local: LocalShard, request: WriteRequest, state: I
     request,
     policy: local.policies.of(request.bucket, request.key),
     namings: namingsOf(request, state, names),
+    stocks: stocksOf(request, state, names),
     shown: edit.shown && names.parse(edit.shown),
     unseen: (edit.unseen ?? []).map(removalOf),
   };
@@ -122,6 +123,17 @@ function namingsOf({ ops, judge }: WriteRequest, state: ItemState, names: Record
         ? { op, names: { ...listed, ids: [...listed.ids, ...own] }, absent }
         : { op, names: listed, received: own, absent },
     ];
+  });
+}
+
+function stocksOf({ ops }: WriteRequest, state: ItemState, names: RecordNames): EditItem["stocks"] {
+  const { edit } = state;
+  if (state.isComplete || !(state.received === "behind" || state.isMarkBehind)) return [];
+  return ops.flatMap((op, at) => {
+    const listed = edit.names?.[at] ?? [];
+    return "slot" in op && op.slot.op === "increment" && listed.length > 0
+      ? { path: op.path, ids: names.parse(listed).ids }
+      : [];
   });
 }
 

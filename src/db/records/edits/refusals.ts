@@ -32,7 +32,7 @@ const DETAILS: Readonly<Record<Reason, string>> = {
   "unseen-ttl": `the record has got an expiry time that the writer has not seen, and this edit would remove it: ${DECIDE}`,
   expired: `the record has expired before this edit arrived, so its TTL can't keep the record's other values: ${DECIDE}`,
   "not-here":
-    "this edit has a TTL, or removes values that can't be hidden in advance, and the node that has what the writer saw is unreachable: send the edit again when that node is back",
+    "this edit has a TTL, changes a new counter with bounds, or removes values that can't be hidden in advance, and the node that has what the writer saw is unreachable: send the edit again when that node is back",
 };
 
 export function refusalFor(reason: Reason): ProblemError {
