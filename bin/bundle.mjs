@@ -225,7 +225,9 @@ async function bundleForBrowsers(name, source) {
     },
   });
   const imports = bundle.output.flatMap((chunk) => chunk.imports ?? []);
-  const foreign = imports.filter((target) => ![errors, laterFile].includes(target) && !OF_THE_APPLICATION.includes(target));
+  const foreign = imports.filter(
+    (target) => ![errors, laterFile].includes(target) && !OF_THE_APPLICATION.includes(target),
+  );
   if (foreign.length > 0) throw new Error(`starlingdb/${name} is for browsers and imports ${foreign.join(", ")}`);
   return bundle;
 }

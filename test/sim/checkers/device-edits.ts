@@ -26,7 +26,12 @@ const UNKNOWN = "outcome-unknown";
 
 /** @param edits of one record, in the order in which they were made
  *  @param mayForget true if disks have lost writes, or clocks have made nodes forget receipts */
-export function checkEdits(edits: readonly DeviceEdit[], final: Final, mayForget: boolean, violations: Violations): void {
+export function checkEdits(
+  edits: readonly DeviceEdit[],
+  final: Final,
+  mayForget: boolean,
+  violations: Violations,
+): void {
   /** Null if nobody can know. */
   const timesOf = ({ name, isCounted, refusal }: DeviceEdit): number | null => {
     if (isCounted) return Number(final.counts[name] ?? 0);

@@ -127,39 +127,47 @@ it.each<[string, Step, Step]>([
   }),
 );
 
-it.each([0, 3_600_000, -3_600_000])("a lost assignment becomes a sibling of a newer one (clock %i ms ahead)", (aheadMs) =>
-  withTeam(async ({ phone, laptop, settled, restore, sendAgain }) => {
-    phone.aheadMs = aheadMs;
-    await settled(pageOf(phone).edit((it) => it.note.set("lost")));
-    await restore();
-    await settled(pageOf(laptop).edit((it) => it.note.set("newer")));
-    await sendAgain(phone);
-    const { now, siblings } = pageOf(laptop);
-    expect([[now?.note, ...siblings.map(({ value }) => value)].sort(), slugsOn(phone)]).toEqual([["lost", "newer"], []]);
-  }),
+it.each([0, 3_600_000, -3_600_000])(
+  "a lost assignment becomes a sibling of a newer one (clock %i ms ahead)",
+  (aheadMs) =>
+    withTeam(async ({ phone, laptop, settled, restore, sendAgain }) => {
+      phone.aheadMs = aheadMs;
+      await settled(pageOf(phone).edit((it) => it.note.set("lost")));
+      await restore();
+      await settled(pageOf(laptop).edit((it) => it.note.set("newer")));
+      await sendAgain(phone);
+      const { now, siblings } = pageOf(laptop);
+      expect([[now?.note, ...siblings.map(({ value }) => value)].sort(), slugsOn(phone)]).toEqual([
+        ["lost", "newer"],
+        [],
+      ]);
+    }),
 );
 
 it.each<[string, Step, Step, object]>([
   ["removed", INVITE, UNINVITE, { tags: ["ada", "bob", "eve"] }],
   ["replaced", APPROVE, (page) => page.edit((it) => it.note.set("rejected")), { note: "approved" }],
   ["reset", COUNT, RESET, { e1: 15 }],
-])("a lost edit returns once with a warning if its device saw that others had %s its value", (_, write, removal, after) =>
-  withTeam(async ({ phone, laptop, settled, restore, sendAgain }) => {
-    await settled(write(pageOf(phone)));
-    await settled(removal(pageOf(laptop)));
-    await restore();
-    await sendAgain(phone);
-    expect(phone.copy.refused).toMatchObject([{ slug: "restored", detail: expect.stringContaining("had removed") }]);
-    expect(pageOf(phone).now).toEqual(BACKED_UP);
-    await sendAgain(phone);
-    expect([pageOf(phone).now, slugsOn(phone)]).toEqual([{ ...BACKED_UP, ...after }, []]);
-  }),
+])(
+  "a lost edit returns once with a warning if its device saw that others had %s its value",
+  (_, write, removal, after) =>
+    withTeam(async ({ phone, laptop, settled, restore, sendAgain }) => {
+      await settled(write(pageOf(phone)));
+      await settled(removal(pageOf(laptop)));
+      await restore();
+      await sendAgain(phone);
+      expect(phone.copy.refused).toMatchObject([{ slug: "restored", detail: expect.stringContaining("had removed") }]);
+      expect(pageOf(phone).now).toEqual(BACKED_UP);
+      await sendAgain(phone);
+      expect([pageOf(phone).now, slugsOn(phone)]).toEqual([{ ...BACKED_UP, ...after }, []]);
+    }),
 );
 
 it("lost edits need no warning if others only added values, or the device itself removed them", () =>
   withTeam(async ({ phone, laptop, settled, restore, sendAgain }) => {
     for (const step of [COUNT, INVITE]) await settled(step(pageOf(phone)));
-    for (const step of [COUNT, (page) => page.edit((it) => it.tags.add("fay"))] as Step[]) await settled(step(pageOf(laptop)));
+    for (const step of [COUNT, (page) => page.edit((it) => it.tags.add("fay"))] as Step[])
+      await settled(step(pageOf(laptop)));
     for (const step of [UNINVITE, APPROVE]) await settled(step(pageOf(phone)));
     await restore();
     await sendAgain(phone);
@@ -171,18 +179,22 @@ it.each([
   { state: "waited", isReplaced: false },
   { state: "was lost", isReplaced: true },
   { state: "was lost", isReplaced: false },
-])("an approval that $state in a restore counts only for the record that its author saw (replaced: $isReplaced)", ({ state, isReplaced }) =>
-  withTeam(async ({ phone, laptop, settled, restoreCluster, sendAgain }) => {
-    if (state === "waited") phone.disconnect();
-    await settled(APPROVE(pageOf(phone)));
-    for (const device of [phone, laptop]) device.disconnect();
-    await restoreCluster();
-    await settled(laptop.connect());
-    for (const step of isReplaced ? [DELETE, INVITE] : [INVITE]) await settled(step(pageOf(laptop)));
-    await settled(phone.connect());
-    if (state === "was lost") await sendAgain(phone);
-    expect([pageOf(laptop).now?.note, slugsOn(phone)]).toEqual(isReplaced ? [undefined, ["seen-lost"]] : ["approved", []]);
-  }),
+])(
+  "an approval that $state in a restore counts only for the record that its author saw (replaced: $isReplaced)",
+  ({ state, isReplaced }) =>
+    withTeam(async ({ phone, laptop, settled, restoreCluster, sendAgain }) => {
+      if (state === "waited") phone.disconnect();
+      await settled(APPROVE(pageOf(phone)));
+      for (const device of [phone, laptop]) device.disconnect();
+      await restoreCluster();
+      await settled(laptop.connect());
+      for (const step of isReplaced ? [DELETE, INVITE] : [INVITE]) await settled(step(pageOf(laptop)));
+      await settled(phone.connect());
+      if (state === "was lost") await sendAgain(phone);
+      expect([pageOf(laptop).now?.note, slugsOn(phone)]).toEqual(
+        isReplaced ? [undefined, ["seen-lost"]] : ["approved", []],
+      );
+    }),
 );
 
 const publish = ({ copy }: Phone, key: "dev-page-2" | "dev-page-3") =>

@@ -55,21 +55,23 @@ it.each([false, true])(
 it.each([
   { value: "second", first: ["do not sail", "second"], refused: [], last: ["do not sail", "second"] },
   { value: null, first: ["do not sail"], refused: ["seen-lost"], last: [undefined] },
-])("a lost edit that an upgrade has moved doesn't take an unseen value at its new place ($value)", ({ value, first, refused, last }) =>
-  withPhone(async (scene) => {
-    const { c, phone } = scene;
-    await written(scene);
-    await backUpNow(c, "eu1");
-    await editOld(phone, TAKEN, value);
-    await editOld(phone, FREE, "second");
-    await c.kernel.sleep(3_000);
-    await phone.load(RELEASE);
-    await scene.reconnectAfterRestore();
-    for (const entry of phone.copy.refused) await entry.again();
-    await c.kernel.sleep(3_000);
-    expect([phone.copy.refused.map(({ slug }) => slug), ...notesOn(phone)]).toEqual([refused, first, ["second"]]);
-    await phone.copy.refused[0]?.again();
-    await c.kernel.sleep(3_000);
-    expect([phone.copy.refused, ...notesOn(phone)]).toEqual([[], last, ["second"]]);
-  }),
+])(
+  "a lost edit that an upgrade has moved doesn't take an unseen value at its new place ($value)",
+  ({ value, first, refused, last }) =>
+    withPhone(async (scene) => {
+      const { c, phone } = scene;
+      await written(scene);
+      await backUpNow(c, "eu1");
+      await editOld(phone, TAKEN, value);
+      await editOld(phone, FREE, "second");
+      await c.kernel.sleep(3_000);
+      await phone.load(RELEASE);
+      await scene.reconnectAfterRestore();
+      for (const entry of phone.copy.refused) await entry.again();
+      await c.kernel.sleep(3_000);
+      expect([phone.copy.refused.map(({ slug }) => slug), ...notesOn(phone)]).toEqual([refused, first, ["second"]]);
+      await phone.copy.refused[0]?.again();
+      await c.kernel.sleep(3_000);
+      expect([phone.copy.refused, ...notesOn(phone)]).toEqual([[], last, ["second"]]);
+    }),
 );
