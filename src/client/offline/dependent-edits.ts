@@ -37,14 +37,22 @@ function byTheRules(earlier: Part, later: Part, { parts, saw, isAsked, taken, re
   const counts = isInDoubt ? earlier.ops.filter((op) => /crement/.test(placeOf(op)[0].op)) : [];
   return (
     later.onlyIf ||
-    // To give back what was never taken would raise the stock.
-    (hasOp(earlier, /take|dec/) && hasOp(later, /give/)) ||
+    givesBack(earlier, later) ||
     // Later edits were meant for the new record, and not for one that somebody else has at the key, or that the edit deletes.
     parts.some(({ ops }, at) => ops[0]?.op === "delete" || (saw?.[at]?.isNew ?? saw?.[at]?.revision === null)) ||
     // If a node has taken those counts, only that node knows their ranges.
     later.ops.some((op) => counts.some((count) => undoes(op, count)))
   );
 }
+
+/** To give back what was never taken would raise the stock. */
+function givesBack(earlier: Part, later: Part): boolean {
+  return hasOp(earlier, /take|dec/) && hasOp(later, /give/);
+}
+
+/** For `again()`: a person may overrule a plain refusal of the earlier edit, except by giving back what that edit has not taken. */
+export const whileListed: Depends = (earlier, later, edit) =>
+  edit.isAsked ? byTheRules(earlier, later, edit) : givesBack(earlier, later);
 
 function hasOp({ ops }: Part, name: RegExp): boolean {
   return ops.some((op) => name.test(placeOf(op)[0].op));

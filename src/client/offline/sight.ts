@@ -3,7 +3,7 @@ import { isObject, memberOf, type Path, placeOf, removes } from "../places.ts";
 import { plain } from "../typed-values.ts";
 import { hasBounds } from "./apply.ts";
 import type { Copy } from "./copy.ts";
-import { dependentsOf } from "./dependent-edits.ts";
+import { dependentsOf, whileListed } from "./dependent-edits.ts";
 import type { Edit, Part, Refusal, Saw } from "./device.ts";
 import { type Pending, partsOf } from "./edit-index.ts";
 import { legacySight } from "./legacy/sight.ts";
@@ -55,8 +55,8 @@ export function sightAgain(copy: Copy, old: Edit): Sight {
   };
   const reason = warning ?? (old.isLost && copy.device.nowMs() - old.atMs > LASTING_MS && OLD);
   if (reason) return { ...same, refusal: { ...refusal, slug, detail: `${reason}: decide again`, warning: "" } };
-  const earlier = copy.refused.filter(({ id, isAsked }) => isAsked && old.saw?.some((saw) => sawEdit(saw, id)));
-  if (dependentsOf(earlier, [{ ...old, n: Number.MAX_VALUE }], { slug, detail }).length > 0)
+  const earlier = copy.refused.filter(({ id }) => old.saw?.some((saw) => sawEdit(saw, id)));
+  if (dependentsOf(earlier, [{ ...old, n: Number.MAX_VALUE }], { slug, detail }, whileListed).length > 0)
     return { ...same, refusal };
   // After these refusals, the person decides on what shows now.
   const looksAgain = old.id

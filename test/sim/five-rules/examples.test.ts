@@ -10,7 +10,10 @@ import { restoredNode } from "../twins.ts";
 // Situations whose results a reader can predict from the five rules of docs/build/offline.md.
 
 const KEY = "dev-page-1";
-type Field = Record<"set" | "add" | "remove" | "clear" | "increment" | "reset" | "take", (...args: unknown[]) => void>;
+type Field = Record<
+  "set" | "add" | "remove" | "clear" | "increment" | "reset" | "take" | "giveBack",
+  (...args: unknown[]) => void
+>;
 type Change = (record: Record<"note" | "tags" | "milk" | "stock", Field>) => unknown;
 const field = (name: string, op: object): object => ({ op: "update", field: name, ops: [op] });
 const note = (value: string): object => field("note", { op: "assign", value });
@@ -318,4 +321,14 @@ example("a sale counts in a newer counter, also during a partition", [stock(10)]
   await s.edit(s.ada, (it) => it.stock.take());
   await s.sync(s.ada);
   await s.heal();
+});
+
+const BOTH_LISTED = "{stock:8} out-of-bounds out-of-bounds";
+
+example("`again` gives nothing back while the sale is listed", [stock(9)], BOTH_LISTED, async (s) => {
+  await s.edit(s.ada, (it) => it.stock.take(9));
+  await s.edit(s.ada, (it) => it.stock.giveBack(9));
+  await s.write("eu1", SALE);
+  await s.sync(s.ada);
+  await s.ada.copy.refused[1]?.again();
 });
