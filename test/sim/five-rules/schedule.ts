@@ -86,6 +86,8 @@ interface Device {
   node: Node;
   losses: number;
   isSilent: boolean;
+  /** False while the current step has opened no feed. */
+  isConnected?: boolean;
 }
 
 export class RuleBroken extends Error {}
@@ -394,6 +396,7 @@ class Schedule {
     const request: SimCluster["request"] = async (node, asked, options) => {
       if (node !== device.node) throw new TypeError("this node is out of reach");
       const response = await this.#request(device.node, asked, options);
+      device.isConnected ||= asked.method === "GET" && response.status === 200;
       return asked.method === "GET" && response.status === 200 ? noting(response, device.sent) : response;
     };
     const onBatch = (body: string, answer: string | null): void => {
@@ -413,7 +416,7 @@ class Schedule {
       for (const taking of device.told[key]) device.everTold[key].add(taking);
     }
     // The feed has no event for a record that stays absent, but the mark tells which edits it has.
-    for (const key of KEYS) {
+    for (const key of device.isConnected ? KEYS : []) {
       const both = new Set([...device.told[key], ...this.#at[device.node][key]]);
       const isAbsent = [device.told[key], this.#at[device.node][key]].every((one) => viewOf(one).shown.length === 0);
       if (isAbsent) device.told[key] = both;
@@ -449,7 +452,7 @@ class Schedule {
   async #connect(device: Device, node: Node, how: "sync" | "follow" | "silence"): Promise<void> {
     const { phone } = device;
     const { kernel } = this.#c;
-    Object.assign(device, { node, isSilent: how === "silence" });
+    Object.assign(device, { node, isSilent: how === "silence", isConnected: false });
     device.sent.clear();
     Object.assign(phone, { isExpired: how === "follow", lostPercent: device.isSilent ? 100 : 0, isDeaf: false });
     let hasBeenLive = false;
