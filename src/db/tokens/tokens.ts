@@ -61,7 +61,8 @@ export const SHORT_TOKENS_LEVEL = 4;
 
 /** What the writer had seen when it wrote with `Starling-Context` (WriteRequest.seen). */
 export type CausalContext =
-  { readonly dots: readonly Dot[]; readonly names?: Names } | { readonly vector: VersionVector };
+  | { readonly dots: readonly Dot[]; readonly names?: Names; readonly ids?: readonly number[] }
+  | { readonly vector: VersionVector };
 
 /** Creates and parses the opaque tokens that clients send back: contexts, sessions, cursors, feed tokens and receipts. Each has a version,
  *  a body and a MAC. The MAC is needed because a forged context could suppress a future write. Every node can read the tokens of the
@@ -176,7 +177,7 @@ export class Tokens {
     const markAt = text.indexOf(MARK);
     if (markAt >= 0) {
       const dots = this.#openMarked(key, text.slice(0, markAt), text.slice(markAt + 1));
-      return isOfHome ? { dots } : byIds(dots);
+      return isOfHome ? this.#byDots(dots) : byIds(dots);
     }
     const input = this.#open("context", contextScope(key), text, MAX_TOKEN_CHARS);
     const kind = input.u8();
@@ -185,8 +186,12 @@ export class Tokens {
     const dots = readDots(input);
     const named = kind === NAMED ? readNames(input, dots) : undefined;
     input.end();
-    if (!isOfHome) return byIds(dots, named);
-    return named ? { dots, names: named.counters } : { dots };
+    return isOfHome ? this.#byDots(dots, named) : byIds(dots, named);
+  }
+
+  #byDots(dots: readonly Dot[], named?: ReturnType<typeof readNames>): CausalContext {
+    if (named) return { dots, names: named.counters, ids: named.ids };
+    return this.#featureLevel() < IDS_LEVEL ? { dots } : { dots, ids: NO_IDS };
   }
 
   /** The bytes are checked by their hash before they are read, because a few bytes can name a million dots. */
@@ -412,6 +417,8 @@ const NAMED = 3;
 const DOTS_OF_HOME = 4;
 
 /** The context for the time after a move, which has given all values new dots. */
+const NO_IDS: readonly number[] = [];
+
 function byIds(dots: readonly Dot[], named?: ReturnType<typeof readNames>): CausalContext {
   const { counters = NO_NAMES, ids = [] } = named ?? {};
   const values = [...dots.map(idOfDot), ...ids].map((id) => [id, id] as const);

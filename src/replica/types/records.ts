@@ -88,6 +88,8 @@ export interface WriteRequest extends RowKey {
 /** A causal context may also name values by id, and counts by their ranges. */
 export interface SeenNames {
   readonly names?: Names;
+  /** Set for a context of this home: the ids of its values that don't follow from its dots. */
+  readonly ids?: readonly ValueId[];
 }
 
 export interface NamedWrite {

@@ -1,9 +1,12 @@
 import {
   type Add,
   type BackOp,
+  type Cell,
   type Dot,
+  dotKey,
   type ExactWrite,
   hasKind,
+  idOf,
   idOfBytes,
   idOfDot,
   incarnationsAfter,
@@ -20,6 +23,7 @@ import {
   withIncarnations,
   withTombstones,
 } from "../../../crdt/index.ts";
+import { isSettled } from "../../core/conflicts/settled.ts";
 import type { WriteRequest } from "../types/records.ts";
 
 // The part of a local write that needs feature level 5: ids for its values, tombstones for its removals, and its record's incarnations.
@@ -44,11 +48,12 @@ export interface ExactInput {
 export function planExactly<T extends Plan>(
   input: ExactInput,
   given: Ops,
-  seen: Seen,
+  byDots: Seen,
   plan: (ops: Ops, seen: Seen) => T,
 ): T {
   const { request, stored, next } = input;
   const { named } = request;
+  const seen = withMovedValues(request, stored, byDots);
   const ops = given.some(isBound) ? withCounterIds(given, idOfWrite(request, next)) : given;
   const namings = named?.namings ?? namingsOfContext(request);
   const all = named ? named.all : request.life === undefined ? undefined : namesInContext(request);
@@ -57,6 +62,21 @@ export function planExactly<T extends Plan>(
   const known = seenByName(write, seen, all);
   const planned = plan(ops, known);
   return withTombstones(write, known, named ? { ...planned, adds: withId(planned.adds, named.id) } : planned);
+}
+
+/** If the bucket has moved away and back since a context was made, the context's values have new dots, and still have their ids. */
+function withMovedValues({ seen: context }: WriteRequest, { cells }: Row, seen: Seen): Seen {
+  if (seen === "blind" || context === "blind" || !("ids" in context && context.ids)) return seen;
+  const gone = seen.filter((dot) => !cells.has(dotKey(dot)));
+  if (gone.length === 0) return seen;
+  const ids = new Set<unknown>([...gone.map(idOfDot), ...context.ids]);
+  const moved = [...cells.values()].filter((cell) => mayHaveMoved(cell) && ids.has(idOf(cell)));
+  return [...seen, ...moved.map(({ dot }) => dot)];
+}
+
+/** Leaves out the values that a policy has written. Below feature level 5, a merged value got the id of one of its parts. */
+function mayHaveMoved(cell: Cell): boolean {
+  return ("id" in cell.content || "origin" in cell.content) && !isSettled(cell);
 }
 
 /** False for nearly all writes, and fast for those. */

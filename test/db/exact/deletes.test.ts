@@ -3,6 +3,7 @@ import { ABSENT_MAX, isTombstone, LASTING_MS, onceOf, TOMBSTONES_MAX } from "../
 import { clientAt, numbered } from "../../cluster/placement/records-kit.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { newestState, setHome, settled } from "../../sim/homes.ts";
+import { moved } from "../../sim/moves.ts";
 import { get, ops } from "../../sim/scenarios/kit.ts";
 import {
   assign,
@@ -201,6 +202,11 @@ describe("a context", () => {
   it.each([
     ["a move", async () => {}, (scene: Scene) => scene.move()],
     ["a resharding after a move", (scene: Scene) => scene.move(), ({ c }: Scene) => reshard(c)],
+    [
+      "a move there and back",
+      async () => {},
+      (scene: Scene) => scene.move().then(() => moved(scene.c, "eu1", "everywhere")),
+    ],
   ])("survives %s, and replaces only what it saw", (_, before, between) =>
     inScene(async (scene, c) => {
       for (const key of ["alone", "changed"]) await scene.must("eu1", `PUT /v1/kv/b/${key}`, '"first"');
