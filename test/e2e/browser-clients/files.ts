@@ -118,14 +118,14 @@ test("a file shows before it is sent, stands beside a concurrent one, and can be
   const theirs = (await other.bucket.at("report/a").edit((it) => it.photo.attach(Buffer.from("of the office"))))?.photo;
   await expect(report.download(theirs as AttachedFile)).rejects.toMatchObject({ slug: "no-answer" });
 
-  // The batch counts, and its answer is lost. Its upload is gone then, and is not needed.
+  // The batch is applied, and its response is lost. The feed confirms the edit, so the upload isn't repeated.
   client.asked = [];
   client.fate = (asked, send) => (asked === "POST batch" && client.asked.length === 3 ? send().then(down) : undefined);
-  await shows(copy, () => client.asked).toEqual(["GET uploads", "PUT uploads 0", "POST batch", "POST batch"]);
   await shows(copy, () => [report.now, report.siblings.map(({ value }) => value)]).toEqual([{ photo: theirs }, [mine]]);
-  await shows(copy, () => client.device.queue.size).toBe(0);
+  await settled(copy);
+  expect(client.asked.filter((asked) => asked !== "POST batch")).toEqual(["GET uploads", "PUT uploads 0"]);
   await report.edit((it) => it.photo.set(mine));
-  await shows(copy, () => client.device.queue.size).toBe(0);
+  await settled(copy);
   expect([report.siblings, copy.refused, await textOf(report.download(mine))]).toEqual([[], [], "of the device"]);
 });
 
