@@ -421,7 +421,7 @@ class Schedule {
       const isAbsent = [device.told[key], this.#at[device.node][key]].every((one) => viewOf(one).shown.length === 0);
       if (isAbsent) device.told[key] = both;
     }
-    device.losses = this.#losses;
+    if (device.isConnected) device.losses = this.#losses;
   }
 
   #answered(device: Device, body: string, answer: string): void {
