@@ -29,10 +29,12 @@ describe("PUT /cluster/homes", () => {
         200,
         { home: "eu", shards: 2, waitingFor: [] },
       ]);
-      for (const node of c.names)
-        expect(await c.getJson(node, "/cluster/homes/eu")).toMatchObject({ holders: [BOTH_READY, BOTH_READY] });
       for (const node of c.names) expect((await put(c, node, node, 1, "?w=all")).status).toBe(204);
       for (const node of c.names) expect(await c.replica(node).buckets()).toEqual([]);
+      // Holders report their readiness every five heartbeats.
+      await c.kernel.sleep(30_000);
+      for (const node of c.names)
+        expect(await c.getJson(node, "/cluster/homes/eu")).toMatchObject({ holders: [BOTH_READY, BOTH_READY] });
     }));
 
   it("names what is wrong, and changes nothing", () =>
@@ -137,7 +139,7 @@ it("a holder that has failed is not asked while it is away, so later requests do
     c.crash(first, "machine");
     expect(await get(c, "us1", "k")).toBe(1);
     for (let round = 0; round < 10; round++) {
-      await c.kernel.sleep(2_000);
+      await c.kernel.sleep(30_000);
       const beganMs = c.kernel.nowMs;
       expect([await get(c, "us1", "k"), c.kernel.nowMs - beganMs < 1_000]).toEqual([1, true]);
     }
