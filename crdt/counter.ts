@@ -211,9 +211,9 @@ function planReset({ leavesDot }: ResetOp, { seen, actor }: SlotView): { adds: R
   }
   const sorted = [...sums.values()].sort(inOrder);
   return {
-    adds: sorted.length > 0 || leavesDot || seen.some(isRanges) ? [{ kind: "reset", seen: sorted }] : [],
+    adds: sorted.length > 0 || leavesDot || seen.some(showsWithoutSums) ? [{ kind: "reset", seen: sorted }] : [],
     removes,
   };
 }
 
-const isRanges = ({ content }: SeenCell): boolean => content.kind === "ranges";
+const showsWithoutSums = ({ content }: SeenCell): boolean => content.kind === "ranges" || content.kind === "reset";
