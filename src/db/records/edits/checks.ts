@@ -14,6 +14,7 @@ import {
   type Op,
   onlyRemoves,
   type Row,
+  rangesIn,
   samePath,
   seenValueOf,
   subtract,
@@ -107,7 +108,7 @@ function whyInexact(item: EditItem, { row, stored }: Found): Reason | null {
   const named = new Set<Cell>();
   for (const naming of item.namings) {
     const met = cellsMetBy(naming.op, row);
-    const removed = namedAmong(met, withOwn(naming.names, naming.received), stored);
+    const removed = namedAmong(met, withCancelled(withOwn(naming.names, naming.received), met), stored);
     if (hasOtherStock(met, removed, naming.names)) return "stock";
     for (const cell of removed) named.add(cell);
     for (const cell of met) if (!named.has(cell)) left.add(cell);
@@ -125,6 +126,13 @@ function whyInexact(item: EditItem, { row, stored }: Found): Reason | null {
 
 function withOwn(names: Names, own: readonly IdRange[] = []): Names {
   return { ...names, ids: [...names.ids, ...own] };
+}
+
+/** The removal of a reset also removes the sums that it has cancelled. A device has no names for those if it had not heard of them. */
+function withCancelled(names: Names, met: readonly Cell[]): Names {
+  const isNamed = memberOf(names.ids);
+  const resets = met.filter((cell) => cell.content.kind === "reset" && isNamed(idOf(cell)));
+  return { ...names, ranges: [...names.ranges, ...resets.flatMap(rangesIn)] };
 }
 
 function hasOtherStock(met: readonly Cell[], removed: readonly Cell[], names: Names): boolean {
