@@ -87,8 +87,8 @@ function withNewOwnIds(copy: Copy, { key, saw }: Pending): Saw {
   const newIds = new Map<number, number>();
   for (const { edit } of copy.work(key))
     for (const id of edit.formerIds ?? [])
-      if (edit.id && sawEdit(saw, id)) {
-        own.push([edit.id, edit.id]);
+      if (edit.id && (sawEdit(saw, id) || saw?.names?.flat().includes(`${id}`))) {
+        own.push([id, id], [edit.id, edit.id]);
         newIds.set(id, edit.id);
       }
   const renamed = (name: string): string => name.replace(/^\d+/, (id) => `${newIds.get(Number(id)) ?? id}`);
