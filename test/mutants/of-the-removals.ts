@@ -8,6 +8,7 @@ const example = (named: RegExp): Finder => ({ tests: "test/sim/five-rules/exampl
 const schedule = (named: RegExp): Finder => ({ tests: "test/sim/five-rules/five-rules.test.ts", named });
 
 const dependents = inFile("src/client/offline/dependent-edits.ts");
+const sight = inFile("src/client/offline/sight.ts");
 const removal = inFile("crdt/exact-removal.ts");
 const collection = inFile("src/replica/gc/tombstone-gc.ts");
 const carried = inFile("src/replica/migration/values.ts");
@@ -89,9 +90,29 @@ export const ofTheRemovals: readonly Mutant[] = [
     "!/delete|Field|reset/.test(placeOf(op)[0].op)",
     "true",
   ]),
-  inFile("src/client/offline/sight.ts")("names-only-what-shows", schedule(/schedule 29$/), [
-    "[...itemsOf(told), ...shown]",
-    "shown",
+  sight("names-only-what-shows", schedule(/schedule 29$/), ["[...itemsOf(told), ...shown]", "shown"]),
+  sight("again-keeps-old-token", example(/removes what shows now/), ['seen: "", saw }', "seen: old.seen, saw }"]),
+  sight("again-takes-new-token", example(/removes what showed before/), ['seen: "", saw }', "saw }"]),
+  sight("repeat-of-received-edit-not-named", example(/sent again as a new edit/), [
+    "saw?.names?.flat().includes(",
+    "[].includes(",
+  ]),
+  checks(
+    "incarnation-guessed",
+    example(/replaced every value/),
+    [
+      "{ request, edit, terms, shown }: EditItem, found",
+      "{ request, edit, terms, shown, vector }: EditItem & { vector: VersionVector }, found",
+    ],
+    [
+      "incarnationsOf(row).some((id) => !incarnations.includes(id))",
+      "![...row.cells.values()].some(({ dot }) => vector.covers(dot))",
+    ],
+  ),
+  checks("cancelled-sum-counts-as-left", example(/a reset has cancelled/), ["...resets.flatMap(rangesIn)", ""]),
+  inFile("crdt/counter.ts")("second-reset-removes-counter", example(/a second reset/), [
+    ' || content.kind === "reset";',
+    ";",
   ]),
   dependents("condition-ignores-refused-edit", example(/conditional edits along/), ["later.onlyIf ||", ""]),
   dependents("removal-ignores-count-in-doubt", example(/count in doubt/), [

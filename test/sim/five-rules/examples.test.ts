@@ -72,6 +72,18 @@ class Scene {
     phone.disconnect();
   }
 
+  async syncWithoutResponses(phone: Phone, node: string): Promise<void> {
+    this.#node = node;
+    phone.lostPercent = 100;
+    phone.connect();
+    for (let turns = 0; turns < 10; turns++) {
+      await this.c.kernel.sleep(1_000);
+      phone.copy.retry();
+    }
+    phone.disconnect();
+    phone.lostPercent = 0;
+  }
+
   async again(phone: Phone): Promise<void> {
     await this.sync(phone);
     for (const entry of phone.copy.refused) await entry.again();
@@ -332,3 +344,94 @@ example("`again` gives nothing back while the sale is listed", [stock(9)], BOTH_
   await s.sync(s.ada);
   await s.ada.copy.refused[1]?.again();
 });
+
+example("a second reset leaves the counter at 0", [note("a"), milk(4)], "{note:a,milk:0}", async (s) => {
+  await s.edit(s.ada, (it) => it.milk.reset());
+  await s.write("eu1", { op: "removeField", field: "milk" });
+  await s.c.kernel.sleep(60_000);
+  await s.sync(s.ada);
+  await s.write("eu1", field("milk", { op: "reset" }));
+});
+
+example(
+  "a delete from before a restore takes the counts that a reset has cancelled",
+  [milk(4)],
+  "absent",
+  async (s) => {
+    await backUpNow(s.c, "eu1");
+    await s.edit(s.ada, (it) => it.milk.reset());
+    await s.edit(s.ada, "delete", IF);
+    await s.restore();
+    await s.write("eu1", milk(1));
+    await s.sync(s.ada);
+    expect(s.ada.copy.refused).toHaveLength(2);
+    await s.again(s.ada);
+  },
+);
+
+example(
+  "a lost edit replaces its device's value that was sent again as a new edit",
+  [note("a")],
+  "{note:c}",
+  async (s) => {
+    await backUpNow(s.c, "eu1");
+    await s.write("eu1", add("x"));
+    await s.sync(s.ada);
+    await s.edit(s.ada, (it) => [it.note.set("b"), it.tags.clear()]);
+    await s.sync(s.ada);
+    await s.edit(s.ada, (it) => it.note.set("c"));
+    await s.sync(s.ada);
+    await s.restore();
+    await s.write("eu1", add("y"));
+    await s.sync(s.ada);
+    await s.ada.copy.refused[0]?.again();
+    await s.sync(s.ada);
+    expect(s.ada.copy.refused.map(({ slug }) => slug).sort()).toEqual(["restored", "seen-lost"]);
+    for (const slug of ["seen-lost", "restored"])
+      await s.ada.copy.refused.find((entry) => entry.slug === slug)?.again();
+  },
+);
+
+example(
+  "a condition holds although others have replaced every value",
+  [note("a")],
+  "{note:b,tags:[paid]}",
+  async (s) => {
+    await s.edit(s.ada, (it) => it.tags.add("paid"), IF);
+    await s.write("eu1", note("b"));
+  },
+);
+
+/** Ada's edit is refused at this node, after a first attempt whose response was lost. */
+async function refusedAtRetry(s: Scene, node: string): Promise<void> {
+  await s.syncWithoutResponses(s.ada, node);
+  await s.sync(s.ada, node);
+  expect(s.ada.copy.refused).toMatchObject([{ slug: "seen-lost" }]);
+}
+
+example("`again` removes what shows now, also at a node that is missing it", [add("x")], "{tags:[x]}", async (s) => {
+  await s.edit(s.ada, (it) => it.tags.remove("y"));
+  s.c.cutRegion("us");
+  await s.write("eu1", add("y"));
+  await refusedAtRetry(s, "eu1");
+  await s.ada.copy.refused[0]?.again();
+  await s.sync(s.ada, "us1");
+  await s.heal();
+});
+
+example(
+  "`again` removes what showed before, also at a node that is missing it",
+  [add("x")],
+  "{tags:[x]}",
+  async (s) => {
+    s.c.cutRegion("us");
+    await s.write("eu1", add("y"));
+    await s.sync(s.ada);
+    await s.edit(s.ada, (it) => [it.tags.remove("y"), it.tags.remove("z")]);
+    await s.write("us1", add("z"));
+    await refusedAtRetry(s, "us1");
+    await s.ada.copy.refused[0]?.again();
+    await s.sync(s.ada, "us1");
+    await s.heal();
+  },
+);

@@ -360,7 +360,7 @@ class Schedule {
     const looksAgain = /seen-lost|precondition/.test(entry.slug);
     const next = looksAgain
       ? this.#look(device, key, old.isAsked ? write : { ...write, saw: new Set() })
-      : { ...write, saw: this.#withRepeats(device, write.saw) };
+      : this.#withRepeats(device, write);
     await this.#c.kernel.sleep(2);
     // The edit may no longer fit what shows, as a sale from a stock that is gone.
     const isQueued = await entry.again().then(
@@ -377,17 +377,17 @@ class Schedule {
     if (id !== old.id) this.#repeats.set(write, id);
   }
 
-  /** An edit that is sent again also removes the repeats of the device's edits that its author saw, unless those are listed. */
-  #withRepeats(device: Device, saw: ReadonlySet<Write>): Set<Write> {
-    const all = new Set(saw);
+  /** An edit that is sent again has also seen the repeats of the device's edits that its author saw, unless those are listed. */
+  #withRepeats(device: Device, edit: Write): Write {
     const live = this.#stored(device).flatMap(({ id, refusal }) => (refusal ? [] : id));
     const repeatOf = (write: Write): Write | undefined => {
       const id = this.#repeats.get(write) ?? 0;
       const repeat = device.writes.get(id)?.write;
       return !repeat || live.includes(id) ? repeat : repeatOf(repeat);
     };
-    for (const write of saw) all.add(repeatOf(write) ?? write);
-    return all;
+    const latest = (write: Write): Write => repeatOf(write) ?? write;
+    const view = edit.view && { ...edit.view, shown: edit.view.shown.map(latest) };
+    return { ...edit, saw: new Set([...edit.saw, ...[...edit.saw].map(latest)]), ...(view && { view }) };
   }
 
   // ---- connections
