@@ -2,8 +2,10 @@ import { spawn, spawnSync } from "node:child_process";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { MAIN, until } from "./cluster.ts";
 import { type DevCluster, freeBase, startDev } from "./dev-cluster.ts";
 
@@ -99,6 +101,25 @@ describe("a dev cluster", () => {
     expect(readdirSync(join(data, "us", "commits")), "what a clean stop leaves").toEqual(["lock.db"]);
     expect(ourProcesses()).toEqual([]);
   });
+
+  test("has the newest feature level from the first response of a new node on", async () => {
+    const args = [MAIN, "dev", "--fresh", "--data", data, "--ports", String(base)];
+    const supervisor = spawn(process.execPath, args, { stdio: "ignore" });
+    const firstResponseAt = async (port: number): Promise<unknown> => {
+      for (;;) {
+        const response = await fetch(`http://127.0.0.1:${port}/cluster/upgrade`).catch(() => null);
+        if (response) return response.json();
+        await sleep(20);
+      }
+    };
+    try {
+      const responses = await Promise.all([base, base + 10, base + 20].map(firstResponseAt));
+      for (const response of responses) expect(response).toMatchObject({ featureLevel: LEVEL_KNOWN });
+    } finally {
+      supervisor.kill();
+    }
+    await expectNothingRuns();
+  }, 120_000);
 
   test("that is killed outright takes its nodes with it", async () => {
     const { child, ended } = await start(process.execPath, MAIN, "dev");

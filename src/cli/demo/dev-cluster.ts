@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
-import { closeSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from "node:fs";
+import { closeSync, existsSync, mkdirSync, openSync, readFileSync, rmSync, statSync } from "node:fs";
 import { createServer } from "node:net";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -89,6 +89,8 @@ export async function startDevCluster(
     ]),
     `Stop the program that uses it, or choose other ports: starling dev --ports ${otherBasePort(plan)}`,
   );
+  if (!plan.nodes.some(({ dataDir }) => existsSync(dataDir)))
+    await (await import("./dev-bootstrap.ts")).bootstrapDevCluster(plan);
   const children: Child[] = [];
   let ready = false;
   for (const [at, node] of plan.nodes.entries()) {

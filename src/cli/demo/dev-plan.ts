@@ -28,6 +28,7 @@ export interface DevNode {
   readonly url: string;
 }
 
+export const DEV_CLUSTER_NAME = "dev";
 export const DEV_HOST = "127.0.0.1";
 const BASE_PORT = 7001;
 const PORTS_PER_REGION = 10;
@@ -142,7 +143,7 @@ bind = "${DEV_HOST}:${node.peerPort}"
 
 [cluster]
 id = ${quoted(plan.clusterId)}
-name = "dev"
+name = "${DEV_CLUSTER_NAME}"
 salt = "${plan.salt}"
 seeds = [${plan.nodes.map(({ gossipPort }) => `"${DEV_HOST}:${gossipPort}"`).join(", ")}]
 owners = [
