@@ -171,9 +171,7 @@ export class Copy {
   #index(edit: Edit): void {
     if (edit.refusal || edit.n <= this.place.counted) return;
     for (const part of partsOf(edit)) {
-      const earlier = this.pending.get(part.key) ?? [];
-      earlier.push(part);
-      this.pending.set(part.key, earlier);
+      if (!this.pending.get(part.key)?.push(part)) this.pending.set(part.key, [part]);
       this.#shown.delete(part.key);
     }
   }
