@@ -63,14 +63,15 @@ export async function partOf(bytes: FileBytes, from: number, end: number): Promi
   }
 }
 
-export interface ByteRange {
+export interface Download {
+  readonly path: string;
   readonly from: number;
   readonly to: number;
   readonly headers: { readonly range?: string };
 }
 
-/** Validates the arguments of a download, and returns which bytes it asks for. */
-export function rangeOf(file: AttachedFile, options: DownloadOptions): ByteRange {
+/** Validates the arguments of a download, and returns its request. */
+export function downloadOf(bucket: string, key: string, file: AttachedFile, options: DownloadOptions): Download {
   if (typeof file?.$file !== "string") throw refused("download needs a file of a record");
   checkNames(options, "from to signal");
   const { from = 0, to: end = file.size } = options;
@@ -78,19 +79,6 @@ export function rangeOf(file: AttachedFile, options: DownloadOptions): ByteRange
   const isEntireFile = from === 0 && to === file.size;
   if (!isEntireFile && !(Number.isInteger(from) && Number.isInteger(to) && from >= 0 && from < to))
     throw refused(`a file of ${file.size} bytes has none from ${from} to ${end}`, "bad-range");
-  return { from, to, headers: isEntireFile ? {} : { range: `bytes=${from}-${to - 1}` } };
-}
-
-/** Like `rangeOf`, with the path of the request. */
-export function downloadOf(
-  bucket: string,
-  key: string,
-  file: AttachedFile,
-  options: DownloadOptions,
-): ByteRange & { readonly path: string } {
-  return { ...rangeOf(file, options), path: downloadPathOf(bucket, key, file) };
-}
-
-export function downloadPathOf(bucket: string, key: string, file: AttachedFile): string {
-  return `/v1/files${encodedPathOf(bucket, key)}${new URLSearchParams({ file: file.$file, name: file.name ?? "", contentType: file.type })}`;
+  const path = `/v1/files${encodedPathOf(bucket, key)}${new URLSearchParams({ file: file.$file, name: file.name ?? "", contentType: file.type })}`;
+  return { path, from, to, headers: isEntireFile ? {} : { range: `bytes=${from}-${to - 1}` } };
 }

@@ -29,8 +29,8 @@ export function isInside(path: Path, above: Path): boolean {
 
 /** True if one operation's path is at or below the other's. */
 export function areAlong(a: Op, b: Op): boolean {
-  const [one, other] = [placeOf(a)[1], placeOf(b)[1]];
-  return isInside(one, other) || isInside(other, one);
+  const other = placeOf(b)[1];
+  return placeOf(a)[1].every((field, at) => at >= other.length || field === other[at]);
 }
 
 /** True if the operation removes or replaces what the other one wrote. */

@@ -1,5 +1,4 @@
 import { openOn } from "../../src/client/offline/offline.ts";
-import { onDemand } from "../../src/client/offline/on-demand.ts";
 import type { Offline, OfflineOptions } from "../../src/client/offline/types.ts";
 import type { Counter, NamedBucket, Register, SetOf } from "../../src/client/types.ts";
 import type { Rng } from "../../src/core/kernel/rng.ts";
@@ -8,9 +7,6 @@ import type { SimCluster } from "./cluster.ts";
 import type { ClientResponse } from "./http.ts";
 
 // The real offline client on a simulated phone: its line breaks and loses answers, its token expires, and its tab dies.
-
-// Loading a module takes real time, which would make the first run of a process differ from its replay.
-await onDemand();
 
 type Page = {
   readonly map: { readonly note: Register<string>; readonly tags: SetOf<string> } & {

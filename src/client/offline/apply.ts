@@ -56,7 +56,11 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
     const value = op === "add" ? [...new Set([...old, ...named])] : old.filter((one) => !named.includes(one));
     return value.length > 0 ? { type, value } : undefined;
   }
-  if (/attach|assign|bound/.test(op)) return { type, value: 0, ...assignedIn({ op, ...args }) };
+  if (op === "attach") {
+    const { upload, ...file } = args;
+    return { type, value: { $file: upload, ...file } };
+  }
+  if (op === "assign" || op === "bound") return { type, value: 0, ...args };
   if (op === "enable") return { type, value: true };
   if (type !== "counter") return undefined;
   if (op === "reset") return now && !begun.has(now) ? { type, value: 0 } : undefined;
@@ -68,12 +72,6 @@ function applyOne(now: Typed | undefined, { op, ...args }: Op, begun: Set<unknow
   const after = { ...now, type, value };
   if (!now || begun.has(now)) begun.add(after);
   return after;
-}
-
-/** The members of the register that an operation assigns. */
-export function assignedIn({ op, ops, field: _, upload, ...args }: Op): object {
-  if (op === "update") return assignedIn((ops as [Op])[0]);
-  return op === "attach" ? { value: { $file: upload, ...args } } : args;
 }
 
 /** No setting of a node allows more. */

@@ -9,8 +9,6 @@ export const ITEMS_MAX = 200;
 // Many proxies take 1 MiB, and a batch has more than its operations.
 export const CHARS_MAX = 900_000;
 
-export const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
-
 export interface Wire {
   /** True if a batch that a node may have taken can only be sent again unchanged. */
   readonly isFixed?: boolean;
@@ -62,8 +60,4 @@ export function nameOf(edits: readonly Edit[]): string {
 /** The number of a batch's last edit; NaN if its name has none. */
 export function numberIn(name: string): number {
   return Number(/_(\d+)\./.exec(name)?.[1]);
-}
-
-export function charsOf(edits: readonly Edit[]): number {
-  return JSON.stringify(edits.map(({ parts }) => parts)).length;
 }

@@ -171,7 +171,9 @@ export class Copy {
   #index(edit: Edit): void {
     if (edit.refusal || edit.n <= this.place.counted) return;
     for (const part of partsOf(edit)) {
-      if (!this.pending.get(part.key)?.push(part)) this.pending.set(part.key, [part]);
+      const earlier = this.pending.get(part.key) ?? [];
+      earlier.push(part);
+      this.pending.set(part.key, earlier);
       this.#shown.delete(part.key);
     }
   }

@@ -1,11 +1,11 @@
 // Downloads a file: from the queue while an edit there has it, and otherwise from a node.
 
-import { partOf, rangeOf } from "../files.ts";
+import { StarlingError } from "../errors.ts";
+import { downloadOf, partOf } from "../files.ts";
 import { throwIfAborted } from "../signals.ts";
 import type { AttachedFile, DownloadOptions } from "../types.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
-import { onDemand } from "./on-demand.ts";
 
 /** @param link used only for this download, because any tab may download and only the leader has a link */
 export async function download(
@@ -15,7 +15,7 @@ export async function download(
   file: AttachedFile,
   options: DownloadOptions,
 ): Promise<Response> {
-  const { from, to, headers } = rangeOf(file, options);
+  const { path, from, to, headers } = downloadOf(link.bucket, key, file, options);
   const { signal } = options;
   const bytes = [...copy.unsent, ...copy.refused].map(({ files }) => files?.[file.$file]).find(Boolean);
   throwIfAborted(signal);
@@ -37,5 +37,21 @@ export async function download(
     };
     return copy.device.responseOf?.(body, init) ?? new Response(body, init);
   }
-  return (await onDemand()).downloadFromNode(link, key, file, headers, signal);
+  // An error response from one node is more useful than no response from another.
+  let said = new StarlingError("no-answer", "this file is not on the device, and no node answers", 0);
+  for (const wasRefused of [false, true]) {
+    for (const node of link.nodes) {
+      const end = new AbortController();
+      signal?.addEventListener("abort", () => end.abort(signal.reason));
+      try {
+        const ask = await link.to(node, end, wasRefused);
+        return await link.within(end, ask(path, { headers }));
+      } catch (error) {
+        throwIfAborted(signal);
+        if ((error as StarlingError | undefined)?.status) said = error as StarlingError;
+      }
+    }
+    if (said.status !== 401) break;
+  }
+  throw said;
 }

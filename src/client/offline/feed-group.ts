@@ -1,6 +1,17 @@
 import { type Copy, exists } from "./copy.ts";
 import type { Edit, News, Place, Told } from "./device.ts";
-import { confirmed, dropping, isInMark, type MarkEvent, type Marks, marksAfter, withNews } from "./journal.ts";
+import {
+  confirmed,
+  dropping,
+  isInMark,
+  lostEdits,
+  MAY_LACK,
+  type MarkEvent,
+  marksAfter,
+  NODE_LOST,
+  RESTORED,
+  withNews,
+} from "./journal.ts";
 
 // Turns the events of the change feed between two tokens into one change of the copy.
 
@@ -23,23 +34,10 @@ export interface FeedGroup {
   readonly isForbidden?: boolean;
 }
 
-/** Why a snapshot may be missing confirmed edits: the cluster was restored, a node is lost, or the bucket has moved. */
-export type Loss = "restore" | "node" | "move";
-
-export function lossOf({ place, records, journal }: Copy, { isWhole, isLost, home }: FeedGroup): Loss | undefined {
-  if (!isWhole) return undefined;
-  if (!place.token && records.size + journal.chars > 0) return "restore";
-  if (isLost) return "node";
-  return place.home && home && place.home !== home ? "move" : undefined;
-}
-
-/** @param findLost returns the edits that `loss` has cost */
 export function newsOf(
   copy: Copy,
   group: FeedGroup,
   position: Pick<Place, "token" | "needsAnswer" | "valueBytesMax">,
-  loss?: Loss,
-  findLost?: (copy: Copy, group: FeedGroup, loss: Loss, marks: Marks) => Edit[],
 ): News {
   const { place, sending } = copy;
   const { records: told, batches, isWhole = false, isRenamed, isForbidden, home, rights } = group;
@@ -53,8 +51,12 @@ export function newsOf(
   );
   const settled = copy.refused.filter(({ refusal }) => batches.includes(refusal?.batch as string)).map(confirmed);
 
-  const isLoss = loss === "restore" || loss === "node";
-  const lost = (loss && findLost?.(copy, group, loss, marks)) ?? [];
+  const isMove = Boolean(place.home && home && place.home !== home);
+  const isRestored = !place.token && copy.records.size + copy.journal.chars > 0;
+  const why = isRestored ? (isForbidden ? MAY_LACK : RESTORED) : NODE_LOST;
+  const isLoss = isWhole && (isRestored || group.isLost);
+  const sharded = (group.shards?.length ?? 0) > 1 ? told : undefined;
+  const lost = isLoss || (isWhole && isMove) ? lostEdits(copy, { why, isMove: !isLoss, marks, batches, sharded }) : [];
 
   // Other rights come with a snapshot. No value of a record that the person may no longer read stays on the disk.
   const mayLackRights = (edit: Edit): unknown =>

@@ -1,5 +1,11 @@
+import { placeOf } from "../places.ts";
+import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
-import type { Count, Edit, Mark, NumberRange, Place, Taken } from "./device.ts";
+import { dependentsOf } from "./dependent-edits.ts";
+import type { Count, Edit, Mark, NumberRange, Place, Refusal, Taken, Told } from "./device.ts";
+import { partsOf } from "./edit-index.ts";
+import { idIn, rangesIn, rangesLeft } from "./names.ts";
+import { type Item, itemsOf, withPart } from "./values.ts";
 
 // The journal keeps the device's confirmed edits, and the marks say which of them a node has. An edit that a node is missing shows on top
 // of its records during a network partition. After a restore or the loss of a disk, it is listed among the refused edits.
@@ -8,6 +14,13 @@ import type { Count, Edit, Mark, NumberRange, Place, Taken } from "./device.ts";
 const JOURNAL_CHARS_MAX = 5_000_000;
 /** Stands for the marks of batches without names, in `Place.dropped`. */
 export const LEGACY_MARK = -1;
+
+export const RESTORED = { slug: "restored", detail: "the cluster was restored from a backup that lacks this edit" };
+export const NODE_LOST = { slug: "outcome-unknown", detail: "the node that has taken this edit is lost" };
+export const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster has lost writes, and may lack this edit" };
+const FORGOTTEN = { slug: "restored", detail: "nodes may lack work, and the device no longer has it" };
+const WAS_REMOVED = "others had removed or replaced what it writes";
+const WITHOUT_NAMES = "it acts on what shows now, and may undo later work";
 
 /** The data of an event `edits`. */
 export interface MarkEvent {
@@ -19,16 +32,16 @@ export interface MarkEvent {
   }[];
 }
 
-export type Marks = Place["marks"];
+type Marks = Place["marks"];
 
-export function isMarked(marks: Marks, index: number | string, n: number): boolean {
+function has(marks: Marks, index: number | string, n: number): boolean {
   return marks?.[index]?.has.some(([from, to]) => from < n && n <= to) ?? false;
 }
 
 /** Undefined if no mark of this device has ever listed the edit. */
 export function isInMark({ sending, place }: Copy, { taken }: Edit, marks = place.marks): boolean | undefined {
   const places = taken?.at.filter(([device]) => device === sending.device);
-  return places?.length ? places.some(([, index, n]) => isMarked(marks, index, n)) : undefined;
+  return places?.length ? places.some(([, index, n]) => has(marks, index, n)) : undefined;
 }
 
 /** @param isWhole the events come from a snapshot, so a mark without an event is empty */
@@ -73,6 +86,64 @@ function distinct<T>(all: readonly T[]): T[] {
 /** Returns an edit as the journal keeps it. It would be sent again only after a loss, when no token covers it. */
 export function confirmed(edit: Edit): Edit {
   return { ...edit, isConfirmed: true, isAsked: true, isLost: false, refusal: undefined, seen: "", files: undefined };
+}
+
+/** What a snapshot has said after the cluster has lost writes, or the bucket has moved. */
+export interface Loss {
+  readonly why: Refusal;
+  /** True after a move, when only an edit that a mark has listed can be known as lost. */
+  readonly isMove?: boolean;
+  readonly marks: Marks;
+  /** The names of the last batches without names. */
+  readonly batches: readonly string[];
+  /** The snapshot, if the bucket has several shards. Each of them may have lost other batches without names. */
+  readonly sharded?: ReadonlyMap<string, Told> | undefined;
+}
+
+/** Returns the confirmed edits that the cluster has lost, and the waiting edits that depend on them. All have their refusal. */
+export function lostEdits(copy: Copy, { why, isMove, marks, batches, sharded }: Loss): Edit[] {
+  const lastBatch = Math.max(0, ...batches.map(numberIn).filter(Boolean));
+  const hasChanged = ({ key }: { key: string }): unknown =>
+    sharded && sharded.get(key)?.revision !== copy.records.get(key)?.revision;
+  const lost = copy.journal.all().flatMap((edit): Edit[] => {
+    const isThere = isInMark(copy, edit, marks);
+    if (isThere ?? (isMove || (!edit.taken && edit.n <= lastBatch && !edit.parts.some(hasChanged)))) return [];
+    const warning = edit.taken ? (wasRemoved(copy, edit) ? WAS_REMOVED : undefined) : WITHOUT_NAMES;
+    const hasFile = edit.parts.some(({ ops }) => ops.some((op) => placeOf(op)[0].upload));
+    const { slug, detail } = isThere === undefined && (edit.taken || edit.n <= lastBatch) ? MAY_LACK : why;
+    const notes = [detail, warning, hasFile && "the device no longer has its file"].filter(Boolean);
+    const id = edit.taken && edit.id;
+    return [{ ...edit, id, isConfirmed: false, isLost: true, refusal: { slug, detail: notes.join("; "), warning } }];
+  });
+  const [, n] =
+    Object.entries(copy.place.dropped ?? {}).find(([index, last]) =>
+      Number(index) === LEGACY_MARK ? !isMove && last > lastBatch : !has(marks, index, last),
+    ) ?? [];
+  const { prefix: key = "", version } = copy.options;
+  const entry = { name: `dropped-${n}`, seen: "", counted: 0, atMs: copy.device.nowMs(), version, repeats: [] };
+  const forgotten = n ? [{ ...entry, n, parts: [{ key, ops: [] }], refusal: FORGOTTEN }] : [];
+  // A node may be taking the edits that were sent right now.
+  const waiting = copy.unsent.filter((edit) => edit.n > copy.sentTo);
+  return [...lost, ...forgotten, ...dependentsOf(lost, waiting, why)];
+}
+
+/** True if the device has seen that others removed a value of this edit. */
+function wasRemoved(copy: Copy, edit: Edit): boolean {
+  return partsOf(edit).some((part) => {
+    const told = copy.told(part.key);
+    if (told?.without?.includes(edit.id as number)) return false;
+    const items = itemsOf(told);
+    const ranges = rangesIn(items.flatMap(({ names }) => names));
+    const isStill = ({ names, path, element }: Item): boolean =>
+      rangesIn(names).some((range) => rangesLeft(range, ranges).length === 0) ||
+      // A count without a range went to a counter with bounds.
+      (names.length === 1 && names[0]?.endsWith("#")) ||
+      items.some(
+        (item) =>
+          item.element === element && `${item.path}` === `${path}` && item.names.some((name) => idIn(name) === edit.id),
+      );
+    return !withPart([], { ...part, onlyIf: undefined }, copy.work(part.key)).every(isStill);
+  });
 }
 
 /** Returns the edits that leave the journal, and `Place.dropped` after that.

@@ -2,9 +2,8 @@ import { StarlingError } from "../errors.ts";
 import { type Ask, type Link, RECONNECT } from "./connection.ts";
 import { type Copy, UNTRIED } from "./copy.ts";
 import type { News, Status, Told } from "./device.ts";
-import { type FeedGroup, lossOf, newsOf } from "./feed-group.ts";
+import { type FeedGroup, newsOf } from "./feed-group.ts";
 import type { MarkEvent } from "./journal.ts";
-import { onDemand } from "./on-demand.ts";
 import { makeSave, type Save } from "./persistence.ts";
 import { Sender } from "./sender.ts";
 
@@ -63,7 +62,7 @@ export class Leader {
     const { nodes } = this.#link;
     copy.listeners.add((news) => this.#hear(news));
     if (!copy.link[2]) copy.share({ link: UNTRIED });
-    if (!copy.sending.device) await this.#sender.note({ device: copy.device.newName() });
+    if (!copy.sending.device) await this.#save(() => ({ sending: { ...copy.sending, device: copy.device.newName() } }));
     // What a node says counts for more than another one's silence.
     let said: StarlingError | undefined;
     let wasRefused = false;
@@ -226,7 +225,7 @@ export class Leader {
     return this.#link.within(end, ask(`/v1/changes?${query}`)).catch(async (error: StarlingError) => {
       if (error.slug !== "bad-feed") throw error;
       // The cluster was restored from a backup. The records stay until the new snapshot is whole.
-      await (await onDemand()).noteRestore(this.#sender);
+      await this.#sender.noteRestore();
       await this.#keep({ ...emptyGroup(), home: place.home }, "");
       throw error;
     });
@@ -236,14 +235,12 @@ export class Leader {
   async #keep(group: FeedGroup, token: string): Promise<boolean> {
     const copy = this.#copy;
     if (copy.place.losses === undefined && copy.place.counted > 0) {
-      const { adoptedWork } = await onDemand();
+      const { adoptedWork } = await import("./legacy/wire.ts");
       await this.#save(() => adoptedWork(copy));
     }
-    const loss = lossOf(copy, group);
-    const findLost = loss && (await onDemand()).lostEdits;
     return this.#save(() => {
       const needsAnswer = this.#needsAnswer ?? copy.place.needsAnswer;
-      return newsOf(copy, group, { token, needsAnswer, valueBytesMax: this.#valueBytesMax }, loss, findLost);
+      return newsOf(copy, group, { token, needsAnswer, valueBytesMax: this.#valueBytesMax });
     });
   }
 }

@@ -1,12 +1,13 @@
 import { StarlingError } from "../errors.ts";
-import { CHARS_MAX, charsOf, type Ending, nameOf, numberIn, UNKNOWN, type Wire } from "./batch.ts";
+import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
+import { CHARS_MAX, type Ending, joined, nameOf, numberIn, type Wire } from "./batch.ts";
 import type { Link } from "./connection.ts";
 import type { Copy } from "./copy.ts";
 import { dependentsOf } from "./dependent-edits.ts";
 import type { Edit, Refusal, Sending } from "./device.ts";
 import type { FeedGroup } from "./feed-group.ts";
-import { onDemand } from "./on-demand.ts";
 import type { Save } from "./persistence.ts";
+import { upgradedQueue } from "./upgrade.ts";
 import { namedWire } from "./wire.ts";
 
 // Nodes recognize a retry that another node has taken for a day at least.
@@ -18,9 +19,12 @@ const ANSWER_MS = 60_000;
 const EDITS_MAX = 1_024;
 // A smaller batch that breaks off doesn't do so for its size.
 const CHARS_MIN = 50_000;
+const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
+const ROLLED_BACK = { ...UNKNOWN, detail: "this device was restored from a backup, and may have sent this edit" };
+const RENAMED = { ...UNKNOWN, detail: "a node may have taken this edit under another name of the person" };
 
 /** One attempt to send some edits. */
-export interface Attempt {
+interface Attempt {
   readonly edits: readonly Edit[];
   readonly wire: Wire;
   /** What was noted of earlier attempts that got no response. */
@@ -29,51 +33,50 @@ export interface Attempt {
   readonly others: readonly string[];
 }
 
-/** Sends the queue, one batch at a time, to the node whose feed is live. The functions in rare/ continue its work, and use its
- *  public members. */
+/** Sends the queue, one batch at a time, to the node whose feed is live. */
 export class Sender {
-  declare readonly copy: Copy;
-  declare readonly link: Link;
-  declare readonly save: Save;
+  readonly #copy: Copy;
+  readonly #link: Link;
+  readonly #save: Save;
   #legacyWire?: Wire;
   /** Lowered after a refusal, until the edit that is the reason goes alone. */
-  editsMax = EDITS_MAX;
+  #editsMax = EDITS_MAX;
   /** Halved when a batch was too large for the way to its node. */
-  charsMax = CHARS_MAX;
+  #charsMax = CHARS_MAX;
   /** What the node whose feed has begun last has said of itself. */
   #headers?: Headers;
   /** Since when nodes lack what the device saw, since when only a node that is away knows what became of a batch, and since when the
    *  feed has not confirmed a batch that was taken. */
-  sinceMs: { lack?: number | undefined; doubt?: number; taken?: number } = {};
+  #sinceMs: { lack?: number | undefined; doubt?: number; taken?: number } = {};
   /** The node and the edit of the last upload that is complete. */
-  uploaded = "";
+  #uploaded = "";
   /** How often nodes have said that they lack parts of the first edit's files. */
-  timesIncomplete = 0;
+  #timesIncomplete = 0;
 
   constructor(copy: Copy, link: Link, save: Save) {
-    this.copy = copy;
-    this.link = link;
-    this.save = save;
+    this.#copy = copy;
+    this.#link = link;
+    this.#save = save;
   }
 
   /** Time without any connection doesn't count as waiting for a node. */
   reset(): void {
-    this.sinceMs = {};
+    this.#sinceMs = {};
   }
 
   /** How long the queue has waited for the feed to tell a batch that was taken. NaN if it doesn't wait for that. */
   get untoldMs(): number {
-    return this.copy.device.nowMs() - (this.sinceMs.taken ?? Number.NaN);
+    return this.#copy.device.nowMs() - (this.#sinceMs.taken ?? Number.NaN);
   }
 
   /** Notes what a node says of itself when its feed begins. */
   async begin(headers: Headers): Promise<void> {
     this.#headers = headers;
     const nodeMs = Number(headers.get("starling-clock"));
-    const { sending, device } = this.copy;
+    const { sending, device } = this.#copy;
     const { caller = this.#caller } = sending;
     if (nodeMs)
-      await this.note({ caller, clock: { nodeMs, deviceMs: device.nowMs(), monotonicMs: device.monotonicMs?.() } });
+      await this.#note({ caller, clock: { nodeMs, deviceMs: device.nowMs(), monotonicMs: device.monotonicMs?.() } });
   }
 
   /** The person's name at the node. */
@@ -81,12 +84,21 @@ export class Sender {
     return this.#headers?.get("starling-caller") ?? undefined;
   }
 
+  /** The cluster was restored. Edits that the feed has confirmed are listed if they are lost, so they must not be sent again. Edits that
+   *  only a response has confirmed are unsent again. */
+  async noteRestore(): Promise<void> {
+    const { sending, place } = this.#copy;
+    const { sent, taken, answered, clock } = sending;
+    if (sent && sent.to <= place.counted) await this.#note({ sent: undefined, answered: sent.to });
+    else if (taken && answered > place.counted) await this.#save(() => ({ sending: { ...taken, clock } }));
+  }
+
   /** Looks for edits in the marks that this disk has never sent. Then the disk was restored from a backup, or copied, and the other disk
    *  may have sent the waiting edits up to that number. The copy goes on under a new name, and the result is true. It does the same if
    *  nodes have another name for the person, because they would apply an edit again that they have taken. */
   async noteMarks({ marks, batches }: FeedGroup): Promise<boolean> {
-    const copy = this.copy;
-    const { queue, sending, place } = copy;
+    const copy = this.#copy;
+    const { queue, sending, place, device } = copy;
     const named = marks.flatMap((mark) => mark.batches.flatMap(({ edits }) => edits));
     const foreign = [
       ...named.filter(({ id }) => !queue.some((edit) => edit.id === id) && !copy.journal.withId(id)).map(({ n }) => n),
@@ -95,18 +107,22 @@ export class Sender {
     const caller = this.#caller ?? sending.caller;
     const isRenamed = foreign.length > 0 || caller !== sending.caller;
     const last = isRenamed ? Math.max(...foreign, sending.sent?.to ?? 0) : copy.lastMarked(batches);
-    if (isRenamed || last > copy.sentTo)
-      await (await onDemand()).endMarked(
-        this,
-        last,
-        isRenamed ? { caller, isRolledBack: foreign.length > 0 } : undefined,
-      );
+    if (!isRenamed && last <= copy.sentTo) return false;
+    // Otherwise a mark names a batch without names, which a full disk couldn't note before its tab ended.
+    const edits = (await this.waiting()).filter(({ n }) => n <= last);
+    const ending = edits[0] && (await this.#wireFor(edits[0])).ended?.(edits, undefined, !isRenamed);
+    const renamed = { caller, device: device.newName(), after: undefined, taken: undefined, inDoubt: undefined };
+    if (!isRenamed) await this.#end(edits, undefined, ending);
+    else
+      await this.#end(edits, foreign.length > 0 ? ROLLED_BACK : RENAMED, {
+        sending: { ...ending?.sending, ...renamed },
+      });
     return isRenamed;
   }
 
   /** Returns the edits that have no answer. */
   async waiting(): Promise<readonly Edit[]> {
-    const copy = this.copy;
+    const copy = this.#copy;
     const { sent, answered } = copy.sending;
     const edits = await copy.readQueue(sent ? answered : Math.max(answered, copy.place.counted));
     return edits.filter(({ refusal }) => !refusal);
@@ -115,72 +131,69 @@ export class Sender {
   /** Moves all edits that wait to the refused ones. */
   async refuse(refusal: Refusal): Promise<void> {
     const edits = await this.waiting();
-    const sent = edits.filter(({ n }) => n <= (this.copy.sending.sent?.to ?? 0));
-    await this.end(sent, { ...UNKNOWN, batch: nameOf(sent) });
-    await this.end(edits.slice(sent.length), refusal);
+    const sent = edits.filter(({ n }) => n <= (this.#copy.sending.sent?.to ?? 0));
+    await this.#end(sent, { ...UNKNOWN, batch: nameOf(sent) });
+    await this.#end(edits.slice(sent.length), refusal);
   }
 
-  async wireFor({ id }: Edit): Promise<Wire> {
-    const [copy, { bucket }] = [this.copy, this.link];
+  async #wireFor({ id }: Edit): Promise<Wire> {
+    const [copy, { bucket }] = [this.#copy, this.#link];
     const { sent } = copy.sending;
     if (id && (sent ? sent.isNamed : true) && this.#headers?.has("starling-ids")) return namedWire(copy, bucket);
-    const { LegacyWire } = await onDemand();
+    const { LegacyWire } = await import("./legacy/wire.ts");
     this.#legacyWire ??= new LegacyWire(copy, bucket, () => !this.#headers?.has("starling-clock"));
     return this.#legacyWire;
   }
 
   /** Sends the next batch. Returns false if there is none. Throws if it should go to another node, or later. */
   async step(node: string, end: AbortController): Promise<boolean> {
-    const copy = this.copy;
+    const copy = this.#copy;
     const { taken } = copy.sending;
     // The next batch waits: its mark would end the edits of this one, which a disk may have lost.
     if (taken && copy.sending.answered > copy.place.counted) {
-      this.sinceMs.taken ??= copy.device.nowMs();
-      return this.isOver("taken") && this.save(() => ({ sending: { ...taken, clock: copy.sending.clock } }));
+      this.#sinceMs.taken ??= copy.device.nowMs();
+      return this.#isOver("taken") && this.#save(() => ({ sending: { ...taken, clock: copy.sending.clock } }));
     }
-    delete this.sinceMs.taken;
+    delete this.#sinceMs.taken;
     const before = copy.sending.sent;
-    let stored = await this.waiting();
-    if (stored.some(({ version = 0 }) => version !== (copy.options.version ?? 0)))
-      stored = await (await onDemand()).upgradeStored(this, stored);
-    const waiting = stored.filter(({ n }) => n <= (before?.to ?? Infinity));
+    const waiting = (await this.#upgraded(await this.waiting())).filter(({ n }) => n <= (before?.to ?? Infinity));
     const [first] = waiting;
-    if (!first) return before ? this.note({ sent: undefined, answered: before.to }) : false;
-    const wire = await this.wireFor(first);
+    if (!first) return before ? this.#note({ sent: undefined, answered: before.to }) : false;
+    const wire = await this.#wireFor(first);
     // Edits with names and edits without never share a batch, unless the cluster takes no names.
     const firstNamed = waiting.findIndex(({ id }) => !before && id && !first.id && copy.place.home);
     const alike = waiting.slice(0, firstNamed < 0 ? undefined : firstNamed);
     const edits = wire.firstBatch(
-      before && wire.isFixed ? alike : alike.slice(0, this.editsMax),
-      this.charsMax,
+      before && wire.isFixed ? alike : alike.slice(0, this.#editsMax),
+      this.#charsMax,
       Boolean(before),
     );
     const others = before?.nodes.filter((other) => other !== node) ?? [];
     const attempt = { edits, wire, before, others };
     const isOld = before && Math.abs(copy.device.nowMs() - before.atMs) > RECEIPT_MS;
     // A response says whether a level was met, and has contexts for later edits without names.
-    if (this.isConfirmed(edits) && (isOld || !(wire.isFixed || copy.place.needsAnswer)))
-      return this.endConfirmed(attempt);
+    if (this.#isConfirmed(edits) && (isOld || !(wire.isFixed || copy.place.needsAnswer)))
+      return this.#endConfirmed(attempt);
     // Nodes have forgotten their receipts, and this one has no such mark. Only those that were asked know whether the edits counted.
-    if (isOld && others.length > 0) return (await onDemand()).doubt(this, attempt);
+    if (isOld && others.length > 0) return this.#doubt(attempt);
     // A batch that may have counted needs no upload, unless a node says so.
-    if (first.files && (!before || this.timesIncomplete) && this.uploaded !== node + first.name)
-      return (await onDemand()).uploadFiles(this, node, end, attempt);
+    if (first.files && (!before || this.#timesIncomplete) && this.#uploaded !== node + first.name)
+      return this.#upload(node, end, attempt);
     return this.#send(node, end, attempt, isOld ? undefined : before?.atMs);
   }
 
   async #send(node: string, end: AbortController, attempt: Attempt, firstSentMs?: number): Promise<boolean> {
-    const copy = this.copy;
+    const copy = this.#copy;
     const { wire, before, others } = attempt;
     let { edits } = attempt;
-    const ask = await this.link.to(node, end);
+    const ask = await this.#link.to(node, end);
     // Noted before it is sent, so that the next tab knows which edits may have counted.
     const begin = (): Promise<boolean> => {
       const { answered } = copy.sending;
       const first = { to: lastOf(edits), version: copy.options.version, isNamed: !wire.isFixed };
       const sent = { ...(before ?? first), atMs: firstSentMs ?? copy.device.nowMs(), nodes: [...others, node] };
       const change = { taken: undefined, answered: before ? answered : Math.max(answered, copy.place.counted), sent };
-      return this.save(() => ({ sending: { ...copy.sending, ...change } }));
+      return this.#save(() => ({ sending: { ...copy.sending, ...change } }));
     };
     // Without such a note, only a single edit without names has the same batch in every tab.
     if (!(await begin()) && !before && wire.isFixed) {
@@ -190,72 +203,141 @@ export class Sender {
     // The next tab knows nothing of this batch, and an application's `fetch` may send it despite its aborted signal.
     if (copy.isClosed) return false;
     try {
-      const { headers, body } = wire.requestOf(edits, this.isOver("lack"));
+      const { headers, body } = wire.requestOf(edits, this.#isOver("lack"));
       const init = {
         method: "POST",
         headers: { "content-type": "application/json", ...headers },
         body: JSON.stringify(body),
       };
       const answer = ask("/v1/batch?atomic", init).then((response) => response.json());
-      return await this.#taken({ ...attempt, edits }, await this.link.within(end, answer, ANSWER_MS));
+      return await this.#taken({ ...attempt, edits }, await this.#link.within(end, answer, ANSWER_MS));
     } catch (error) {
       // Nothing was written, so this attempt must not put the refusal of a later one in doubt.
       const { slug, status } = Object(error) as Partial<StarlingError>;
-      if (!before && (slug === "session-not-met" || status === 401)) await this.note({ sent: undefined });
+      if (!before && (slug === "session-not-met" || status === 401)) await this.#note({ sent: undefined });
       // In a home, this node may have passed an earlier attempt to a holder that is away now.
       if (error instanceof StarlingError)
-        return this.notTaken(
+        return this.#notTaken(
           { ...attempt, edits, others: before && error.problem.holdersAway ? [...others, node] : others },
           error,
         );
       // A page can't read the 413 of a proxy at another origin, and on a slow line a large batch may never end.
-      if (before && charsOf(edits) > CHARS_MIN) this.charsMax = charsOf(edits) >> 1;
+      if (before && charsOf(edits) > CHARS_MIN) this.#charsMax = charsOf(edits) >> 1;
       throw error;
     }
   }
 
-  #taken({ edits, wire }: Attempt, answer: unknown): Promise<boolean> {
-    const { sending, queue } = this.copy;
-    this.editsMax = Math.min(EDITS_MAX, 2 * this.editsMax);
-    // As long as the node lacks something, the next batch would only wait again. The edits behind this batch have waited, too.
-    const isStillLacking =
-      (answer as { late?: boolean }).late || (this.isOver("lack") && queue.some(({ n }) => n > lastOf(edits)));
-    if (!isStillLacking) delete this.sinceMs.lack;
-    const ending = wire.ended?.(edits, answer, false);
-    return this.end(edits, undefined, { ...ending, sending: { taken: sending, ...ending?.sending } });
+  /** Rewrites the edits of older versions on the disk, and returns those that can be sent. */
+  async #upgraded(stored: readonly Edit[]): Promise<readonly Edit[]> {
+    const copy = this.#copy;
+    const { sent } = copy.sending;
+    // A batch that another version may have sent stays as it is. One of this version is still old on a disk that was full.
+    if (sent && sent.version !== copy.options.version) return stored;
+    const all = upgradedQueue(stored, copy.options, copy.journal);
+    const changed = all.filter((edit, at) => edit !== stored[at]);
+    // An edit that was dismissed meanwhile must not come back. With `sending`, the news doesn't wake the sender again.
+    if (changed.length > 0)
+      await this.#save(() => ({ edits: changed.filter(({ name }) => copy.has(name)), sending: copy.sending }));
+    return all.filter(({ refusal }) => !refusal);
   }
 
-  /** Throws the error if the batch may pass later, or at another node. */
-  async notTaken(attempt: Attempt, error: StarlingError, isFinal = false): Promise<boolean> {
-    const { slug, status } = error;
-    if (slug === "session-not-met") this.sinceMs.lack ??= this.copy.device.nowMs();
+  async #upload(node: string, end: AbortController, attempt: Attempt): Promise<boolean> {
+    const [edit] = attempt.edits as [Edit];
+    const link = this.#link;
+    // An upload may outlast a token, so each part asks for one.
+    const ask: AskForUpload = async (path, init) => link.within(end, (await link.to(node, end))(path, init), PART_MS);
+    for (const [item, { key, ops }] of joined([edit]).entries())
+      try {
+        await upload(ask, link.bucket, key, ops, edit.files ?? {});
+      } catch (error) {
+        if (!(error instanceof StarlingError)) throw error;
+        // No wait helps a file that can't be read or a key that no URL holds, and the queue must not wait for an upgrade of the cluster.
+        const isFinal = /file-unreadable|bad-key|level-not-final/.test(error.slug);
+        return this.#notTaken(attempt, Object.assign(error, { problem: { item } }), isFinal);
+      }
+    this.#uploaded = node + edit.name;
+    return true;
+  }
+
+  #taken({ edits, wire }: Attempt, answer: unknown): Promise<boolean> {
+    const { sending, queue } = this.#copy;
+    this.#editsMax = Math.min(EDITS_MAX, 2 * this.#editsMax);
+    // As long as the node lacks something, the next batch would only wait again. The edits behind this batch have waited, too.
+    const isStillLacking =
+      (answer as { late?: boolean }).late || (this.#isOver("lack") && queue.some(({ n }) => n > lastOf(edits)));
+    if (!isStillLacking) delete this.#sinceMs.lack;
+    const ending = wire.ended?.(edits, answer, false);
+    return this.#end(edits, undefined, { ...ending, sending: { taken: sending, ...ending?.sending } });
+  }
+
+  async #notTaken(attempt: Attempt, error: StarlingError, isFinal = false): Promise<boolean> {
+    const { edits, wire, before, others } = attempt;
+    const { slug, status, message: detail, problem } = error;
+    if (slug === "session-not-met") this.#sinceMs.lack ??= this.#copy.device.nowMs();
     const isRefusal = (status >= 400 && status < 500) || /quota/.test(slug);
     const mayPass = !isRefusal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug);
     if (mayPass && !isFinal) throw error;
-    return (await onDemand()).afterRefusal(this, attempt, error);
+    const change = wire.retry?.(edits, error);
+    if (change) return this.#note(change);
+    if (this.#isConfirmed(edits)) return this.#endConfirmed(attempt);
+    // The parts have expired, or went to another node.
+    if (slug === "upload-incomplete" && edits[0]?.files && this.#timesIncomplete++ < UPLOAD_TRIES) {
+      this.#uploaded = "";
+      return this.#note({ sent: before && others.length > 0 ? { ...before, nodes: others } : undefined });
+    }
+    // Edits with names may go in smaller batches although another node may have them. A batch without names may not.
+    if (edits.length > 1 && (others.length === 0 || !wire.isFixed)) {
+      const items = edits.flatMap(({ parts }, at) => parts.map(() => at));
+      this.#editsMax = wire.isFixed
+        ? edits.length >> 1
+        : Math.max(1, items[problem.item as number] ?? edits.length >> 1);
+      if (status === 413 && /proxy|body/.test(slug)) this.#charsMax = charsOf(edits) >> 1;
+      return this.#note({ sent: wire.isFixed ? undefined : before });
+    }
+    // This node may refuse what another one has taken: this very edit may have sold the last box there.
+    if (others.length > 0) return this.#doubt(attempt);
+    // The amount is there, and can be taken when the nodes reach each other again.
+    if (slug === "out-of-bounds" && /until all nodes have heard/.test(detail)) {
+      await this.#note({ sent: undefined });
+      throw error;
+    }
+    const key = joined(edits)[problem.item as number]?.key;
+    return this.#end(edits, { slug, detail, field: problem.field as string | undefined, key }, {}, Boolean(before));
   }
 
-  isConfirmed(edits: readonly Edit[]): boolean {
-    return lastOf(edits) <= this.copy.place.counted;
+  #isConfirmed(edits: readonly Edit[]): boolean {
+    return lastOf(edits) <= this.#copy.place.counted;
   }
 
   /** Ends a batch that the feed has confirmed, without its response. */
-  endConfirmed({ edits, wire, others }: Attempt): Promise<boolean> {
-    return this.end(edits, undefined, wire.ended?.(edits, undefined, others.length > 0));
+  #endConfirmed({ edits, wire, others }: Attempt): Promise<boolean> {
+    return this.#end(edits, undefined, wire.ended?.(edits, undefined, others.length > 0));
   }
 
-  isOver(what: "lack" | "doubt" | "taken"): boolean {
-    return this.copy.device.nowMs() - (this.sinceMs[what] ?? Number.NaN) >= PATIENCE_MS;
+  /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */
+  async #doubt({ edits, wire, others: nodes }: Attempt): Promise<boolean> {
+    if (this.#isOver("doubt")) {
+      const { refused = [] } = wire.ended?.(edits, undefined, true) ?? {};
+      return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, { refused });
+    }
+    this.#sinceMs.doubt ??= this.#copy.device.nowMs();
+    const { sent } = this.#copy.sending;
+    await this.#note({ sent: sent && { ...sent, nodes } });
+    throw new StarlingError(UNKNOWN.slug, UNKNOWN.detail, 0);
+  }
+
+  #isOver(what: "lack" | "doubt" | "taken"): boolean {
+    return this.#copy.device.nowMs() - (this.#sinceMs[what] ?? Number.NaN) >= PATIENCE_MS;
   }
 
   /** Notes that these edits are taken or refused.
    *  @param mayArrive an earlier request with these edits may still be on its way */
-  async end(edits: readonly Edit[], refusal?: Refusal, ending: Ending = {}, mayArrive = false): Promise<boolean> {
-    const copy = this.copy;
+  async #end(edits: readonly Edit[], refusal?: Refusal, ending: Ending = {}, mayArrive = false): Promise<boolean> {
+    const copy = this.#copy;
     const isAsked = mayArrive || refusal?.slug === UNKNOWN.slug;
-    this.timesIncomplete = 0;
-    this.sinceMs = { lack: this.sinceMs.lack };
-    await this.save(() => {
+    this.#timesIncomplete = 0;
+    this.#sinceMs = { lack: this.#sinceMs.lack };
+    await this.#save(() => {
       const { sent, inDoubt } = copy.sending;
       const answered = edits.at(-1)?.n ?? copy.sending.answered;
       const open = refusal ? edits.filter(({ n }) => n > copy.place.counted) : [];
@@ -274,10 +356,14 @@ export class Sender {
     return true;
   }
 
-  async note(change: Partial<Sending>): Promise<boolean> {
-    await this.save(() => ({ sending: { ...this.copy.sending, ...change } }));
+  async #note(change: Partial<Sending>): Promise<boolean> {
+    await this.#save(() => ({ sending: { ...this.#copy.sending, ...change } }));
     return true;
   }
+}
+
+function charsOf(edits: readonly Edit[]): number {
+  return JSON.stringify(edits.map(({ parts }) => parts)).length;
 }
 
 function lastOf(edits: readonly Edit[]): number {

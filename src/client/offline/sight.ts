@@ -34,8 +34,14 @@ export function sightOf(copy: Copy, parts: readonly Part[]): Sight {
     (copy.told(key)?.names !== undefined || !copy.told(key)?.type) && copy.onTop(key).every(({ edit }) => edit.id);
   if ((place.home || !place.token) && parts.every(hasNames))
     return { ...made, id, seen: place.token, counted: Math.min(place.counted, sending.answered), saw };
-  const withoutNames = saw.map(({ names, shown, own, incarnations, ...others }) => others);
-  return { ...made, ...legacySight(copy, parts, withoutNames) };
+  const withoutNames = saw.map(({ revision, expires, isNew, changed, unseen }) => ({
+    revision,
+    expires,
+    isNew,
+    changed,
+    unseen,
+  }));
+  return { ...made, ...legacySight(copy, parts, withoutNames as Saw[]) };
 }
 
 /** Returns what a listed edit stores when it is sent again. It has a refusal if it must return to the list. */

@@ -7,13 +7,17 @@ import { areAlong } from "../places.ts";
 import { joined } from "./batch.ts";
 import { checkParts } from "./checks.ts";
 import type { Edit, Part, Refusal, Saw } from "./device.ts";
+import type { Journal } from "./edit-index.ts";
+import { collides, type Origins } from "./legacy/collisions.ts";
 import type { OfflineOptions } from "./types.ts";
 
 /** At another place, a removal would succeed and do nothing, and a value could replace one that its author meant to keep. */
-export const MOVED = {
+const MOVED = {
   slug: "seen-lost",
   detail: "upgrade has moved this edit, or an earlier one, to other values",
 };
+
+const OLD_TAB = { ...MOVED, detail: "an older tab has sent an earlier edit without upgrade" };
 
 /** Returns the edit as this version would have made it, or else with a refusal. Its name stays, so that a mark still finds it. */
 export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOptions): Edit {
@@ -68,13 +72,38 @@ function sightAfter({ parts, saw, id = 0 }: Edit, { key, ops }: Part): Saw {
   };
 }
 
+/** The same for a queue. An old edit that builds on a refused one is refused, too: it would land on a record that it was not meant for. */
+export function upgradedQueue(queue: readonly Edit[], options: OfflineOptions, journal: Journal): Edit[] {
+  const failed = new Map<string, Refusal>();
+  const origins: Origins = new Map();
+  const confirmed = (key: string): Edit[] => journal.on(key).map(({ edit }) => edit);
+  return queue.map((old) => {
+    const edit = upgraded(old, options);
+    if (edit === old) return missesOlder(edit, queue, options, journal) ? { ...edit, refusal: OLD_TAB } : edit;
+    const refusal =
+      edit.refusal ??
+      old.parts.map(({ key }) => failed.get(key)).find(Boolean) ??
+      (!edit.id && collides(old, edit, origins, confirmed) && MOVED);
+    if (!refusal) return edit;
+    for (const { key } of old.parts) failed.set(key, refusal);
+    return { ...edit, refusal };
+  });
+}
+
+/** A newer tab shows older edits as it would rewrite them, but this one sends them as they are. So that tab's removals may miss their values. */
+function missesOlder(edit: Edit, queue: readonly Edit[], { version = 0 }: OfflineOptions, journal: Journal): boolean {
+  const { parts, counted, n, version: own = 0 } = edit;
+  if (own <= version || removalsOf(parts).length === 0) return false;
+  return [...queue, ...journal.all()].some((one) => one.n > counted && one.n < n && (one.version ?? 0) < own);
+}
+
 /** Such a refusal may have come about when the copy was opened, before the application could hear of it. */
 export function isOfUpgrade({ slug, detail }: Refusal): boolean {
   return slug === "upgrade-failed" || detail === MOVED.detail;
 }
 
 /** The operations of these parts that remove values without leaving a new one, which would show as a conflict. */
-export function removalsOf(parts: readonly Part[]): string[] {
+function removalsOf(parts: readonly Part[]): string[] {
   return parts.flatMap(({ key, ops }) => ops.filter(onlyRemoves).map((op) => toJson([key, op])));
 }
 

@@ -1,7 +1,7 @@
 import type { Op } from "../op.ts";
 import { isInside, type Path, placeOf } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
-import { amountOf, assignedIn, hasBounds, typed, typeOfOp } from "./apply.ts";
+import { amountOf, hasBounds, typed, typeOfOp } from "./apply.ts";
 import type { NameTree, Told, ToldSibling } from "./device.ts";
 import type { Pending } from "./edit-index.ts";
 import { idIn, joinedRanges, type Range, rangesIn, rangesLeft, sawEdit } from "./names.ts";
@@ -175,6 +175,12 @@ function withAdded(items: readonly Item[], { edit, ops, saw, counts }: Pending, 
   }
   const ranges = counts.flatMap(([counter, name]) => (isHere(counter) ? name : []));
   return /crement/.test(op) ? add([{ type, value: amountOf(leaf) }], `${id}#`, ...ranges) : items;
+}
+
+/** The members of the register that an operation assigns. */
+function assignedIn({ op, ops, field: _, upload, ...args }: Op): object {
+  if (op === "update") return assignedIn((ops as [Op])[0]);
+  return op === "attach" ? { value: { $file: upload, ...args } } : args;
 }
 
 /** Returns the value that these items make up. The first type at a place wins, and among registers the last own value.

@@ -8,8 +8,6 @@ import { dependentsOf } from "../dependent-edits.ts";
 import type { Edit, Sending } from "../device.ts";
 import { type ItemResult, revisionFor, wroteBy } from "./own-revisions.ts";
 
-// The package has one file that is loaded on demand, and this module is its root.
-export * from "../rare/index.ts";
 export { adoptedWork } from "./stored-work.ts";
 
 // Batches of edits without names. The edits of a record share one item, and the batch counts once by its name. So a batch that a node may
