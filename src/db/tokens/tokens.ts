@@ -28,6 +28,7 @@ import {
   type Entries,
   readAbbreviated,
   readSeen,
+  renumber,
   renumbered,
   SHARD_PARTITIONS,
   writeAbbreviated,
@@ -219,7 +220,7 @@ export class Tokens {
     const token = this.#draft("session", "");
     const out = token.out.u8(VERSION);
     const only = seen.length === 1 ? seen[0] : undefined;
-    if (only) writeOneSeen(out, only.partition ^ this.#base, this.#unended(only));
+    if (only) writeOneSeen(out, renumber(only.partition, this.#base), this.#unended(only));
     else
       writeSeen(
         out,

@@ -16,7 +16,14 @@ export const SHARD_PARTITIONS: number = 2 ** 16;
 /** Converts a replica's partition numbers into those of tokens, or back. The replica's own range of numbers is swapped with the first
  *  range. So each replica counts its partitions from 0, and passes along other replicas' partitions under numbers that it doesn't use. */
 export function renumbered<Seen extends readonly PartitionSeen[]>(seen: Seen, base: number): Seen | PartitionSeen[] {
-  return base === 0 ? seen : seen.map(({ partition, vector }) => ({ partition: partition ^ base, vector }));
+  if (base === 0) return seen;
+  return seen.map(({ partition, vector }) => ({ partition: renumber(partition, base), vector }));
+}
+
+/** `partition ^ base`, for numbers of more than 32 bits. */
+export function renumber(partition: number, base: number): number {
+  const shard = Math.floor(partition / SHARD_PARTITIONS) ^ (base / SHARD_PARTITIONS);
+  return shard * SHARD_PARTITIONS + (partition % SHARD_PARTITIONS);
 }
 
 /** Groups the partitions of a token by shard number. Partitions keep the numbers that they have in tokens. */
