@@ -92,7 +92,7 @@ export const ofTheRemovals: readonly Mutant[] = [
   ]),
   sight("names-only-what-shows", schedule(/schedule 29$/), ["[...itemsOf(told), ...shown]", "shown"]),
   sight("again-keeps-old-token", example(/removes what shows now/), ['seen: "", saw }', "seen: old.seen, saw }"]),
-  sight("again-takes-new-token", example(/removes what showed before/), ['seen: "", saw }', "saw }"]),
+  sight("again-takes-new-token", example(/comes back later/), ['seen: "", saw }', "saw }"]),
   sight("repeat-of-received-edit-not-named", example(/sent again as a new edit/), [
     "saw?.names?.flat().includes(",
     "[].includes(",

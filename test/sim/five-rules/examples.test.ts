@@ -359,12 +359,14 @@ example(
   "absent",
   async (s) => {
     await backUpNow(s.c, "eu1");
+    await s.edit(s.ada, (it) => it.tags.add("x"));
+    await s.sync(s.ada);
     await s.edit(s.ada, (it) => it.milk.reset());
     await s.edit(s.ada, "delete", IF);
     await s.restore();
     await s.write("eu1", milk(1));
     await s.sync(s.ada);
-    expect(s.ada.copy.refused).toHaveLength(2);
+    expect(s.ada.copy.refused).toHaveLength(3);
     await s.again(s.ada);
   },
 );
@@ -435,3 +437,18 @@ example(
     await s.heal();
   },
 );
+
+example("`again` still removes a lost value that comes back later", [note("a")], "{note:a}", async (s) => {
+  await backUpNow(s.c, "eu1");
+  await s.edit(s.bob, (it) => it.tags.add("y"));
+  await s.sync(s.bob);
+  await s.sync(s.ada);
+  await s.edit(s.ada, (it) => it.tags.clear());
+  await s.sync(s.ada);
+  await s.restore();
+  await s.write("eu1", add("z"));
+  await s.again(s.ada);
+  expect(s.ada.copy.refused).toMatchObject([{ slug: "seen-lost" }]);
+  await s.again(s.ada);
+  await s.again(s.bob);
+});
