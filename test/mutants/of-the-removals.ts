@@ -78,6 +78,10 @@ export const ofTheRemovals: readonly Mutant[] = [
     "whyNotSplit(fields, before, after, read)",
     "null",
   ]),
+  carried("move-keeps-one-incarnation", example(/created twice/), [
+    "incarnations ? withIncarnations(last, incarnations) : last",
+    "last",
+  ]),
   carried("move-forgets-copies", example(/a repeated count that it saw/), [
     "copiedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? [])",
     "[]",

@@ -5,9 +5,11 @@ import {
   copiedRangesOf,
   countedAgain,
   documentValue,
+  dotKey,
   findCells,
   IDS_LEVEL,
   idOf,
+  incarnationsAfter,
   inOrder,
   isOfCounter,
   isTombstone,
@@ -23,6 +25,7 @@ import {
   toKeep,
   valuesOf,
   versionPastCopies,
+  withIncarnations,
   withoutHidden,
 } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
@@ -110,7 +113,13 @@ function tombstonesOf(stored: Row): Value[] {
 
 /** The values that stand for a counter without bounds, from IDS_LEVEL on. */
 function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: readonly TakenCopy[]): Value[] {
-  const { path, stamp } = latest(cells);
+  const { path, stamp: last } = latest(cells);
+  // The sums may come from concurrent creations of the record.
+  const incarnations = incarnationsAfter(
+    { ...stored, cells: new Map(cells.map((cell) => [dotKey(cell.dot), cell])) },
+    () => 0,
+  );
+  const stamp = incarnations ? withIncarnations(last, incarnations) : last;
   const isHere = (other: { readonly path: readonly string[] }): boolean => samePath(other.path, path);
   const resets = cells.filter(({ content }) => content.kind === "reset");
   const all = runsOf(cells, null, findCells(stored, "reset").filter(isHere));

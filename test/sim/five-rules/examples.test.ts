@@ -452,3 +452,19 @@ example("`again` still removes a lost value that comes back later", [note("a")],
   await s.again(s.ada);
   await s.again(s.bob);
 });
+
+example(
+  "a condition fails for a counter that was created twice, also after a move",
+  [note("a")],
+  "{milk:3} seen-lost",
+  async (s) => {
+    await s.write("eu1");
+    s.c.cutRegion("us");
+    await s.write("us1", milk(1));
+    await s.write("eu1", milk(2));
+    await s.sync(s.ada);
+    await s.edit(s.ada, (it) => it.tags.add("paid"), IF);
+    await s.heal();
+    await s.move();
+  },
+);
