@@ -1,6 +1,7 @@
 import { RuleBroken, runSchedule } from "./schedule.ts";
 
 // Runs many schedules of devices against the oracle: `node dist/test/sim/five-rules/main.js FIRST_SEED SEEDS`.
+// Each seed above 1,000,000 concentrates on a few kinds of steps and operations.
 
 const [first = 1, seeds = 100] = process.argv.slice(2).map(Number);
 const totals = new Map<string, number>();

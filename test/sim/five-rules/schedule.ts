@@ -60,6 +60,45 @@ const FAULTS = {
 };
 type Step = keyof typeof USUAL | keyof typeof FAULTS;
 
+/** A few kinds of steps and operations, which meet more often than in a schedule that draws from all. */
+interface Focus {
+  readonly kinds: Partial<Record<Step, number>>;
+  readonly ops: string[];
+  /** True if the schedule has a backup near its start, and a restore in its middle. */
+  readonly restores?: true;
+}
+
+/** The seeds above this one have a focus. */
+const UNFOCUSED_MAX = 1_000_000;
+const FOCUSES: readonly Focus[] = [
+  // Counters that are removed on one side of a partition.
+  {
+    kinds: { online: 8, edit: 4, sync: 4, cut: 2, heal: 1, move: 0.3 },
+    ops: ["count c", "count c", "delete", "restock k", "take k", "take k", "drop k"],
+  },
+  // Counts that both sides of a partition take.
+  {
+    kinds: { edit: 6, silence: 4, follow: 3, sync: 3, online: 1, again: 1, cut: 3, move: 0.7 },
+    ops: ["count c", "count c", "reset c", "delete"],
+  },
+  // Removals of values that their node is missing.
+  {
+    kinds: { edit: 6, sync: 5, follow: 3, silence: 2, online: 4, again: 3, cut: 3, heal: 0.5, move: 0.3 },
+    ops: ["add s", "add s", "remove s", "set r", "delete"],
+  },
+  // Lost values and their lost removals.
+  {
+    kinds: { edit: 5, sync: 7, online: 1, again: 4 },
+    ops: ["add s", "add s", "drop s", "set r", "delete"],
+    restores: true,
+  },
+  {
+    kinds: { edit: 5, sync: 7, online: 1, again: 4 },
+    ops: ["count c", "count c", "reset c", "delete"],
+    restores: true,
+  },
+];
+
 const REASONS: readonly (readonly [RegExp, Reason])[] = [
   [/^precondition-failed/, "absent"],
   [/^(?:out-of|no)-bounds/, "bounds"],
@@ -95,7 +134,8 @@ export class RuleBroken extends Error {}
 /** Resolves with how often each kind of step and of refusal has occurred. Rejects with RuleBroken, whose message has the steps. */
 export async function runSchedule(seed: number): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
-  await withBackups(seed, { eu: 1, us: 1 }, (c) => new Schedule(c, seededRng(seed), counts).run(), {
+  const focus = seed > UNFOCUSED_MAX ? FOCUSES[seed % FOCUSES.length] : undefined;
+  await withBackups(seed, { eu: 1, us: 1 }, (c) => new Schedule(c, seededRng(seed), counts, focus).run(), {
     everyMs: 36_000_000,
   });
   return counts;
@@ -108,6 +148,7 @@ class Schedule {
   readonly #log: string[] = [];
   readonly #devices: Device[];
   readonly #ops: string[];
+  readonly #focus: Focus | undefined;
   #at: Record<Node, Histories> = { eu1: historiesOf(), us1: historiesOf() };
   #backup: { readonly atMs: number; readonly histories: Histories; readonly isCut: boolean } | undefined;
   #restored: SimCluster["request"] | undefined;
@@ -123,17 +164,20 @@ class Schedule {
   /** The new id of each edit that was sent again under one. */
   readonly #repeats = new Map<Write, number>();
 
-  constructor(c: SimCluster, rng: Rng, counts: Map<string, number>) {
-    [this.#c, this.#rng, this.#counts] = [c, rng, counts];
+  constructor(c: SimCluster, rng: Rng, counts: Map<string, number>, focus: Focus | undefined) {
+    [this.#c, this.#rng, this.#counts, this.#focus] = [c, rng, counts, focus];
     this.#join();
     const share = 3 + rng.below(7);
-    this.#ops = [OPS[rng.below(3)] as string, ...OPS.filter(() => rng.below(10) < share)];
+    this.#ops = focus?.ops ?? [OPS[rng.below(3)] as string, ...OPS.filter(() => rng.below(10) < share)];
     this.#devices = [this.#newDevice(), this.#newDevice()];
   }
 
   async run(): Promise<void> {
     const rng = this.#rng;
-    const kinds = [...Object.entries(USUAL), ...Object.entries(FAULTS).filter(() => rng.below(10) < 6)];
+    const focus = this.#focus;
+    const kinds = focus
+      ? Object.entries(focus.kinds)
+      : [...Object.entries(USUAL), ...Object.entries(FAULTS).filter(() => rng.below(10) < 6)];
     const weighted = kinds.flatMap(([kind, weight]) =>
       Array<Step>(Math.ceil(weight * (2 + rng.below(12)))).fill(kind as Step),
     );
@@ -143,8 +187,8 @@ class Schedule {
       for (const device of this.#devices) await device.phone.load().then(() => this.#connect(device, "eu1", "sync"));
       const steps = Array.from({ length: 30 + rng.below(40) }, () => this.#pick(weighted));
       // A restore ends all other faults, so it comes late.
-      if (rng.below(2) === 0) steps.splice(rng.below(12), 0, "backup");
-      if (steps.includes("backup")) steps.splice(-8 - rng.below(15), 0, "restore");
+      if (focus ? focus.restores : rng.below(2) === 0) steps.splice(rng.below(12), 0, "backup");
+      if (steps.includes("backup")) steps.splice(focus ? steps.length >> 1 : -8 - rng.below(15), 0, "restore");
       for (const step of steps) await this.#step(step);
       await this.#finish();
     } finally {
