@@ -80,7 +80,8 @@ export function deviceViewOf(told: History, own: readonly Write[]): View & { rea
     if (isIdle || isUnseenReset(write)) idle.add(write);
   }
   const shown = known.filter((write) => stands(write) && !idle.has(write));
-  return { known, shown, stock: stockIn(told, shown) - sales };
+  // A counter with bounds that a waiting edit hides counts as shown, at its last number.
+  return { known, shown, stock: stockIn(told, known) - sales };
 }
 
 /** A reset of a counter that didn't show leaves no 0. */
