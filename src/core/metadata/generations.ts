@@ -4,7 +4,7 @@ import { z } from "zod";
 // The first generation's id is the home's name, and later ids add the number of the cluster's resharding: `eu`, `eu_1`, `eu_2`.
 
 /** No name has an underscore, so no home can take the id of another home's generation. */
-export const generationId = z.string().regex(/^[a-z0-9][a-z0-9-]{0,31}(?:_[1-9]\d{0,4})?$/, "must name a home");
+export const generationId = z.string().regex(/^[a-z0-9][a-z0-9-]{0,31}(?:_[1-9]\d{0,9})?$/, "must name a home");
 
 /** The name by which users know the home of this generation. */
 export function nameOfHome(generation: string): string {

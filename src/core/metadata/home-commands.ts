@@ -10,8 +10,10 @@ import {
   type HomeSettings,
   homeOf,
   isInside,
+  LONG_SHARD_NUMBERS_LEVEL,
   SHARD_NUMBER_MAX,
   SHARDS_MAX,
+  SHORT_SHARD_NUMBER_MAX,
 } from "./homes.ts";
 import { refuse } from "./refusals.ts";
 import { generationsOf, homeNamed, reshardingOf } from "./resharding.ts";
@@ -104,11 +106,14 @@ export function newGeneration(
   const shards = [...state.homes.values()].reduce((sum, home) => sum + home.shards, settings.shards);
   if (state.homes.size >= HOMES_MAX) refuse("table-full", `there are at most ${HOMES_MAX} homes: remove one first`);
   if (shards > SHARDS_MAX) refuse("table-full", `all homes together have at most ${SHARDS_MAX} shards: ask for fewer`);
-  if (first + settings.shards - 1 > SHARD_NUMBER_MAX)
+  const last = first + settings.shards - 1;
+  if (last > SHORT_SHARD_NUMBER_MAX && state.featureLevel < LONG_SHARD_NUMBERS_LEVEL)
     refuse(
       "table-full",
-      `a cluster can create at most ${SHARD_NUMBER_MAX} shards in its lifetime: use an existing home`,
+      `below feature level ${LONG_SHARD_NUMBERS_LEVEL}, a cluster can create at most ${SHORT_SHARD_NUMBER_MAX} shards: run \`starling upgrade finalize\` first`,
     );
+  if (last > SHARD_NUMBER_MAX)
+    refuse("table-full", `a cluster can create at most ${SHARD_NUMBER_MAX} shards: use an existing home`);
   if (command.holders.length !== settings.shards || command.holders.some((nodes) => nodes.length === 0))
     refuse("bad-home", `each of the ${settings.shards} shards of a new home needs a holder`);
   for (const node of command.holders.flat()) {
@@ -137,7 +142,8 @@ export function withKeysFollowing(state: ControlState): ControlState {
   return { ...state, bucketKeys };
 }
 
-/** A replica never forgets a key, because peers compare how many keys they have. So a key lists every home that its bucket has had. */
+/** A replica keeps the key of a bucket that moved away, because peers compare how many keys they have.
+ *  So a key lists every home that its bucket has had. */
 function withCurrentHomes(state: ControlState, key: Readonly<BucketKey>): Readonly<BucketKey> {
   const known = homesOfKey(key).filter((home) => home === EVERYWHERE_NAME || state.homes.has(home));
   const now = homeOf(state, key.bucket)?.home ?? EVERYWHERE_NAME;

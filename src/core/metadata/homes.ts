@@ -16,8 +16,11 @@ export const SHARDS_USUAL = 16;
 export const SHARDS_MAX = 1_024;
 /** Each shard costs its holder files, links and some MiB of memory. */
 export const SHARDS_OF_NODE_MAX = 128;
-/** Shards that a cluster can ever make: session tokens have 15 bits for a shard's number. */
-export const SHARD_NUMBER_MAX: number = 2 ** 15 - 1;
+/** No shard number is used twice. These last for 8 million reshardings to the largest home. */
+export const SHARD_NUMBER_MAX: number = 2 ** 31 - 1;
+/** Below this feature level, members may compute the partitions of tokens in 32 bits, which leaves 15 for a shard's number. */
+export const LONG_SHARD_NUMBERS_LEVEL = 5;
+export const SHORT_SHARD_NUMBER_MAX: number = 2 ** 15 - 1;
 /** The space in the state for all homes at their limits. */
 export const HOMES_BYTES_MAX: number = 2 * 2 ** 20;
 

@@ -29,7 +29,7 @@ import { change, get, type Route } from "../handler/route.ts";
 
 const rebalanceRequest = z.strictObject({ dryRun: z.boolean().exactOptional() });
 const shardMoveRequest = rebalanceRequest.extend({
-  shard: z.string().regex(/^[a-z0-9_-]{1,38}\.\d{1,3}$/, "must name a shard, such as eu.7"),
+  shard: z.string().regex(/^[a-z0-9_-]{1,43}\.\d{1,3}$/, "must name a shard, such as eu.7"),
   to: name,
   from: name.exactOptional(),
 });

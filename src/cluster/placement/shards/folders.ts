@@ -10,7 +10,7 @@ export const SHARD_NOTE = "shard";
 /** The setting that becomes "yes" once the folder has received a complete replica of its shard. */
 export const WHOLE_NOTE = "shard.whole";
 
-const FOLDER = /^([a-z0-9][a-z0-9-]{0,31}(?:_\d{1,5})?)\.(0|[1-9]\d{0,2})$/;
+const FOLDER = /^([a-z0-9][a-z0-9-]{0,31}(?:_\d{1,10})?)\.(0|[1-9]\d{0,2})$/;
 
 /** A node has many shards, so each has fewer leaves. */
 const LEAF_BITS_MAX = 8;
