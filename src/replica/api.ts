@@ -35,6 +35,7 @@ export { dotsIn } from "./read/log-positions.ts";
 export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.ts";
 export { detoursOf } from "./status/detours.ts";
 export { isPlaceholder, placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
+export { mustBeOpen } from "./types/bucket-rules.ts";
 export * from "./types/records.ts";
 export { RetiredActors, type RunsBefore } from "./types/retired-actors.ts";
 export type * from "./types/status.ts";

@@ -7,6 +7,7 @@ import { ofTheDocuments } from "./of-the-documents.ts";
 import { ofTheDriver } from "./of-the-driver.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
 import { ofTheHomes } from "./of-the-homes.ts";
+import { ofTheLifetime } from "./of-the-lifetime.ts";
 import { ofTheMoves } from "./of-the-moves.ts";
 import { ofTheNode } from "./of-the-node.ts";
 import { ofTheObjects } from "./of-the-objects.ts";
@@ -34,6 +35,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheControl,
   ...ofThePlane,
   ...ofThePromises,
+  ...ofTheLifetime,
   ...ofTheMoves,
   ...ofTheHomes,
   ...ofTheObjects,

@@ -9,6 +9,7 @@ const FINAL: ReadonlyMap<string, number> = new Map([
   ["wrong-engine", 409],
   ["bucket-type", 409],
   ["bucket-dropping", 409],
+  ["bucket-dropped", 409],
   ["document-too-large", 413],
   ["row-too-large", 413],
   ["write-too-large", 413],

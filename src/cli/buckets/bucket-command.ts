@@ -54,13 +54,18 @@ function listCommand(): Command {
         return;
       }
       const { config } = await client.get("/v1/config");
-      const buckets = Object.entries(config.bucketKeys).map(([name, { state }]) => ({ bucket: name, state }));
+      const buckets = Object.entries(config.bucketKeys).map(([name, { state, dropped }]) => ({
+        bucket: name,
+        state,
+        ...(dropped === true && { dropped }),
+      }));
+      const own = buckets.map(({ bucket: name, state, dropped }) => [name, `${state}${dropped ? ", dropped" : ""}`]);
       const { defaultKey } = config;
       const others = defaultKey
         ? [...defaultKey.plainBuckets.map((name) => [name, "plain"]), ["* (all others)", "encrypted"]]
         : [];
       out.result({ buckets, ...(defaultKey && { defaultKey }) }, () =>
-        out.table(["bucket", "key"], [...buckets.map((entry) => [entry.bucket, String(entry.state)]), ...others]),
+        out.table(["bucket", "key"], [...own, ...others]),
       );
       if (!out.json) out.note("this lists the keys of buckets: `starling bucket list` has all buckets");
     });

@@ -6,6 +6,7 @@ import type { Control, RecentCommand, Result } from "./apply.ts";
 import { RECENT_MAX } from "./apply.ts";
 import { type Command, commandSchema } from "./commands.ts";
 import { defaultKeySchema, EXEMPT_BYTES_MAX } from "./default-key.ts";
+import { KEY_ROWS_MAX, keyReleasesSchema } from "./dropped-keys.ts";
 import { DROPS_BYTES_MAX, DROPS_MAX, dropSchema, ENDED_DROPS_MAX, endedDropSchema } from "./drops.ts";
 import { FOLLOWERS_MAX, followerSchema } from "./followers.ts";
 import { HOMES_BYTES_MAX, HOMES_MAX, homeSchema, shardingSchema } from "./homes.ts";
@@ -164,7 +165,8 @@ const stateSchema = z.strictObject({
   issuers: z.array(agreedIssuerSchema).min(1).max(ISSUERS_MAX).exactOptional(),
   keys: z.array(keyReferenceSchema).max(MAX.keys),
   /** Left out if there are none: states of feature level 1 have no such table. */
-  bucketKeys: z.array(bucketKeySchema).min(1).max(MAX.bucketKeys).exactOptional(),
+  bucketKeys: z.array(bucketKeySchema).min(1).max(KEY_ROWS_MAX).exactOptional(),
+  keyReleases: keyReleasesSchema.exactOptional(),
   defaultKey: defaultKeySchema.exactOptional(),
   /** Left out if there are none: nodes of level 1 don't know it. */
   limits: z.array(limitsOfSchema).min(1).max(MAX.limits).exactOptional(),

@@ -174,7 +174,7 @@ const settings = [
   commandOf("set-text", { name: textName, content: textSchema.nullable() }),
   commandOf("set-placement", { minOwners }),
   commandOf("set-autopilot", { settings: autopilotSchema }),
-  commandOf("set-bucket-key", bucketKeySchema.omit({ homes: true }).shape),
+  commandOf("set-bucket-key", bucketKeySchema.pick({ bucket: true, fingerprint: true, wrapped: true }).shape),
   /** `existing` names the buckets that stay as they are. From feature level 4 on. */
   commandOf("set-default-key", {
     ...defaultKeySchema.pick({ fingerprint: true, wrapped: true }).shape,

@@ -35,6 +35,7 @@ export const MAX = {
   apiTokens: 512,
   rolesOfToken: 8,
   keys: 64,
+  /** Keys of dropped buckets don't count (dropped-keys.ts). */
   bucketKeys: 256,
   /** A node that was down during more authority changes than this must join again. */
   authorities: 4,
@@ -332,6 +333,10 @@ export const bucketKeySchema = z.strictObject({
     .nullable(),
   /** The homes in which the bucket has lived since it got the key. Absent: only everywhere. From feature level 3 on. */
   homes: z.array(generationId).min(1).max(64).exactOptional(),
+  /** The version in which the bucket's drop ended, or in which the key expired (dropped-keys.ts). From feature level 5 on. */
+  dropped: count.exactOptional(),
+  /** `wrapped` is null because the drop is long ago. Unlike a destruction, this leaves the key files as they are. */
+  expired: z.literal(true).exactOptional(),
 });
 export type BucketKey = z.infer<typeof bucketKeySchema>;
 

@@ -3,6 +3,7 @@ import type { CommandOf } from "./commands.ts";
 import { hasDerivedKey, isEncrypted } from "./default-key.ts";
 import { setDefaultKey } from "./default-key-commands.ts";
 import { mustNotBeDropping } from "./drop-commands.ts";
+import { DROPPED_KEYS_LEVEL, hasPlace, isExpired, withPlace } from "./dropped-keys.ts";
 import { homeOf } from "./homes.ts";
 import { refuse, type Slug } from "./refusals.ts";
 import { type BucketPolicy, MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX, type SetPolicy } from "./schemas.ts";
@@ -69,13 +70,16 @@ function setKey(state: ControlState, { key, reference }: CommandOf<"set-key">): 
   return { ...state, keys: put(state.keys, key, { key, ...reference }, MAX.keys, "keys") };
 }
 
-/** A bucket keeps its key for ever: with another key, nobody could read the values that it has. */
+/** A bucket never gets another key: nobody could read the values that it has. The key of a dropped bucket takes a place again, also if it
+ *  is destroyed: it must stay in the state until every node has destroyed it, which only a later drop checks. */
 function setBucketKey(state: ControlState, command: CommandOf<"set-bucket-key">): ControlState {
   const { bucket, fingerprint, wrapped } = command;
   if (hasDerivedKey(state, bucket))
     refuse("derived-key", `bucket ${bucket} has a key that derives from the default key`);
   const old = state.bucketKeys.get(bucket);
-  if (old?.wrapped === null) refuse("key-destroyed", `the key of bucket ${bucket} was destroyed: choose another name`);
+  if (state.featureLevel >= DROPPED_KEYS_LEVEL) mustNotBeDropping(state, bucket);
+  if (isExpired(state, bucket) ? wrapped !== null : old?.wrapped === null)
+    refuse("key-destroyed", `the key of bucket ${bucket} was destroyed: choose another name`);
   if (old ? old.fingerprint !== fingerprint : wrapped === null)
     refuse("wrong-key", old ? `bucket ${bucket} has another key` : `bucket ${bucket} isn't encrypted`);
   const table = sorted(state.tables).find(({ declaration }) => declaration.bucket === bucket);
@@ -83,8 +87,10 @@ function setBucketKey(state: ControlState, command: CommandOf<"set-bucket-key">)
   if (!old && state.moves.has(bucket))
     refuse("bucket-moves", `bucket ${bucket} is moving to another home: encrypt it when the move has ended`);
   const home = homeOf(state, bucket);
-  const next = { ...(old ?? (home && { homes: [home.home] })), bucket, fingerprint, wrapped };
-  return { ...state, bucketKeys: put(state.bucketKeys, bucket, next, MAX.bucketKeys, "encrypted buckets") };
+  if (wrapped !== null && !hasPlace(old) && [...state.bucketKeys.values()].filter(hasPlace).length >= MAX.bucketKeys)
+    refuse("table-full", `there are at most ${MAX.bucketKeys} encrypted buckets: drop one first`);
+  const next = { ...(old ? withPlace(old) : home && { homes: [home.home] }), bucket, fingerprint, wrapped };
+  return { ...state, bucketKeys: new Map(state.bucketKeys).set(bucket, next) };
 }
 
 function setTable(state: ControlState, command: CommandOf<"set-table">, version: number): ControlState {

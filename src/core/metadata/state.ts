@@ -2,6 +2,7 @@ import type { z } from "zod";
 import { InputError } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
 import type { DefaultKey } from "./default-key.ts";
+import type { KeyReleases } from "./dropped-keys.ts";
 import type { Drop, EndedDrop } from "./drops.ts";
 import type { Follower } from "./followers.ts";
 import type { Home, Sharding } from "./homes.ts";
@@ -68,6 +69,8 @@ export interface ControlState {
   readonly issuers: ReadonlyMap<string, Readonly<Issuer>>;
   readonly keys: ReadonlyMap<string, Readonly<KeyReference>>;
   readonly bucketKeys: ReadonlyMap<string, Readonly<BucketKey>>;
+  /** From feature level 5 on, once the key of a dropped bucket has expired. */
+  readonly keyReleases?: Readonly<KeyReleases>;
   /** From feature level 4 on, if all new buckets are encrypted. */
   readonly defaultKey?: Readonly<DefaultKey>;
   /** The key is a role, a token's label, a user, `ISSUER:*`, or `anonymous`. */

@@ -40,9 +40,10 @@ export function viewOf(state: ControlState): Tree {
     apiTokens: treeOf(state.apiTokens, ({ hash: _, ...shown }) => shown),
     ...(state.issuers.size > 0 && { issuers: treeOf(state.issuers, (issuer) => ({ ...issuer })) }),
     keys: treeOf(state.keys, ({ fingerprint: _, ...shown }) => shown),
-    bucketKeys: treeOf(state.bucketKeys, ({ bucket, wrapped }) => ({
+    bucketKeys: treeOf(state.bucketKeys, ({ bucket, wrapped, dropped, expired }) => ({
       bucket,
-      state: wrapped === null ? "destroyed" : "encrypted",
+      state: expired ? "expired" : wrapped === null ? "destroyed" : "encrypted",
+      ...(dropped !== undefined && { dropped: true }),
     })),
     ...(state.defaultKey && { defaultKey: { plainBuckets: plainBucketsOf(state) } }),
     ...(state.texts.size > 0 && { texts: treeOf(state.texts, textView) }),

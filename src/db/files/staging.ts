@@ -7,7 +7,7 @@ import { filesMarkKey, markKey, UPLOAD_KEYS } from "../../core/kernel/device-mar
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { isEncrypted } from "../../core/metadata/default-key.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
-import type { WriteRequest } from "../../replica/api.ts";
+import { mustBeOpen, type WriteRequest } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
 import type { Chunks } from "../../replica/chunks/chunks.ts";
 import { ChunkMissing } from "../../replica/chunks/fetch.ts";
@@ -159,12 +159,8 @@ export class Staging {
   #checkQuota(row: Row, part: number, sizeBytes: number): void {
     const { bucket } = this.#rowKey;
     const { rules } = this.#local.replica.owners;
-    const { isDropping = false, quotaBytes = null } = rules.byBucket?.get(bucket) ?? {};
-    if (isDropping)
-      throw new InputError(
-        "bucket-dropping",
-        `bucket ${bucket} is being dropped, and takes no uploads until that ends`,
-      );
+    const { closed = null, quotaBytes = null } = rules.byBucket?.get(bucket) ?? {};
+    mustBeOpen(bucket, closed);
     if (quotaBytes === null) return;
     const replaced = [...row.cells.values()]
       .map((cell) => manifestIn(cell, partSchema))

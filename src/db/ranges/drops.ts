@@ -2,6 +2,7 @@ import type { DropSurvey } from "../../cluster/placement/buckets/drops.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isEncrypted } from "../../core/metadata/default-key.ts";
 import { withoutExemption } from "../../core/metadata/default-key-commands.ts";
+import { DROPPED_KEYS_LEVEL, hasPlace, isExpired } from "../../core/metadata/dropped-keys.ts";
 import { type Drop, dropOf, type EndedDrop } from "../../core/metadata/drops.ts";
 import { presentSchema } from "../../core/metadata/record-schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
@@ -56,6 +57,8 @@ export class Drops {
   async #surveyExisting(state: ControlState, bucket: string): Promise<DropSurvey> {
     const survey = await this.#survey(state, bucket, null);
     if (survey.records > 0 || survey.away.size > 0 || dropOf(state, bucket) || state.buckets.has(bucket)) return survey;
+    const isKeyLeft = hasPlace(state.bucketKeys.get(bucket)) || isExpired(state, bucket);
+    if (isKeyLeft && state.featureLevel >= DROPPED_KEYS_LEVEL) return survey;
     throw new ProblemError("no-such-bucket", `there is no bucket ${bucket}: it has neither records nor settings`);
   }
 

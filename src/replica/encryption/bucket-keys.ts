@@ -20,14 +20,22 @@ import { Keyring } from "./keyring.ts";
 export type { AgreedKey, Among, KeyStateOf };
 
 const SAVED = "bucket.keys";
+/** The setting with the revision of released keys that the saved keys reflect. */
+export const SAVED_RELEASES = "bucket.key-releases";
 const RETRY_MS = 1_000;
 /** The pause between two backfill steps, because client requests have priority. */
 const PAUSE_MS = 5;
 const STEPS: readonly KeyState["state"][] = ["plain", "encrypting", "encrypted", "destroyed"];
 
 /** The keys that the control plane has committed, including the default key. */
+export interface AgreedKeys {
+  readonly bucketKeys: ReadonlyMap<string, AgreedKey>;
+  /** Rises when the key of a dropped bucket expires or is released (core/metadata/dropped-keys.ts). */
+  readonly releases?: number;
+}
+
 export interface Agreement {
-  readonly state: { readonly bucketKeys: ReadonlyMap<string, AgreedKey> } | null;
+  readonly state: AgreedKeys | null;
   onChange(listener: () => void): unknown;
   /** Saves the committed state for the next start. Resolves with false if the disk is full. */
   keep(): Promise<boolean>;
@@ -56,7 +64,8 @@ export class BucketKeys {
   /** The wrapped default key, once it is on disk and in use. */
   #savedDefault: string | null = null;
   #following: Promise<void> = Promise.resolve();
-  #next: readonly AgreedKey[] | null = null;
+  #next: AgreedKeys | null = null;
+  #releases = 0;
   /** The keys of this node's other replicas. The node's responses about a bucket cover these replicas, too. */
   ofShards: () => readonly BucketKeys[] = () => [];
 
@@ -96,14 +105,14 @@ export class BucketKeys {
     this.#replica = replica;
     this.#agreement = plane;
     replica.owners.destroyed = new Set(this.#destroyed.keys());
-    replica.owners.keys.here = countKeys(this.#known.values());
-    replica.peerListener.agreedKeys = () => countKeys(plane.state?.bucketKeys.values() ?? []);
+    replica.owners.keys.here = countKeys(this.#known.values(), this.#releases);
+    replica.peerListener.agreedKeys = () => countKeys(plane.state?.bucketKeys.values() ?? [], plane.state?.releases);
     // The first holders of a new shard have no peer yet to learn of keys from, and must not store plaintext in the meantime.
     replica.owners.keys.recordReport(replica.peerListener.ownHello.node, replica.peerListener.agreedKeys());
     this.#keyRpc = new KeyRpc(replica, this.#wrapping, (bucket) => this.#stateAtNode(bucket));
     for (const bucket of this.#known.keys()) void this.#encryptOld(bucket);
     const follow = (): void => {
-      if (plane.state) this.#follow(plane.state.bucketKeys.values());
+      if (plane.state) this.#follow(plane.state);
     };
     follow();
     plane.onChange(follow);
@@ -120,6 +129,8 @@ export class BucketKeys {
   }
 
   async #restore(settings: ReadonlyMap<string, string>): Promise<void> {
+    this.#releases = Number(settings.get(SAVED_RELEASES) ?? 0);
+    this.#keyring.hasReleased = this.#releases > 0;
     const saved = settings.get(SAVED);
     if (saved === undefined) return;
     for (const key of JSON.parse(saved) as KeptKey[]) {
@@ -143,15 +154,18 @@ export class BucketKeys {
   }
 
   /** Applies the committed keys. A node that can't apply them stops. */
-  #follow(agreed: Iterable<AgreedKey>): void {
+  #follow(agreed: AgreedKeys): void {
     const isBusy = this.#next !== null;
-    this.#next = [...agreed];
+    this.#next = agreed;
     if (isBusy) return;
     this.#following = this.#following.then(async () => {
-      const next = this.#next ?? [];
+      const { bucketKeys, releases = 0 } = this.#next ?? agreed;
       this.#next = null;
-      for (const key of next) await this.#applyKey(key);
-      if (this.#replica) this.#replica.owners.keys.here = countKeys(this.#known.values());
+      // A state that is older than this replica's disk has keys that are gone.
+      if (releases < this.#releases) return;
+      if (releases > this.#releases) await this.#release(bucketKeys, releases);
+      for (const key of bucketKeys.values()) await this.#applyKey(key);
+      if (this.#replica) this.#replica.owners.keys.here = countKeys(this.#known.values(), releases);
     });
     this.#following.catch((error: unknown) => {
       if (this.#isStopped) return;
@@ -159,6 +173,23 @@ export class BucketKeys {
       // A stopping node saves nothing more, and a storage failure is reported where it happened.
       else if (!(error instanceof Unavailable || error instanceof StoreFailedError)) throw error;
     });
+  }
+
+  /** Forgets the keys that have left the state. After a long absence, their names may have other keys by now. */
+  async #release(agreed: AgreedKeys["bucketKeys"], releases: number): Promise<void> {
+    await this.#keepState();
+    // Saved first, because without it the next start would take the bodies of a released key for damaged.
+    if (this.#releases === 0) await this.#remember(SAVED_RELEASES, () => "1");
+    this.#keyring.hasReleased = true;
+    for (const { bucket, fingerprint } of this.#known.values()) {
+      if (bucket === DEFAULT_KEY || agreed.get(bucket)?.fingerprint === fingerprint) continue;
+      this.#keyring.release(bucket);
+      for (const names of [this.#known, this.#destroyed, this.#cleanedUp]) names.delete(bucket);
+    }
+    if (this.#replica) this.#replica.owners.destroyed = new Set(this.#destroyed.keys());
+    await this.#remember(SAVED, () => this.kept ?? "[]");
+    await this.#remember(SAVED_RELEASES, () => String(releases));
+    this.#releases = releases;
   }
 
   async #applyKey(key: AgreedKey): Promise<void> {
@@ -173,14 +204,13 @@ export class BucketKeys {
     if (dataKey === null) this.#forget(bucket);
     if (this.#replica) this.#replica.owners.destroyed = new Set(this.#destroyed.keys());
     if (!isKnown) await this.#adopt(key, dataKey);
-    if (wrapped === null) await this.#destroyWrapping(bucket);
+    if (wrapped === null && !key.expired) await this.#destroyWrapping(bucket);
   }
 
   /** @param dataKey null if there is no new key for the keyring */
   async #adopt(key: AgreedKey, dataKey: Uint8Array | null): Promise<void> {
     const { bucket } = key;
-    // With an older state, the next start would store objects in plain text, or ask for a wrapping key that is gone.
-    while (!(await this.#agreement?.keep())) await this.#pause(RETRY_MS);
+    await this.#keepState();
     // Save the key before using it: encrypted data must be readable after the next start.
     await this.#save(updated(this.#known.get(bucket), key));
     if (dataKey) this.#keyring.hold(bucket, dataKey);
@@ -190,8 +220,16 @@ export class BucketKeys {
 
   async #save(key: KeptKey): Promise<void> {
     this.#known.set(key.bucket, key);
-    while (!(await this.#replica?.remember(SAVED, JSON.stringify([...this.#known.values()]))))
-      await this.#pause(RETRY_MS);
+    await this.#remember(SAVED, () => this.kept ?? "[]");
+  }
+
+  async #remember(setting: string, value: () => string): Promise<void> {
+    while (!(await this.#replica?.remember(setting, value()))) await this.#pause(RETRY_MS);
+  }
+
+  /** With an older state, the next start would store objects in plain text, or ask for a wrapping key that is gone. */
+  async #keepState(): Promise<void> {
+    while (!(await this.#agreement?.keep())) await this.#pause(RETRY_MS);
   }
 
   async #pause(ms: number): Promise<void> {
@@ -202,11 +240,14 @@ export class BucketKeys {
   /** Encrypts what was written before the bucket had a key. If interrupted, it continues after the next start. */
   async #encryptOld(bucket: string): Promise<void> {
     const [replica, stores, key] = [this.#replica, this.#stores, this.#known.get(bucket)];
-    const work = `${bucket} ${key?.revision}`;
+    const work = `${bucket} ${key?.fingerprint} ${key?.revision}`;
     if (!replica || !stores || !key || this.#backfilling.has(work) || plainIsLeftIn(key, bucket) !== undefined) return;
     this.#backfilling.add(work);
     // The work for a later revision of the key includes this one.
-    const isOutdated = (): boolean => this.#known.get(bucket)?.revision !== key.revision;
+    const isOutdated = (): boolean => {
+      const now = this.#known.get(bucket);
+      return now?.fingerprint !== key.fingerprint || now.revision !== key.revision;
+    };
     const pause = async (): Promise<void> => {
       await this.#pause(PAUSE_MS);
       if (isOutdated()) throw new Unavailable("stopping", "the key has a later revision");

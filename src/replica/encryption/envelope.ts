@@ -44,15 +44,15 @@ export function seal(keyring: Keyring, { bucket, about, remains }: Kind, plain: 
   return sealed ? concatBytes([head, sealed]) : head;
 }
 
-/** The plaintext body, or only its readable part if the key was destroyed. Null if the body was modified or its key is unknown. */
+/** The plaintext body, or only its readable part if the key is gone for good. Null if the body was modified or its key is unknown. */
 export function open(
   keyring: Keyring,
   { bucket, about }: Pick<Kind, "bucket" | "about">,
   body: Uint8Array,
 ): Uint8Array | null {
   const { remains, sealed } = split(body);
-  if (sealed.length === 0 || keyring.isDestroyed(bucket)) return remains;
-  return keyring.open(bucket, about, sealed);
+  if (sealed.length === 0) return remains;
+  return keyring.open(bucket, about, sealed) ?? (keyring.isKeyGone(bucket, sealed) ? remains : null);
 }
 
 function split(body: Uint8Array): { readonly remains: Uint8Array; readonly sealed: Uint8Array } {

@@ -13,14 +13,17 @@ export interface AgreedKey {
   readonly fingerprint: string;
   /** The wrapped key in base64; null if it was destroyed. */
   readonly wrapped: string | null;
+  /** `wrapped` is null, but nobody has asked to destroy the wrapping key (core/metadata/dropped-keys.ts). */
+  readonly expired?: true;
   /** Only the default key has these two (core/metadata/default-key.ts). */
   readonly exempt?: readonly string[];
   readonly revision?: number;
 }
 
-/** Peers compare this number to see who is missing a key. Each revision of the default key counts, because it encrypts one more bucket. */
-export function countKeys(keys: Iterable<AgreedKey>): number {
-  return [...keys].reduce((sum, { revision = 1 }) => sum + revision, 0);
+/** Peers compare this number to see who is missing a key. Each revision of the default key counts, because it encrypts one more bucket.
+ *  @param releases the revision of the released keys, which keeps the number from falling */
+export function countKeys(keys: Iterable<AgreedKey>, releases = 0): number {
+  return [...keys].reduce((sum, { revision = 1 }) => sum + revision, releases);
 }
 
 /** A wrapped key, and the fingerprint of the wrapping key that opens it. */

@@ -1,4 +1,4 @@
-import { concatBytes, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
+import { concatBytes, equalBytes, toHex, utf8, Writer } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { DEFAULT_KEY, isCovered } from "../../core/metadata/default-key.ts";
 import type { Env } from "../../runtime/env/env.ts";
@@ -8,6 +8,8 @@ import type { Env } from "../../runtime/env/env.ts";
 export const DATA_KEY_BYTES = 32;
 
 const SALT_BYTES = 16;
+/** A salt begins with so many bytes of the fingerprint of its key. Salts of earlier releases are random throughout. */
+const MARK_BYTES = 4;
 /** How many messages one derived key encrypts. Random nonces are safe for 2^32 messages under one key (NIST SP 800-38D), and a busy
  *  cluster writes more. */
 const MESSAGES_MAX = 2 ** 28;
@@ -27,6 +29,8 @@ export class Keyring {
   readonly #keys = new Map<string, Uint8Array | null>();
   /** The buckets whose keys don't derive from the default key; null if there is no such key. */
   #exempt: readonly string[] | null = null;
+  /** True once the cluster may have released a key, so that stored bodies may be older than the key that their bucket has now. */
+  hasReleased = false;
   readonly #writing = new LruMap<string, Subkey>(SUBKEYS_MAX);
   readonly #subkeys = new LruMap<string, Uint8Array>(SUBKEYS_MAX);
 
@@ -36,7 +40,7 @@ export class Keyring {
 
   /** True if no bucket has a key, or ever had one. */
   get isEmpty(): boolean {
-    return this.#keys.size === 0;
+    return this.#keys.size === 0 && !this.hasReleased;
   }
 
   /** The name under which the bucket's key is held, if it has one. */
@@ -53,8 +57,11 @@ export class Keyring {
     return this.#keys.has(this.nameOfKey(bucket));
   }
 
-  isDestroyed(bucket: string): boolean {
-    return this.#keys.get(this.nameOfKey(bucket)) === null;
+  /** True if these bytes, which `open` refuses, aren't damaged: their key was destroyed or released. */
+  isKeyGone(bucket: string, sealed: Uint8Array): boolean {
+    const dataKey = this.#keys.get(this.nameOfKey(bucket));
+    if (dataKey === null) return true;
+    return this.hasReleased && !(dataKey && equalBytes(this.#markOf(dataKey), sealed.subarray(0, MARK_BYTES)));
   }
 
   hold(bucket: string, dataKey: Uint8Array): void {
@@ -68,6 +75,12 @@ export class Keyring {
     this.#subkeys.clear();
   }
 
+  /** From now on, the bucket's name is like one that never had a key. */
+  release(bucket: string): void {
+    this.destroy(bucket);
+    this.#keys.delete(bucket);
+  }
+
   /** Null if the key was destroyed. */
   seal(bucket: string, about: string, plain: Uint8Array): Uint8Array | null {
     const dataKey = this.#keys.get(this.nameOfKey(bucket));
@@ -75,6 +88,7 @@ export class Keyring {
     let subkey = this.#writing.get(bucket);
     if (!subkey || subkey.messages >= MESSAGES_MAX) {
       const salt = this.#env.secretBytes(SALT_BYTES);
+      salt.set(this.#markOf(dataKey));
       subkey = { salt, key: this.#subkeyOf(bucket, dataKey, salt), messages: 0 };
       this.#writing.set(bucket, subkey, 1);
     }
@@ -94,6 +108,10 @@ export class Keyring {
       this.#subkeys.set(name, key, 1);
     }
     return this.#env.aead.open(key, sealed.subarray(SALT_BYTES), utf8(about)) ?? null;
+  }
+
+  #markOf(dataKey: Uint8Array): Uint8Array {
+    return this.#env.sha256(dataKey).subarray(0, MARK_BYTES);
   }
 
   #subkeyOf(bucket: string, held: Uint8Array, salt: Uint8Array): Uint8Array {

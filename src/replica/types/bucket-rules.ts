@@ -1,3 +1,5 @@
+import { InputError } from "../../core/kernel/assert.ts";
+
 // A replica's local view of bucket settings, so that a write checks them without asking the control plane (I10).
 
 /** What the cluster has agreed on for one bucket. */
@@ -5,7 +7,22 @@ export interface BucketRule {
   readonly type: string | null;
   readonly quotaBytes: number | null;
   readonly historyMs: number | null;
-  readonly isDropping: boolean;
+  /** Why the bucket takes no values. `dropped`: it was encrypted, so a new bucket of its name must not begin unnoticed. */
+  readonly closed: "dropping" | "dropped" | null;
+}
+
+/** Throws InputError if the bucket takes no values. */
+export function mustBeOpen(bucket: string, closed: BucketRule["closed"]): void {
+  if (closed === "dropping")
+    throw new InputError(
+      "bucket-dropping",
+      `bucket ${bucket} is being dropped, and takes no new values until that ends`,
+    );
+  if (closed === "dropped")
+    throw new InputError(
+      "bucket-dropped",
+      `encrypted bucket ${bucket} was dropped: run \`starling bucket encrypt ${bucket}\` to use its name again`,
+    );
 }
 
 type ByBucket = ReadonlyMap<string, BucketRule>;

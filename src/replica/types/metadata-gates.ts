@@ -6,7 +6,7 @@ import { Unavailable } from "./unavailable.ts";
 /** Compares the number of bucket keys that this node has with the numbers that its peers report. Until it has all keys, the node accepts no
  *  data: it would store some in plain text, not knowing that the bucket is encrypted. */
 export class AwaitedKeys {
-  /** Bucket keys that were agreed on and that this node knows of, destroyed ones included. */
+  /** Bucket keys that were agreed on and that this node knows of, destroyed and released ones included. It never falls. */
   here = 0;
   readonly #reportedBy = new Map<string, number>();
   /** The largest number that a peer reported. It is cached because each client write needs it. */

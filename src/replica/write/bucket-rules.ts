@@ -3,7 +3,7 @@ import { BRINGS_VALUES, slotTypeOf, slotTypeOfOp } from "../../../crdt/index.ts"
 import { InputError } from "../../core/kernel/assert.ts";
 import { isMarkKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
 import { isHoldType } from "../escrow/hold.ts";
-import type { BucketRule } from "../types/bucket-rules.ts";
+import { type BucketRule, mustBeOpen } from "../types/bucket-rules.ts";
 import type { WriteRequest } from "../types/records.ts";
 
 // Enforces a bucket's settings and its quota on local writes.
@@ -15,12 +15,8 @@ export function checkBucketRule(request: WriteRequest, rule: BucketRule, usedByt
   const valueOps = ops.filter((op) => "back" in op || ("slot" in op && BRINGS_VALUES[op.slot.op]));
   if (valueOps.length === 0) return;
   // A mark is exempt: the items of its batch are checked. But a part of an upload admitted before a drop must not outlive the drop.
-  if (isMarkKey(request.key) && !(rule.isDropping && request.key.startsWith(UPLOAD_KEYS))) return;
-  if (rule.isDropping)
-    throw new InputError(
-      "bucket-dropping",
-      `bucket ${bucket} is being dropped, and takes no new values until that ends`,
-    );
+  if (isMarkKey(request.key) && !(rule.closed && request.key.startsWith(UPLOAD_KEYS))) return;
+  mustBeOpen(bucket, rule.closed);
   // These replace values that the bucket has already.
   if (settles || endsHolds) return;
   const other = rule.type === null ? undefined : valueOps.flatMap(typesOf).find((type) => type !== rule.type);

@@ -13,10 +13,11 @@ import {
   SNAPSHOT_BYTES_MAX,
   STATE_BYTES_MAX,
 } from "../../../src/core/metadata/codec.ts";
+import { KEY_ROWS_MAX } from "../../../src/core/metadata/dropped-keys.ts";
 import { HOMES_MAX, SHARDS_MAX, SHARDS_OF_NODE_MAX } from "../../../src/core/metadata/homes.ts";
 import { ISSUERS_MAX } from "../../../src/core/metadata/issuers.ts";
 import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../../src/core/metadata/record-schemas.ts";
-import { MAX } from "../../../src/core/metadata/schemas.ts";
+import { MANY_BYTES_MAX, MAX } from "../../../src/core/metadata/schemas.ts";
 import { type ControlState, LEVEL_KNOWN } from "../../../src/core/metadata/state.ts";
 import { COLUMNS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../../src/core/metadata/tables.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../../src/core/metadata/texts.ts";
@@ -210,6 +211,10 @@ describe("the fullest state", () => {
     expect(cluster.control.recent.entries).toHaveLength(RECENT_MAX);
     const { length } = encodeState(cluster.state);
     expect(length).toBeLessThan(STATE_BYTES_MAX);
+    // The keys of dropped buckets fit, too, even if each lists all homes.
+    const [key] = cluster.state.bucketKeys.values();
+    const dropped = { ...key, homes: Array(HOMES_MAX + 1).fill("h".repeat(43)), dropped: 2 ** 53, expired: true };
+    expect(length + 3 * MANY_BYTES_MAX + KEY_ROWS_MAX * JSON.stringify(dropped).length).toBeLessThan(STATE_BYTES_MAX);
     // Not by a wide margin: the bound is near what it bounds.
     expect(length).toBeGreaterThan(STATE_BYTES_MAX / 2);
     expect(encodeControl(cluster.control).length).toBeLessThan(SNAPSHOT_BYTES_MAX);

@@ -6,6 +6,7 @@ import { check } from "../../../db/api.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkWrite, commitChange, proposalOf, redirectToLeader, stateOf, timeoutOf } from "../handler/control.ts";
+import { mustBeDestroyedEverywhere } from "../security/bucket-keys.ts";
 import { RULES_LEVEL } from "./settings.ts";
 
 /** `POST /v1/buckets/{bucket}/drop`: starts to drop a bucket with its records and settings. A repeated request returns the running drop. */
@@ -27,6 +28,7 @@ export async function startDrop(api: Api, call: HttpRequest, name: string): Prom
   const running = dropOf(state, bucket);
   if (running) return jsonResponse(api, call, await drops.progress(running), { status: 202, headers });
   await drops.mustBeAbleToEnd(state, bucket);
+  await mustBeDestroyedEverywhere(api, state, bucket);
   await commitChange(api, call, change);
   return jsonResponse(api, call, await drops.status(bucket), { status: 202, headers });
 }

@@ -8,6 +8,7 @@ import {
   plainBucketsOf,
   whyTooMany,
 } from "../../../core/metadata/default-key.ts";
+import { hasPlace } from "../../../core/metadata/dropped-keys.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
 import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
 import { check, namesOfBuckets } from "../../../db/api.ts";
@@ -66,8 +67,9 @@ export async function destroyBucketKey(api: Api, call: HttpRequest, name: string
     const records = (await api.replica.buckets()).find((entry) => entry.bucket === bucket)?.rows ?? 0;
     return jsonResponse(api, call, { bucket, dryRun: true, records });
   }
-  const { fingerprint, wrapped } = committed;
-  if (wrapped !== null) await commitChange(api, call, { kind: "set-bucket-key", bucket, fingerprint, wrapped: null });
+  const { fingerprint, wrapped, expired } = committed;
+  if (wrapped !== null || expired)
+    await commitChange(api, call, { kind: "set-bucket-key", bucket, fingerprint, wrapped: null });
   return respond(api, call, bucket, await waitForAllNodes(api, call, bucket, "destroyed"));
 }
 
@@ -132,6 +134,17 @@ export async function mustHaveKeysFor(api: Api, next: ControlState): Promise<voi
     const added = (nodesNeedingKey(next, key.bucket) ?? all).filter((node) => !current.includes(node));
     if (added.length > 0) await api.bucketKeys.mustOpen(key, added);
   }
+}
+
+/** Rejects with 409 if a node may still have the destroyed key of this bucket. After a drop, nothing would tell that node to destroy it. */
+export async function mustBeDestroyedEverywhere(api: Api, state: ControlState, bucket: string): Promise<void> {
+  const key = state.bucketKeys.get(bucket);
+  if (key?.wrapped !== null || !hasPlace(key)) return;
+  const left = (await statesOf(api, bucket)).filter((node) => node.state !== "destroyed" || node.keyIsLeft !== null);
+  if (left.length === 0) return;
+  const nodes = left.map(({ node }) => node).join(", ");
+  const why = `${nodes} may still have the destroyed key of bucket ${bucket}: see \`starling bucket ls ${bucket}\``;
+  throw new ProblemError("key-not-destroyed", why, { status: 409 });
 }
 
 function statesOf(api: Api, bucket: string): Promise<KeyStateOf[]> {

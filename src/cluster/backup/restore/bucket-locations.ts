@@ -14,7 +14,7 @@ import { type Shortfall, shortfallOf } from "../archive/coverage.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
 import { isNewer, lackingText } from "../archive/shards.ts";
 import { RefusedMoment, withWorkingTime } from "./other-moments.ts";
-import { type DatedPlan, planRestore, type RestoreSource, stateIn } from "./plan.ts";
+import { type DatedPlan, type Plan, planRestore, type RestoreSource, stateIn } from "./plan.ts";
 import { chainBefore, firstReturn } from "./returned-buckets.ts";
 import { type ConfigInterval, type UncertainSettings, unsureSettings } from "./uncertain-config.ts";
 
@@ -237,7 +237,7 @@ export class BucketLocations {
       state,
       newest,
       layout,
-      bucketKeys: keysFor(shard, plan.bucketKeys, newest),
+      bucketKeys: keysFor(shard, plan, newest),
     };
   }
 }
@@ -300,11 +300,13 @@ function prefixesOf(state: ControlState, isSelected: (first: number) => boolean)
   return JSON.stringify(deciding);
 }
 
-/** A key may have been created, rewrapped or destroyed after this replica's last backup. @param storedKeys the keys in that backup */
-function keysFor({ home }: Shard, storedKeys: string | null, newest: ControlState): string | null {
+/** A key may have been created, rewrapped, destroyed or released after this replica's last backup. @param stored that backup */
+function keysFor({ home }: Shard, stored: Pick<Plan, "bucketKeys" | "newest">, newest: ControlState): string | null {
   const keys = new Map(
-    (JSON.parse(storedKeys ?? "[]") as { readonly bucket: string }[]).map((key) => [key.bucket, key]),
+    (JSON.parse(stored.bucketKeys ?? "[]") as { readonly bucket: string }[]).map((key) => [key.bucket, key]),
   );
+  if ((newest.keyReleases?.revision ?? 0) > (stored.newest.keyReleases?.revision ?? 0))
+    for (const bucket of keys.keys()) if (!newest.bucketKeys.has(bucket)) keys.delete(bucket);
   for (const key of newest.bucketKeys.values()) {
     const { bucket, fingerprint, wrapped } = key;
     const newer = { ...keys.get(bucket), bucket, fingerprint, wrapped };

@@ -1,7 +1,9 @@
 import { hasRegionOrder } from "../../../core/conflicts/policy.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
+import { hasPlace, withPlace } from "../../../core/metadata/dropped-keys.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
+import type { BucketKey } from "../../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { Plan } from "./plan.ts";
 import { rightsAfterRestore } from "./rights.ts";
@@ -39,6 +41,7 @@ const SOURCES = {
   issuers: "derived",
   keys: "founding",
   bucketKeys: "derived",
+  keyReleases: "derived",
   defaultKey: "derived",
   limits: "backup",
   texts: "backup",
@@ -79,9 +82,7 @@ export function restoredState(bootstrapped: ControlState, restored: Restored): R
     Object.entries(state).filter(([field]) => SOURCES[field as keyof ControlState] === "backup"),
   );
   const { leftOut: withdrawn, ...rights } = rightsAfterRestore(restored);
-  // Use the newest keys: a rewrapped key opens only with the new wrapping key, and a destroyed key stays destroyed.
-  const bucketKeys = new Map([...newest.bucketKeys].map(([bucket, { homes: _, ...key }]) => [bucket, key]));
-  const keys = { bucketKeys, ...(newest.defaultKey && { defaultKey: newest.defaultKey }) };
+  const keys = restoredKeys(restored);
   const exposing = sorted(state.tables).filter(({ declaration }) => isEncrypted(keys, declaration.bucket));
   const tables = new Map([...state.tables].filter(([, table]) => !exposing.includes(table)));
   // Entries keep their versions, which clients compare and histories are sorted by. So the new cluster continues the old one's numbering.
@@ -90,10 +91,35 @@ export function restoredState(bootstrapped: ControlState, restored: Restored): R
     ALWAYS_LEFT_OUT,
     ...withdrawn,
     ...exposing.map(({ table }) => `table ${table} is left out, because its bucket was encrypted later`),
+    ...sorted(keys.bucketKeys)
+      .filter(
+        ({ bucket, expired }) =>
+          expired && state.bucketKeys.get(bucket)?.wrapped && hasPlace(state.bucketKeys.get(bucket)),
+      )
+      .map(({ bucket }) => `bucket ${bucket} is left out, because it was dropped later and its key has expired`),
     ...unfinishedIn(state),
     ...laterHomes(restored),
   ];
   return { state: { ...bootstrapped, ...copied, ...rights, ...keys, tables, version }, leftOut };
+}
+
+/** Uses the newest keys: a rewrapped key opens only with the new wrapping key, and a destroyed key stays destroyed. So does a key that was
+ *  released, because it may have been destroyed before. */
+function restoredKeys({ state, newest }: Restored): Pick<ControlState, "bucketKeys" | "defaultKey" | "keyReleases"> {
+  const { defaultKey, keyReleases } = newest;
+  const bucketKeys = new Map<string, BucketKey>();
+  for (const [bucket, { homes: _, ...key }] of newest.bucketKeys) {
+    const isDropped = key.expired || state.bucketKeys.get(bucket)?.dropped !== undefined;
+    bucketKeys.set(bucket, isDropped ? key : withPlace(key));
+  }
+  for (const { bucket, fingerprint, dropped } of keyReleases ? state.bucketKeys.values() : [])
+    if (dropped === undefined && bucketKeys.get(bucket)?.fingerprint !== fingerprint)
+      bucketKeys.set(bucket, { bucket, fingerprint, wrapped: null, dropped: state.version, expired: true });
+  return {
+    bucketKeys,
+    ...(defaultKey && { defaultKey }),
+    ...(keyReleases && { keyReleases: { ...keyReleases, closed: [] } }),
+  };
 }
 
 /** Adds the old nodes as former members, because policies know only the regions of members and former members. */

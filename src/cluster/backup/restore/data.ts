@@ -2,7 +2,7 @@ import { decodeEntry, includes, VersionVector } from "../../../../crdt/index.ts"
 import { Policies } from "../../../core/conflicts/policy.ts";
 import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
 import { type NodeId, nodeOfActor, type Region, startOfActor } from "../../../core/kernel/ids.ts";
-import { BucketKeys } from "../../../replica/encryption/bucket-keys.ts";
+import { BucketKeys, SAVED_RELEASES } from "../../../replica/encryption/bucket-keys.ts";
 import { forRestoredRows, type KeptKey } from "../../../replica/encryption/kept-keys.ts";
 import { Replica } from "../../../replica/replica.ts";
 import { isAuxRow, recordOfAuxRow } from "../../../replica/rows/aux-rows.ts";
@@ -171,8 +171,10 @@ async function fillRows<T>(
 
 /** No node may keep using its old shares of counters with bounds, because it may have used them up after the backup. So `countsSince`
  *  ends all runs from before the restore. */
-function settingsOf({ bucketKeys }: Plan, sinceMs: number, withoutSecrets: boolean): Commit["settings"] {
+function settingsOf({ bucketKeys, newest }: Plan, sinceMs: number, withoutSecrets: boolean): Commit["settings"] {
   const settings = [{ name: "countsSince", value: String(sinceMs) }];
+  // The first revision, so that the replica compares its keys with the cluster's when it starts.
+  if (newest.keyReleases) settings.push({ name: SAVED_RELEASES, value: "1" });
   if (bucketKeys === null) return settings;
   const keys = (JSON.parse(bucketKeys) as readonly KeptKey[]).map(forRestoredRows);
   const kept = withoutSecrets ? keys.map((key) => ({ ...key, wrapped: null })) : keys;

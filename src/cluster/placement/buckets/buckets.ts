@@ -1,3 +1,4 @@
+import { droppedNames } from "../../../core/metadata/dropped-keys.ts";
 import { dropOf } from "../../../core/metadata/drops.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
@@ -89,17 +90,23 @@ export type RulesByHome = ReadonlyMap<string, ReadonlyMap<string, BucketRule>>;
 /** The rules that replicas enforce, by home and bucket. A bucket without a rule and a home without such a bucket are left out. */
 function rulesByHome(state: ControlState): RulesByHome {
   const homes = new Map<string, Map<string, BucketRule>>();
-  for (const bucket of new Set([...state.buckets.keys(), ...(state.drops ?? []).map((drop) => drop.bucket)])) {
+  const dropped = new Set(droppedNames(state));
+  for (const bucket of new Set([
+    ...state.buckets.keys(),
+    ...dropped,
+    ...(state.drops ?? []).map((drop) => drop.bucket),
+  ])) {
     const { type = null, quotaBytes = null, historyMs = null } = state.buckets.get(bucket) ?? {};
-    const isDropping = dropOf(state, bucket) !== undefined;
-    if (type === null && quotaBytes === null && historyMs === null && !isDropping) continue;
+    const closed = dropOf(state, bucket) ? "dropping" : dropped.has(bucket) ? "dropped" : null;
+    if (type === null && quotaBytes === null && historyMs === null && closed === null) continue;
     const home = homeOf(state, bucket)?.home ?? EVERYWHERE_NAME;
-    homes.set(home, (homes.get(home) ?? new Map()).set(bucket, { type, quotaBytes, historyMs, isDropping }));
+    homes.set(home, (homes.get(home) ?? new Map()).set(bucket, { type, quotaBytes, historyMs, closed }));
   }
   return homes;
 }
 
 /** False if both states certainly have the same rules. */
 function mayDiffer(a: ControlState | null, b: ControlState): boolean {
-  return a?.buckets !== b.buckets || a.drops !== b.drops || a.sharding?.mapVersion !== b.sharding?.mapVersion;
+  if (a?.bucketKeys !== b.bucketKeys) return true;
+  return a.buckets !== b.buckets || a.drops !== b.drops || a.sharding?.mapVersion !== b.sharding?.mapVersion;
 }

@@ -51,10 +51,12 @@ export class BucketPurge {
       // Waits until the writes that were planned before the rule arrived are committed.
       if (since !== null) await replica.alone(async () => {});
       const isServing = replica.owners.notServing === null;
-      if (!(await replica.bucketTransfer.source.has(bucket)) || (isServing && !(await hasLiveRecords(replica, bucket))))
+      // What remains of records without their key can't be listed. The replica's garbage collection removes it.
+      const isListed = isServing && !replica.owners.destroyed.has(bucket);
+      if (!(await replica.bucketTransfer.source.has(bucket)) || (isListed && !(await hasLiveRecords(replica, bucket))))
         return [];
       const records = (await replica.buckets()).find((entry) => entry.bucket === bucket)?.rows ?? 0;
-      return [{ shard: shard.number, records, mayClear: isServing && shard.home === home }];
+      return [{ shard: shard.number, records, mayClear: isListed && shard.home === home }];
     };
     return (await Promise.all(replicas.all.map(leftIn))).flat();
   }
@@ -66,6 +68,8 @@ export class BucketPurge {
     if (dropOf(plane.state, bucket)?.since !== since)
       throw new Unavailable("drop-waits", "it doesn't know of the drop");
     applyRules();
+    // The end of this drop takes the next step for expired keys (core/metadata/dropped-keys.ts).
+    if (plane.state?.keyReleases) for (const local of replicas.all) replicas.mustHaveKeys(local);
     await replicas.keepState();
   }
 
@@ -126,5 +130,5 @@ async function* pagesOf(replica: Replica, bucket: string): AsyncGenerator<readon
 
 /** False if all stored records have expired. The sweeper removes those. */
 async function hasLiveRecords(replica: Replica, bucket: string): Promise<boolean> {
-  return !replica.owners.destroyed.has(bucket) && !(await pagesOf(replica, bucket).next()).done;
+  return !(await pagesOf(replica, bucket).next()).done;
 }

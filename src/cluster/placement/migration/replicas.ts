@@ -92,7 +92,7 @@ export class Replicas {
   }
 
   mustHaveKeys({ shard, replica }: LocalReplica): void {
-    if (replica.owners.keys.here < countKeys(keysNeededIn(this.state, shard.home)))
+    if (replica.owners.keys.here < countKeys(keysNeededIn(this.state, shard.home), this.state.keyReleases?.revision))
       throw new Unavailable("move-waits", `${shard.name} lacks the key of an encrypted bucket`);
   }
 

@@ -3,13 +3,13 @@ import { homesOfKey } from "../../../core/metadata/home-commands.ts";
 import { EVERYWHERE_NAME, homeOf, isInside, nodesOf } from "../../../core/metadata/homes.ts";
 import type { BucketKey } from "../../../core/metadata/schemas.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
-import type { AgreedKey, Agreement } from "../../../replica/encryption/bucket-keys.ts";
+import type { AgreedKey, AgreedKeys, Agreement } from "../../../replica/encryption/bucket-keys.ts";
 import type { Closer } from "../../../storage/close-all.ts";
 import type { PlaneApi } from "../../control-plane/api.ts";
 
 // Which nodes need which encryption keys, so that a key is required only where its bucket can be stored.
 
-type Keys = Pick<ControlState, "bucketKeys" | "defaultKey">;
+type Keys = Pick<ControlState, "bucketKeys" | "defaultKey" | "keyReleases">;
 
 /** The default key in the form of a bucket's key; undefined if there is none. */
 export function defaultKeyOf({ defaultKey }: Keys): AgreedKey | undefined {
@@ -32,13 +32,15 @@ export function keysOf(
   home: string,
   closers: Closer[],
 ): Agreement {
-  let cached: { readonly all: Keys; readonly bucketKeys: ReadonlyMap<string, AgreedKey> } | null = null;
+  let cached: (AgreedKeys & { readonly all: Keys }) | null = null;
   return {
     get state() {
       const all = plane.state;
       if (!all) return null;
-      if (cached?.all.bucketKeys !== all.bucketKeys || cached.all.defaultKey !== all.defaultKey)
-        cached = { all, bucketKeys: new Map(keysNeededIn(all, home).map((key) => [key.bucket, key])) };
+      if (cached?.all.bucketKeys !== all.bucketKeys || cached.all.defaultKey !== all.defaultKey) {
+        const bucketKeys = new Map(keysNeededIn(all, home).map((key) => [key.bucket, key]));
+        cached = { all, bucketKeys, releases: all.keyReleases?.revision ?? 0 };
+      }
       return cached;
     },
     keep: () => plane.keep(),

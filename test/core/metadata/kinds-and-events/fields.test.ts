@@ -11,6 +11,7 @@ import { present } from "../../../../src/core/kernel/assert.ts";
 import { UNFOUNDED } from "../../../../src/core/metadata/apply.ts";
 import { decodeControl, decodeState, encodeControl, encodeState } from "../../../../src/core/metadata/codec.ts";
 import { dropBucket, endDrop } from "../../../../src/core/metadata/drop-commands.ts";
+import { withPlace } from "../../../../src/core/metadata/dropped-keys.ts";
 import { moveBucket, reportMove } from "../../../../src/core/metadata/move-commands.ts";
 import type { AccessRole } from "../../../../src/core/metadata/schemas.ts";
 import { SETTING_COMMANDS } from "../../../../src/core/metadata/setting-commands.ts";
@@ -48,7 +49,7 @@ function moved(before: ControlState, to: string): ControlState {
 
 function droppedAndRestored(before: ControlState): ControlState {
   const dropping = dropBucket(before, { ...SAID, kind: "drop-bucket", bucket: "shop" }, 100);
-  const gone = endDrop(dropping, { ...SAID, kind: "end-drop", bucket: "shop", since: null, outcome: "done" });
+  const gone = endDrop(dropping, { ...SAID, kind: "end-drop", bucket: "shop", since: null, outcome: "done" }, 101);
   const { bucket, version, ...settings } = present(before.buckets.get("shop"), "it has settings");
   return SETTING_COMMANDS["set-bucket"](gone, { ...SAID, kind: "set-bucket", bucket, settings }, version);
 }
@@ -61,7 +62,7 @@ function restoredInto(before: ControlState): [ControlState, string] {
   return [decodeState(encodeState(whole)), made.leftOut.join("\n")];
 }
 
-const { defaultKey: _, restoredFrom: __, ...RELEASED_FIELDS } = FULL_STATE;
+const { defaultKey: _, restoredFrom: __, keyReleases: ___, ...RELEASED_FIELDS } = FULL_STATE;
 const released = <T extends Pick<AccessRole, "grants">>(role: T): T => ({
   ...role,
   grants: role.grants.map(({ fields: _, ...grant }) => grant),
@@ -69,6 +70,7 @@ const released = <T extends Pick<AccessRole, "grants">>(role: T): T => ({
 /** Without the fields that 09f2954 doesn't have. */
 const RELEASED_STATE: ControlState = {
   ...RELEASED_FIELDS,
+  bucketKeys: new Map([...FULL_STATE.bucketKeys].map(([bucket, key]) => [bucket, withPlace(key)])),
   followers: new Map(),
   schemas: new Map(),
   roles: new Map(
@@ -99,6 +101,8 @@ function partsOf(state: ControlState, field: keyof ControlState): unknown[] {
   if (field === "homes") return [...state.homes.values()].map(({ holders: _, version: __, ...home }) => home);
   const { made, reads, resharding, reshardings, retired } = state.sharding ?? {};
   if (field === "sharding") return [{ made, reads, reshardings, retired, from: resharding?.from, to: resharding?.to }];
+  // A name stays closed only until all members have forgotten its key.
+  if (field === "keyReleases") return state.keyReleases ? [state.keyReleases.revision] : [];
   const value = state[field];
   if (value === undefined) return [];
   return value instanceof Map || Array.isArray(value) ? [...value] : [value];

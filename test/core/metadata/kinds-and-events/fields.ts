@@ -32,6 +32,7 @@ export const FIELDS: Readonly<Record<keyof ControlState, Field>> = {
   issuers: field("issuers"),
   limits: field("limits of callers"),
   bucketKeys: field("keys of encrypted buckets"),
+  keyReleases: field("how far the keys of dropped buckets have expired"),
   defaultKey: field("the encryption of all new buckets"),
   homes: field("homes"),
   pins: field("the homes of buckets that have moved"),

@@ -179,8 +179,16 @@ export const FULL_STATE: Full<ControlState> = {
     skewMs: 7,
   }),
   keys: one("gossip", { key: "gossip", kind: "gossip", location: "file", fingerprint: HASH }),
+  keyReleases: { revision: 3, closed: [{ bucket: "gone", since: 60 }] },
   defaultKey: { fingerprint: HASH, wrapped: "B".repeat(80), exempt: ["eu-secret", "shop"], revision: 2 },
-  bucketKeys: one("eu-secret", { bucket: "eu-secret", fingerprint: HASH, wrapped: "A".repeat(80), homes: ["eu"] }),
+  bucketKeys: one("eu-secret", {
+    bucket: "eu-secret",
+    fingerprint: HASH,
+    wrapped: "A".repeat(80),
+    homes: ["eu"],
+    dropped: 200,
+    expired: true,
+  }),
   limits: one("app", { who: "app", reads: 1, writes: 2, streams: 3, bytes: 4, connections: 5 }),
   texts: one("access", {
     name: "access",
