@@ -312,6 +312,8 @@ test("temporary files have no plain value, and a signal removes them", async () 
     child.kill("SIGKILL");
     silent.close();
   }
+  // The drop has closed the bucket's name, and the restore opens it.
+  expect(await restore("vault", "--security.key_file", keyFile)).toMatch(/^0 1,?000 records are brought back/);
 });
 
 test("after a home is removed, a restore says that records leave its region, and up to when it knows rights", async () => {

@@ -36,7 +36,7 @@ import {
 import { type Changes, isReplacing, KeySample, RestorePlan } from "./plan.ts";
 import { pastOf } from "./point-in-time.ts";
 import { withLivePolicies } from "./policies.ts";
-import { confirmExposure, confirmMemberships, fetchLiveSets, isEncryptedNow } from "./protection.ts";
+import { confirmExposure, confirmMemberships, fetchLiveSets, isEncryptedNow, reopenIfDropped } from "./protection.ts";
 import { noteSideEffects, printResult } from "./report.ts";
 import { bucketRecordOf, changedSettings, changedVersioning, type Versioning } from "./s3-settings.ts";
 import { BodyEncryptor, withoutPlainBodies } from "./sealing.ts";
@@ -173,6 +173,7 @@ async function bringBack(
   const isWriting = changes.counts["bring back"] + changes.counts["set back"] > 0;
   const exposure = isWriting ? await confirmExposure(job, { bucket, home: job.home }, options) : {};
   const rights = await confirmMemberships(job, members, named, options);
+  if (isWriting && !dryRun) await reopenIfDropped(client, bucket);
   const incomplete = await sendChunks(job, objects, isEncrypting ? sealing : null);
   if (incomplete.length > 0 || (isEncrypting && !dryRun)) {
     // No record is written whose chunks the cluster doesn't hold.

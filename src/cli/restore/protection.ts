@@ -91,6 +91,13 @@ export async function isEncryptedNow(
   );
 }
 
+/** An encrypted bucket takes no writes after its drop, until it has its key again. If the token may not do this, the writes say why. */
+export async function reopenIfDropped(client: NodeClient, bucket: string): Promise<void> {
+  const key = (await fetchLiveConfig(client))?.bucketKeys[bucket];
+  if (!key?.dropped || key.state !== "encrypted") return;
+  await (await requestWithRetries(client, "PUT", `/v1/buckets/${bucket}/key`, { allow: [FORBIDDEN] })).text();
+}
+
 /** Null if the token may not read it. */
 async function fetchLiveConfig(client: NodeClient): Promise<LiveConfig | null> {
   const response = await requestWithRetries(client, "GET", "/v1/config", { allow: [FORBIDDEN] });
