@@ -67,10 +67,8 @@ export function stateOfLeaf(p: PartitionState, leaf: number): PartitionState {
   const ahead = p.ahead?.get(leaf);
   if (!ahead) return p;
   const [vector, floor] = [p.vector.copy(), p.floor.copy()];
-  for (const { actor, to } of ahead.missingFrom(p.vector)) {
-    vector.rise(actor, to);
-    floor.rise(actor, to);
-  }
+  floor.join(ahead.beyond(p.vector));
+  vector.join(ahead);
   return { ...p, vector, floor };
 }
 
@@ -280,11 +278,8 @@ export function wantsCopy(p: PartitionState, floorOfCopy: VersionVector): boolea
 /** Finishes a snapshot, after all its rows (and all local rows that it doesn't have) were adopted in all leaves. The floor rises only
  *  where V was ahead of the local vector; elsewhere the local log still reaches back. The caller folds each row's stubs afterwards. */
 export function adoptVector(p: PartitionState, vector: VersionVector): void {
-  for (const [actor, seq] of vector.entries())
-    if (seq > p.vector.seq(actor)) {
-      p.vector.rise(actor, seq);
-      p.floor.rise(actor, seq);
-    }
+  p.floor.join(vector.beyond(p.vector));
+  p.vector.join(vector);
   for (const [key, dot] of p.awaited) if (p.vector.covers(dot)) p.awaited.delete(key);
   // Drop the buffered entries that the snapshot includes now, because no later entry may arrive to trigger that.
   dropBuffered(p, (held) => includes(p.vector, held));

@@ -3,23 +3,33 @@ import { compareText, Reader, Writer } from "../src/core/kernel/bytes.ts";
 import { copyMap } from "../src/core/kernel/copy-map.ts";
 import type { ActorId } from "../src/core/kernel/ids.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
+import { ActorIndex } from "./actor-index.ts";
 import type { Dot } from "./dot.ts";
+import { Settled } from "./settled.ts";
+import { hashOfActor, VectorDigest } from "./vector-digest.ts";
 
 // Version vectors: the causal context by which a replica tells a deleted value from one that hasn't arrived (I5).
 
 /** The seq that the vector of a closed actor shows: none of its entries is still to come (docs/internals/data.md, Actors, dots and vectors). */
 export const CLOSED: number = Number.MAX_SAFE_INTEGER;
 
-/** Entries that many vectors share, in order of actors. The map never changes, so code may use it as a key to remember results. */
-export type Settled = ReadonlyMap<ActorId, number>;
-const NONE: Settled = new Map();
+/** The seqs of an actor after `from`, up to and including `to`. */
+export interface MissingRange {
+  readonly actor: ActorId;
+  readonly from: number;
+  readonly to: number;
+}
+
+/** The settled part of a vector that belongs to no replica yet. Nothing is ever added to its index. */
+const NONE: Settled = Settled.of(new ActorIndex());
 
 /** Each restart of a node adds an actor, and all but the last few actors never write again. A write copies at most this many entries. Above
- *  it they move to the settled map, which copies all entries. Higher: each write copies more. Lower: full copies are more frequent. */
+ *  it they move to the settled part, which copies a few pages. Higher: each write copies more. Lower: pages are copied more often. */
 const RECENT_MAX = 32;
 
 /** For each actor, the seq up to which all its entries were applied here (I8). One vector is the context of all keys of a partition,
- *  whether they are present or absent. */
+ *  whether they are present or absent. Vectors with the same ActorIndex share what they have in common, so that copying, comparing and
+ *  joining them costs little however many runs they name. Only `entries`, `write` and `encode` always visit each run. */
 export class VersionVector {
   #settled: Settled = NONE;
   /** Entries that are new or higher than in `#settled`. Shared with copies until one of them changes, which most copies never do. */
@@ -34,12 +44,18 @@ export class VersionVector {
     this.#settle();
   }
 
-  /** Makes a vector without sorting. The entries must be in order of actors, each actor once. */
-  static ofSorted(entries: readonly (readonly [ActorId, number])[]): VersionVector {
-    if (entries.length <= RECENT_MAX) return new VersionVector(entries);
+  /** Makes a vector of a replica. @param seqs by the numbers of the index */
+  static of(index: ActorIndex, seqs: readonly number[] = []): VersionVector {
     const vector = new VersionVector();
-    vector.#settled = new Map(entries);
+    vector.#settled = Settled.of(index, seqs);
     return vector;
+  }
+
+  /** This vector, or an equal one, that uses `index`. Afterwards the index has all its actors. */
+  indexedBy(index: ActorIndex): VersionVector {
+    index.addAll(this.#recent.keys());
+    if (this.#settled.index === index || this.#settled.size === 0) return this;
+    return VersionVector.of(index).with(new Map(this.entries()));
   }
 
   #shareOf(other: VersionVector): Map<ActorId, number> {
@@ -51,7 +67,7 @@ export class VersionVector {
 
   #settle(): void {
     if (this.#recent.size <= RECENT_MAX) return;
-    this.#settled = new Map(this.entries());
+    this.#settled = (this.#settled === NONE ? Settled.of(new ActorIndex()) : this.#settled).with(this.#recent);
     this.#recent = new Map();
     this.#isShared = false;
   }
@@ -63,12 +79,37 @@ export class VersionVector {
 
   get size(): number {
     let { size } = this.#settled;
-    for (const actor of this.#recent.keys()) if (!this.#settled.has(actor)) size += 1;
+    for (const actor of this.#recent.keys()) if (this.#settled.seq(actor) === 0) size += 1;
     return size;
   }
 
+  /** How many dots this vector covers. */
+  get dots(): number {
+    let { dots } = this.#settled;
+    for (const [actor, seq] of this.#recent) dots += seq - this.#settled.seq(actor);
+    return dots;
+  }
+
+  /** Equal for equal vectors, on all nodes. */
+  digest(): Uint8Array {
+    const digest = new VectorDigest();
+    digest.addSum(this.#settled.digest);
+    for (const [actor, seq] of this.#recent) {
+      const [low, high] = hashOfActor(actor);
+      digest.add(low, high, this.#settled.seq(actor), -1);
+      digest.add(low, high, seq);
+    }
+    return digest.bytes();
+  }
+
   seq(actor: ActorId): number {
-    return this.#recent.get(actor) ?? this.#settled.get(actor) ?? 0;
+    return this.#recent.get(actor) ?? this.#settled.seq(actor);
+  }
+
+  /** Like `seq`, for the actor with this number. It is faster if the vector uses the index. */
+  seqAt(index: ActorIndex, number: number): number {
+    if (this.#settled.index !== index) return this.seq(index.actorAt(number));
+    return (this.#recent.size > 0 && this.#recent.get(index.actorAt(number))) || this.#settled.at(number);
   }
 
   covers(dot: Dot): boolean {
@@ -78,9 +119,8 @@ export class VersionVector {
   /** Does this vector know at least all that `other` knows? */
   reaches(other: VersionVector): boolean {
     for (const [actor, seq] of other.#recent) if (this.seq(actor) < seq) return false;
-    if (other.#settled === this.#settled) return true;
-    for (const [actor, seq] of other.#settled) if (this.seq(actor) < seq) return false;
-    return true;
+    if (other.#settled === this.#settled || other.#settled.size === 0) return true;
+    return !other.#settled.someAbove(this.#settled, (actor, seq) => (this.#recent.get(actor) ?? 0) < seq);
   }
 
   equals(other: VersionVector): boolean {
@@ -103,26 +143,35 @@ export class VersionVector {
   }
 
   join(other: VersionVector): void {
-    // Vectors with different settled maps are compared entry by entry. If `other` covers this vector, the two share their maps from now on.
-    if (other.#settled !== this.#settled && other.reaches(this)) {
-      this.#recent = this.#shareOf(other);
+    const { size } = other.#settled;
+    if (other.#settled === this.#settled || size === 0 || size < this.#settled.size) {
+      this.#raiseTo(other);
       return;
     }
-    for (const [actor, seq] of other.#changedFrom(this))
-      if (this.seq(actor) < seq) this.#mutableRecent().set(actor, seq);
+    // Begin with the larger vector, so that the two share its pages.
+    const before = this.copy();
+    this.#recent = this.#shareOf(other);
+    this.#raiseTo(before);
+  }
+
+  #raiseTo(other: VersionVector): void {
+    for (const { actor, to } of other.#above(this)) this.#mutableRecent().set(actor, to);
     this.#settle();
   }
 
-  /** All entries that `other` may be missing. */
-  #changedFrom(other: VersionVector): Iterable<readonly [ActorId, number]> {
-    return this.#settled === other.#settled ? this.#recent : this.#all();
-  }
-
-  #all(): ReadonlyMap<ActorId, number> {
-    if (this.#settled.size === 0) return this.#recent;
-    const all = new Map(this.#settled);
-    for (const [actor, seq] of this.#recent) all.set(actor, seq);
-    return all;
+  /** A copy in which these actors have these seqs. A seq may be lower than here, and 0 removes the actor. */
+  with(changes: ReadonlyMap<ActorId, number>): VersionVector {
+    const changed = this.copy();
+    const lowered = new Map<ActorId, number>();
+    for (const [actor, seq] of changes) {
+      const settledSeq = this.#settled.seq(actor);
+      if (seq > settledSeq) changed.#mutableRecent().set(actor, seq);
+      else if (this.#recent.has(actor)) changed.#mutableRecent().delete(actor);
+      if (seq < settledSeq) lowered.set(actor, seq);
+    }
+    if (lowered.size > 0) changed.#settled = this.#settled.with(lowered);
+    changed.#settle();
+    return changed;
   }
 
   copy(): VersionVector {
@@ -137,7 +186,7 @@ export class VersionVector {
     if (this.#settled.size === 0) return recent;
     const all: [ActorId, number][] = [];
     let at = 0;
-    for (const entry of this.#settled) {
+    for (const entry of this.#settled.entries()) {
       let next = recent[at];
       for (; next && next[0] < entry[0]; next = recent[++at]) all.push(next);
       if (next?.[0] === entry[0]) at += 1;
@@ -147,14 +196,38 @@ export class VersionVector {
     return all;
   }
 
-  /** What this vector knows and `other` doesn't: for each actor, the seqs after `from` up to and including `to`. */
-  missingFrom(other: VersionVector): { actor: ActorId; from: number; to: number }[] {
-    const missing: { actor: ActorId; from: number; to: number }[] = [];
-    for (const [actor, to] of this.#changedFrom(other)) {
+  /** What this vector knows and `other` doesn't, sorted by actor. */
+  missingFrom(other: VersionVector): MissingRange[] {
+    const missing = this.#above(other);
+    return missing.length < 2 ? missing : missing.sort((a, b) => compareText(a.actor, b.actor));
+  }
+
+  /** How many dots this vector covers and `other` doesn't. */
+  dotsMissingFrom(other: VersionVector): number {
+    if (other.size === 0) return this.dots;
+    return this.#above(other).reduce((dots, { from, to }) => dots + to - from, 0);
+  }
+
+  #above(other: VersionVector): MissingRange[] {
+    const missing: MissingRange[] = [];
+    for (const [actor, to] of this.#recent) {
       const from = other.seq(actor);
       if (from < to) missing.push({ actor, from, to });
     }
-    return missing.length < 2 ? missing : missing.sort((a, b) => compareText(a.actor, b.actor));
+    if (this.#settled.size > 0)
+      this.#settled.someAbove(other.#settled, (actor, to, settledSeq) => {
+        const from = other.#recent.get(actor) ?? settledSeq;
+        if (from < to && !this.#recent.has(actor)) missing.push({ actor, from, to });
+        return false;
+      });
+    return missing;
+  }
+
+  /** A vector with only the entries that are higher here than in `other`. Who has `other` and the result has all of this vector. */
+  beyond(other: VersionVector): VersionVector {
+    if (other.size === 0) return this.copy();
+    const start = this.#settled === NONE ? new VersionVector() : VersionVector.of(this.#settled.index);
+    return start.with(new Map(this.#above(other).map(({ actor, to }) => [actor, to])));
   }
 
   write(out: Writer): void {
@@ -169,8 +242,9 @@ export class VersionVector {
     return out.finish();
   }
 
-  static read(input: Reader): VersionVector {
-    const vector = new VersionVector();
+  /** @param index of the replica that the vector belongs to, if there is one */
+  static read(input: Reader, index?: ActorIndex): VersionVector {
+    const vector = index ? VersionVector.of(index) : new VersionVector();
     let previousActor = "";
     for (let left = input.count(3); left > 0; left--) {
       const actor = parseActorId(input.text());
@@ -184,9 +258,9 @@ export class VersionVector {
     return vector;
   }
 
-  static decode(bytes: Uint8Array): VersionVector {
+  static decode(bytes: Uint8Array, index?: ActorIndex): VersionVector {
     const input = new Reader(bytes);
-    const vector = VersionVector.read(input);
+    const vector = VersionVector.read(input, index);
     input.end();
     return vector;
   }

@@ -6,15 +6,15 @@ import { differingChildren } from "./merkle.ts";
 // The anti-entropy protocol, as a state machine without I/O.
 
 /** What a host knows about its own partitions. The machine compares hashes and sums; the host compares the version vectors, which
- *  only it can read. */
-export interface SyncHost {
+ *  only it can read. `Vector` is their form. */
+export interface SyncHost<Vector = Uint8Array> {
   readonly partitions: number;
   /** One hash over all vectors and one over all sums, 16 bytes each. */
   summary(): { vectors: Uint8Array; sums: Uint8Array };
   /** For each partition, HASH_BYTES of its vector's hash, then of its sum's hash. */
   hashes(): Uint8Array;
   /** Compares the local vector with the vector of a peer whose log begins at `floor`. */
-  compare(partition: number, vector: Uint8Array, floor: Uint8Array): Standing;
+  compare(partition: number, vector: Vector, floor: Vector): Standing;
   tree(partition: number): LeafSums;
 }
 
@@ -24,7 +24,7 @@ export type Standing = "even" | "behind" | "below-floor";
 
 export const HASH_BYTES = 8;
 
-export type SyncMessage =
+export type SyncMessage<Vector = Uint8Array> =
   | { readonly kind: "start"; readonly vectors: Uint8Array; readonly sums: Uint8Array }
   | { readonly kind: "same" }
   | { readonly kind: "hashes"; readonly hashes: Uint8Array }
@@ -33,8 +33,8 @@ export type SyncMessage =
       readonly kind: "vectors";
       readonly items: readonly {
         readonly partition: number;
-        readonly vector: Uint8Array;
-        readonly floor: Uint8Array;
+        readonly vector: Vector;
+        readonly floor: Vector;
       }[];
     }
   | { readonly kind: "want-sums"; readonly partition: number; readonly level: number; readonly index: number }
@@ -46,18 +46,22 @@ export type SyncMessage =
       readonly sums: Uint8Array;
     };
 
-export type SyncEvent = { readonly kind: "begin" } | { readonly kind: "message"; readonly message: SyncMessage };
+export type SyncEvent<Vector = Uint8Array> =
+  { readonly kind: "begin" } | { readonly kind: "message"; readonly message: SyncMessage<Vector> };
 
-export type SyncEffect =
-  | { readonly kind: "send"; readonly message: SyncMessage }
+/** The messages of the initiating side, which have no vectors. */
+export type SyncRequest = Extract<SyncMessage, { kind: "start" | "want-vectors" | "want-sums" }>;
+
+export type SyncEffect<Vector = Uint8Array> =
+  | { readonly kind: "send"; readonly message: SyncRequest }
   /** The peer's vectors of these partitions equal the local vectors at the beginning of the round. */
   | { readonly kind: "even"; readonly partitions: readonly number[] | "all" }
   /** The peer sent this vector. */
-  | { readonly kind: "showed"; readonly partition: number; readonly vector: Uint8Array }
+  | { readonly kind: "showed"; readonly partition: number; readonly vector: Vector }
   /** Fetch the entries of the peer's log that the local vector doesn't cover. */
-  | { readonly kind: "level"; readonly partition: number; readonly vector: Uint8Array }
+  | { readonly kind: "level"; readonly partition: number; readonly vector: Vector }
   /** Fetch a snapshot: the peer's log begins at `floor`, above the local vector. */
-  | { readonly kind: "catch-up"; readonly partition: number; readonly floor: Uint8Array }
+  | { readonly kind: "catch-up"; readonly partition: number; readonly floor: Vector }
   /** The vectors are equal but the sums differ: compare these leaves row by row. */
   | { readonly kind: "compare-leaves"; readonly partition: number; readonly leaves: readonly number[] }
   | { readonly kind: "done"; readonly vectorDifferences: number; readonly sumDifferences: number };
@@ -65,8 +69,8 @@ export type SyncEffect =
 /** One round of anti-entropy, on the initiating side. It compares vectors first. Where these are equal but the sums differ, it
  *  descends the Merkle tree to the leaves that differ. It is pure, and has at most one outstanding request. A message that
  *  isn't the response to that request ends the round, and the host logs it. */
-export class SyncSession {
-  readonly #host: SyncHost;
+export class SyncSession<Vector = Uint8Array> {
+  readonly #host: SyncHost<Vector>;
   /** The local hashes at the beginning of the round. The peer's hashes are compared with them. */
   #localHashes: Uint8Array = new Uint8Array(0);
   #pendingRequest: SyncMessage["kind"] | null = null;
@@ -76,11 +80,11 @@ export class SyncSession {
   #vectorDifferences = 0;
   #sumDifferences = 0;
 
-  constructor(host: SyncHost) {
+  constructor(host: SyncHost<Vector>) {
     this.#host = host;
   }
 
-  step(event: SyncEvent): SyncEffect[] {
+  step(event: SyncEvent<Vector>): SyncEffect<Vector>[] {
     if (event.kind === "begin") {
       this.#localHashes = this.#host.hashes();
       return this.#request({ kind: "start", ...this.#host.summary() });
@@ -106,16 +110,16 @@ export class SyncSession {
     }
   }
 
-  #request(message: SyncMessage): SyncEffect[] {
+  #request(message: SyncRequest): SyncEffect<Vector>[] {
     this.#pendingRequest = message.kind;
     return [{ kind: "send", message }];
   }
 
-  #onUnexpected(): SyncEffect[] {
+  #onUnexpected(): SyncEffect<Vector>[] {
     return this.#done([]);
   }
 
-  #done(effects: SyncEffect[]): SyncEffect[] {
+  #done(effects: SyncEffect<Vector>[]): SyncEffect<Vector>[] {
     this.#pendingRequest = null;
     for (const [partition, leaves] of this.#leaves) effects.push({ kind: "compare-leaves", partition, leaves });
     this.#leaves.clear();
@@ -123,7 +127,7 @@ export class SyncSession {
     return effects;
   }
 
-  #onHashes(remote: Uint8Array): SyncEffect[] {
+  #onHashes(remote: Uint8Array): SyncEffect<Vector>[] {
     const local = this.#localHashes;
     if (remote.length !== local.length) return this.#onUnexpected();
     const differing: number[] = [];
@@ -137,13 +141,13 @@ export class SyncSession {
       if (isEven && !equalBytes(half(local, HASH_BYTES), half(remote, HASH_BYTES))) this.#sumSuspects.push(partition);
     }
     this.#sumDifferences = this.#sumSuspects.length;
-    const effects: SyncEffect[] = [{ kind: "even", partitions: even }];
+    const effects: SyncEffect<Vector>[] = [{ kind: "even", partitions: even }];
     if (differing.length > 0) return [...effects, ...this.#request({ kind: "want-vectors", partitions: differing })];
     return this.#descend(effects);
   }
 
-  #onVectors(items: readonly { partition: number; vector: Uint8Array; floor: Uint8Array }[]): SyncEffect[] {
-    const effects: SyncEffect[] = [];
+  #onVectors(items: readonly { partition: number; vector: Vector; floor: Vector }[]): SyncEffect<Vector>[] {
+    const effects: SyncEffect<Vector>[] = [];
     for (const { partition, vector, floor } of items) {
       if (partition >= this.#host.partitions) continue;
       const comparison = this.#host.compare(partition, vector, floor);
@@ -156,7 +160,7 @@ export class SyncSession {
   }
 
   /** Continues with the next node whose children may differ. */
-  #descend(effects: SyncEffect[]): SyncEffect[] {
+  #descend(effects: SyncEffect<Vector>[]): SyncEffect<Vector>[] {
     const suspect = this.#sumSuspects.shift();
     if (suspect !== undefined) this.#nodes.push({ partition: suspect, level: 0, index: 0 });
     const node = this.#nodes.shift();
@@ -164,7 +168,7 @@ export class SyncSession {
     return [...effects, ...this.#request({ kind: "want-sums", ...node })];
   }
 
-  #onSums({ partition, level, index, sums }: SyncMessage & { kind: "sums" }): SyncEffect[] {
+  #onSums({ partition, level, index, sums }: SyncMessage & { kind: "sums" }): SyncEffect<Vector>[] {
     if (partition >= this.#host.partitions) return this.#onUnexpected();
     const { children, areLeaves } = differingChildren(this.#host.tree(partition), level, index, sums);
     if (areLeaves) this.#leaves.set(partition, [...(this.#leaves.get(partition) ?? []), ...children]);
@@ -176,7 +180,7 @@ export class SyncSession {
 /** A host's response to a message from the initiating side. Null if the message is not a request, or names a partition or tree node
  *  that doesn't exist. Keeps no state. */
 export function answerSync(
-  host: SyncHost & { vectorOf(partition: number): { vector: Uint8Array; floor: Uint8Array } },
+  host: Omit<SyncHost, "compare"> & { vectorOf(partition: number): { vector: Uint8Array; floor: Uint8Array } },
   message: SyncMessage,
   childSumsOf: (partition: number, level: number, index: number) => Uint8Array,
 ): SyncMessage | null {

@@ -61,6 +61,7 @@ export class Replica implements ReplicaApi {
   readonly node: NodeId;
   readonly region: Region;
   readonly layout: Layout;
+  readonly vectors: Peers["vectors"];
   readonly owners: ReplicaSet;
   /** The values that `remember` had saved before this start. */
   readonly remembered: ReadonlyMap<string, string>;
@@ -128,6 +129,7 @@ export class Replica implements ReplicaApi {
     });
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
     this.durability = parts.durability;
+    this.vectors = parts.peers.vectors;
     this.watermarks = parts.peers.watermarks;
     this.ends = new ExpiredKeys(options.store, parts.expiryFilter, parts.earliestNowMs);
     const { endedRuns } = this.owners;

@@ -28,6 +28,7 @@ import type { Partition } from "./rows/partitions.ts";
 import { CatchUp } from "./snapshot/catch-up.ts";
 import { SnapshotServer } from "./snapshot/server.ts";
 import { SNAPSHOT_SIZES, type SnapshotSizes } from "./sync/snapshot-reader.ts";
+import { VectorExchange } from "./sync/vector-exchange.ts";
 import { WanCompression } from "./sync/wan-compression.ts";
 import type { PeerHint } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
@@ -171,7 +172,8 @@ type Served =
   | "pipeline"
   | "repair"
   | "catchUp"
-  | "copies";
+  | "copies"
+  | "vectors";
 
 function makePeers(
   options: ReplicaOptions,
@@ -231,8 +233,10 @@ export function makeParts(
   const waiters = new Waiters(env);
   const logRepair = new LogRepair({ ...options, pipeline, partitions, scrub: (id) => repair.scrub(id) });
   const store = logRepair.waiting(options.store);
+  const vectors = new VectorExchange(partitions, owners);
   const repairOptions = {
     ...context,
+    vectors,
     env,
     store: logRepair.refusing(options.store),
     pipeline,
@@ -249,7 +253,7 @@ export function makeParts(
   const catchUp = new CatchUp({ ...repairOptions, nearestFirst, isNear }, repair);
   const retention = new LogRetention({ ...repairOptions, replication, owners, room }, repair);
   const served = { store, waiting, partitions, layout, wanCompression, dialer, pipeline, repair, catchUp, copies };
-  const peers: Peers = makePeers(options, served, { ...events, timestamper, waiters });
+  const peers: Peers = makePeers(options, { ...served, vectors }, { ...events, timestamper, waiters });
   const durability = new Durability({ env, store, config, owners, partitions, peers, waiting, waiters });
   const reader = new RowReader({ ...context, env, store, pipeline, repair, ofNode, peers: () => peers.nearestFirst() });
   const escrow = new EscrowTransfers({

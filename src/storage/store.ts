@@ -39,6 +39,8 @@ export interface Store {
   readLog(afterPos: number, limit: number, maxBytes: number): Promise<LogRecord[]>;
   /** Returns the records of one actor in one partition with `last` >= fromSeq, in order. The limits work as in `readLog`. */
   readLogOf(partition: number, actor: ActorId, fromSeq: number, limit: number, maxBytes: number): Promise<LogRecord[]>;
+  /** Returns the actors that have records in the log, for each partition. While the disk is full, the newest ones may be missing. */
+  logActors(): Promise<Pick<LogRecord, "partition" | "actor">[]>;
   /** `oldestAtMs` is the time of the undamaged record with the lowest pos. */
   logSize(): Promise<{ records: number; bytes: number; oldestAtMs: number | null }>;
 
@@ -259,6 +261,9 @@ export interface Commit {
   /** The new seqs of actors in the vectors of partitions. */
   readonly vectors: readonly VectorEntry[];
   readonly floors: readonly VectorEntry[];
+  /** Replaces the packed vectors of these partitions. They include all entries of the partitions in `vectors` and `floors`, of this
+   *  commit and of earlier ones, so the store forgets these entries. From then on, earlier releases refuse the store. */
+  readonly packed?: PackedVectors;
   /** The vectors that peers have acknowledged; null forgets one. */
   readonly acks: readonly { readonly peer: NodeId; readonly partition: number; readonly vector: Uint8Array | null }[];
   /** The sums of partitions, up to and including log position `pos`. */
@@ -284,8 +289,25 @@ export interface VectorEntry {
   readonly seq: number;
 }
 
+/** The vectors and floors of partitions with many runs (crdt/packed-vectors.ts). */
+export interface PackedVectors {
+  /** The names of the runs, for all partitions. Null in a commit that doesn't change them. */
+  readonly actors: Uint8Array | null;
+  readonly partitions: readonly { readonly partition: number; readonly body: Uint8Array }[];
+}
+
+/** The commit without the entries that its packed vectors include. */
+export function withoutPackedEntries(commit: Commit): Commit {
+  if (!commit.packed) return commit;
+  const packed = new Set(commit.packed.partitions.map(({ partition }) => partition));
+  const isLeft = ({ partition }: VectorEntry): boolean => !packed.has(partition);
+  return { ...commit, vectors: commit.vectors.filter(isLeft), floors: commit.floors.filter(isLeft) };
+}
+
 export interface StoreState {
   readonly settings: ReadonlyMap<string, string>;
+  /** Absent if no commit had any. `vectors` and `floors` have the entries that were committed since. */
+  readonly packed?: PackedVectors;
   readonly vectors: readonly VectorEntry[];
   readonly floors: readonly VectorEntry[];
   readonly acks: readonly { readonly peer: NodeId; readonly partition: number; readonly vector: Uint8Array }[];

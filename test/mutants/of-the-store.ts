@@ -41,8 +41,8 @@ export const ofTheStore: readonly Mutant[] = [
     "void 0;",
   ]),
   writer("store-lets-earlier-versions-in", by(/raises the schema version/), [
-    "mark ? SCHEMA_VERSION : STANDALONE_VERSION",
-    "STANDALONE_VERSION",
+    "needsLog: mark !== null",
+    "needsLog: false",
   ]),
   log("store-log-grows-with-quiet-shards", by(/keeps its limit/), [
     "=== oldest?.number) flushSoon?.();",

@@ -70,7 +70,10 @@ describe("a row that a disk kept in an old version", () => {
     await withPipeline(
       async (pipeline, _, { repair }) => {
         const { partition, leaf } = pipeline.place(KEY);
-        expect(await repair.answerRows({ partition, leaves: [leaf] })).toMatchObject({ sound: [], rows: [] });
+        expect(await repair.answerRows({ partition, leaves: [leaf] }, { features: [] })).toMatchObject({
+          sound: [],
+          rows: [],
+        });
       },
       withRowOf(older, image),
     );
@@ -85,7 +88,10 @@ describe("a row that a disk kept in an old version", () => {
       const vector = pipeline.partition(partition).state.vector.encode();
       const sound = [leaf + 1];
       const link = { request: async () => ({ vector, sound, rows }) } as unknown as Link;
-      await repair.compareLeaves({ node: parseNodeId("us"), bulk: async () => link }, partition, [leaf, ...sound]);
+      await repair.compareLeaves({ node: parseNodeId("us"), features: [], bulk: async () => link }, partition, [
+        leaf,
+        ...sound,
+      ]);
       expect((await pipeline.rows.read(KEY))?.cells.size).toBe(0);
     });
   });

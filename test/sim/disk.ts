@@ -295,6 +295,7 @@ class SimStore implements Store {
   countOpenings: Store["countOpenings"] = () => this.#later("openings", () => this.#inner.countOpenings());
   readLog: Store["readLog"] = (...range) => this.#later("log", () => this.#inner.readLog(...range));
   readLogOf: Store["readLogOf"] = (...range) => this.#later("log of", () => this.#inner.readLogOf(...range));
+  logActors: Store["logActors"] = () => this.#later("log actors", () => this.#inner.logActors());
   logSize: Store["logSize"] = () => this.#later("log size", () => this.#inner.logSize());
   readDeletion: Store["readDeletion"] = (key) => this.#later("deletion", () => this.#inner.readDeletion(key));
   journalSize: Store["journalSize"] = (seq) => this.#later("journal size", () => this.#inner.journalSize(seq));

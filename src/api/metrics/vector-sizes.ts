@@ -1,7 +1,7 @@
+import type { Settled } from "../../../crdt/index.ts";
 import type { ReplicaStatus } from "../../replica/api.ts";
 
 type Partitions = readonly Pick<ReplicaStatus["partitions"][number], "vector">[];
-type Entries = ReadonlyMap<string, number>;
 
 /** How far the version vectors of one replica have grown. They name each run of each node that has written there. */
 export interface VectorSizes {
@@ -16,16 +16,16 @@ export function vectorSizesOf(partitions: Partitions): VectorSizes {
   for (const { vector } of partitions) {
     const { settled, recent } = vector.parts;
     runs = Math.max(runs, vector.size);
-    bytes += settledBytes(settled) + bytesOf([...recent].filter(([actor]) => !settled.has(actor)));
+    bytes += settledBytes(settled) + bytesOf([...recent].filter(([actor]) => settled.seq(actor) === 0));
   }
   return { runs, bytes };
 }
 
 /** Settled entries never change, and a scrape must not read a million of them again. */
-const settledSizes = new WeakMap<Entries, number>();
+const settledSizes = new WeakMap<Settled, number>();
 
-function settledBytes(settled: Entries): number {
-  const bytes = settledSizes.get(settled) ?? bytesOf(settled);
+function settledBytes(settled: Settled): number {
+  const bytes = settledSizes.get(settled) ?? bytesOf(settled.entries());
   settledSizes.set(settled, bytes);
   return bytes;
 }

@@ -9,3 +9,11 @@ export function fnv1a(bytes: Uint8Array, seed = 0x811c9dc5): number {
   for (const byte of bytes) hash = Math.imul(hash ^ byte, 0x01000193);
   return hash >>> 0;
 }
+
+/** Mixes two numbers of 32 bits into one, by the last step of MurmurHash3. */
+export function mixed(x: number, y: number): number {
+  let h = (Math.imul(x, 0x9e3779b1) + y + 1) | 0;
+  h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
+  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
+  return (h ^ (h >>> 16)) >>> 0;
+}

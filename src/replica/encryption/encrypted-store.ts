@@ -118,6 +118,10 @@ export class EncryptedStore implements Store {
     return this.#decryptLog(await this.#inner.readLogOf(partition, actor, fromSeq, limit, maxBytes));
   }
 
+  logActors() {
+    return this.#inner.logActors();
+  }
+
   logSize() {
     return this.#inner.logSize();
   }

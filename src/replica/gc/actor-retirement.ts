@@ -1,4 +1,5 @@
 import type { VersionVector } from "../../../crdt/index.ts";
+import { present } from "../../core/kernel/assert.ts";
 import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
@@ -106,12 +107,11 @@ export class ActorRetirement {
 
   /** The start of the last run of `node` that wrote anything, ignoring the run `but`. */
   #latestMs(node: string, but?: ActorId): number {
-    let latestMs = 0;
-    for (const { parts } of this.#vectors())
-      for (const entries of [parts.settled, parts.recent])
-        for (const actor of entries.keys())
-          if (actor !== but && nodeOfActor(actor) === node) latestMs = Math.max(latestMs, startOfActor(actor));
-    return latestMs;
+    const { actors } = present(this.#options.partitions[0], "a replica has partitions");
+    const hasWritten = (number: number): boolean =>
+      actors.actorAt(number) !== but && this.#vectors().some((vector) => vector.seqAt(actors, number) > 0);
+    const latest = actors.runsOf(node).findLast(hasWritten);
+    return latest === undefined ? 0 : actors.startAt(latest);
   }
 
   /** Does every owner have the same entries of all runs of `node`? Ignores the run `but`, which is still active. */

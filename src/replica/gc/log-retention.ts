@@ -62,19 +62,19 @@ export class LogRetention {
 
   /** Cuts records older than the history period. Skips a partition until its oldest record exceeds that period by FRACTION of it. */
   async #cutOld(): Promise<number> {
-    const { partitions, store, env, replication } = this.#options;
+    const { store, env, replication } = this.#options;
     const { historyMs } = replication;
     const beforeMs = env.clock.wallMs() - historyMs;
     const dueMs = beforeMs - historyMs * FRACTION;
     const { oldestAtMs } = await store.logSize();
     if (oldestAtMs === null || oldestAtMs >= dueMs) return 0;
     let total = 0;
-    for (const p of partitions) {
-      if ((await this.#oldestOf(p, STRETCH.due)) >= dueMs) continue;
+    for (const [p, actors] of await this.#actorsInLog()) {
+      if ((await this.#oldestOf(p, actors, STRETCH.due)) >= dueMs) continue;
       await this.#repair.scrub(p.id);
       let cut: number;
       do {
-        cut = await this.#cutSome(p, beforeMs, STRETCH.cut);
+        cut = await this.#cutSome(p, actors, beforeMs, STRETCH.cut);
         total += cut;
       } while (cut > 0);
     }
@@ -83,23 +83,32 @@ export class LogRetention {
 
   /** Frees FRACTION of the log's limit. Cuts the oldest records first, so that all partitions keep the same span of time. */
   async #shrink(): Promise<number> {
-    const { partitions, store } = this.#options;
+    const { store } = this.#options;
     const checked = this.#checked;
     for (let total = 0; ; ) {
       if ((await store.logSize()).bytes <= this.logMaxBytes * (1 - FRACTION)) return total;
       const oldest = new Map<Partition, number>();
-      for (const p of partitions) oldest.set(p, await this.#oldestOf(p, STRETCH.noRoom));
+      const inLog = await this.#actorsInLog();
+      for (const [p, actors] of inLog) oldest.set(p, await this.#oldestOf(p, actors, STRETCH.noRoom));
       const beforeMs = this.#fractionAfter(Math.min(...oldest.values()));
       let cut = 0;
       for (const [p, atMs] of oldest) {
         if (atMs >= beforeMs) continue;
         if (!checked.has(p)) await this.#repair.scrub(p.id);
         checked.add(p);
-        cut += await this.#cutSome(p, beforeMs, STRETCH.noRoom);
+        cut += await this.#cutSome(p, inLog.get(p) ?? [], beforeMs, STRETCH.noRoom);
       }
       if (cut === 0) return total;
       total += cut;
     }
+  }
+
+  /** For each partition, the runs that have records in the log. In an old cluster these are few of the runs that its vector names. */
+  async #actorsInLog(): Promise<Map<Partition, ActorId[]>> {
+    const { partitions, store } = this.#options;
+    const actors = partitions.map((): ActorId[] => []);
+    for (const { partition, actor } of await store.logActors()) actors[partition]?.push(actor);
+    return new Map(partitions.map((p, at) => [p, actors[at]?.sort() ?? []]));
   }
 
   /** The time FRACTION of the way from `atMs` to now. Records from the future mean that the clock was set back, so any may be cut. */
@@ -109,19 +118,19 @@ export class LogRetention {
   }
 
   /** When the oldest record that may be cut was applied; Infinity if none may be cut. */
-  async #oldestOf(p: Partition, stretch: number): Promise<number> {
+  async #oldestOf(p: Partition, actors: readonly ActorId[], stretch: number): Promise<number> {
     let oldestMs = Number.POSITIVE_INFINITY;
     if (p.damaged.size > 0) return oldestMs;
-    for (const [actor] of p.state.vector.entries()) {
+    for (const actor of actors) {
       const [first] = await this.#cuttable(p, actor, Number.POSITIVE_INFINITY, stretch, 1);
       if (first) oldestMs = Math.min(oldestMs, first.atMs);
     }
     return oldestMs;
   }
 
-  async #cutSome(p: Partition, beforeMs: number, stretch: number): Promise<number> {
+  async #cutSome(p: Partition, actors: readonly ActorId[], beforeMs: number, stretch: number): Promise<number> {
     const obsolete: LogRecord[] = [];
-    for (const [actor] of p.state.vector.entries()) {
+    for (const actor of actors) {
       // While a peer is down, usually even the first record must stay. So read only that record first.
       const [first] = await this.#cuttable(p, actor, beforeMs, stretch, 1);
       if (first) obsolete.push(...(await this.#cuttable(p, actor, beforeMs, stretch, CUT_RECORDS)));

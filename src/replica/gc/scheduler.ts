@@ -7,6 +7,7 @@ import type { DiskSpaceMonitor } from "../limits/disk-space.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { RowReader } from "../read/reader.ts";
 import type { Partition } from "../rows/partitions.ts";
+import { encodeAck } from "../rows/stored-vectors.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Published } from "../write/pipeline.ts";
@@ -20,8 +21,8 @@ import { TombstoneGc, type TombstoneGcOptions } from "./tombstone-gc.ts";
 // The scheduler of a replica's background maintenance: garbage collection, repair and checkpoints.
 
 const SAVE_INTERVAL_MS = 30_000;
-/** The delay of the first repair after a start. Most links to peers are up by then. */
-const FIRST_HEAL_MS = 1_000;
+/** The delay of the first run after a start, if it has to repair or to pack. Most links to peers are up by then. */
+const FIRST_RUN_MS = 1_000;
 
 export interface GcSchedulerOptions extends ReceiptGcOptions, Pick<TombstoneGcOptions, "earliestNowMs"> {
   readonly env: Env;
@@ -59,8 +60,9 @@ export class GcScheduler {
   }
 
   start(): void {
-    const isDamaged = this.#options.partitions.some(({ damaged }) => damaged.size > 0);
-    this.#task.within(isDamaged ? FIRST_HEAL_MS : this.#everyMs());
+    const { partitions, pipeline } = this.#options;
+    const isUrgent = partitions.some((p) => p.damaged.size > 0 || pipeline.packer.isDue(p));
+    this.#task.within(isUrgent ? FIRST_RUN_MS : this.#everyMs());
     this.#options.expiryReaper.start();
     this.#tombstoneGc.start();
   }
@@ -91,6 +93,7 @@ export class GcScheduler {
 
   async #maintain(): Promise<void> {
     const { partitions, pipeline, retention } = this.#options;
+    for (const p of partitions) if (pipeline.packer.isDue(p)) await pipeline.pack(p);
     await retention.run();
     await this.#receiptGc.run();
     await purgeShredded(this.#options);
@@ -118,13 +121,14 @@ export class GcScheduler {
   /** Saves the sums with the log position that they include, and the peers' acknowledgements, so that a start need not recompute them.
    *  Must be called inside `pipeline.alone`. */
   async save(): Promise<void> {
-    const { partitions, pipeline, peers } = this.#options;
+    const { partitions, pipeline, peers, owners } = this.#options;
+    const writers = [...owners.regions.keys()];
     // Saving the acks of all regions would grow with the square of the number of owners, and nothing needs them before their links are up.
-    const acks = partitions.flatMap(({ id, acks: held }) =>
-      [...held].map(([peer, vector]) => ({
+    const acks = partitions.flatMap((p) =>
+      [...p.acks].map(([peer, vector]) => ({
         peer,
-        partition: id,
-        vector: peers.isRelayed(peer) ? null : vector.encode(),
+        partition: p.id,
+        vector: peers.isRelayed(peer) ? null : encodeAck(p, vector, writers),
       })),
     );
     // Include every damage mark: recomputed sums must never be loaded without these marks.

@@ -32,9 +32,7 @@ export class CatchUpProgress {
 }
 
 function entriesIn(partitions: readonly Partition[]): number {
-  let entries = 0;
-  for (const { state } of partitions) for (const [, seq] of state.vector.entries()) entries += seq;
-  return entries;
+  return partitions.reduce((entries, { state }) => entries + state.vector.dots, 0);
 }
 
 /** Progress as a share of all data, because a node that restarts midway already has what arrived before. */

@@ -81,6 +81,11 @@ export class Durability {
     );
   }
 
+  /** The entries that a peer is not known to have. */
+  unacknowledged(peer: NodeId, { partition, vector }: PartitionSeen): VersionVector {
+    return vector.beyond(this.#knownOf(peer, partition) ?? new VersionVector());
+  }
+
   #isMet(level: Level, have: readonly NodeId[], placed: Placed = this.#placed): boolean {
     const having = new Set(have);
     return isMet(level, placed, (id) => having.has(id));

@@ -1,4 +1,3 @@
-import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Timer } from "../../runtime/env/env.ts";
@@ -8,17 +7,21 @@ import type { CatchUp } from "../snapshot/catch-up.ts";
 import { BulkLink } from "../sync/bulk-link.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
 import { COPY_OFFER } from "../sync/messages.ts";
+import type { WithFeatures } from "../sync/vector-exchange.ts";
 
 // Recovery of writes that only a former holder of a shard has, by a snapshot from that node.
 
 /** A former holder repeats its offer every few seconds for as long as the holders are missing something. */
 const OFFER_MS = 30_000;
 
-type Host = Pick<PeerHost, "env" | "node" | "partitions" | "heartbeatMs" | "hello" | "addressOf" | "isOwner"> & {
+type Host = Pick<
+  PeerHost,
+  "env" | "node" | "partitions" | "heartbeatMs" | "hello" | "addressOf" | "isOwner" | "vectors"
+> & {
   readonly peerListener: Pick<PeerListener, "rpc" | "dialer">;
 };
 
-interface Offer {
+interface Offer extends WithFeatures {
   readonly link: BulkLink;
   readonly timer: Timer;
 }
@@ -33,30 +36,32 @@ export class FormerHolders {
   constructor(host: Host, catchUp: Pick<CatchUp, "offer" | "forget">) {
     this.#host = host;
     this.#catchUp = catchUp;
-    host.peerListener.rpc.handle(COPY_OFFER, ({ floors }, { node }) => {
-      this.#acceptOffer(node as NodeId, floors);
+    host.peerListener.rpc.handle(COPY_OFFER, async ({ floors }, { node, features }) => {
+      await this.#acceptOffer(node as NodeId, features, floors);
       return null;
     });
   }
 
   get sources(): BulkSource[] {
-    return [...this.#offers].map(([node, { link }]) => ({ node, bulk: () => link.get() }));
+    return [...this.#offers].map(([node, { link, features }]) => ({ node, features, bulk: () => link.get() }));
   }
 
   stop(): void {
     for (const node of [...this.#offers.keys()]) this.#end(node);
   }
 
-  #acceptOffer(node: NodeId, encoded: readonly Uint8Array[]): void {
-    const { env, partitions } = this.#host;
+  async #acceptOffer(node: NodeId, features: readonly string[], encoded: readonly Uint8Array[]): Promise<void> {
+    const { env, partitions, vectors } = this.#host;
     if (!this.#host.isOwner(this.#host.node)) throw new InputError("not-holder", "this node doesn't hold the shard");
     if (encoded.length !== partitions.length)
       throw new InputError("bad-frame", "an offer has one floor for each partition");
-    const floors = encoded.map((floor) => VersionVector.decode(floor));
     const previous = this.#offers.get(node);
     previous?.timer.cancel();
     const link: BulkLink = previous?.link ?? new BulkLink(env, () => this.#dial(node, link));
-    this.#offers.set(node, { link, timer: env.timers.after(OFFER_MS, () => this.#end(node)) });
+    this.#offers.set(node, { link, features, timer: env.timers.after(OFFER_MS, () => this.#end(node)) });
+    const sender = { node, bulk: () => link.get() };
+    const floors = await Promise.all(encoded.map((floor, partition) => vectors.decode(sender, partition, floor)));
+    if (!this.#offers.has(node)) return;
     for (const [partition, floor] of floors.entries())
       if (!partitions[partition]?.state.vector.reaches(floor)) this.#catchUp.offer(node, partition, floor);
   }
@@ -84,5 +89,6 @@ export class FormerHolders {
     offer?.timer.cancel();
     offer?.link.close("its offer has ended");
     this.#catchUp.forget(node);
+    this.#host.vectors.forget(node);
   }
 }

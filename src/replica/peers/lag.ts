@@ -1,7 +1,8 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
+import { expanded, isPlaceholder } from "../types/abbreviated-actors.ts";
+import type { PartitionSeen } from "../types/records.ts";
 
 // Replication lag in log entries, from the differences between version vectors.
 
@@ -11,9 +12,9 @@ export function missingHere(peer: NodeId, partitions: readonly Partition[]): num
 }
 
 /** Vectors are searched only while a peer leads, or a status would cost the square of the number of owners. */
-function leadOf(peer: NodeId, { state, acks, leading }: Partition): Runs {
-  const lead = leading.has(peer) ? (acks.get(peer)?.missingFrom(state.vector) ?? []) : [];
-  if (lead.length === 0) leading.delete(peer);
+function leadOf(peer: NodeId, { state, acks, leading }: Partition): number {
+  const lead = leading.has(peer) ? (acks.get(peer)?.dotsMissingFrom(state.vector) ?? 0) : 0;
+  if (lead === 0) leading.delete(peer);
   return lead;
 }
 
@@ -23,12 +24,52 @@ function leadOf(peer: NodeId, { state, acks, leading }: Partition): Runs {
 export function missingAtPeer(peer: NodeId, partitions: readonly Partition[], by: NodeId | null): number | null {
   const isKnown = partitions.some(({ acks }) => acks.has(peer));
   if (!isKnown) return null;
-  return sumOf(partitions, ({ state, acks, stable }) =>
-    state.vector
-      .missingFrom(acks.get(peer) ?? new VersionVector())
-      .filter(({ actor }) => by === null || nodeOfActor(actor) === by)
-      .map(({ actor, from, to }) => ({ from: Math.max(from, stable?.vector.seq(actor) ?? 0), to })),
-  );
+  if (by === null) return partitions.reduce((sum, p) => sum + p.state.vector.dotsMissingFrom(knownAt(peer, p)), 0);
+  let entries = 0;
+  for (const p of partitions) {
+    const { vector } = p.state;
+    const known = knownAt(peer, p);
+    if (known.reaches(vector)) continue;
+    for (const number of p.actors.runsOf(by))
+      entries += Math.max(0, vector.seqAt(p.actors, number) - known.seqAt(p.actors, number));
+  }
+  return entries;
+}
+
+/** What a peer is known to have of a partition. */
+function knownAt(peer: NodeId, { acks, stable }: Partition): VersionVector {
+  const known = new VersionVector(acks.get(peer));
+  if (stable) known.join(stable.vector);
+  return known;
+}
+
+/** The entries of `seen` that this node or one of the other owners may be missing. */
+export function notEverywhere(
+  seen: readonly PartitionSeen[],
+  partitions: readonly Partition[],
+  others: readonly { readonly id: NodeId }[],
+): PartitionSeen[] {
+  const left: PartitionSeen[] = [];
+  for (const { partition, vector } of seen) {
+    const held = partitions[partition];
+    // Nothing is known here about the partitions of other replicas.
+    let missing = held ? missingAnywhere(vector, held, others) : vector.copy();
+    if (held && missing.entries().some(([actor]) => isPlaceholder(actor)))
+      missing = missingAnywhere(expanded(vector, held.state.vector), held, others);
+    if (missing.size > 0) left.push({ partition, vector: missing });
+  }
+  return left;
+}
+
+function missingAnywhere(
+  vector: VersionVector,
+  { state, acks, stable }: Partition,
+  others: readonly { readonly id: NodeId }[],
+): VersionVector {
+  const unstable = stable ? vector.beyond(stable.vector) : vector;
+  const missing = unstable.beyond(state.vector);
+  for (const { id } of others) missing.join(unstable.beyond(acks.get(id) ?? new VersionVector()));
+  return missing;
 }
 
 /** How many entries that any other node has reported are missing here. Null if no node has reported anything. */
@@ -37,17 +78,15 @@ export function missingInAll(partitions: readonly Partition[]): number | null {
     if (acks.size === 0) return undefined;
     const all = new VersionVector();
     for (const peer of leading) all.join(acks.get(peer) ?? all);
-    return all.missingFrom(state.vector);
+    return all.dotsMissingFrom(state.vector);
   });
 }
 
-type Runs = readonly { readonly from: number; readonly to: number }[];
-
-function sumOf(partitions: readonly Partition[], runsOf: (partition: Partition) => Runs | undefined): number | null {
+function sumOf(partitions: readonly Partition[], countOf: (partition: Partition) => number | undefined): number | null {
   let entries: number | null = null;
   for (const partition of partitions) {
-    const runs = runsOf(partition);
-    if (runs) entries = runs.reduce((sum, { from, to }) => sum + to - from, entries ?? 0);
+    const count = countOf(partition);
+    if (count !== undefined) entries = (entries ?? 0) + count;
   }
   return entries;
 }

@@ -1,6 +1,6 @@
 import { type Layout, VersionVector } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
-import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Address, Env, Stream, Timer } from "../../runtime/env/env.ts";
 import { READS_PACKED } from "../../runtime/transport/compression.ts";
@@ -18,7 +18,7 @@ import { isFullMesh, isRelayed } from "../relay/topology.ts";
 import type { MerkleRepair } from "../repair/merkle-repair.ts";
 import type { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { RunTable } from "../rows/run-table.ts";
+import type { RunTable } from "../rows/run-table.ts";
 import type { CatchUp } from "../snapshot/catch-up.ts";
 import type { SnapshotServer } from "../snapshot/server.ts";
 import { Comparison } from "../sync/comparison.ts";
@@ -30,8 +30,13 @@ import { InboundPeers } from "../sync/inbound-peers.ts";
 import { COPY_CLOSE, COPY_OPEN, COPY_READ, REPAIR, ROWS } from "../sync/messages.ts";
 import { OutboundPeer } from "../sync/outbound-peer.ts";
 import { RoundSchedule } from "../sync/round-schedule.ts";
+import {
+  READS_SHORT_VECTORS,
+  readsShortVectors,
+  type VectorExchange,
+  type WithFeatures,
+} from "../sync/vector-exchange.ts";
 import type { WanCompression } from "../sync/wan-compression.ts";
-import { expanded, isPlaceholder } from "../types/abbreviated-actors.ts";
 import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { PeerSync } from "../types/status.ts";
@@ -43,6 +48,7 @@ import { Watermarks } from "../watermarks/watermarks.ts";
 import type { Received } from "../write/jobs.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import { FormerHolders } from "./former-holders.ts";
+import { notEverywhere } from "./lag.ts";
 import { QuorumFence } from "./quorum-fence.ts";
 
 // The connection manager of replication: one outbound peer for each other owner, and the server for their requests.
@@ -67,6 +73,7 @@ export interface PeersOptions {
   readonly catchUp: CatchUp;
   readonly copies: SnapshotServer;
   readonly waiting: VectorWaiters;
+  readonly vectors: VectorExchange;
   readonly addressOf: (node: NodeId) => Address | null;
   /** The share of gossip's probes that the node did not answer directly; null if unknown. */
   readonly directLossOf: (node: NodeId) => number | null;
@@ -95,7 +102,9 @@ export class Peers implements PeerHost {
   readonly peerListener: PeerListener;
   readonly formerHolders: FormerHolders;
   readonly runs: RunTable;
-  readonly comparison: Comparison;
+  readonly vectors: VectorExchange;
+  /** For peers that read the short form of vectors, and for those of earlier releases. */
+  readonly #comparisons: { readonly short: Comparison; readonly long: Comparison };
   readonly watermarks: Watermarks;
   readonly rounds: RoundSchedule;
   readonly #stability: Stability;
@@ -123,13 +132,17 @@ export class Peers implements PeerHost {
     this.#quorumFence = new QuorumFence(options.partitions, () => this.#outgoing);
     const { env, layout, heartbeatMs, attribute } = options;
     const { cluster, node } = options.config;
-    const features = env.packing ? [READS_PACKED] : [];
+    const features = env.packing ? [READS_PACKED, READS_SHORT_VECTORS] : [READS_SHORT_VECTORS];
     this.#baseHello = { ...makeHello({ cluster, node, layout }, env.sha256), features };
     this.wanCompression = options.wanCompression;
     const { owners, partitions, pipeline } = options;
-    const runs = new RunTable(partitions);
+    const { runs } = options.vectors;
+    this.vectors = options.vectors;
     this.runs = runs;
-    this.comparison = new Comparison(partitions, env.sha256);
+    this.#comparisons = {
+      short: new Comparison(partitions, env.sha256, (vector) => vector.digest()),
+      long: new Comparison(partitions, env.sha256, (vector) => env.sha256(vector.encode())),
+    };
     this.#relay = new Relay(this, owners);
     const watermarks = new Watermarks({
       env,
@@ -187,6 +200,7 @@ export class Peers implements PeerHost {
   #drop(peer: OutboundPeer): void {
     peer.stop();
     this.#options.catchUp.forget(peer.node);
+    this.vectors.forget(peer.node);
     this.#options.owners.keys.forget(peer.node);
     this.#options.owners.homes.recordReport(peer.node);
     this.forgetAcknowledged(peer.node);
@@ -256,20 +270,7 @@ export class Peers implements PeerHost {
   }
 
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[] {
-    const ids = this.#options.owners.others.map(({ id }) => id);
-    const left: PartitionSeen[] = [];
-    for (const { partition, vector } of seen) {
-      const held = this.partitions[partition];
-      // Nothing is known here about the partitions of other replicas.
-      const acks = held ? [held.state.vector, ...ids.map((id) => held.acks.get(id))] : [undefined];
-      const isMissing = ([actor, seq]: [ActorId, number]): boolean =>
-        (held?.stable?.vector.seq(actor) ?? 0) < seq && acks.some((known) => (known?.seq(actor) ?? 0) < seq);
-      let entries = vector.entries().filter(isMissing);
-      if (held && entries.some(([actor]) => isPlaceholder(actor)))
-        entries = expanded(vector, held.state.vector).entries().filter(isMissing);
-      if (entries.length > 0) left.push({ partition, vector: new VersionVector(entries) });
-    }
-    return left;
+    return notEverywhere(seen, this.partitions, this.#options.owners.others);
   }
 
   /** What was written up to now, here or elsewhere, as one vector for each partition. */
@@ -284,7 +285,7 @@ export class Peers implements PeerHost {
   #inbound(): InboundPeers {
     const { repair, copies, startRepair, onHint, owners, waiting } = this.#options;
     const inbound = new InboundPeers(this, {
-      sync: (message) => this.comparison.answer(message),
+      sync: (message, caller) => this.comparisonWith(caller).answer(message),
       hint: onHint,
       watermarks: ({ node }) => this.#watermarksFor(node as NodeId),
       linked: (link, caller) => this.#relay.linked(link, caller),
@@ -295,7 +296,7 @@ export class Peers implements PeerHost {
       },
     });
     inbound.rpc.handle(ROWS, repair.answerRows);
-    inbound.rpc.handle(COPY_OPEN, (request) => copies.open(request));
+    inbound.rpc.handle(COPY_OPEN, (request, caller) => copies.open(request, caller));
     inbound.rpc.handle(COPY_READ, (request) => copies.read(request));
     inbound.rpc.handle(COPY_CLOSE, ({ id }) => copies.close(id).then(() => null));
     inbound.rpc.handle(REPAIR, () => {
@@ -315,6 +316,10 @@ export class Peers implements PeerHost {
   }
 
   // ---- PeerHost
+
+  comparisonWith(peer: WithFeatures): Comparison {
+    return readsShortVectors(peer) ? this.#comparisons.short : this.#comparisons.long;
+  }
 
   countsIn(partitions: readonly number[]): boolean {
     return this.#quorumFence.countsIn(partitions);

@@ -1,4 +1,3 @@
-import { VersionVector } from "../../../crdt/index.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
@@ -12,9 +11,7 @@ const PAGE_RECORDS = 512;
 const PAGE_BYTES = 2 ** 20;
 
 export function dotsIn(seen: readonly PartitionSeen[]): number {
-  let dots = 0;
-  for (const { vector } of seen) for (const [, seq] of vector.entries()) dots += seq;
-  return dots;
+  return seen.reduce((dots, { vector }) => dots + vector.dots, 0);
 }
 
 export interface LogEnd {
@@ -57,7 +54,8 @@ async function walkBack(end: LogEnd, wanted: Dots): Promise<PartitionSeen[] | nu
   if (!hasSums(end, { dots: wanted })) return null;
   // Otherwise the whole log would be read in search of records that it has lost.
   if (floors.some(([writer, dots]) => dots > (wanted.get(writer) ?? 0))) return null;
-  const seqs = partitions.map(({ state }) => new Map<ActorId, number>(state.vector.entries()));
+  const vectors = partitions.map(({ state }) => state.vector.copy());
+  const lowered = partitions.map(() => new Map<ActorId, number>());
   const surplus = new Map<number, number>();
   for (const [writer, dots] of dotsLike(wanted, partitions, "vector"))
     surplus.set(writer, dots - (wanted.get(writer) ?? 0));
@@ -71,15 +69,16 @@ async function walkBack(end: LogEnd, wanted: Dots): Promise<PartitionSeen[] | nu
       const writer = wanted.has(ALL_WRITERS) ? ALL_WRITERS : writerOf(actor);
       const [more, dots] = [surplus.get(writer) ?? 0, last - first + 1];
       if (more === 0) continue;
-      if (more < dots || seqs[partition]?.get(actor) !== last) return null;
-      if (first > 1) seqs[partition].set(actor, first - 1);
-      else seqs[partition].delete(actor);
+      if (more < dots || (lowered[partition]?.get(actor) ?? vectors[partition]?.seq(actor)) !== last) return null;
+      lowered[partition]?.set(actor, first - 1);
       surplus.set(writer, more - dots);
       left -= dots;
     }
     toPos = afterPos;
   }
-  return left === 0 ? seqs.map((entries, partition) => ({ partition, vector: new VersionVector(entries) })) : null;
+  return left === 0
+    ? vectors.map((vector, partition) => ({ partition, vector: vector.with(lowered[partition] ?? new Map()) }))
+    : null;
 }
 
 type Span = Pick<LogRecord, "partition" | "actor" | "first" | "last">;

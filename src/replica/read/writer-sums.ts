@@ -1,9 +1,8 @@
 import type { Settled } from "../../../crdt/index.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
-import { fnv1a } from "../../core/kernel/hashing.ts";
+import { fnv1a, mixed } from "../../core/kernel/hashing.ts";
 import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
-import { mixed } from "../types/actor-digest.ts";
 import type { PartitionSeen } from "../types/records.ts";
 
 // A short form of all vectors of a replica: for each writer, how many dots of its runs they cover in all partitions. A writer pushes its
@@ -65,7 +64,7 @@ function tallyOf(settled: Settled): Tally {
   let tally = ofSettled.get(settled);
   if (!tally) {
     tally = new Tally();
-    for (const [actor, seq] of settled) tally.note(actor, seq, 1);
+    for (const [actor, seq] of settled.entries()) tally.note(actor, seq, 1);
     ofSettled.set(settled, tally);
   }
   return tally;
@@ -82,7 +81,7 @@ export function writerSumsOf(seen: readonly PartitionSeen[]): WriterSums {
     all.low = settledTally.low;
     all.high = settledTally.high;
     for (const [actor, seq] of recent) {
-      all.note(actor, settled.get(actor) ?? 0, -1);
+      all.note(actor, settled.seq(actor), -1);
       all.note(actor, seq, 1);
     }
     low = (low + mixed(all.low, partition)) >>> 0;

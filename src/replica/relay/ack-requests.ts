@@ -22,10 +22,16 @@ interface Request {
 export class AckRequests {
   readonly #timers: Env["timers"];
   readonly #peer: Requester;
+  readonly #acknowledged: (partition: number) => VersionVector | undefined;
   #next: Request | null = null;
   #inFlight = 0;
 
-  constructor({ timers }: Pick<Env, "timers">, peer: Requester) {
+  constructor(
+    { timers }: Pick<Env, "timers">,
+    peer: Requester,
+    acknowledged: (partition: number) => VersionVector | undefined,
+  ) {
+    this.#acknowledged = acknowledged;
     this.#timers = timers;
     this.#peer = peer;
   }
@@ -62,7 +68,10 @@ export class AckRequests {
   async #send(vectors: ReadonlyMap<number, VersionVector>): Promise<PartitionSeen[]> {
     this.#inFlight += 1;
     try {
-      const seen = [...vectors].map(([partition, vector]) => [partition, vector.encode()] as const);
+      const seen = [...vectors].map(([partition, vector]) => {
+        const unacknowledged = vector.beyond(this.#acknowledged(partition) ?? new VersionVector());
+        return [partition, unacknowledged.encode()] as const;
+      });
       const { lacking } = await callRpc(this.#peer, AWAIT_ENTRIES, { seen }, TIMEOUT_MS);
       return [...vectors].filter(([at]) => !lacking.includes(at)).map(([partition, vector]) => ({ partition, vector }));
     } finally {

@@ -96,7 +96,7 @@ export class Subscriber implements LinkUser {
         { writers, question: question.bytes },
         REQUEST_TIMEOUT_MS,
       );
-      if (attempt === this.#attempts) this.stream.open(this.#link, question.read(response), writers);
+      if (attempt === this.#attempts) this.stream.open(this.#link, question.read([response]), writers);
     } catch (error) {
       if (!(error instanceof LinkError || error instanceof InputError)) throw error;
       if (attempt === this.#attempts) this.stream.stalled = true;

@@ -87,7 +87,7 @@ export class LossAcceptance {
         );
       const beside: WireRow[] = [];
       const rows = this.#repair.decodeRows(reply.rows, partition, beside);
-      all.push({ vector: VersionVector.decode(reply.vector), rows, beside });
+      all.push({ vector: await this.#options.vectors.decode(peer, partition, reply.vector), rows, beside });
       left = left.filter((leaf) => !reply.sound.includes(leaf));
     }
     return all;

@@ -55,7 +55,7 @@ export async function recoverDigests(
   saved: StoreState,
 ): Promise<UnsavedMark[]> {
   const context = { ...options, layout };
-  const lost = partitionsWithoutSums(saved);
+  const lost = partitionsWithoutSums(saved, partitions);
   const unsaved: UnsavedMark[] = [];
   for (const p of partitions) if (lost.has(p.id)) unsaved.push(...(await restore(p, context, saved.lastPos)));
   return unsaved;

@@ -1,4 +1,4 @@
-import type { Layout, VersionVector } from "../../../crdt/index.ts";
+import type { Layout } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import {
   commitOf,
@@ -10,7 +10,8 @@ import {
   type StoreState,
   type VectorEntry,
 } from "../../storage/store.ts";
-import { loadPartitions, type Partition, vectorsOf } from "../rows/partitions.ts";
+import { loadPartitions, type Partition } from "../rows/partitions.ts";
+import { loadVectors, type VectorAndFloor } from "../rows/stored-vectors.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
@@ -93,12 +94,12 @@ export class LogRepair {
 
   async #run(): Promise<void> {
     const { env, store, pipeline, partitions, scrub } = this.#options;
-    const vectors = partitions.map(({ state }) => state.vector.copy());
+    const states = partitions.map(({ state }) => ({ vector: state.vector.copy(), floor: state.floor.copy() }));
     const { sound, damaged } = await store.checks.log();
     this.#notBeforeMs = env.clock.monotonicMs() + BACKOFF_MS;
     const isAboveFloor = ({ partition, actor, seq }: VectorEntry): boolean =>
       seq > pipeline.partition(partition).state.floor.seq(actor);
-    const lost = highestMissing(vectors, sound).filter(isAboveFloor);
+    const lost = lostEntries(states, sound).filter(isAboveFloor);
     if (lost.length + damaged.length === 0) return;
     const touched = partitionsOf(lost);
     // A peer behind the new floor will trust these rows. So any leaf that the same fault has damaged must be marked first.
@@ -126,10 +127,7 @@ export async function loadRepairing(
   const partitions = await loadPartitions(store, loaded, layout).catch(nullIfDamaged);
   if (partitions) return { saved: loaded, partitions, unchecked: [] };
   const { sound, damaged } = await store.checks.log();
-  const oldFloors = vectorsOf(loaded.floors, layout);
-  const floors = highestMissing(vectorsOf(loaded.vectors, layout), sound).filter(
-    ({ partition, actor, seq }) => seq > (oldFloors[partition]?.seq(actor) ?? 0),
-  );
+  const floors = lostEntries(loadVectors(loaded, 2 ** layout.partitionBits).loaded, sound);
   await store.commit(commitOf({ floors, dropLog: damaged }));
   report(env, damaged, floors);
   const saved = { ...loaded, floors: [...loaded.floors, ...floors] };
@@ -169,6 +167,7 @@ function withLog(store: Store, { readLog, readLogOf }: LogReads): Store {
     countConflicts: () => store.countConflicts(),
     scanOpenings: (range) => store.scanOpenings(range),
     countOpenings: () => store.countOpenings(),
+    logActors: () => store.logActors(),
     logSize: () => store.logSize(),
     readDeletion: (key) => store.readDeletion(key),
     readJournal: (filter) => store.readJournal(filter),
@@ -182,16 +181,19 @@ function withLog(store: Store, { readLog, readLogOf }: LogReads): Store {
 
 // The log of a partition has every entry between its floor and its vector. An entry that is missing there was lost to damage.
 
-/** For each actor in each partition, the highest seq that the vector covers and that no span has. Actors without a gap are left out.
- *  @param vectors one for each partition */
-function highestMissing(vectors: readonly VersionVector[], sound: readonly LogSpan[]): VectorEntry[] {
-  const missing = vectors.map((vector) => new Map(vector.entries()));
+/** For each actor in each partition, the highest seq above the floor that the vector covers and that no span has. Actors without a gap
+ *  are left out.
+ *  @param states one for each partition */
+function lostEntries(states: readonly VectorAndFloor[], sound: readonly LogSpan[]): VectorEntry[] {
+  const missing = states.map(({ vector, floor }) => new Map(vector.beyond(floor).entries()));
   for (const { partition, actor, first, last } of sound.toSorted((a, b) => b.last - a.last)) {
     const seq = missing[partition]?.get(actor) ?? 0;
     if (first <= seq && seq <= last) missing[partition]?.set(actor, first - 1);
   }
   return missing.flatMap((seqs, partition) =>
-    [...seqs].flatMap(([actor, seq]) => (seq > 0 ? [{ partition, actor, seq }] : [])),
+    [...seqs].flatMap(([actor, seq]) =>
+      seq > (states[partition]?.floor.seq(actor) ?? 0) ? [{ partition, actor, seq }] : [],
+    ),
   );
 }
 

@@ -31,6 +31,7 @@ import type { BulkSource } from "../sync/host.ts";
 import { ROWS, type RowsRequest, type RowsResponse, type WireRow } from "../sync/messages.ts";
 import type { SnapshotSizes } from "../sync/snapshot-reader.ts";
 import { SnapshotReader } from "../sync/snapshot-reader.ts";
+import type { VectorExchange, WithFeatures } from "../sync/vector-exchange.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { Removals } from "../write/removals.ts";
 import type { TransactionContext, WorkingRow } from "../write/transaction.ts";
@@ -55,6 +56,7 @@ export interface MerkleRepairOptions extends TransactionContext {
   readonly store: Store;
   readonly pipeline: Pipeline;
   readonly sizes: SnapshotSizes;
+  readonly vectors: VectorExchange;
   readonly onDamage: (partition: number, leaf: number, healed: boolean) => void;
   /** Resolves true once this node's vector reaches `vector`. */
   readonly reached: (partition: number, vector: VersionVector, timeoutMs: number) => Promise<boolean>;
@@ -151,8 +153,10 @@ export class MerkleRepair {
     this.#options.pipeline.noteDamage(p.id, leaf, vector);
   }
 
-  readonly answerRows = (request: RowsRequest): Promise<RowsResponse> =>
-    this.#options.pipeline.alone(() => answerRows(this.#options, request, (p, leaf) => this.scrubNow(p, [leaf])));
+  readonly answerRows = (request: RowsRequest, caller: WithFeatures): Promise<RowsResponse> =>
+    this.#options.pipeline.alone(() =>
+      answerRows(this.#options, request, caller, (p, leaf) => this.scrubNow(p, [leaf])),
+    );
 
   // ---- rows from a peer
 
@@ -175,10 +179,10 @@ export class MerkleRepair {
       const received = left.filter((leaf) => reply.sound.includes(leaf));
       const large = left.filter((leaf) => reply.large?.includes(leaf));
       if (received.length + large.length === 0) break;
-      healed += await this.#compare(partition, received, reply.rows, reply.vector);
+      healed += await this.#compare(peer, partition, received, reply.rows, reply.vector);
       for (const leaf of large) {
         const copy = await SnapshotReader.open(link, this.#options, { partition, leaves: [leaf] });
-        healed += await this.#compare(partition, [leaf], await copy.all(), copy.opened.vector);
+        healed += await this.#compare(peer, partition, [leaf], await copy.all(), copy.opened.vector);
       }
       left = left.filter((leaf) => !received.includes(leaf) && !large.includes(leaf));
     }
@@ -186,14 +190,16 @@ export class MerkleRepair {
   }
 
   async #compare(
+    peer: BulkSource,
     partition: number,
     leaves: readonly number[],
     rows: readonly WireRow[],
-    vector: Uint8Array,
+    encoded: Uint8Array,
   ): Promise<number> {
     if (leaves.length === 0) return 0;
+    const vector = await this.#options.vectors.decode(peer, partition, encoded);
     const beside: WireRow[] = [];
-    const remote = { rows: this.decodeRows(rows, partition, beside), vector: VersionVector.decode(vector), beside };
+    const remote = { rows: this.decodeRows(rows, partition, beside), vector, beside };
     // Healing needs a local vector that covers the peer's, so first wait for entries that are in flight.
     await this.#options.reached(partition, remote.vector, 5_000);
     return this.#options.pipeline.alone(() => this.#reconcile(partition, leaves, remote));

@@ -276,6 +276,10 @@ export class DeltaRowStore implements Store {
     return this.#inner.readLogOf(...range);
   }
 
+  logActors(): ReturnType<Store["logActors"]> {
+    return this.#inner.logActors();
+  }
+
   logSize(): ReturnType<Store["logSize"]> {
     return this.#inner.logSize();
   }

@@ -2,16 +2,16 @@ import type { Digest, Dot, Layout, PartitionState } from "../../../crdt/index.ts
 import { decodeEntry, dotKey, emptyPartition, leafOf, VersionVector } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
 import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
-import type { LogRecord, Store, StoreState, VectorEntry } from "../../storage/store.ts";
+import type { LogRecord, Store, StoreState } from "../../storage/store.ts";
 import type { BadEntry } from "../types/status.ts";
 import { MerkleDigests } from "./merkle-digests.ts";
 import { readSnapshotCheckpoint } from "./snapshot-checkpoint.ts";
+import { decodeAck, loadVectors, type StoredPartition } from "./stored-vectors.ts";
 
 // The in-memory state of each partition (vectors, digests, damage), and its recovery from a checkpoint and the log.
 
 /** A partition on this node, as of the last durable commit (I1: nothing later is visible to anyone). */
-export interface Partition {
-  readonly id: number;
+export interface Partition extends StoredPartition {
   state: PartitionState;
   readonly sums: MerkleDigests;
   /** The damaged leaves, by their number. */
@@ -59,9 +59,12 @@ export interface Damage {
 /** Builds the partitions from the saved sums and the newest part of the log, which those sums don't include. */
 export async function loadPartitions(store: Store, saved: StoreState, layout: Layout): Promise<Partition[]> {
   const leaves = 2 ** layout.leafBits;
-  const partitions: Partition[] = Array.from({ length: 2 ** layout.partitionBits }, (_, id) => ({
+  const { actors, loaded } = loadVectors(saved, 2 ** layout.partitionBits);
+  const partitions: Partition[] = loaded.map(({ vector, floor, packed }, id) => ({
     id,
-    state: emptyPartition(),
+    state: { ...emptyPartition(), vector, floor },
+    actors,
+    packed,
     sums: new MerkleDigests(leaves),
     damaged: new Map(),
     failedHeals: 0,
@@ -73,18 +76,18 @@ export async function loadPartitions(store: Store, saved: StoreState, layout: La
     quarantined: new Map(),
   }));
   const at = (id: number): Partition => present(partitions[id], "a stored partition is one of the layout");
-  for (const { partition, actor, seq } of saved.vectors) at(partition).state.vector.rise(actor, seq);
-  for (const { partition, actor, seq } of saved.floors) at(partition).state.floor.rise(actor, seq);
   for (const { partition, peer, vector } of saved.acks) {
-    at(partition).acks.set(peer, VersionVector.decode(vector));
+    const acknowledged = decodeAck(at(partition), vector);
+    if (!acknowledged) continue;
+    at(partition).acks.set(peer, acknowledged);
     at(partition).leading.add(peer);
   }
   for (const { partition, leaf, vector } of saved.damaged)
-    at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector), lack: null });
-  for (const { id, state } of partitions) Object.assign(state, readSnapshotCheckpoint(saved.settings, id));
+    at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector, actors), lack: null });
+  for (const { id, state } of partitions) Object.assign(state, readSnapshotCheckpoint(saved.settings, id, actors));
   for (const record of saved.awaiting) noteAwaited(at(record.partition).state, record);
   // Sums that will be recomputed later need no replay of the log's tail.
-  for (const id of partitionsWithoutSums(saved)) at(id).sums.savedPos = saved.lastPos;
+  for (const id of partitionsWithoutSums(saved, partitions)) at(id).sums.savedPos = saved.lastPos;
   for (const { partition, pos, body } of saved.sums) {
     const sums = MerkleDigests.decode(body, leaves);
     sums.savedPos = pos;
@@ -94,17 +97,10 @@ export async function loadPartitions(store: Store, saved: StoreState, layout: La
   return partitions;
 }
 
-/** One vector for each partition. */
-export function vectorsOf(entries: readonly VectorEntry[], { partitionBits }: Layout): VersionVector[] {
-  const vectors = Array.from({ length: 2 ** partitionBits }, () => new VersionVector());
-  for (const { partition, actor, seq } of entries) vectors[partition]?.rise(actor, seq);
-  return vectors;
-}
-
 /** Partitions whose sums the disk lost. Either their record is damaged, or it is gone and the log that could replace it was truncated
  *  (truncation saves the sums with the floor). See replica/repair/digest-recovery.ts. */
-export function partitionsWithoutSums({ sums, lostSums, floors }: StoreState): Set<number> {
-  const lost = new Set([...lostSums, ...floors.map(({ partition }) => partition)]);
+export function partitionsWithoutSums({ sums, lostSums }: StoreState, partitions: readonly Partition[]): Set<number> {
+  const lost = new Set([...lostSums, ...partitions.filter(({ state }) => state.floor.size > 0).map(({ id }) => id)]);
   for (const { partition } of sums) lost.delete(partition);
   return lost;
 }

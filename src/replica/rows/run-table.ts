@@ -1,11 +1,12 @@
+import type { ActorIndex, VersionVector } from "../../../crdt/index.ts";
+import { present } from "../../core/kernel/assert.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
-import { fnv1a } from "../../core/kernel/hashing.ts";
-import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
+import { fnv1a, mixed } from "../../core/kernel/hashing.ts";
+import { type ActorId, type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { VectorEntry } from "../../storage/store.ts";
-import { mixed } from "../types/actor-digest.ts";
 import type { Partition } from "./partitions.ts";
 
-// The committed version vectors, indexed by run instead of by partition, so that looking up one writer needn't scan all others.
+// A view of the committed version vectors by run instead of by partition, with a digest of all runs of each writer.
 
 /** A run, and its seq in each partition. */
 export interface RunSeqs {
@@ -20,6 +21,10 @@ export function addDigests(a: number, b: number): number {
   return (a + b) % DIGEST_MODULUS;
 }
 
+function subtractDigest(a: number, b: number): number {
+  return addDigests(a, DIGEST_MODULUS - b);
+}
+
 export function digestOfText(text: string): number {
   return digestOfSeqs(text, []);
 }
@@ -30,132 +35,129 @@ function digestOfSeqs(name: string, seqs: readonly number[]): number {
   return a * 2 ** 16 + (mixed(b, a) >>> 16);
 }
 
-export class Run {
-  readonly actor: ActorId;
-  readonly startMs: number;
-  readonly writer: NodeRuns;
-  /** The sum of its seqs. */
-  dots = 0;
-  #seqs: number[];
-  #isShared = false;
-  #digest: number | null = null;
-
-  constructor(actor: ActorId, writer: NodeRuns, partitions: number) {
-    this.actor = actor;
-    this.startMs = startOfActor(actor);
-    this.writer = writer;
-    this.#seqs = new Array<number>(partitions).fill(0);
-  }
-
-  /** An immutable snapshot: later writes of the run don't change the result. */
-  get seqs(): readonly number[] {
-    this.#isShared = true;
-    return this.#seqs;
-  }
-
-  get digest(): number {
-    this.#digest ??= digestOfSeqs(this.actor, this.#seqs);
-    return this.#digest;
-  }
-
-  reaches(seqs: readonly number[]): boolean {
-    return seqs.every((seq, partition) => seq <= (this.#seqs[partition] ?? 0));
-  }
-
-  rise(partition: number, seq: number): void {
-    const by = seq - (this.#seqs[partition] ?? 0);
-    if (by <= 0) return;
-    if (this.#isShared) this.#seqs = [...this.#seqs];
-    this.#isShared = false;
-    this.#seqs[partition] = seq;
-    this.#digest = null;
-    this.dots += by;
-    this.writer.rose(this.actor, by);
-  }
-}
-
-/** All runs of one node. */
-export class NodeRuns {
-  readonly node: NodeId;
-  readonly runs: Run[] = [];
-  dots = 0;
-  /** The last result of `digestWithout`. Usually only the current run advances, and callers exclude that run. */
-  #cached: { readonly without: ActorId | null; readonly digest: number } | null = null;
-
-  constructor(node: NodeId) {
-    this.node = node;
-  }
-
-  rose(actor: ActorId, by: number): void {
-    this.dots += by;
-    if (this.#cached?.without !== actor) this.#cached = null;
-  }
-
-  digestWithout(without: ActorId | null): number {
-    if (this.#cached?.without !== without)
-      this.#cached = { without, digest: digestOfRuns(this.runs.filter(({ actor }) => actor !== without)) };
-    return this.#cached.digest;
-  }
-}
-
-export function digestOfRuns(runs: readonly Run[]): number {
-  return runs.reduce((sum, { digest }) => addDigests(sum, digest), 0);
+/** The sums over all runs of one node. */
+interface NodeSums {
+  /** Of the runs that are not in `changed`. */
+  digest: number;
+  dots: number;
+  /** The numbers of the runs that have risen since they were last counted. Usually that is only the current run. */
+  readonly changed: Set<number>;
 }
 
 export class RunTable {
   readonly partitions: number;
-  readonly #runs = new Map<ActorId, Run>();
-  readonly #writers = new Map<NodeId, NodeRuns>();
-  readonly #zeroSeqs: readonly number[];
+  readonly actors: ActorIndex;
+  readonly #partitions: readonly Pick<Partition, "state" | "actors">[];
+  /** Only nodes of which this replica has entries. */
+  readonly #sums = new Map<NodeId, NodeSums>();
+  /** By the number of the run: what it adds to the sums of its node. */
+  readonly #digests: number[] = [];
+  readonly #dots: number[] = [];
 
-  constructor(partitions: readonly Pick<Partition, "state">[]) {
+  constructor(partitions: readonly Pick<Partition, "state" | "actors">[]) {
     this.partitions = partitions.length;
-    this.#zeroSeqs = partitions.map(() => 0);
-    for (const [partition, { state }] of partitions.entries())
-      for (const [actor, seq] of state.vector.entries()) if (seq > 0) this.#getOrCreate(actor).rise(partition, seq);
+    this.#partitions = partitions;
+    this.actors = present(partitions[0], "a replica has partitions").actors;
+    for (let number = 0; number < this.actors.size; number++)
+      if (partitions.some(({ state }) => state.vector.seqAt(this.actors, number) > 0))
+        this.#noteRise(this.actors.actorAt(number));
   }
 
   /** To be called with what a commit has published. Returns the nodes that wrote it. */
   rise(risen: readonly VectorEntry[]): Set<NodeId> {
     const writers = new Set<NodeId>();
-    for (const { partition, actor, seq } of risen) {
-      const run = this.#getOrCreate(actor);
-      run.rise(partition, seq);
-      writers.add(run.writer.node);
+    let last: ActorId | null = null;
+    for (const { actor } of risen) {
+      if (actor !== last) writers.add(this.#noteRise(actor));
+      last = actor;
     }
     return writers;
   }
 
-  #getOrCreate(actor: ActorId): Run {
-    const known = this.#runs.get(actor);
-    if (known) return known;
-    const node = nodeOfActor(actor);
-    const writer = this.#writers.get(node) ?? new NodeRuns(node);
-    const run = new Run(actor, writer, this.partitions);
-    writer.runs.push(run);
-    this.#writers.set(node, writer);
-    this.#runs.set(actor, run);
-    return run;
+  #noteRise(actor: ActorId): NodeId {
+    const [node, number] = [nodeOfActor(actor), this.actors.add(actor)];
+    let sums = this.#sums.get(node);
+    if (!sums) {
+      sums = { digest: 0, dots: 0, changed: new Set() };
+      this.#sums.set(node, sums);
+    }
+    if (sums.changed.has(number)) return node;
+    sums.changed.add(number);
+    sums.digest = subtractDigest(sums.digest, this.#digests[number] ?? 0);
+    sums.dots -= this.#dots[number] ?? 0;
+    this.#set(number, 0, 0);
+    return node;
   }
 
-  get writers(): ReadonlyMap<NodeId, NodeRuns> {
-    return this.#writers;
+  #set(number: number, digest: number, dots: number): void {
+    while (this.#digests.length < number) this.#set(this.#digests.length, 0, 0);
+    this.#digests[number] = digest;
+    this.#dots[number] = dots;
   }
 
-  run(actor: ActorId): Run | undefined {
-    return this.#runs.get(actor);
+  /** Adds the changed runs of a node to its sums, except for the run with the number `but`. */
+  #count(node: NodeId, but?: number): NodeSums | undefined {
+    const sums = this.#sums.get(node);
+    if (!sums) return undefined;
+    for (const number of sums.changed) {
+      if (number === but) continue;
+      const seqs = this.seqsAt(number);
+      const [digest, dots] = [digestOfSeqs(this.actors.actorAt(number), seqs), seqs.reduce((sum, seq) => sum + seq, 0)];
+      this.#set(number, digest, dots);
+      sums.digest = addDigests(sums.digest, digest);
+      sums.dots += dots;
+      sums.changed.delete(number);
+    }
+    return sums;
   }
 
-  seqsOf(actor: ActorId): readonly number[] {
-    return this.#runs.get(actor)?.seqs ?? this.#zeroSeqs;
+  /** The nodes of which this replica has entries. */
+  get writers(): NodeId[] {
+    return [...this.#sums.keys()];
+  }
+
+  /** The numbers of the node's runs of which this replica has entries, in order of their starts. */
+  runsOf(node: NodeId): number[] {
+    const changed = this.#sums.get(node)?.changed;
+    return this.actors.runsOf(node).filter((number) => changed?.has(number) || (this.#dots[number] ?? 0) > 0);
+  }
+
+  /** The digest of a node's runs, except for one. */
+  digestWithout(node: NodeId, without: ActorId | null): number {
+    const number = without === null ? undefined : this.actors.numberOf(without);
+    const digest = this.#count(node, number)?.digest ?? 0;
+    return number === undefined ? digest : subtractDigest(digest, this.#digests[number] ?? 0);
+  }
+
+  /** The digest of a node's runs that began before this time. */
+  digestBefore(node: NodeId, beforeMs: number): number {
+    const digest = this.#count(node)?.digest ?? 0;
+    const runs = this.actors.runsOf(node);
+    const later = runs.slice(runs.findLastIndex((number) => this.actors.startAt(number) < beforeMs) + 1);
+    return later.reduce((rest, number) => subtractDigest(rest, this.#digests[number] ?? 0), digest);
+  }
+
+  seqsAt(number: number): number[] {
+    return this.#partitions.map(({ state }) => state.vector.seqAt(this.actors, number));
+  }
+
+  seqsOf(actor: ActorId): number[] {
+    return this.#partitions.map(({ state }) => state.vector.seq(actor));
+  }
+
+  /** Copies of the vectors of all partitions. */
+  vectors(): VersionVector[] {
+    return this.#partitions.map(({ state }) => state.vector.copy());
   }
 
   has({ actor, seqs }: RunSeqs): boolean {
-    return this.#runs.get(actor)?.reaches(seqs) ?? seqs.every((seq) => seq === 0);
+    return seqs.every(
+      (seq, partition) => seq === 0 || seq <= (this.#partitions[partition]?.state.vector.seq(actor) ?? 0),
+    );
   }
 
   /** The number of dots that this replica has from all runs of `node`. */
   dotsOf(node: NodeId): number {
-    return this.#writers.get(node)?.dots ?? 0;
+    return this.#count(node)?.dots ?? 0;
   }
 }

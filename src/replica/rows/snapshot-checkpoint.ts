@@ -1,31 +1,45 @@
-import type { PartitionState } from "../../../crdt/index.ts";
+import type { ActorIndex, PartitionState } from "../../../crdt/index.ts";
 import { VersionVector } from "../../../crdt/index.ts";
 import { fromBase64Url, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
 import type { Commit } from "../../storage/store.ts";
 
-// The checkpoint of a snapshot installation, so that it resumes after a crash.
+// The checkpoint of a snapshot installation, so that it resumes after a crash: the snapshot's vector, and the leaves that are done.
 
 const nameOf = (partition: number): string => `copy/${partition}`;
+/** If this setting has a value, it replaces the vector in the checkpoint. */
+const nameOfVector = (partition: number): string => `copy/${partition}/vector`;
 
-/** What a restart needs to resume installing a snapshot: the snapshot's vector, and the leaves that are done. */
-export function snapshotCheckpoint(partition: number, { ahead }: PartitionState): Commit["settings"][number] {
+/** Where a commit puts the vector. "inside": into the checkpoint, where earlier releases expect it. A vector of an old cluster is larger
+ *  than the rows of one commit, so from PACKED_VECTORS_LEVEL on the first commit writes it "beside" the checkpoint, and the later ones
+ *  know that it is "saved". */
+export type VectorPlace = "inside" | "beside" | "saved";
+
+export function snapshotCheckpoint(
+  partition: number,
+  { ahead }: PartitionState,
+  place: VectorPlace,
+): Commit["settings"] {
   const [vector] = ahead?.values() ?? [];
-  if (!ahead || !vector) return { name: nameOf(partition), value: "" };
+  if (!ahead || !vector) return [nameOf(partition), nameOfVector(partition)].map((name) => ({ name, value: "" }));
   const out = new Writer();
-  vector.write(out);
+  (place === "inside" ? vector : new VersionVector()).write(out);
   out.uint(ahead.size);
   for (const leaf of ahead.keys()) out.uint(leaf);
-  return { name: nameOf(partition), value: toBase64Url(out.finish()) };
+  const checkpoint = { name: nameOf(partition), value: toBase64Url(out.finish()) };
+  if (place !== "beside") return [checkpoint];
+  return [checkpoint, { name: nameOfVector(partition), value: toBase64Url(vector.encode()) }];
 }
 
 export function readSnapshotCheckpoint(
   settings: ReadonlyMap<string, string>,
   partition: number,
+  actors: ActorIndex,
 ): Pick<PartitionState, "ahead"> {
-  const checkpoint = settings.get(nameOf(partition));
+  const [checkpoint, beside] = [settings.get(nameOf(partition)), settings.get(nameOfVector(partition))];
   if (!checkpoint) return {};
   const input = new Reader(fromBase64Url(checkpoint));
-  const vector = VersionVector.read(input);
+  const inside = VersionVector.read(input, actors);
+  const vector = beside ? VersionVector.decode(fromBase64Url(beside), actors) : inside;
   const leaves = Array.from({ length: input.count(1) }, () => input.uint());
   input.end();
   return { ahead: new Map(leaves.map((leaf) => [leaf, vector])) };

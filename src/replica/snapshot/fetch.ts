@@ -66,10 +66,14 @@ export class SnapshotFetcher {
       const { askedAt, mine } = await this.#options.pipeline.alone(async () => this.#localState());
       // Leaves that change faster than they arrive would be resent for ever. In that case, request all at one vector, whatever the size.
       const whole = sent > 2 * this.#leaves.length;
-      const request = { known: await this.#withStaged(mine), vector: askedAt.encode(), whole };
+      const request = {
+        known: await this.#withStaged(mine),
+        vector: this.#options.vectors.encode(this.#peer, askedAt),
+        whole,
+      };
       const copy = await SnapshotReader.open(link, this.#options, { partition: this.#partition.id, ...request });
       const { leaves = this.#leaves, staged = [], more = 0 } = copy.opened;
-      const floor = VersionVector.decode(copy.opened.floor);
+      const { vector, floor } = await this.#vectorsOf(copy);
       if (!wantsCopy(this.#partition.state, floor)) {
         copy.close();
         return null;
@@ -80,12 +84,24 @@ export class SnapshotFetcher {
       const other = new Set([...leaves, ...staged]);
       const unsent = this.#leaves.filter((leaf) => !other.has(leaf));
       return {
-        vector: VersionVector.decode(copy.opened.vector),
+        vector,
         floor,
         askedAt,
         unsent,
         sums: (leaf) => sumAt(mine, leaf),
       };
+    }
+  }
+
+  /** Closes the snapshot if its vectors can't be read. */
+  async #vectorsOf(copy: SnapshotReader): Promise<Pick<FetchedSnapshot, "vector" | "floor">> {
+    const { vectors } = this.#options;
+    try {
+      const vector = await vectors.decode(this.#peer, this.#partition.id, copy.opened.vector);
+      return { vector, floor: vectors.decodeFloors(copy.opened.floor, [vector])[0] as VersionVector };
+    } catch (error) {
+      copy.close();
+      throw error;
     }
   }
 

@@ -8,6 +8,7 @@ import {
   foldStubs,
   isPresent,
   openRow,
+  PACKED_VECTORS_LEVEL,
   stateOfLeaf,
   unsentRow,
   wantsCopy,
@@ -43,6 +44,8 @@ interface Plan {
 export class SnapshotInstaller {
   readonly #options: MerkleRepairOptions;
   readonly #repair: MerkleRepair;
+  /** The vectors that are on disk beside their checkpoints. */
+  readonly #savedBeside = new WeakSet<VersionVector>();
 
   constructor(options: MerkleRepairOptions, repair: MerkleRepair) {
     this.#options = options;
@@ -168,8 +171,11 @@ export class SnapshotInstaller {
       leaf,
       vector: lost.includes(leaf) ? stateOfLeaf(state, leaf).vector.encode() : null,
     }));
-    const settings = [snapshotCheckpoint(p.id, state)];
+    const mayBeBeside = this.#options.owners.featureLevel >= PACKED_VECTORS_LEVEL;
+    const place = this.#savedBeside.has(vector) ? "saved" : mayBeBeside ? "beside" : "inside";
+    const settings = snapshotCheckpoint(p.id, state, place);
     await pipeline.adopt(batch, { floors, sums: pipeline.sumsToSave([p]), damaged, settings }, undo);
+    if (place === "beside") this.#savedBeside.add(vector);
     beside.length = 0;
     for (const leaf of chosen.keys()) left.delete(leaf);
     this.#repair.noteHealed(p, heals);

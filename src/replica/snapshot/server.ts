@@ -6,6 +6,7 @@ import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import { DamagedError, type StoreCopy, type StoredRow } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { CopiedRows, CopyOpen, CopyOpened, CopyRead } from "../sync/messages.ts";
+import type { WithFeatures } from "../sync/vector-exchange.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { IdempotentLeaves } from "./idempotent-leaves.ts";
 
@@ -56,7 +57,7 @@ export class SnapshotServer {
     return this.#copies.size + this.#opening;
   }
 
-  async open(request: CopyOpen): Promise<CopyOpened> {
+  async open(request: CopyOpen, caller: WithFeatures): Promise<CopyOpened> {
     if (this.served >= MAX_COPIES) {
       this.refused += 1;
       throw new Unavailable("busy", "this node is serving its maximum number of snapshots; use another owner");
@@ -69,11 +70,13 @@ export class SnapshotServer {
       const copy = await begun.opening;
       const id = this.#nextId++;
       this.#copies.set(id, { copy, timer: this.#idleTimer(id), large: null });
-      const { staged, vector, floor } = begun;
+      const { staged } = begun;
+      const vector = this.#options.vectors.encode(caller, begun.vector);
+      const floor = this.#options.vectors.encode(caller, begun.floor, begun.vector);
       const leaves = begun.leaves.slice(0, copy.ranges);
       const more = begun.leaves.length - leaves.length;
       const sums = concatBytes(leaves.map((leaf) => sumAt(begun.sums, leaf)));
-      return { id, rows: copy.rows, vector: vector.encode(), floor: floor.encode(), leaves, sums, staged, more };
+      return { id, rows: copy.rows, vector, floor, leaves, sums, staged, more };
     } catch (error) {
       if (!(error instanceof DamagedError)) throw error;
       await this.#repair.scrub(request.partition);
@@ -116,7 +119,9 @@ export class SnapshotServer {
   /** Returns a predicate: does a leaf have applied idempotent requests that the peer hasn't seen? */
   async #findUnseenRequests({ partition, vector }: CopyOpen): Promise<(leaf: number) => boolean> {
     if (!vector) return () => false;
-    const [receiptLeaves, above] = [await this.#receiptLeaves.refresh(), VersionVector.decode(vector)];
+    // If the peer has more than this, it only gets more leaves than it needs.
+    const above = this.#options.vectors.decodeAtLeast(partition, vector);
+    const receiptLeaves = await this.#receiptLeaves.refresh();
     const first = partition * 2 ** this.#options.layout.leafBits;
     return (leaf) => receiptLeaves.hasAbove(first + leaf, above);
   }

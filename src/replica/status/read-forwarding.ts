@@ -35,7 +35,9 @@ export class ReadForwarder {
   async ask(request: ReadRequest): Promise<BufferedResponse | null> {
     for (const peer of this.#replica.readiness.peers()) {
       if (!peer.isUp) continue;
-      const vectors = this.#replica.written().map((vector) => vector.encode());
+      const vectors = this.#replica
+        .written()
+        .map((vector, partition) => this.#replica.durability.unacknowledged(peer.node, { partition, vector }).encode());
       try {
         // Use the bulk link, so that pushes don't wait behind large responses.
         const link = await peer.bulk();

@@ -9,13 +9,16 @@ import type { Partition } from "../rows/partitions.ts";
 
 // This node's side of each comparison in anti-entropy: the hashes of its vectors, and its Merkle sums.
 
-export class Comparison implements SyncHost {
+export class Comparison implements SyncHost<VersionVector> {
   readonly partitions: number;
   readonly #all: readonly Partition[];
   readonly #sha256: Sha256;
+  readonly #hashOf: (vector: VersionVector) => Uint8Array;
   readonly #vectorHashes = new Map<number, { readonly vector: VersionVector; readonly hash: Uint8Array }>();
 
-  constructor(partitions: readonly Partition[], sha256: Sha256) {
+  /** @param hashOf must be the same function on both sides */
+  constructor(partitions: readonly Partition[], sha256: Sha256, hashOf: (vector: VersionVector) => Uint8Array) {
+    this.#hashOf = hashOf;
     this.partitions = partitions.length;
     this.#all = partitions;
     this.#sha256 = sha256;
@@ -32,10 +35,10 @@ export class Comparison implements SyncHost {
     );
   }
 
-  compare(partition: number, vector: Uint8Array, floor: Uint8Array): Standing {
+  compare(partition: number, vector: VersionVector, floor: VersionVector): Standing {
     const localVector = this.#at(partition).state.vector;
-    if (localVector.reaches(VersionVector.decode(vector))) return "even";
-    return localVector.reaches(VersionVector.decode(floor)) ? "behind" : "below-floor";
+    if (localVector.reaches(vector)) return "even";
+    return localVector.reaches(floor) ? "behind" : "below-floor";
   }
 
   tree(partition: number): LeafSums {
@@ -64,7 +67,7 @@ export class Comparison implements SyncHost {
   #vectorHash({ id, state: { vector } }: Partition): Uint8Array {
     const cached = this.#vectorHashes.get(id);
     if (cached?.vector.equals(vector)) return cached.hash;
-    const hash = this.#sha256(vector.encode());
+    const hash = this.#hashOf(vector);
     this.#vectorHashes.set(id, { vector: vector.copy(), hash });
     return hash;
   }

@@ -104,12 +104,15 @@ export class DeltaPush {
   async #findCursor(): Promise<number> {
     const { partitions, store, tail } = this.#host;
     let cursor = tail.lastPos;
-    const missing = partitions.flatMap(({ id, state }) =>
-      state.vector
-        .missingFrom(this.#sent[id] ?? new VersionVector())
+    const missing = partitions.flatMap(({ id, state }) => {
+      const sent = this.#sent[id] ?? new VersionVector();
+      // A peer that is behind the floor needs a snapshot of a run that the log has lost entirely.
+      const inLog = state.vector.beyond(state.floor);
+      return inLog
+        .missingFrom(sent)
         .filter(({ actor }) => this.#writers.has(nodeOfActor(actor)))
-        .map(({ actor, from }) => ({ partition: id, actor, from })),
-    );
+        .map(({ actor, from }) => ({ partition: id, actor, from }));
+    });
     for (const { partition, actor, from } of missing) {
       const [record] = await store.readLogOf(partition, actor, from + 1, 1, 1);
       if (record) cursor = Math.min(cursor, record.pos - 1);
@@ -272,8 +275,7 @@ export class DeltaPush {
     const actor = parseActorId(actorText);
     const sent = this.#sent[partition];
     if (!sent) return;
-    const entries = sent.entries().filter(([name]) => name !== actor);
-    this.#sent[partition] = new VersionVector(from > 1 ? [...entries, [actor, from - 1]] : entries);
+    this.#sent[partition] = sent.with(new Map([[actor, Math.max(0, from - 1)]]));
     const generation = this.#generation;
     void this.#host.store.readLogOf(partition, actor, from, 1, 1).then(
       ([record]) => {

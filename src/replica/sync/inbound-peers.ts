@@ -9,15 +9,16 @@ import { type RequestOf, type ResponseOf, RpcHandlers } from "../../runtime/tran
 import { AWAIT_ENTRIES } from "../relay/messages.ts";
 import type { PartitionSeen, PeerHint } from "../types/records.ts";
 import type { PeerHost } from "./host.ts";
-import { ENTRIES, hintBody, RANGE, RUNS, SYNC, VECTORS } from "./messages.ts";
-import { answerVectors } from "./vector-diff.ts";
+import { ENTRIES, hintBody, RANGE, RUNS, RUNS_PAGE, SHORT_VECTORS, SYNC, VECTORS } from "./messages.ts";
+import { answerVectors, answerVectorsPage } from "./vector-diff.ts";
+import { readsShortVectors } from "./vector-exchange.ts";
 import type { Urgency } from "./wan-throttle.ts";
 
 // The server side of the replication protocol.
 
 /** The handlers that a replica provides for its peers' requests, in addition to `PeerHost`. */
 export interface PeerHandlers {
-  sync(message: SyncMessage): SyncMessage;
+  sync(message: SyncMessage, caller: Hello): SyncMessage;
   hint(hint: PeerHint): void;
   watermarks(caller: Hello): () => Uint8Array | undefined;
   linked(link: Link, caller: Hello): LinkUser;
@@ -46,8 +47,10 @@ export class InboundPeers implements PeerService {
       return takePushed(host, request);
     });
     this.rpc.handle(AWAIT_ENTRIES, (request) => this.#await(request));
-    this.rpc.handle(RUNS, (request) => this.runs(request));
-    this.rpc.handle(SYNC, (message) => this.#sync(message));
+    this.rpc.handle(RUNS, (request) => answerVectors(host.runs, request));
+    this.rpc.handle(RUNS_PAGE, ({ digests, fromMs }) => answerVectorsPage(host.runs, digests, fromMs));
+    this.rpc.handle(SHORT_VECTORS, (request) => this.#shortVectors(request));
+    this.rpc.handle(SYNC, (message, caller) => this.#sync(message, caller));
     this.rpc.handle(RANGE, (request) => this.#range(request));
     this.rpc.handle(VECTORS, () => ({ vectors: this.vectors() }));
   }
@@ -56,8 +59,20 @@ export class InboundPeers implements PeerService {
     return this.#host.partitions.map(({ state }) => state.vector.encode());
   }
 
-  runs(request: Uint8Array): Uint8Array {
-    return answerVectors(this.#host.runs, request);
+  runs(caller: Hello): Uint8Array | undefined {
+    const { runs, vectors } = this.#host;
+    if (readsShortVectors(caller)) return vectors.encodeShort(caller.traffic === "delta" ? runs.vectors() : []);
+    return caller.runs && answerVectors(runs, caller.runs);
+  }
+
+  #shortVectors({ partitions, withFloors }: RequestOf<typeof SHORT_VECTORS>): ResponseOf<typeof SHORT_VECTORS> {
+    const host = this.#host;
+    if (partitions.some((partition) => partition >= host.partitions.length))
+      throw new InputError("bad-frame", "there is no such partition");
+    const states = partitions.map((partition) => host.partition(partition).state);
+    const [vectors, floors] = [states.map(({ vector }) => vector), states.map(({ floor }) => floor)];
+    const response = { vectors: host.vectors.encodeShort(vectors), levelled: host.countsIn(partitions) };
+    return withFloors ? { ...response, floors: host.vectors.encodeShort(floors, vectors) } : response;
   }
 
   watermarks(caller: Hello): (() => Uint8Array | undefined) | undefined {
@@ -92,8 +107,8 @@ export class InboundPeers implements PeerService {
     return { lacking: (await this.#handlers.awaitEntries(seen)).map(({ partition }) => partition) };
   }
 
-  #sync(message: SyncMessage): SyncMessage & { readonly levelled?: boolean } {
-    const response = this.#handlers.sync(message);
+  #sync(message: SyncMessage, caller: Hello): SyncMessage & { readonly levelled?: boolean } {
+    const response = this.#handlers.sync(message, caller);
     if (response.kind !== "vectors") return response;
     return { ...response, levelled: this.#host.countsIn(response.items.map(({ partition }) => partition)) };
   }

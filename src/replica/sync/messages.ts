@@ -35,8 +35,18 @@ const syncMessage = z.discriminatedUnion("kind", [
 ]);
 export const SYNC = defineRpc("sync", syncMessage, syncMessage);
 export const VECTORS = defineRpc("vectors", z.unknown(), z.object({ vectors: z.array(bytes).max(MAX_PARTITIONS) }));
-/** The vectors in their short form (vector-diff.ts). */
+/** The vectors as a difference from the caller's (vector-diff.ts), whole and in pages. */
 export const RUNS = defineRpc("runs", bytes, bytes);
+const runsPage = z.object({ page: bytes, nextMs: count.nullable() });
+export type RunsPage = z.infer<typeof runsPage>;
+export const RUNS_PAGE = defineRpc("runs-page", z.object({ digests: bytes, fromMs: count }), runsPage);
+/** The vectors of some partitions in the short form (vector-exchange.ts). `levelled`: does the sender's replica count towards a read's
+ *  consistency level? */
+export const SHORT_VECTORS = defineRpc(
+  "short-vectors",
+  z.object({ partitions: partitionList, withFloors: z.boolean() }),
+  z.object({ vectors: bytes, floors: bytes.optional(), levelled: z.boolean() }),
+);
 export const RANGE = defineRpc("range", gap, z.object({ entries: z.array(bytes).max(4096), more: z.boolean() }));
 export const REPAIR = defineRpc("repair", z.unknown(), z.null());
 
@@ -179,7 +189,7 @@ const readBody = z.object({
   target: z.string().max(65_536),
   headers,
   body: bytes.optional(),
-  /** The caller's vector in each partition, because its clients may have just written some of that data. */
+  /** For each partition, what the caller has and the receiver may be missing: the caller's clients may have just written it. */
   vectors: z.array(bytes).max(MAX_PARTITIONS),
 });
 /** The response is null if that node isn't ready, either. */

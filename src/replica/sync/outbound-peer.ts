@@ -1,5 +1,5 @@
-import { VersionVector } from "../../../crdt/index.ts";
-import type { SyncEffect, SyncMessage } from "../../../gossip/antientropy/session.ts";
+import type { VersionVector } from "../../../crdt/index.ts";
+import type { SyncEffect, SyncMessage, SyncRequest } from "../../../gossip/antientropy/session.ts";
 import { SyncSession } from "../../../gossip/antientropy/session.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
@@ -8,7 +8,7 @@ import { formatAddress } from "../../runtime/env/env.ts";
 import { FRAME } from "../../runtime/transport/frames.ts";
 import { instantOf } from "../../runtime/transport/instant.ts";
 import { type ClockExchange, type Link, LinkError } from "../../runtime/transport/link.ts";
-import { callRpc, type Requester } from "../../runtime/transport/rpc.ts";
+import { callRpc } from "../../runtime/transport/rpc.ts";
 import { AckRequests } from "../relay/ack-requests.ts";
 import type { Subscription } from "../relay/messages.ts";
 import { SourceLink } from "../relay/source-link.ts";
@@ -19,10 +19,9 @@ import { AntiEntropy } from "./anti-entropy.ts";
 import { BulkLink } from "./bulk-link.ts";
 import { DeltaPush } from "./delta-push.ts";
 import type { BulkSource, PeerHost } from "./host.ts";
-import { RUNS, SYNC, VECTORS } from "./messages.ts";
+import { SYNC } from "./messages.ts";
+import { PeerVectors } from "./peer-vectors.ts";
 import { PhiAccrual } from "./phi-accrual.ts";
-import { VectorDiffRequest } from "./vector-diff.ts";
-import { fetchVectors, type VectorsResponse } from "./vector-pages.ts";
 import { VectorProbe } from "./vector-probe.ts";
 
 // The client side of the replication protocol, for one peer.
@@ -48,6 +47,7 @@ export class OutboundPeer implements BulkSource {
   readonly antiEntropy: AntiEntropy;
   readonly vectorProbe: VectorProbe;
   readonly ackRequests: AckRequests;
+  readonly #peerVectors: PeerVectors;
   readonly #phiAccrual: PhiAccrual;
   #delta: Link | null = null;
   /** Belongs to the delta link. */
@@ -83,10 +83,11 @@ export class OutboundPeer implements BulkSource {
     this.region = region;
     this.deltaPush = new DeltaPush(host, this);
     this.antiEntropy = new AntiEntropy(host, node, () => this.#delta);
+    this.#peerVectors = new PeerVectors(host, this);
     this.vectorProbe = new VectorProbe(host.env, (partitions, timeoutMs) =>
-      this.#fetchVectors(this, partitions, timeoutMs),
+      this.#peerVectors.some(this, partitions, false, timeoutMs),
     );
-    this.ackRequests = new AckRequests(host.env, this);
+    this.ackRequests = new AckRequests(host.env, this, (partition) => host.partitions[partition]?.acks.get(node));
     this.#phiAccrual = new PhiAccrual(host.heartbeatMs);
     this.#bulk = new BulkLink(host.env, () => this.#openBulk());
     this.#sinceMs = host.env.clock.wallMs();
@@ -140,12 +141,12 @@ export class OutboundPeer implements BulkSource {
    *  @param source null for a bulk link, which needs no vectors */
   async #open(address: Address, source: SourceLink | null): Promise<{ link: Link; vectors: VersionVector[] }> {
     const traffic = source ? "delta" : "bulk";
-    const vectorRequest = this.#host.hasVectorDiffs ? new VectorDiffRequest(this.#host.runs) : null;
+    const handshake = this.#peerVectors.forHandshake();
     const { link, welcome } = await this.#host.peerListener.dialer.dial({
       env: this.#env,
       address,
       node: this.node,
-      hello: { ...this.#host.hello(traffic), ...(vectorRequest && { runs: vectorRequest.bytes }) },
+      hello: { ...this.#host.hello(traffic), ...handshake.hello },
       heartbeatMs: this.#host.heartbeatMs,
       handlers: {
         onClock: (exchange) => {
@@ -172,13 +173,9 @@ export class OutboundPeer implements BulkSource {
     this.#host.onKeysReported(welcome);
     this.features = welcome.features ?? [];
     try {
-      if (!source) return { link, vectors: [] };
-      return {
-        link,
-        vectors: vectorRequest && welcome.runs ? vectorRequest.read(welcome.runs) : decodeAll(welcome.vectors),
-      };
+      return { link, vectors: source ? await handshake.read(link, welcome) : [] };
     } catch (error) {
-      link.close("its vectors are malformed");
+      link.close("its vectors can't be read");
       throw error;
     }
   }
@@ -327,15 +324,15 @@ export class OutboundPeer implements BulkSource {
     const began = instantOf(this.#env.clock);
     this.roundBeganMs = began.monotonicMs;
     // Some entries could not be sent in order, so the push restarts from the peer's current vectors.
-    if (this.deltaPush.stalled) this.#openPush(link, await this.#requestVectors(link));
-    const session = new SyncSession(this.#host.comparison);
+    if (this.deltaPush.stalled) this.#openPush(link, await this.#peerVectors.all(link, REQUEST_TIMEOUT_MS));
+    const session = new SyncSession(this.#host.comparisonWith(this));
     const askedMs = this.#env.clock.monotonicMs();
     const snapshot = this.#host.partitions.map(({ state }) => state.vector.copy());
     const pulls: (() => Promise<void>)[] = [];
     let differing = 0;
-    let effects: SyncEffect[] = session.step({ kind: "begin" });
+    let effects: SyncEffect<VersionVector>[] = session.step({ kind: "begin" });
     while (effects.length > 0) {
-      let response: SyncMessage | null = null;
+      let response: SyncMessage<VersionVector> | null = null;
       for (const effect of effects)
         if (effect.kind === "send") {
           if (effect.message.kind === "want-vectors") differing = effect.message.partitions.length;
@@ -350,38 +347,31 @@ export class OutboundPeer implements BulkSource {
     await this.antiEntropy.all(link, pulls);
   }
 
-  /** In a large cluster, vectors arrive as differences. Full vectors, with the log's floor, are requested only where this node pulls. */
-  async #send(link: Link, message: SyncMessage, eager: boolean): Promise<SyncMessage> {
-    if (message.kind !== "want-vectors") return callRpc(link, SYNC, message, REQUEST_TIMEOUT_MS);
-    if (eager || !this.#host.sharedGaps) return this.#fetchVectors(link, message.partitions, REQUEST_TIMEOUT_MS);
+  async #send(link: Link, request: SyncRequest, eager: boolean): Promise<SyncMessage<VersionVector>> {
+    if (request.kind === "want-vectors") {
+      const partitions =
+        eager || !this.#host.sharedGaps ? [...request.partitions] : await this.#toPull(link, request.partitions);
+      return { kind: "vectors", ...(await this.#peerVectors.some(link, partitions, true, REQUEST_TIMEOUT_MS)) };
+    }
+    const response = await callRpc(link, SYNC, request, REQUEST_TIMEOUT_MS);
+    if (response.kind === "vectors") throw new InputError("bad-frame", "vectors were not requested");
+    return response;
+  }
+
+  /** In a large cluster, the log's floor is requested only for the partitions in which this node pulls. */
+  async #toPull(link: Link, partitions: readonly number[]): Promise<number[]> {
     const askedMs = this.#env.clock.monotonicMs();
-    const vectors = await this.#requestVectors(link);
-    const partitions = message.partitions.filter((partition) => {
+    const vectors = await this.#peerVectors.all(link, REQUEST_TIMEOUT_MS);
+    return partitions.filter((partition) => {
       const vector = present(vectors[partition], "a difference has all partitions");
       this.#host.showed(this.node, partition, vector, askedMs);
       return this.antiEntropy.needsPull(partition, vector);
     });
-    return this.#fetchVectors(link, partitions, REQUEST_TIMEOUT_MS);
-  }
-
-  /** An empty node knows the size of the peer's vectors from the handshake. */
-  #fetchVectors(link: Requester, partitions: Iterable<number>, timeoutMs: number): Promise<VectorsResponse> {
-    const entriesOf = (id: number): number => {
-      const { state, acks } = this.#host.partition(id);
-      return Math.max(state.vector.size, acks.get(this.node)?.size ?? 0);
-    };
-    return fetchVectors(link, partitions, entriesOf, timeoutMs);
   }
 
   /** What the peer has now. Rejects with LinkError and InputError. */
   vectors(): Promise<VersionVector[]> {
-    return this.#delta ? this.#requestVectors(this.#delta) : Promise.reject(new LinkError(`no link to ${this.node}`));
-  }
-
-  async #requestVectors(link: Link): Promise<VersionVector[]> {
-    if (!this.#host.hasVectorDiffs) return decodeAll((await callRpc(link, VECTORS, null, REQUEST_TIMEOUT_MS)).vectors);
-    const vectorRequest = new VectorDiffRequest(this.#host.runs);
-    return vectorRequest.read(await callRpc(link, RUNS, vectorRequest.bytes, REQUEST_TIMEOUT_MS));
+    return this.#peerVectors.all(this, REQUEST_TIMEOUT_MS);
   }
 
   #noteEnd(differences: number, sumDifferences: number): void {
@@ -390,7 +380,7 @@ export class OutboundPeer implements BulkSource {
   }
 
   #onEffect(
-    effect: Exclude<SyncEffect, { kind: "send" | "done" }>,
+    effect: Exclude<SyncEffect<VersionVector>, { kind: "send" | "done" }>,
     { askedMs, snapshot }: { readonly askedMs: number; readonly snapshot: readonly VersionVector[] },
     pulls: (() => Promise<void>)[],
     eager: boolean,
@@ -402,13 +392,13 @@ export class OutboundPeer implements BulkSource {
             this.#host.showed(this.node, partition, vector, askedMs);
         return;
       case "showed":
-        this.#host.showed(this.node, effect.partition, VersionVector.decode(effect.vector), askedMs);
+        this.#host.showed(this.node, effect.partition, effect.vector, askedMs);
         return;
       case "level":
-        pulls.push(() => this.antiEntropy.level(effect.partition, VersionVector.decode(effect.vector), eager));
+        pulls.push(() => this.antiEntropy.level(effect.partition, effect.vector, eager));
         return;
       case "catch-up":
-        this.#host.needsCopy(this.node, effect.partition, VersionVector.decode(effect.floor));
+        this.#host.needsCopy(this.node, effect.partition, effect.floor);
         return;
       case "compare-leaves":
         pulls.push(() => this.#host.compareLeaves(this, effect.partition, effect.leaves));
@@ -460,8 +450,4 @@ export class OutboundPeer implements BulkSource {
       ...this.lastContact(),
     };
   }
-}
-
-function decodeAll(vectors: readonly Uint8Array[]): VersionVector[] {
-  return vectors.map((vector) => VersionVector.decode(vector));
 }

@@ -1,10 +1,10 @@
-import { VersionVector } from "../../../crdt/index.ts";
+import type { VersionVector } from "../../../crdt/index.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import type { VectorsResponse } from "./vector-pages.ts";
+import type { FetchedVectors } from "./peer-vectors.ts";
 
 // Probes a peer's version vectors with request coalescing (single flight), so that many readers cost one round trip.
 
-export interface PeerVectors {
+export interface ProbedVectors {
   /** By partition, what the peer has. */
   readonly vectors: ReadonlyMap<number, VersionVector>;
   /** Does the peer's replica count towards a read's consistency level? Always true for a peer of an older version. */
@@ -13,11 +13,11 @@ export interface PeerVectors {
 
 interface PendingRequest {
   readonly partitions: Set<number>;
-  readonly answer: Promise<PeerVectors>;
+  readonly answer: Promise<ProbedVectors>;
   readonly send: () => void;
 }
 
-type Fetch = (partitions: Iterable<number>, timeoutMs: number) => Promise<VectorsResponse>;
+type Fetch = (partitions: number[], timeoutMs: number) => Promise<FetchedVectors>;
 
 /** The most requests in flight, because they share the link with pushes. Further callers share the next request. */
 const IN_FLIGHT_MAX = 64;
@@ -36,7 +36,7 @@ export class VectorProbe {
   }
 
   /** The peer's vectors as of now, or a little later. Rejects with LinkError, and with InputError if the response is malformed. */
-  ask(partitions: readonly number[]): Promise<PeerVectors> {
+  ask(partitions: readonly number[]): Promise<ProbedVectors> {
     const request = this.#next ?? this.#begin();
     for (const partition of partitions) request.partitions.add(partition);
     return request.answer;
@@ -45,7 +45,7 @@ export class VectorProbe {
   #begin(): PendingRequest {
     const partitions = new Set<number>();
     let send = (): void => {};
-    const answer = new Promise<PeerVectors>((done, failed) => {
+    const answer = new Promise<ProbedVectors>((done, failed) => {
       send = () => void this.#send(partitions).then(done, failed);
     });
     this.#next = { partitions, answer, send };
@@ -60,12 +60,11 @@ export class VectorProbe {
     send();
   }
 
-  async #send(partitions: ReadonlySet<number>): Promise<PeerVectors> {
+  async #send(partitions: ReadonlySet<number>): Promise<ProbedVectors> {
     this.#inFlight += 1;
     try {
-      const { items, levelled = true } = await this.#fetch(partitions, TIMEOUT_MS);
-      const vectors = new Map(items.map(({ partition, vector }) => [partition, VersionVector.decode(vector)]));
-      return { vectors, isCaughtUp: levelled };
+      const { items, isCaughtUp } = await this.#fetch([...partitions], TIMEOUT_MS);
+      return { vectors: new Map(items.map(({ partition, vector }) => [partition, vector])), isCaughtUp };
     } finally {
       this.#inFlight -= 1;
       this.#pump();

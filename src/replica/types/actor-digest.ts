@@ -1,4 +1,5 @@
 import type { Settled, VersionVector } from "../../../crdt/index.ts";
+import { mixed } from "../../core/kernel/hashing.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 
 // A digest of retired actors, by which a node checks that it has exactly the entries that the cluster agreed on.
@@ -16,9 +17,6 @@ interface Lanes {
   readonly entries: number;
 }
 
-/** Caches each node's last requested sum over a vector's settled entries, which are many and never change. */
-const sums = new WeakMap<Settled, Map<string, Lanes & { readonly beforeMs: number }>>();
-
 export function actorDigestOf(vectors: readonly VersionVector[], node: string, beforeMs: number): ActorDigest {
   let [a, b, entries] = [0, 0, 0];
   for (const [partition, vector] of vectors.entries()) {
@@ -34,24 +32,23 @@ export function actorDigestOf(vectors: readonly VersionVector[], node: string, b
 function sumOfPart({ parts }: VersionVector, node: string, beforeMs: number): Lanes {
   const { settled, recent } = parts;
   const isIn = (actor: ActorId): boolean => nodeOfActor(actor) === node && startOfActor(actor) < beforeMs;
-  let sum = settled.size === 0 ? ZERO : sumOfSettled(settled, node, beforeMs, isIn);
+  let sum = settled.size === 0 ? ZERO : sumOfSettled(settled, node, beforeMs);
   for (const [actor, seq] of recent) {
     if (!isIn(actor)) continue;
-    const settledSeq = settled.get(actor);
-    if (settledSeq !== undefined) sum = plus(sum, actor, settledSeq, -1);
+    const settledSeq = settled.seq(actor);
+    if (settledSeq > 0) sum = plus(sum, actor, settledSeq, -1);
     sum = plus(sum, actor, seq, 1);
   }
   return sum;
 }
 
-function sumOfSettled(settled: Settled, node: string, beforeMs: number, isIn: (actor: ActorId) => boolean): Lanes {
-  const byNode = sums.get(settled) ?? new Map();
-  sums.set(settled, byNode);
-  const cached = byNode.get(node);
-  if (cached?.beforeMs === beforeMs) return cached;
+function sumOfSettled(settled: Settled, node: string, beforeMs: number): Lanes {
+  const { index } = settled;
   let sum = ZERO;
-  for (const [actor, seq] of settled) if (isIn(actor)) sum = plus(sum, actor, seq, 1);
-  byNode.set(node, { ...sum, beforeMs });
+  for (const number of index.runsOf(node)) {
+    const seq = index.startAt(number) < beforeMs ? settled.at(number) : 0;
+    if (seq > 0) sum = plus(sum, index.actorAt(number), seq, 1);
+  }
   return sum;
 }
 
@@ -63,14 +60,6 @@ function plus({ a, b, entries }: Lanes, actor: ActorId, seq: number, sign: 1 | -
   const laneA = mixed(mixed(random, startOfActor(actor) >>> 0), low) + high;
   const laneB = mixed(mixed(low, random) + high, startOfActor(actor) >>> 0);
   return { a: (a + sign * laneA) >>> 0, b: (b + sign * laneB) >>> 0, entries: entries + sign * seq };
-}
-
-/** The last step of MurmurHash3, over both numbers. */
-export function mixed(x: number, y: number): number {
-  let h = (Math.imul(x, 0x9e3779b1) + y + 1) | 0;
-  h = Math.imul(h ^ (h >>> 16), 0x85ebca6b);
-  h = Math.imul(h ^ (h >>> 13), 0xc2b2ae35);
-  return (h ^ (h >>> 16)) >>> 0;
 }
 
 function hex(lane: number): string {

@@ -107,7 +107,7 @@ export class RetiredActors {
   #unendedOf(settled: Settled): Entries {
     let entries = this.#unendedCache.get(settled);
     if (!entries) {
-      entries = [...settled].filter(([actor]) => !this.#hasEnded(actor));
+      entries = settled.entries().filter(([actor]) => !this.#hasEnded(actor));
       this.#unendedCache.set(settled, entries);
     }
     return entries;
@@ -152,8 +152,8 @@ export class RetiredActors {
     const cutoffs = new Map(runs.map(({ node, beforeMs }) => [node, beforeMs]));
     const isIn = ([actor]: readonly [ActorId, number]): boolean =>
       startOfActor(actor) < (cutoffs.get(nodeOfActor(actor)) ?? 0);
-    const result = this.vectors().map(
-      ({ parts }) => new VersionVector([...parts.settled, ...parts.recent].filter(isIn)),
+    const result = this.vectors().map((vector) =>
+      vector.with(new Map(vector.entries().flatMap((entry) => (isIn(entry) ? [] : [[entry[0], 0]])))),
     );
     const [oldest] = this.#runVectorsCache.keys();
     if (oldest !== undefined && this.#runVectorsCache.size >= CACHED_MAX) this.#runVectorsCache.delete(oldest);

@@ -53,7 +53,7 @@ export class PastDigests {
   }
 
   #earlier(node: NodeId, present: ActorId | null): number {
-    return this.#runs.writers.get(node)?.digestWithout(present) ?? 0;
+    return this.#runs.digestWithout(node, present);
   }
 
   #name(node: NodeId, actor: ActorId): number {
@@ -65,7 +65,7 @@ export class PastDigests {
   }
 
   #former(): number {
-    this.#ofFormer ??= [...this.#runs.writers.keys()]
+    this.#ofFormer ??= this.#runs.writers
       .filter((node) => !this.#owners.regions.has(node))
       .reduce((sum, node) => addDigests(sum, this.#earlier(node, null)), this.ofOwners);
     return this.#ofFormer;

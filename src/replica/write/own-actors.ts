@@ -1,4 +1,5 @@
 import type { Dot, VersionVector } from "../../../crdt/index.ts";
+import { present } from "../../core/kernel/assert.ts";
 import { type ActorId, type NodeId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 import type { Commit } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
@@ -87,8 +88,13 @@ export class OwnActors {
   }
 
   readonly #hasOwnOf = (shown: VersionVector, partition: number): boolean => {
-    const local = this.#partitions[partition]?.state.vector;
-    return shown.entries().every(([run, seq]) => !this.isOwn(run) || (local?.seq(run) ?? 0) >= seq);
+    const { state, actors } = present(this.#partitions[partition], "peers have the same partitions");
+    const indexed = shown.indexedBy(actors);
+    const isHere = (run: number): boolean => state.vector.seqAt(actors, run) >= indexed.seqAt(actors, run);
+    return (
+      state.vector.reaches(shown) ||
+      actors.runsOf(this.#node).every((run) => isHere(run) || !this.isOwn(actors.actorAt(run)))
+    );
   };
 
   /** To be called before these dots are committed. A dot of an earlier run arrives from a peer only if this disk had lost it. */

@@ -11,6 +11,7 @@ import { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { KeyLocator, rowId } from "../rows/row-ids.ts";
+import { VectorPacker } from "../rows/stored-vectors.ts";
 import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Traces } from "../types/traces.ts";
@@ -69,6 +70,7 @@ export class Pipeline {
   readonly runs: OwnActors;
   /** Null unless this node sends traces. */
   readonly traces: Traces | null;
+  readonly packer: VectorPacker;
   #hlc: Hlc = HLC_ZERO;
   readonly #actor: RunActor;
   #journalSeq: number;
@@ -82,6 +84,7 @@ export class Pipeline {
 
   constructor(options: PipelineOptions) {
     this.#options = options;
+    this.packer = new VectorPacker(options.owners);
     this.#locator = new KeyLocator(options);
     this.traces = options.env.spans ? new Traces(options.env.spans) : null;
     this.rows = new CommittedRowCache(options.store, options.limits, (key) => this.place(key));
@@ -317,9 +320,20 @@ export class Pipeline {
   /** Commits rows that did not arrive as entries. The caller has already changed their sums in memory. If the disk is full, `undo` rolls
    *  that change back, and Unavailable is thrown. */
   async adopt(batch: Transaction, more: Partial<Commit>, undo: () => void): Promise<void> {
-    if (await this.#unlessDiskFull(() => this.commit(batch, more))) return;
+    // A snapshot of an old cluster raises thousands of entries.
+    const [id, state] = [...batch.states].find(([at, after]) => this.packer.isDue(this.partition(at), after)) ?? [];
+    const { packed, onSaved } = id === undefined || !state ? {} : this.packer.pack(this.partition(id), state);
+    if (await this.#unlessDiskFull(() => this.commit(batch, packed ? { ...more, packed } : more))) return onSaved?.();
     undo();
     throw diskFull("full");
+  }
+
+  /** Replaces the rows of a partition's vector and floor by their packed form. If the disk is full, the rows stay. */
+  pack(partition: Partition): Promise<void> {
+    return this.alone(async () => {
+      const { packed, onSaved } = this.packer.pack(partition, partition.state);
+      if (await this.#unlessDiskFull(() => this.#store(commitOf({ packed })))) onSaved();
+    });
   }
 
   /** Truncates the log. Returns false if the disk is full. The new floor is then only in memory, which at worst costs a peer a snapshot. */

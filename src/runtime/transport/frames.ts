@@ -152,7 +152,7 @@ export const helloBody = z.object({
   hasHomes: z.boolean().optional(),
   /** Only on a follower's links for data: the version of its state (cluster/followers/fence.ts). */
   follows: count.optional(),
-  /** Asks for the vectors in their short form (replica/sync/vector-diff.ts). */
+  /** Asks a node of an earlier release for its vectors as a difference (replica/sync/vector-diff.ts). */
   runs: bytes.optional(),
 });
 export type Hello = z.infer<typeof helloBody>;
@@ -163,7 +163,7 @@ export const welcomeBody = z.object({
   region: text,
   protocol: count,
   vectors: z.array(bytes).max(MAX_PARTITIONS),
-  /** The response to the hello's `runs`. It replaces `vectors`, which is then empty. */
+  /** The vectors in the short form, or the response to the hello's `runs`. It replaces `vectors`, which is then empty. */
   runs: bytes.optional(),
   keys: count.optional(),
   hasHomes: z.boolean().optional(),

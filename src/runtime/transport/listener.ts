@@ -13,8 +13,8 @@ import { RpcHandlers } from "./rpc.ts";
 export interface PeerService {
   /** Version vectors that are sent to a caller when its link is accepted. */
   vectors(): Uint8Array[];
-  /** The same in a short form, for a caller that requests it. Throws InputError if the request is malformed. */
-  runs?(request: Uint8Array): Uint8Array;
+  /** The same in a shorter form; undefined if the caller reads none. Throws InputError if its request is malformed. */
+  runs?(caller: Hello): Uint8Array | undefined;
   /** Handles a request. The caller gets the message of a rejection. */
   answer(op: string, body: unknown, caller: Hello): Promise<unknown>;
   /** Handles a one-way message. If it throws InputError, the link ends with that reason. */
@@ -217,7 +217,7 @@ export class PeerListener {
       if (peerListener.#links.size >= MAX_LINKS) throw new InputError("refused", "this node has too many links");
       attribute(stream, hello.region);
       const { node, region, features } = mine;
-      const runs = hello.runs && service.runs?.(hello.runs);
+      const runs = service.runs?.(hello);
       const vectors = runs ? { vectors: [], runs } : { vectors: service.vectors() };
       link.send(FRAME.welcome, {
         node,

@@ -1,5 +1,5 @@
 import { nameOfKey } from "../check-commit.ts";
-import type { JournalRecord, LogRecord, StoredRow, StoreState, VectorEntry } from "../store.ts";
+import type { JournalRecord, LogRecord, PackedVectors, StoredRow, StoreState, VectorEntry } from "../store.ts";
 import type { MemoryOpening } from "./conflict-index.ts";
 import type { StagedImage } from "./staging.ts";
 
@@ -11,6 +11,7 @@ export interface StoreImage {
   readonly log: readonly MemoryLogRecord[];
   readonly vectors: ReadonlyMap<string, VectorEntry>;
   readonly floors: ReadonlyMap<string, VectorEntry>;
+  readonly packed?: PackedVectors;
   readonly acks: ReadonlyMap<string, StoreState["acks"][number]>;
   readonly sums: ReadonlyMap<number, StoreState["sums"][number]>;
   /** Partitions whose saved sums were garbled on the disk. */

@@ -93,6 +93,11 @@ export class MemoryLog {
     return readPage(records.list(), start, limit, maxBytes);
   }
 
+  actors(): Pick<LogRecord, "partition" | "actor">[] {
+    const firsts = [...this.#ofActor.values()].flatMap((records) => records.list().slice(0, 1));
+    return firsts.map(({ partition, actor }) => ({ partition, actor }));
+  }
+
   get bytes(): number {
     return this.#bytes;
   }

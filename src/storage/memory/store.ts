@@ -24,7 +24,7 @@ import type {
   StoredRow,
   StoreState,
 } from "../store.ts";
-import { DiskFullError } from "../store.ts";
+import { DiskFullError, type PackedVectors, withoutPackedEntries } from "../store.ts";
 import { damagedCopy, storeClosed, unknownState } from "../store-errors.ts";
 import { MemoryConflictIndex } from "./conflict-index.ts";
 import { EMPTY_IMAGE, type MemoryRow, type StoreImage } from "./image.ts";
@@ -58,6 +58,7 @@ export class MemoryStore implements Store {
   readonly #log = new MemoryLog();
   readonly #vectors: Map<string, StoreState["vectors"][number]>;
   readonly #floors: Map<string, StoreState["floors"][number]>;
+  #packed: PackedVectors | undefined;
   readonly #acks: Map<string, StoreState["acks"][number]>;
   readonly #sums: Map<number, StoreState["sums"][number]>;
   readonly #lostSums: Set<number>;
@@ -85,6 +86,7 @@ export class MemoryStore implements Store {
     this.#openings = new MemoryConflictIndex(image.openings);
     this.#vectors = new Map(image.vectors);
     this.#floors = new Map(image.floors);
+    this.#packed = image.packed;
     this.#acks = new Map(image.acks);
     this.#sums = new Map(image.sums);
     this.#lostSums = new Set(image.lostSums);
@@ -104,6 +106,7 @@ export class MemoryStore implements Store {
       openings: this.#openings.image(),
       vectors: new Map(this.#vectors),
       floors: new Map(this.#floors),
+      ...(this.#packed && { packed: this.#packed }),
       acks: new Map(this.#acks),
       sums: new Map(this.#sums),
       lostSums: new Set(this.#lostSums),
@@ -122,6 +125,7 @@ export class MemoryStore implements Store {
       settings: new Map(this.#settings),
       vectors: [...this.#vectors.values()],
       floors: [...this.#floors.values()],
+      ...(this.#packed && { packed: this.#packed }),
       acks: [...this.#acks.values()],
       sums: [...this.#sums.values()],
       lostSums: [...this.#lostSums],
@@ -141,7 +145,7 @@ export class MemoryStore implements Store {
       await this.#mutex.run(async () => {
         this.#log.checkNew(commit.log);
         await this.#beforeDurable();
-        this.#apply(commit);
+        this.#apply(withoutPackedEntries(commit));
         this.#highWater = highWater;
       });
     } catch (error) {
@@ -163,6 +167,7 @@ export class MemoryStore implements Store {
     this.#log.drop(commit.dropLog);
     for (const entry of commit.vectors) this.#vectors.set(`${entry.partition} ${entry.actor}`, entry);
     for (const entry of commit.floors) this.#floors.set(`${entry.partition} ${entry.actor}`, entry);
+    if (commit.packed) this.#pack(commit.packed);
     for (const { peer, partition, vector } of commit.acks)
       setOrDelete(this.#acks, `${partition} ${peer}`, vector && { peer, partition, vector });
     for (const sums of commit.sums) {
@@ -177,6 +182,17 @@ export class MemoryStore implements Store {
     if (commit.journal.length > 0) this.#journal = [...this.#journal, ...commit.journal];
     for (const { name, value } of commit.settings) this.#settings.set(name, value);
     if (commit.forgetBeforeMs) this.#forget(commit.forgetBeforeMs);
+  }
+
+  #pack({ actors, partitions }: PackedVectors): void {
+    const replaced = new Set(partitions.map(({ partition }) => partition));
+    for (const entries of [this.#vectors, this.#floors])
+      for (const [name, { partition }] of entries) if (replaced.has(partition)) entries.delete(name);
+    const kept = this.#packed?.partitions.filter(({ partition }) => !replaced.has(partition)) ?? [];
+    this.#packed = {
+      actors: actors ?? this.#packed?.actors ?? null,
+      partitions: [...kept, ...partitions].sort((a, b) => a.partition - b.partition),
+    };
   }
 
   #forget(cutoffMs: NonNullable<Commit["forgetBeforeMs"]>): void {
@@ -306,6 +322,11 @@ export class MemoryStore implements Store {
   async readLogOf(partition: number, actor: ActorId, fromSeq: number, limit: number, maxBytes: number) {
     this.#throwIfClosed();
     return this.#log.readOf(partition, actor, fromSeq, limit, maxBytes);
+  }
+
+  async logActors() {
+    this.#throwIfClosed();
+    return this.#log.actors();
   }
 
   async logSize() {

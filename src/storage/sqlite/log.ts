@@ -44,6 +44,7 @@ export const LOG_SQL = {
   of: `SELECT ${COLUMNS} FROM log WHERE partition = ?1 AND actor = ?2 AND first >= coalesce(
       (SELECT max(first) FROM log WHERE partition = ?1 AND actor = ?2 AND first <= ?3), ?3)
     AND last >= ?3 AND block <= ?4 ORDER BY first LIMIT ?5`,
+  actors: `SELECT DISTINCT partition, actor FROM log`,
   oldest: `SELECT ${COLUMNS} FROM log WHERE block = (SELECT min(block) FROM log) ORDER BY low LIMIT 1 OFFSET ?1`,
   awaiting: `SELECT ${COLUMNS} FROM log INDEXED BY log_awaiting WHERE awaits = 1`,
 };
@@ -285,4 +286,16 @@ class BoundedRecords {
     }
     return this;
   }
+}
+
+/** The actors with records in the file. An actor with a damaged number is left out: the check of the log finds its records. */
+export async function actorsInLog(
+  connection: Connection,
+  names: ActorNames,
+): Promise<Pick<LogRecord, "partition" | "actor">[]> {
+  const rows = await connection.all<{ partition: number; actor: number }>(LOG_SQL.actors);
+  return rows.flatMap(({ partition, actor: number }) => {
+    const actor = names.get(number);
+    return actor ? [{ partition, actor }] : [];
+  });
 }

@@ -62,10 +62,28 @@ const MIGRATIONS: readonly string[] = [
 ];
 
 /** The version of a file that contains all commits and needs no commit log, as after a clean stop. */
-export const STANDALONE_VERSION = MIGRATIONS.length;
+const STANDALONE_VERSION = MIGRATIONS.length;
 /** The version of a file whose newest commits may be in the commit log. The tables are the same. Releases that can't read all of the log
- *  would miss acknowledged writes, so they must refuse the file. Version 3 meant the same, with segments that end in `.log`. */
-export const SCHEMA_VERSION = STANDALONE_VERSION + 2;
+ *  would miss acknowledged writes, so they must refuse the file. */
+const LOG_VERSION = 4;
+/** The same, with segments that end in `.log`. */
+export const FIRST_LOG_VERSION = 3;
+/** The two versions of a file with the table `packed_vectors`: without and with a commit log. */
+const PACKED_VERSION = 5;
+export const SCHEMA_VERSION = 6;
+
+export function versionOf({ needsLog, isPacked }: { readonly needsLog: boolean; readonly isPacked: boolean }): number {
+  if (isPacked) return needsLog ? SCHEMA_VERSION : PACKED_VERSION;
+  return needsLog ? LOG_VERSION : STANDALONE_VERSION;
+}
+
+export function needsCommitLog(version: number): boolean {
+  return version > STANDALONE_VERSION && version !== PACKED_VERSION;
+}
+
+export function hasPackedVectors(version: number): boolean {
+  return version >= PACKED_VERSION;
+}
 
 /** Creates or checks the file behind a writer's connection, and brings it to this version's schema. Rejects with an InputError if it
  *  belongs to another program, is no database, or comes from a newer version. */

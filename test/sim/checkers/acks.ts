@@ -1,4 +1,4 @@
-import { lastSeq, VersionVector } from "../../../crdt/index.ts";
+import { ActorIndex, lastSeq, ShortVectors, VersionVector } from "../../../crdt/index.ts";
 import { equalBytes } from "../../../src/core/kernel/bytes.ts";
 import type { Commit } from "../../../src/storage/store.ts";
 import type { DiskState } from "./disk-state.ts";
@@ -17,7 +17,9 @@ export function checkAcks(
     const known = disk.acks.get(at);
     if (vector === null || vector.length <= 1 || (known && equalBytes(known, vector))) continue;
     disk.acks.set(at, vector);
-    const acknowledged = VersionVector.decode(vector);
+    const acknowledged = ShortVectors.isShort(vector)
+      ? ShortVectors.decode(vector).listedOf(new ActorIndex(), 0)
+      : VersionVector.decode(vector);
     for (const write of disks.disk(peer).missing)
       if (write.partition === partition && acknowledged.seq(write.entry.actor) >= lastSeq(write.entry))
         violations.add("acknowledgements are true", `${node} thinks that ${peer} has ${write.name}`);

@@ -1,5 +1,5 @@
 import type { Cell, DotKey, Entry, Row, VersionVector } from "../../../crdt/index.ts";
-import { editsDocument, lastSeq } from "../../../crdt/index.ts";
+import { ActorIndex, editsDocument, lastSeq, unpackActors, unpackVectors } from "../../../crdt/index.ts";
 import type { ActorId } from "../../../src/core/kernel/ids.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
@@ -49,6 +49,8 @@ export interface DiskState {
   floors: Vectors;
   /** By partition, while a copy is adopted there: leaves that are done, and what they cover. */
   readonly ahead: Map<number, ReadonlyMap<number, VersionVector>>;
+  /** The settings that hold the checkpoints of snapshots. */
+  readonly checkpoints: Map<string, string>;
   readonly applied: Set<Written>;
   /** The same per key, a bit per write by its index: names a set of writes without listing it. */
   readonly appliedBits: Map<KeyId, bigint>;
@@ -81,6 +83,7 @@ export function newDisk(): DiskState {
     vectors: new Map(),
     floors: new Map(),
     ahead: new Map(),
+    checkpoints: new Map(),
     applied: new Set(),
     appliedBits: new Map(),
     missing: new Set(),
@@ -119,10 +122,14 @@ export function setSeq(vectors: Vectors, partition: number, actor: string, seq: 
   else vectors.set(partition, new Map([[actor, seq]]));
 }
 
-export function vectorsOf(entries: StoreImage["vectors"]): Vectors {
-  const vectors: Vectors = new Map();
-  for (const { partition, actor, seq } of entries.values()) setSeq(vectors, partition, actor, seq);
-  return vectors;
+export function vectorsOf({ packed, vectors, floors }: StoreImage, which: "vector" | "floor"): Vectors {
+  const all: Vectors = new Map();
+  const actors = packed?.actors ? unpackActors(packed.actors) : new ActorIndex();
+  for (const { partition, body } of packed?.partitions ?? [])
+    all.set(partition, new Map(unpackVectors(actors, body)[which === "vector" ? 0 : 1]?.entries()));
+  for (const { partition, actor, seq } of (which === "vector" ? vectors : floors).values())
+    setSeq(all, partition, actor, seq);
+  return all;
 }
 
 export function isCovered(vectors: Vectors, { partition, entry }: Written): boolean {

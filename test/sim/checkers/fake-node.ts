@@ -163,11 +163,13 @@ export class FakeNode {
   /** The same in two steps: first the row, then the vector. */
   async adoptByLeaf(from: FakeNode, spoil: Spoil = {}): Promise<void> {
     const { vector } = from.state;
-    const mark = snapshotCheckpoint(PARTITION, { ...this.state, ahead: new Map([[0, vector.copy()]]) });
+    const settings = snapshotCheckpoint(PARTITION, { ...this.state, ahead: new Map([[0, vector.copy()]]) }, "inside");
     const rows = [{ ...KEY, slot: 0, body: encodeRow(from.row), conflict: false }];
-    const first = commitOf({ rows, settings: [mark] });
+    const first = commitOf({ rows, settings });
     await this.commit(spoil.commit?.(first) ?? first);
-    await this.adopt(from, { commit: (last) => ({ ...last, settings: [{ ...mark, value: "" }] }) });
+    await this.adopt(from, {
+      commit: (last) => ({ ...last, settings: settings.map((mark) => ({ ...mark, value: "" })) }),
+    });
   }
 
   /** Cuts its log up to the last position. */

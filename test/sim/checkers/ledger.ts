@@ -1,5 +1,5 @@
 import type { Cell, DotKey, Entry, Layout, VersionVector } from "../../../crdt/index.ts";
-import { addedCells, decodeEntry, dotKey, EMPTY_ROW, lastSeq, leafOf } from "../../../crdt/index.ts";
+import { ActorIndex, addedCells, decodeEntry, dotKey, EMPTY_ROW, lastSeq, leafOf } from "../../../crdt/index.ts";
 import { equalBytes } from "../../../src/core/kernel/bytes.ts";
 import { nodeOfActor } from "../../../src/core/kernel/ids.ts";
 import { LAYOUT } from "../../../src/replica/replica.ts";
@@ -122,7 +122,7 @@ export class Ledger implements DiskObserver {
     disk.setbackMs = this.#nowMs();
     const lacked = [...this.written.values()].filter((write) => !isCovered(disk.vectors, write));
     this.disks.losing(() => {
-      disk.vectors = vectorsOf(after.vectors);
+      disk.vectors = vectorsOf(after, "vector");
     });
     for (const write of lacked) if (isCovered(disk.vectors, write)) disk.regainedMs.set(write, disk.setbackMs);
     for (const write of disk.applied) if (!isCovered(disk.vectors, write)) this.#noteUndone(disk, write);
@@ -143,7 +143,7 @@ export class Ledger implements DiskObserver {
   #synchronize(node: string, from: StoreImage, isOld: boolean): void {
     const disk = this.disk(node);
     disk.isCommitting = false;
-    const vectors = vectorsOf(from.vectors);
+    const vectors = vectorsOf(from, "vector");
     for (const record of from.log) if (record.pos > disk.lastPos && !isOld) this.#applyRecord(node, disk, record);
     if (!isOld)
       for (const [partition, seqs] of disk.vectors)
@@ -151,11 +151,12 @@ export class Ledger implements DiskObserver {
           if (seqOf(vectors, partition, actor) < seq)
             this.#violations.add("durable", `${node} forgot entries of ${actor} in partition ${partition}: ${seq}`);
     disk.vectors = vectors;
-    disk.floors = vectorsOf(from.floors);
+    disk.floors = vectorsOf(from, "floor");
     disk.applied.clear();
     disk.appliedBits.clear();
     for (const write of this.written.values()) if (isCovered(vectors, write)) this.#noteApplied(node, disk, write);
     disk.ahead.clear();
+    disk.checkpoints.clear();
     this.#noteCopies(
       disk,
       [...from.settings].map(([name, value]) => ({ name, value })),
@@ -265,13 +266,13 @@ export class Ledger implements DiskObserver {
     const told = (): Set<string> => new Set(commit.vectors.map(({ partition, actor }) => `${partition} ${actor}`));
     for (const name of risen.size === 0 ? [] : without(risen.keys(), told()))
       this.#violations.add("one transaction", `${node} logged an entry of ${name} and did not raise its vector`);
+    const floors = new Map(commit.floors.map(({ partition, actor, seq }) => [`${partition} ${actor}`, seq]));
     for (const { partition, actor, seq } of commit.vectors) {
       const have = seqOf(disk.vectors, partition, actor);
       if (seq < have)
         this.#violations.add("monotone", `${node} lowered partition ${partition} of ${actor} from ${have} to ${seq}`);
       if (seq <= have) continue;
-      const floor = commit.floors.find((entry) => entry.partition === partition && entry.actor === actor);
-      if (floor?.seq !== seq)
+      if (floors.get(`${partition} ${actor}`) !== seq)
         this.#violations.add(
           "contiguous",
           `${node} raised partition ${partition} of ${actor} from ${have} to ${seq} without the entries`,
@@ -287,10 +288,11 @@ export class Ledger implements DiskObserver {
 
   /** While a copy is adopted leaf by leaf, those that are done hold what it covers. Returns the partitions. */
   #noteCopies(disk: DiskState, settings: Commit["settings"]): number[] {
-    const marks = new Map(settings.map(({ name, value }) => [name, value]));
-    const told = [...marks.keys()].flatMap((name) => (name.startsWith("copy/") ? [Number(name.slice(5))] : []));
+    const marks = disk.checkpoints;
+    for (const { name, value } of settings) if (name.startsWith("copy/")) marks.set(name, value);
+    const told = settings.flatMap(({ name }) => (/^copy\/\d+$/.test(name) ? [Number(name.slice(5))] : []));
     for (const partition of told)
-      disk.ahead.set(partition, readSnapshotCheckpoint(marks, partition).ahead ?? new Map());
+      disk.ahead.set(partition, readSnapshotCheckpoint(marks, partition, new ActorIndex()).ahead ?? new Map());
     for (const write of this.written.values())
       if (told.includes(write.partition) && seqAt(disk, write, write.entry.actor) >= lastSeq(write.entry))
         this.#noteHeld(disk, write);

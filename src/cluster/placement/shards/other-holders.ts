@@ -51,9 +51,11 @@ export class OtherHolders {
   offerCopy(): void {
     if (this.#isOffering) return;
     this.#isOffering = true;
-    const floors = this.#replica.status().partitions.map(({ floor }) => floor.encode());
-    const peers = this.#replica.readiness.peers();
-    const offers = peers.map((peer) => callRpc(peer, COPY_OFFER, { floors }, RPC_TIMEOUT_MS).catch(ignoreTransient));
+    const { partitions } = this.#replica.status();
+    const offers = this.#replica.readiness.peers().map((peer) => {
+      const floors = partitions.map(({ floor, vector }) => this.#replica.vectors.encode(peer, floor, vector));
+      return callRpc(peer, COPY_OFFER, { floors }, RPC_TIMEOUT_MS).catch(ignoreTransient);
+    });
     void Promise.all(offers).then(() => {
       this.#isOffering = false;
     });

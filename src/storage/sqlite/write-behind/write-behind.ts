@@ -1,10 +1,10 @@
 import type { ActorId } from "../../../core/kernel/ids.ts";
 import type { HighWater } from "../../check-commit.ts";
-import { type Commit, DiskFullError } from "../../store.ts";
+import { type Commit, DiskFullError, withoutPackedEntries } from "../../store.ts";
 import { type CommitLog, LogUnavailableError } from "../commit-log/commit-log.ts";
 import type { FlushMark, Stream } from "../commit-log/streams.ts";
 import type { Failure } from "../failure.ts";
-import { SCHEMA_VERSION } from "../schema.ts";
+import { FIRST_LOG_VERSION } from "../schema.ts";
 import type { FileState, WriterState } from "../writer-state.ts";
 import { decodeCommit, type EncodedCommit, encodeCommit } from "./commit-codec.ts";
 import { Memtable, memtablesFrom } from "./memtable.ts";
@@ -112,12 +112,13 @@ export class WriteBehind {
     if (this.#fullness >= 2) await this.flush();
     failure.throwIfUnwritable();
     this.#active.checkOrder(commit.log);
-    const encoded = this.#encode(commit);
+    const encoded = this.#encode(withoutPackedEntries(commit));
     const mayBuffer = encoded.payload.length <= limits.bytesMax && this.#oldest.isFlushable && file.hasRoom();
     try {
-      if (!mayBuffer) return await this.#writeDirectly(encoded);
+      // Packed vectors must become durable together with the schema version that makes earlier releases refuse the file.
+      if (!mayBuffer || commit.packed) return await this.#writeDirectly(encoded);
       const stream = this.#stream ?? (await this.#beginStream());
-      if (this.#options.state.file.version !== SCHEMA_VERSION) await this.#raiseVersion();
+      if (this.#options.state.file.version === FIRST_LOG_VERSION) await this.#raiseVersion();
       await this.#options.log.append(stream, encoded.payload);
       this.#add(encoded, stream.lastSeq);
       this.#active.noteOrder(commit.log);

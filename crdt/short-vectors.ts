@@ -1,0 +1,161 @@
+import { InputError } from "../src/core/kernel/assert.ts";
+import { equalBytes, Reader, Writer } from "../src/core/kernel/bytes.ts";
+import { type ActorId, parseActorId } from "../src/core/kernel/ids.ts";
+import type { ActorIndex } from "./actor-index.ts";
+import { VECTOR_DIGEST_BYTES } from "./vector-digest.ts";
+import { VersionVector } from "./version-vector.ts";
+
+// The short form of version vectors, whose size doesn't depend on the cluster's age. It lists the last runs of each owner and leaves out
+// the earlier ones, which the receiver fills in from a vector that it has. A digest of the whole vector proves that the result is exact.
+
+/** The current run of an owner, and the run before it, whose last entries may still be in flight. */
+const LISTED_RUNS = 2;
+/** No long form begins like this: a vector without entries is one byte. */
+const SHORT_FORM = [0, 1] as const;
+
+/** For each group of writers, a time: the group's runs that began earlier are left out. Each owner is a group, and all other writers
+ *  together are the last one. */
+export interface Cutoffs {
+  readonly owners: readonly string[];
+  /** One more than there are owners. */
+  readonly beforeMs: readonly number[];
+}
+
+const NO_CUTOFFS: Cutoffs = { owners: [], beforeMs: [0] };
+
+/** The numbers of each group's runs, in order of their starts. */
+function groupsOf(index: ActorIndex, owners: readonly string[]): (readonly number[])[] {
+  return [...owners.map((owner) => index.runsOf(owner)), index.runsOfOthers(owners)];
+}
+
+/** Chooses the cutoffs for these vectors, and the runs to list. The index must have all their actors. */
+function choose(
+  index: ActorIndex,
+  vectors: readonly VersionVector[],
+  owners: readonly string[],
+): { readonly cutoffs: Cutoffs; readonly listed: Set<ActorId> } {
+  const listed = new Set<ActorId>();
+  const nonEmpty = vectors.filter(({ size }) => size > 0);
+  if (nonEmpty.length === 0) return { cutoffs: NO_CUTOFFS, listed };
+  const beforeMs = groupsOf(index, owners).map((runs) => {
+    let [count, lastMs] = [0, 0];
+    for (let at = runs.length - 1; at >= 0; at--) {
+      const number = runs[at] as number;
+      if (!nonEmpty.some((vector) => vector.seqAt(index, number) > 0)) continue;
+      if (count >= LISTED_RUNS && index.startAt(number) < lastMs) return lastMs;
+      listed.add(index.actorAt(number));
+      count += 1;
+      lastMs = index.startAt(number);
+    }
+    return 0;
+  });
+  return { cutoffs: beforeMs.some((ms) => ms > 0) ? { owners, beforeMs } : NO_CUTOFFS, listed };
+}
+
+/** The runs of the index that began at or after the cutoff of their group. */
+function runsAfter(index: ActorIndex, { owners, beforeMs }: Cutoffs): ActorId[] {
+  return groupsOf(index, owners).flatMap((runs, group) => {
+    const last = runs.findLastIndex((number) => index.startAt(number) < (beforeMs[group] as number));
+    return runs.slice(last + 1).map((number) => index.actorAt(number));
+  });
+}
+
+/** Some vectors of one replica in the short form. */
+export class ShortVectors {
+  readonly cutoffs: Cutoffs;
+  /** For each listed run, its seq in each vector. */
+  readonly listed: ReadonlyMap<ActorId, readonly number[]>;
+  readonly digests: readonly Uint8Array[];
+
+  constructor(cutoffs: Cutoffs, listed: ShortVectors["listed"], digests: readonly Uint8Array[]) {
+    this.cutoffs = cutoffs;
+    this.listed = listed;
+    this.digests = digests;
+  }
+
+  /** @param bases for each vector, the vector from which the receiver will fill it in, if the sender knows that one. The runs in which
+   *  the two differ are listed, too, so that the digest matches. For example, the base of a log's floor is the partition's vector. */
+  static of(
+    index: ActorIndex,
+    vectors: readonly VersionVector[],
+    owners: readonly string[],
+    bases: readonly VersionVector[] = [],
+  ): ShortVectors {
+    const indexed = vectors.map((vector) => vector.indexedBy(index));
+    const { cutoffs, listed } = choose(index, indexed, owners);
+    if (cutoffs !== NO_CUTOFFS && bases.length > 0) {
+      const differing = indexed.flatMap((vector, at) => {
+        const base = vector.size > 0 ? bases[at]?.indexedBy(index) : undefined;
+        return base ? [...vector.missingFrom(base), ...base.missingFrom(vector)] : [];
+      });
+      const after = new Set(runsAfter(index, cutoffs));
+      for (const { actor } of differing) if (!after.has(actor)) listed.add(actor);
+    }
+    const seqs = [...listed].map((actor) => [actor, indexed.map((vector) => vector.seq(actor))] as const);
+    const digests = indexed.map((vector) => vector.digest());
+    return new ShortVectors(cutoffs, new Map(seqs), digests);
+  }
+
+  get length(): number {
+    return this.digests.length;
+  }
+
+  /** The listed entries of a vector. The vector covers at least these. */
+  listedOf(index: ActorIndex, at: number): VersionVector {
+    return VersionVector.of(index).with(this.#seqsOf(at, new Map()));
+  }
+
+  #seqsOf(at: number, into: Map<ActorId, number>): Map<ActorId, number> {
+    for (const [actor, seqs] of this.listed) into.set(actor, seqs[at] as number);
+    return into;
+  }
+
+  /** The vector at this position. Null if none of `bases` has the same earlier runs as the sender. */
+  expand(index: ActorIndex, at: number, bases: Iterable<VersionVector>): VersionVector | null {
+    const isExact = (vector: VersionVector): boolean => equalBytes(vector.digest(), this.digests[at] as Uint8Array);
+    if (this.cutoffs.beforeMs.some((ms) => ms > 0))
+      for (const base of bases) {
+        const indexed = base.indexedBy(index);
+        const removed = new Map(runsAfter(index, this.cutoffs).map((actor) => [actor, 0]));
+        const vector = indexed.with(this.#seqsOf(at, removed));
+        if (isExact(vector)) return vector;
+      }
+    const listed = this.listedOf(index, at);
+    return isExact(listed) ? listed : null;
+  }
+
+  encode(): Uint8Array {
+    const out = new Writer().u8(SHORT_FORM[0]).u8(SHORT_FORM[1]).uint(this.cutoffs.owners.length);
+    for (const owner of this.cutoffs.owners) out.text(owner);
+    for (const beforeMs of this.cutoffs.beforeMs) out.uint(beforeMs);
+    out.uint(this.digests.length);
+    for (const digest of this.digests) out.raw(digest);
+    out.uint(this.listed.size);
+    for (const [actor, seqs] of this.listed) {
+      out.text(actor);
+      for (const seq of seqs) out.uint(seq);
+    }
+    return out.finish();
+  }
+
+  /** False for the result of `VersionVector.encode`. */
+  static isShort(bytes: Uint8Array): boolean {
+    return SHORT_FORM.every((byte, at) => bytes[at] === byte);
+  }
+
+  /** Throws InputError if the bytes are malformed. */
+  static decode(bytes: Uint8Array): ShortVectors {
+    if (!ShortVectors.isShort(bytes))
+      throw new InputError("bad-encoding", "expected version vectors in the short form");
+    const input = new Reader(bytes.subarray(SHORT_FORM.length));
+    const times = <T>(length: number, read: () => T): T[] => Array.from({ length }, read);
+    const owners = times(input.count(2), () => input.text());
+    const beforeMs = times(owners.length + 1, () => input.uint());
+    const digests = times(input.count(VECTOR_DIGEST_BYTES), () => input.raw(VECTOR_DIGEST_BYTES));
+    const listed = times(input.count(2 + digests.length), () => {
+      return [parseActorId(input.text()), times(digests.length, () => input.uint())] as const;
+    });
+    input.end();
+    return new ShortVectors({ owners, beforeMs }, new Map(listed), digests);
+  }
+}
