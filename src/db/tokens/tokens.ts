@@ -217,6 +217,7 @@ export class Tokens {
 
   /** A token for what a session has seen. It leaves out ended runs, because nobody need wait for them. Null if it is too long. */
   session(seen: readonly PartitionSeen[]): string | null {
+    if (this.#hasTooManyRuns(seen)) return null;
     const token = this.#draft("session", "");
     const out = token.out.u8(VERSION);
     const only = seen.length === 1 ? seen[0] : undefined;
@@ -232,11 +233,20 @@ export class Tokens {
 
   /** Like `session`, but a fifth of the size, for a session that has seen many writers. Needs SHORT_TOKENS_LEVEL. */
   abbreviatedSession(seen: readonly PartitionSeen[]): string | null {
+    if (this.#hasTooManyRuns(seen)) return null;
     const vectors = seen.map((partitionSeen) => this.#unended(partitionSeen));
     if (!canAbbreviate(vectors)) return null;
     const token = this.#draft("session", "");
     writeAbbreviated(token.out.u8(VERSION_ABBREVIATED), renumbered(seen, this.#base), vectors);
     return this.#signIfFits(token, MAX_TOKEN_CHARS);
+  }
+
+  /** Spares writing a token that can't fit: each entry takes more than one character. */
+  #hasTooManyRuns(seen: readonly PartitionSeen[]): boolean {
+    return seen.some(({ partition, vector }) => {
+      if (vector.size <= MAX_TOKEN_CHARS) return false;
+      return partition >= SHARD_PARTITIONS || this.#endedRuns.unendedAtLeast(vector) > MAX_TOKEN_CHARS;
+    });
   }
 
   /** A run that has ended here may still have entries in flight in another replica. */

@@ -81,11 +81,12 @@ function writeVectors(
   vectors: readonly Entries[],
   actors: readonly ActorId[],
 ): void {
+  const numbers = new Map(actors.map((actor, number) => [actor, number]));
   out.uint(seen.length);
   seen.forEach(({ partition }, i) => {
     const entries = vectors[i] ?? [];
     out.uint(partition).uint(entries.length);
-    for (const entry of entries) out.uint(actors.indexOf(entry[0])).uint(entry[1]);
+    for (const entry of entries) out.uint(numbers.get(entry[0]) as number).uint(entry[1]);
   });
 }
 

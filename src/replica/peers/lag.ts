@@ -54,7 +54,7 @@ export function notEverywhere(
     const held = partitions[partition];
     // Nothing is known here about the partitions of other replicas.
     let missing = held ? missingAnywhere(vector, held, others) : vector.copy();
-    if (held && missing.entries().some(([actor]) => isPlaceholder(actor)))
+    if (held && missing.missingFrom(held.state.vector).some(({ actor }) => isPlaceholder(actor)))
       missing = missingAnywhere(expanded(vector, held.state.vector), held, others);
     if (missing.size > 0) left.push({ partition, vector: missing });
   }

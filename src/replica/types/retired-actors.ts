@@ -104,6 +104,11 @@ export class RetiredActors {
     return left.length < 2 ? left : left.sort(([a], [b]) => (a < b ? -1 : 1));
   }
 
+  /** At least how many entries `unended` returns. */
+  unendedAtLeast(vector: VersionVector): number {
+    return this.#held.size === 0 ? vector.size : this.#unendedOf(vector.parts.settled).length;
+  }
+
   #unendedOf(settled: Settled): Entries {
     let entries = this.#unendedCache.get(settled);
     if (!entries) {
