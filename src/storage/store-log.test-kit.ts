@@ -142,6 +142,16 @@ function cutClaims(subject: StoreSubject): void {
     );
   });
 
+  it("names the actors that have records, also before a flush and after a cut", () =>
+    withStore(subject, async (store) => {
+      const [first, other] = [recordOf(1), recordOf(2, { partition: 5 })];
+      const named = async () => (await store.logActors()).sort((a, b) => a.partition - b.partition);
+      await store.commit(commitOf({ log: [first, other, recordOf(3, { partition: 5 })] }));
+      expect(await named()).toEqual([first, other].map(({ partition, actor }) => ({ partition, actor })));
+      await store.commit(commitOf({ cutLog: [upTo(1)] }));
+      expect(await named()).toEqual([{ partition: 5, actor: other.actor }]);
+    }));
+
   it("hands out at load the records that await, in order, those not yet cut", () => {
     const records = [1, 2, 3, 4].map((pos) => recordOf(pos, { awaits: pos !== 2 }));
     return withReopened(

@@ -19,6 +19,7 @@ const PEER = "ap" as NodeId;
 export function stateClaims(subject: StoreSubject): void {
   describe("state", () => {
     loadClaims(subject);
+    packingClaims(subject);
     deletionClaims(subject);
     journalClaims(subject);
     stagingClaims(subject);
@@ -155,6 +156,37 @@ function loadClaims(subject: StoreSubject): void {
       },
     );
   });
+}
+
+function packingClaims(subject: StoreSubject): void {
+  const entry = (partition: number, seq: number, actor = EU) => ({ partition, actor, seq });
+  const packing = (actors: string | null, partition: number, body: string) => ({
+    actors: actors === null ? null : bytesOf(actors),
+    partitions: [{ partition, body: bytesOf(body) }],
+  });
+
+  it("replaces the entries of a partition by its packed vectors, and keeps later entries beside them", () =>
+    withReopened(
+      subject,
+      async (store) => {
+        const entries = [entry(0, 1), entry(1, 1), entry(2, 1)];
+        await store.commit(commitOf({ vectors: entries, floors: entries }));
+        await store.commit(commitOf({ vectors: [entry(1, 1, US)], packed: packing("names", 1, "old") }));
+        await store.commit(commitOf({ packed: packing("more names", 1, "new") }));
+        await store.commit(commitOf({ packed: packing(null, 2, "other") }));
+        await store.commit(commitOf({ vectors: [entry(2, 2)] }));
+      },
+      async (store) => {
+        const { packed, vectors, floors } = await loaded(store);
+        expect({ vectors, floors }).toEqual({ vectors: [entry(0, 1), entry(2, 2)], floors: [entry(0, 1)] });
+        const text = (bytes: Uint8Array | null | undefined): string => String.fromCharCode(...(bytes ?? []));
+        expect(text(packed?.actors)).toBe("more names");
+        expect(packed?.partitions.map(({ partition, body }) => `${partition} ${text(body)}`)).toEqual([
+          "1 new",
+          "2 other",
+        ]);
+      },
+    ));
 }
 
 function deletionClaims(subject: StoreSubject): void {

@@ -1,6 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { VersionVector } from "../../crdt/index.ts";
+import { ActorIndex, VersionVector } from "../../crdt/index.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 
 // Beside a naive twin, a map that is copied whole; with more actors than a vector copies at each write.
@@ -22,6 +22,9 @@ const step = fc.oneof(
   fc.record({ kind: fc.constant("rise-many" as const), at: slot, from: fc.nat(60) }),
   fc.record({ kind: fc.constant("join" as const), at: slot, other: slot }),
   fc.record({ kind: fc.constant("copy" as const), at: slot, other: slot }),
+  fc.record({ kind: fc.constant("set" as const), at: slot, from: fc.nat(89), count: fc.nat(40), seq: fc.nat(3) }),
+  fc.record({ kind: fc.constant("beyond" as const), at: slot, other: slot }),
+  fc.record({ kind: fc.constant("index" as const), at: slot }),
   fc.record({ kind: fc.constant("read" as const), at: slot }),
 );
 
@@ -44,6 +47,9 @@ function agree(a: Pair, b: Pair): void {
     return from < to ? [{ actor, from, to }] : [];
   });
   expect(a.vector.missingFrom(b.vector)).toEqual(missing);
+  expect(a.vector.dotsMissingFrom(b.vector)).toBe(missing.reduce((dots, { from, to }) => dots + to - from, 0));
+  expect(a.vector.dots).toBe([...a.twin.values()].reduce((dots, seq) => dots + seq, 0));
+  expect(a.vector.digest().join() === b.vector.digest().join()).toBe(a.vector.equals(b.vector));
 }
 
 describe("version vectors of many actors", () => {
@@ -52,6 +58,9 @@ describe("version vectors of many actors", () => {
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const pairs: Pair[] = Array.from({ length: 4 }, () => ({ vector: new VersionVector(), twin: new Map() }));
         const of = (i: number): Pair => pairs[i] as Pair;
+        // The actors lie on both sides of the end of a page.
+        const index = new ActorIndex();
+        for (let i = 0; i < 470; i++) index.add(makeActorId(parseNodeId("other"), i, i));
         for (const one of steps) {
           const pair = of(one.at);
           if (one.kind === "rise") rise(pair, ACTORS[one.actor] as ActorId, one.by);
@@ -63,6 +72,16 @@ describe("version vectors of many actors", () => {
               pair.twin.set(actor, Math.max(seq, pair.twin.get(actor) ?? 0));
           } else if (one.kind === "copy")
             pairs[one.at] = { vector: of(one.other).vector.copy(), twin: new Map(of(one.other).twin) };
+          else if (one.kind === "set") {
+            const changes = new Map(ACTORS.slice(one.from, one.from + one.count).map((actor) => [actor, one.seq]));
+            const twin = new Map([...new Map([...pair.twin, ...changes])].filter(([, seq]) => seq > 0));
+            pairs[one.at] = { vector: pair.vector.with(changes), twin };
+          } else if (one.kind === "beyond") {
+            const other = of(one.other);
+            const twin = new Map([...pair.twin].filter(([actor, seq]) => seq > (other.twin.get(actor) ?? 0)));
+            pairs[one.at] = { vector: pair.vector.beyond(other.vector), twin };
+          } else if (one.kind === "index")
+            pairs[one.at] = { vector: VersionVector.decode(pair.vector.encode(), index), twin: pair.twin };
           else pairs[one.at] = { vector: VersionVector.decode(pair.vector.encode()), twin: pair.twin };
           for (const a of pairs) for (const b of pairs) agree(a, b);
         }

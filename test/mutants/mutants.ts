@@ -18,6 +18,7 @@ import { ofTheRemovals } from "./of-the-removals.ts";
 import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
 import { ofTheStore } from "./of-the-store.ts";
 import { ofTheKernel, ofTheTypes } from "./of-the-types.ts";
+import { ofTheVectors } from "./of-the-vectors.ts";
 import { ofTheWatermarks } from "./of-the-watermarks.ts";
 
 export const MUTANTS: readonly Mutant[] = [
@@ -27,6 +28,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheTypes,
   ...ofTheNode,
   ...ofTheStore,
+  ...ofTheVectors,
   ...ofTheWatermarks,
   ...ofTheDocuments,
   ...ofTheGossip,

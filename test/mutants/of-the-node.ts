@@ -84,8 +84,8 @@ const ofReplication: readonly Mutant[] = [
     "      (isEven || partition % 2 === 1 ? even : differing).push(partition);",
   ]),
   inFile("src/replica/sync/comparison.ts")("never-below-the-floor", BY_DISKS, [
-    'return localVector.reaches(VersionVector.decode(floor)) ? "behind" : "below-floor";',
-    'return floor.length >= 0 ? "behind" : "below-floor";',
+    'return localVector.reaches(floor) ? "behind" : "below-floor";',
+    'return floor.size >= 0 ? "behind" : "below-floor";',
   ]),
   peers("hands-over-nobody-elses", byTest("handing-over", /that it alone has/), [
     "up.every(({ node }) => this.#hasAll(node, upTo));",
@@ -134,8 +134,8 @@ const ofReplication: readonly Mutant[] = [
   ]),
   partitions("sums-not-brought-up-to-date", BY_SIM, ["  await replaySums(store, partitions, layout);\n", ""]),
   partitions("damage-forgotten-at-a-start", { tests: "test/sim/scenarios/damage.test.ts", named: /after a restart/ }, [
-    "    at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector), lack: null });",
-    "    if (leaf < 0) at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector), lack: null });",
+    "    at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector, actors), lack: null });",
+    "    if (leaf < 0) at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector, actors), lack: null });",
   ]),
 ];
 

@@ -88,7 +88,7 @@ export const ofTheModel: readonly Mutant[] = [
     "(remote.vector.covers(cell.dot) && !remote.row.cells.has(key))",
     "(cell === null)",
   ]),
-  rules("floor-stays-after-copy", BY_MAP, ["      p.floor.rise(actor, seq);\n", ""]),
+  rules("floor-stays-after-copy", BY_MAP, ["  p.floor.join(vector.beyond(p.vector));\n", ""]),
   rules("floor-lowered-to-V", BY_MAP, [
     "  for (const [key, dot] of p.awaited) if",
     "  Object.assign(p, { floor: vector.copy() });\n  for (const [key, dot] of p.awaited) if",
@@ -234,7 +234,7 @@ export const ofTheRules: readonly Mutant[] = [
     "  take;\n",
   ]),
   rules("adopt-drops-what-they-have", BY_MAP, [" && !remote.row.cells.has(key))", ")"]),
-  rules("adopt-raises-no-vector", BY_MAP, ["      p.vector.rise(actor, seq);\n", ""]),
+  rules("adopt-raises-no-vector", BY_MAP, ["  p.vector.join(vector);\n", ""]),
   rules("adopt-awaits-for-ever", BY_MAP, [
     "  for (const [key, dot] of p.awaited) if (p.vector.covers(dot)) p.awaited.delete(key);\n",
     "",

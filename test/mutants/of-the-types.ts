@@ -25,8 +25,8 @@ export const ofTheKernel: readonly Mutant[] = [
     "return this.reaches(other);",
   ]),
   vectors("join-lowers", BY_KERNEL, [
-    "if (this.seq(actor) < seq) this.#mutableRecent().set(actor, seq);",
-    "this.#mutableRecent().set(actor, seq);",
+    "for (const { actor, to } of other.#above(this))",
+    "for (const [actor, to] of other.entries())",
   ]),
   vectors("copy-shares", BY_KERNEL, ["return new VersionVector(this);", "return this;"]),
   vectors("changes-its-copies", BY_KERNEL, ["    this.#isShared = true;\n", ""]),

@@ -1,13 +1,18 @@
 import { packActors, packVectors } from "../../crdt/index.ts";
+import { present } from "../../src/core/kernel/assert.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { loadVectors } from "../../src/replica/rows/stored-vectors.ts";
 import type { StoreImage } from "../../src/storage/memory/image.ts";
+import type { SimCluster } from "./cluster.ts";
+import { foldersAt, founded, settled } from "./homes.ts";
 
 // Makes disks old. Runs whose values were replaced and whose log was cut leave only their entries in the vectors and floors.
 
 export interface Past {
   readonly runs: readonly ActorId[];
   readonly partitions: number;
+  /** This disk is missing the last entries of every hundredth run. */
+  readonly isBehind?: boolean;
 }
 
 /** Runs from before any simulated clock. The members take turns, and `former` of the runs belong to former members, two to each. */
@@ -18,16 +23,16 @@ export function pastRuns(members: readonly string[], runs: number, former = 0): 
   });
 }
 
-export function pastSeq(run: number, partition: number): number {
-  return 1_000 + ((run + 7 * partition) % 1_000);
+function pastSeq(run: number, partition: number, isBehind = false): number {
+  return 1_000 + ((run + 7 * partition) % 1_000) - (isBehind && run % 100 === 50 ? 1 : 0);
 }
 
 /** The image with these runs in its packed vectors, as at feature level 5. */
-export function withPackedPast(image: StoreImage, { runs, partitions }: Past): StoreImage {
+export function withPackedPast(image: StoreImage, { runs, partitions, isBehind }: Past): StoreImage {
   const stored = { ...image, vectors: [...image.vectors.values()], floors: [...image.floors.values()] };
   const { actors, loaded } = loadVectors(stored, partitions);
   const packed = loaded.map(({ vector, floor }, partition) => {
-    const past = new Map(runs.map((actor, run) => [actor, pastSeq(run, partition)]));
+    const past = new Map(runs.map((actor, run) => [actor, pastSeq(run, partition, isBehind)]));
     const old = vector.with(past);
     const uncut = new Map(vector.missingFrom(floor).map(({ actor, from }) => [actor, from]));
     return { partition, body: packVectors(actors, [old, old.with(uncut)]) };
@@ -41,12 +46,35 @@ export function withPackedPast(image: StoreImage, { runs, partitions }: Past): S
 }
 
 /** The image with a row for each run in each vector and floor, as earlier releases store them. */
-export function withUnpackedPast(image: StoreImage, { runs, partitions }: Past): StoreImage {
+export function withUnpackedPast(image: StoreImage, { runs, partitions, isBehind }: Past): StoreImage {
   const entries = runs.flatMap((actor, run) =>
     Array.from({ length: partitions }, (_, partition) => {
-      return [`${partition} ${actor}`, { partition, actor, seq: pastSeq(run, partition) }] as const;
+      return [`${partition} ${actor}`, { partition, actor, seq: pastSeq(run, partition, isBehind) }] as const;
     }),
   );
   const [vectors, floors] = [new Map([...image.vectors, ...entries]), new Map([...image.floors, ...entries])];
   return { ...image, vectors, floors };
+}
+
+export interface Age {
+  readonly runs: number;
+  readonly former?: number;
+  /** This node's disks are behind (see `Past`). */
+  readonly behind?: string | undefined;
+  readonly isUnpacked?: boolean;
+}
+
+/** Restarts all nodes of a cluster with old disks, also for their shards, and waits until all have caught up. */
+export async function age(c: SimCluster, { runs, former = 0, behind, isUnpacked }: Age): Promise<void> {
+  const [first = ""] = c.names;
+  const past = { runs: pastRuns(c.names, runs, former), partitions: 2 ** c.replica(first).layout.partitionBits };
+  const withPast = isUnpacked ? withUnpackedPast : withPackedPast;
+  for (const name of c.names) await c.stop(name);
+  for (const name of c.names)
+    for (const folder of ["/data", ...foldersAt(c, name).map((shard) => `/data/shards/${shard}`)]) {
+      const image = present(c.image(name, folder), "a stopped node has its disk");
+      c.restoreImage(name, withPast(image, { ...past, isBehind: name === behind }), folder);
+    }
+  await founded(c);
+  await settled(c);
 }

@@ -44,7 +44,7 @@ export const LOG_SQL = {
   of: `SELECT ${COLUMNS} FROM log WHERE partition = ?1 AND actor = ?2 AND first >= coalesce(
       (SELECT max(first) FROM log WHERE partition = ?1 AND actor = ?2 AND first <= ?3), ?3)
     AND last >= ?3 AND block <= ?4 ORDER BY first LIMIT ?5`,
-  actors: `SELECT DISTINCT partition, actor FROM log`,
+  nextActor: `SELECT partition, actor FROM log WHERE (partition, actor) >= (?1, ?2) ORDER BY partition, actor LIMIT 1`,
   oldest: `SELECT ${COLUMNS} FROM log WHERE block = (SELECT min(block) FROM log) ORDER BY low LIMIT 1 OFFSET ?1`,
   awaiting: `SELECT ${COLUMNS} FROM log INDEXED BY log_awaiting WHERE awaits = 1`,
 };
@@ -293,9 +293,13 @@ export async function actorsInLog(
   connection: Connection,
   names: ActorNames,
 ): Promise<Pick<LogRecord, "partition" | "actor">[]> {
-  const rows = await connection.all<{ partition: number; actor: number }>(LOG_SQL.actors);
-  return rows.flatMap(({ partition, actor: number }) => {
-    const actor = names.get(number);
-    return actor ? [{ partition, actor }] : [];
-  });
+  const actors: Pick<LogRecord, "partition" | "actor">[] = [];
+  for (let [partition, from] = [0, 0]; ; ) {
+    const [next] = await connection.all<{ partition: number; actor: number }>(LOG_SQL.nextActor, partition, from);
+    // A damaged index may lead backwards.
+    if (!next || (next.partition - partition || next.actor - from) < 0) return actors;
+    const actor = names.get(next.actor);
+    if (actor) actors.push({ partition: next.partition, actor });
+    [partition, from] = [next.partition, next.actor + 1];
+  }
 }

@@ -1,41 +1,90 @@
 import { expect, it } from "vitest";
 import { present } from "../../../src/core/kernel/assert.ts";
-import { parseActorId } from "../../../src/core/kernel/ids.ts";
 import { EMPTY_IMAGE } from "../../../src/storage/memory/image.ts";
 import { SimCluster } from "../cluster.ts";
+import { founded } from "../homes.ts";
+import { type Age, age } from "../past-runs.ts";
 import { withRealLayout } from "../real-layout.ts";
-import { allReady, get, put } from "./kit.ts";
+import { TrafficCounter } from "../traffic.ts";
+import { get, put } from "./kit.ts";
 
 withRealLayout();
 
-/** With ids of this length, the vectors and floors of 64 partitions are larger than a frame. */
-const RUNS = 2_600;
-const NAMES = ["old", "empty"].map((name) => name.padEnd(32, "x"));
+const NAMES = ["a", "b", "c"];
+const OLD: Age = { runs: 3_000, former: 300 };
+/** A run's name and its 64 seqs. */
+const BYTES_PER_RUN = 160;
 
-it("an empty node catches up, and a quorum listing works, after thousands of restarts", async () => {
-  const [old = "", empty = ""] = NAMES;
+function inOldCluster(past: Age, story: (c: SimCluster, traffic: TrafficCounter) => Promise<void>): Promise<void> {
   const c = new SimCluster({ seed: 1, nodes: NAMES.map((name) => ({ name, region: "eu" })) });
-  await c.kernel.run(async () => {
-    await allReady(c);
-    await put(c, old, "k", 1);
-    for (const name of NAMES) await c.stop(name);
-    // What earlier runs leave behind once their values are replaced and their log is cut.
-    const past = Array.from({ length: RUNS }, (_, run) =>
-      parseActorId(`${old}@${(1.6e12 + run).toString(36)}.00000000`),
-    );
-    const entries = past.flatMap((actor) =>
-      Array.from(
-        { length: 64 },
-        (_, partition) => [`${partition} ${actor}`, { partition, actor, seq: 1_000 }] as const,
-      ),
-    );
-    const image = present(c.image(old), "it has a disk");
-    const [vectors, floors] = [new Map([...image.vectors, ...entries]), new Map([...image.floors, ...entries])];
-    c.restoreImage(old, { ...image, vectors, floors });
-    c.restoreImage(empty, EMPTY_IMAGE);
-    await c.startAll();
-    await c.until(() => c.replica(empty).readiness.check().ready, 10_000, "the empty node is ready");
-    expect(await get(c, empty, "k")).toBe(1);
-    expect(await c.getJson(empty, "/v1/kv/b?r=quorum")).toMatchObject({ items: [{ key: "k" }] });
+  const traffic = new TrafficCounter(c.kernel.links);
+  return c.kernel.run(async () => {
+    await founded(c);
+    await put(c, "a", "k", 1, "?w=all");
+    await age(c, past);
+    traffic.take();
+    await story(c, traffic);
   });
-});
+}
+
+const isReady = (c: SimCluster, name: string) => c.member(name).running?.replica.readiness.check().ready ?? false;
+const vectorsAt = (c: SimCluster, name: string) => c.replica(name).written();
+
+it("reads at a quorum, rounds and restarts move no earlier runs", () =>
+  inOldCluster(OLD, async (c, traffic) => {
+    expect(await get(c, "a", "k", "?r=quorum")).toBe(1);
+    expect(traffic.take().all.bytes).toBeLessThan(2_000);
+    for (let restart = 0; restart < 4; restart++) {
+      await c.stop("b");
+      c.start("b");
+      await c.until(() => isReady(c, "b"), 30_000, "b is ready");
+      await put(c, "b", `k${restart}`, restart, "?w=all");
+    }
+    await c.replica("c").syncNow();
+    const { handshakes, rounds } = traffic.take();
+    expect(handshakes.bytes + rounds.bytes).toBeLessThan(BYTES_PER_RUN * OLD.runs * 0.4);
+  }));
+
+it("an empty node fetches the runs once, stores them packed, and has them after a restart", () =>
+  inOldCluster(OLD, async (c, traffic) => {
+    await c.stop("c");
+    c.restoreImage("c", EMPTY_IMAGE);
+    c.start("c");
+    await c.converged();
+    await c.until(() => isReady(c, "c"), 30_000, "the empty node is ready");
+    // The rest is mostly the inventories of 64 snapshots.
+    expect(traffic.take().all.bytes).toBeLessThan(1.2 * BYTES_PER_RUN * OLD.runs + 64 * 24_000);
+    expect(await c.getJson("c", "/v1/kv/b?r=quorum")).toMatchObject({ items: [{ key: "k" }] });
+    await c.stop("c");
+    expect(present(c.image("c"), "it has a disk").vectors.size).toBeLessThan(64);
+    c.start("c");
+    await c.until(() => c.member("c").running !== null, 30_000, "it runs");
+    const expected = vectorsAt(c, "a");
+    expect(vectorsAt(c, "c").every((vector, partition) => expected[partition]?.equals(vector))).toBe(true);
+  }));
+
+it("a node that is missing entries of earlier runs finds that out, and gets them", () =>
+  inOldCluster({ runs: 600, former: 60, behind: "b" }, async (c) => {
+    const expected = vectorsAt(c, "a");
+    expect(vectorsAt(c, "b").every((vector, partition) => expected[partition]?.equals(vector))).toBe(true);
+  }));
+
+it("the vectors of an earlier release are packed, and acknowledgements survive a restart without the earlier runs", () =>
+  inOldCluster({ runs: 300, isUnpacked: true }, async (c) => {
+    const before = vectorsAt(c, "a");
+    await c.kernel.sleep(5_000);
+    await c.stop("b");
+    await c.stop("a");
+    const { vectors, floors, acks, packed } = present(c.image("a"), "it has a disk");
+    expect([vectors.size, floors.size, packed?.partitions.length]).toEqual([0, 0, 64]);
+    expect(Math.max(...[...acks.values()].map(({ vector }) => vector.length))).toBeLessThan(250);
+    c.start("a");
+    await c.until(() => c.member("a").running !== null, 30_000, "it runs");
+    expect(vectorsAt(c, "a").every((vector, partition) => before[partition]?.equals(vector))).toBe(true);
+    expect(
+      c
+        .replica("a")
+        .status()
+        .peers.find(({ node }) => node === "b"),
+    ).toMatchObject({ lagEntries: 0 });
+  }));
