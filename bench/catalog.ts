@@ -58,6 +58,7 @@ export const CATALOG = {
     options: { node: TEXTS },
   },
   quorum: { sizes: { seconds: [120, 6], warmUp: [3_000, 300] } },
+  aging: { sizes: { runs: [26_000, 1_000], stored: [200_000, 2_000], starts: [3, 1], seconds: [20, 2] } },
   join: { sizes: { mib: [2_048, 200] } },
   quiet: { sizes: { seconds: [600, 20] } },
   editors: { sizes: { edits: [200, 20] } },
