@@ -1,6 +1,7 @@
-import type { Settled, VersionVector } from "../../../crdt/index.ts";
+import type { ActorIndex, VersionVector } from "../../../crdt/index.ts";
 import { mixed } from "../../core/kernel/hashing.ts";
-import { type ActorId, nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
+import { nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
+import { randomOfActor } from "./abbreviated-actors.ts";
 
 // A digest of retired actors, by which a node checks that it has exactly the entries that the cluster agreed on.
 
@@ -11,16 +12,39 @@ export interface ActorDigest {
   readonly entries: number;
 }
 
-interface Lanes {
-  readonly a: number;
-  readonly b: number;
-  readonly entries: number;
+/** The runs of one node in an index, with what their names contribute to the sum. */
+interface IndexedRuns {
+  readonly index: ActorIndex;
+  readonly runs: readonly { readonly number: number; readonly random: number; readonly startMs: number }[];
+}
+
+class Lanes {
+  a = 0;
+  b = 0;
+  entries = 0;
+
+  add(random: number, startMs: number, seq: number, sign: 1 | -1): void {
+    if (seq === 0) return;
+    const [low, high] = [seq >>> 0, Math.floor(seq / 2 ** 32)];
+    this.a = (this.a + sign * (mixed(mixed(random, startMs >>> 0), low) + high)) >>> 0;
+    this.b = (this.b + sign * mixed(mixed(low, random) + high, startMs >>> 0)) >>> 0;
+    this.entries += sign * seq;
+  }
 }
 
 export function actorDigestOf(vectors: readonly VersionVector[], node: string, beforeMs: number): ActorDigest {
   let [a, b, entries] = [0, 0, 0];
-  for (const [partition, vector] of vectors.entries()) {
-    const part = sumOfPart(vector, node, beforeMs);
+  let indexed: IndexedRuns | undefined;
+  for (const [partition, { parts }] of vectors.entries()) {
+    const { settled, recent } = parts;
+    if (indexed?.index !== settled.index) indexed = runsIn(settled.index, node, beforeMs);
+    const part = new Lanes();
+    for (const { number, random, startMs } of indexed.runs) part.add(random, startMs, settled.at(number), 1);
+    for (const [actor, seq] of recent) {
+      if (nodeOfActor(actor) !== node || startOfActor(actor) >= beforeMs) continue;
+      part.add(randomOfActor(actor), startOfActor(actor), settled.seq(actor), -1);
+      part.add(randomOfActor(actor), startOfActor(actor), seq, 1);
+    }
     if (part.entries === 0) continue;
     a = (a + mixed(part.a, partition)) >>> 0;
     b = (b + mixed(part.b, partition)) >>> 0;
@@ -29,37 +53,12 @@ export function actorDigestOf(vectors: readonly VersionVector[], node: string, b
   return { sum: hex(a) + hex(b), entries };
 }
 
-function sumOfPart({ parts }: VersionVector, node: string, beforeMs: number): Lanes {
-  const { settled, recent } = parts;
-  const isIn = (actor: ActorId): boolean => nodeOfActor(actor) === node && startOfActor(actor) < beforeMs;
-  let sum = settled.size === 0 ? ZERO : sumOfSettled(settled, node, beforeMs);
-  for (const [actor, seq] of recent) {
-    if (!isIn(actor)) continue;
-    const settledSeq = settled.seq(actor);
-    if (settledSeq > 0) sum = plus(sum, actor, settledSeq, -1);
-    sum = plus(sum, actor, seq, 1);
-  }
-  return sum;
-}
-
-function sumOfSettled(settled: Settled, node: string, beforeMs: number): Lanes {
-  const { index } = settled;
-  let sum = ZERO;
-  for (const number of index.runsOf(node)) {
-    const seq = index.startAt(number) < beforeMs ? settled.at(number) : 0;
-    if (seq > 0) sum = plus(sum, index.actorAt(number), seq, 1);
-  }
-  return sum;
-}
-
-const ZERO: Lanes = { a: 0, b: 0, entries: 0 };
-
-function plus({ a, b, entries }: Lanes, actor: ActorId, seq: number, sign: 1 | -1): Lanes {
-  const random = Number.parseInt(actor.slice(-8), 16);
-  const [low, high] = [seq >>> 0, Math.floor(seq / 2 ** 32)];
-  const laneA = mixed(mixed(random, startOfActor(actor) >>> 0), low) + high;
-  const laneB = mixed(mixed(low, random) + high, startOfActor(actor) >>> 0);
-  return { a: (a + sign * laneA) >>> 0, b: (b + sign * laneB) >>> 0, entries: entries + sign * seq };
+function runsIn(index: ActorIndex, node: string, beforeMs: number): IndexedRuns {
+  const runs = index
+    .runsOf(node)
+    .filter((number) => index.startAt(number) < beforeMs)
+    .map((number) => ({ number, random: randomOfActor(index.actorAt(number)), startMs: index.startAt(number) }));
+  return { index, runs };
 }
 
 function hex(lane: number): string {
