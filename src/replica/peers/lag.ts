@@ -1,5 +1,5 @@
 import { VersionVector } from "../../../crdt/index.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { expanded, isPlaceholder } from "../types/abbreviated-actors.ts";
 import type { PartitionSeen } from "../types/records.ts";
@@ -24,16 +24,15 @@ function leadOf(peer: NodeId, { state, acks, leading }: Partition): number {
 export function missingAtPeer(peer: NodeId, partitions: readonly Partition[], by: NodeId | null): number | null {
   const isKnown = partitions.some(({ acks }) => acks.has(peer));
   if (!isKnown) return null;
-  if (by === null) return partitions.reduce((sum, p) => sum + p.state.vector.dotsMissingFrom(knownAt(peer, p)), 0);
-  let entries = 0;
-  for (const p of partitions) {
-    const { vector } = p.state;
-    const known = knownAt(peer, p);
-    if (known.reaches(vector)) continue;
-    for (const number of p.actors.runsOf(by))
-      entries += Math.max(0, vector.seqAt(p.actors, number) - known.seqAt(p.actors, number));
-  }
-  return entries;
+  return partitions.reduce((sum, partition) => sum + missingOf(by, partition, knownAt(peer, partition)), 0);
+}
+
+function missingOf(by: NodeId | null, { state: { vector }, actors }: Partition, known: VersionVector): number {
+  if (by === null) return vector.dotsMissingFrom(known);
+  // The difference from an empty peer has every run of every writer.
+  if (known.size === 0) return actors.runsOf(by).reduce((sum, run) => sum + vector.seqAt(actors, run), 0);
+  const missing = vector.missingFrom(known).filter(({ actor }) => nodeOfActor(actor) === by);
+  return missing.reduce((sum, { from, to }) => sum + to - from, 0);
 }
 
 /** What a peer is known to have of a partition. */
