@@ -6,6 +6,8 @@ import { compareDots, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import {
   type Amounts,
+  isMergedInto,
+  netGiven,
   readAmounts,
   type ShareContent,
   type Uncounted,
@@ -16,7 +18,7 @@ import type { Cell, CopiedChange, Row, ShareChange } from "./row.ts";
 
 // Deduplication in escrow counters. Several nodes may accept the same request to a counter with bounds, and each applies it to its own
 // shares. Only one of these copies counts: the others are excluded wherever shares are read or checked. No copy counts if a delete has
-// removed a share of any copy.
+// removed a share of any copy. A copy in a merged share always counts, because it can no longer be excluded (escrow-merge.ts).
 //
 // The stored shares don't change, because an amount that was excluded once stays excluded. So a node whose copy doesn't count can reuse
 // what that copy took, and can't use what that copy added. Copies are usually equal. But if one node kept the amount of a hold and another
@@ -74,10 +76,9 @@ export function withWaiting(adds: readonly Add[], shared: readonly Amounts[]): r
   });
 }
 
-function ownIn({ value, down, up, moves }: ShareContent): Amounts {
-  let got = { down: 0n, up: 0n };
-  for (const move of moves) got = { down: got.down + move.got.down, up: got.up + move.got.up };
-  return { value: value - got.down, down: (down ?? got.down) - got.down, up: (up ?? got.up) - got.up };
+function ownIn({ value, down, up, moves, settled }: ShareContent): Amounts {
+  const net = netGiven(moves, settled);
+  return { value: value + net.down, down: down === null ? 0n : down + net.down, up: up === null ? 0n : up + net.up };
 }
 
 // ---- in the row
@@ -123,10 +124,16 @@ export function withUncounted<T extends Pick<Row, "cells">>(row: T, copied: read
   const epochOf = (version = 0): number => Math.floor(version / EPOCH_VERSIONS);
   const isSettled = ({ share, version }: ShareChange): boolean =>
     epochOf(shares.get(dotKey(share))?.version) > epochOf(version);
+  const merging = [...shares.values()].filter(({ merged }) => merged);
+  const isThere = ({ share }: ShareChange): boolean => shares.has(dotKey(share));
+  const isMerged = (change: ShareChange): boolean =>
+    !isThere(change) && merging.some((into) => isMergedInto(change.share, into));
   for (const copies of copied) {
     if (copies.flat().some(isSettled)) continue;
-    const areAllThere = copies.every((copy) => copy.every(({ share }) => shares.has(dotKey(share))));
-    for (const { share, version, ...more } of (areAllThere ? allButLeast(copies) : copies).flat()) {
+    const areAllThere = copies.flat().every((change) => isThere(change) || isMerged(change));
+    const unmerged = copies.filter((copy) => !copy.some(isMerged));
+    const excluded = areAllThere && unmerged.length === copies.length ? allButLeast(copies) : unmerged;
+    for (const { share, version, ...more } of excluded.flat()) {
       const name = dotKey(share);
       const { versions, ...sum } = uncounted.get(name) ?? { ...NO_AMOUNTS, versions: [] };
       uncounted.set(name, { ...sumOf(sum, more), versions: [...versions, version] });

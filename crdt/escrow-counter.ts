@@ -1,22 +1,35 @@
 import { InputError } from "../src/core/kernel/assert.ts";
-import { type ActorId, nodeOfActor } from "../src/core/kernel/ids.ts";
+import { nodeOfActor } from "../src/core/kernel/ids.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import { type CountOp, MAX_STEP, type Runs, type Unheard } from "./counter.ts";
-import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";
-import type {
-  Bounded,
-  GivenSince,
-  Held,
-  Move,
-  Rights,
-  ShareContent,
-  Side,
-  Uncounted,
-  Waiting,
-} from "./escrow-share.ts";
+import { compareDots, type Dot, dotKey } from "./dot.ts";
+import { planMerge } from "./escrow-merge.ts";
+import { type Bounded, type Held, isMergedInto, netGiven, type Rights, type Side } from "./escrow-share.ts";
+import {
+  ALL_COUNTS,
+  collected,
+  compare,
+  counting,
+  countsDigest,
+  free,
+  giving,
+  greater,
+  isDeleted,
+  isNamed,
+  joinDigests,
+  moved,
+  planShares,
+  runOf,
+  type Share,
+  sharesIn,
+  smaller,
+  stillWaiting,
+  withoutMerged,
+} from "./escrow-state.ts";
 import { withoutHidden } from "./hidden-cells.ts";
 import { samePath } from "./path.ts";
 import { type Cell, hasKind, type Row } from "./row.ts";
+import { IDS_LEVEL } from "./value-id.ts";
 
 // An escrow counter, which stays within its bounds even if nodes that can't reach each other update it (Balegas et al. 2015). Its value is
 // divided into shares, one for each node. Each share keeps its own bounds, so the sum keeps them too. A node counts only in its own
@@ -51,8 +64,11 @@ export type BoundedOp =
     }
   /** Creates a share for the writer's node if it has none, so that others can give to it. */
   | { readonly op: "hold"; readonly runs?: Runs }
+  /** Takes the next step in merging the shares of the writer's node (escrow-merge.ts).
+   *  `stable`: the counter's cells at a time of which all owners have everything. */
+  | { readonly op: "merge"; readonly stable: readonly SeenCell[]; readonly runs?: Runs; readonly unheard?: Unheard }
   /** Gives another share `least` or more: up to half of what is free here, but not more than `wished`. If less than `least` is free,
-   *  gives all of it. */
+   *  gives all of it. A closed share gets nothing. */
   | {
       readonly op: "give";
       readonly to: Dot;
@@ -69,12 +85,13 @@ export const bounded: CrdtType<BoundedOp, Bounded> = {
   name: "bounded",
   plan: (op, slot) => {
     const unheard = "unheard" in op ? op.unheard : undefined;
-    const shares = sharesIn(slot.live).map((share) => stillWaiting(share, unheard));
+    const all = sharesIn(slot.live).map((share) => stillWaiting(share, unheard));
+    const shares = withoutMerged(all, slot.actor);
     const runs = "runs" in op && op.runs ? op.runs : [slot.actor];
     const own = shares.filter((share) => share.name === null || runs.includes(runOf(share, share.name)));
     switch (op.op) {
       case "bound":
-        return begin(op, shares, slot);
+        return begin(op, all, slot);
       case "increment":
         return count(op, slot.path, shares, own);
       case "release":
@@ -83,113 +100,30 @@ export const bounded: CrdtType<BoundedOp, Bounded> = {
         return planShares(missingShares(shares, own), "moved");
       case "give":
         return give(op, shares, own);
+      case "merge":
+        return slot.featureLevel < IDS_LEVEL ? NOTHING : planMerge(shares, own, sharesIn(op.stable));
       case "unbound":
         return planShares(own.filter(isNamed(op.share)).map(unbound), "moved");
       case "end":
         return {
           adds: [],
-          removes: shares.filter(isNamed(op.share)).flatMap((share) => (share.counted > op.counted ? [] : share.cells)),
+          removes: all.filter(isNamed(op.share)).flatMap((share) => (share.counted > op.counted ? [] : share.cells)),
         };
     }
   },
   show: (cells) => totalOf(sharesIn(cells)),
 };
 
-const isNamed = (dot: Dot) => {
-  return ({ name }: Pick<Share, "name">): boolean => name !== null && dotKey(name) === dotKey(dot);
-};
-
-/** The run that counts in a share: its heir, or else the run that began it. */
-export function runOf({ heir }: Pick<ShareContent, "heir">, name: Dot): ActorId {
-  return heir ?? name.actor;
-}
-
 const NOTHING: Plan = { adds: [], removes: [] };
-const NONE: Rights = { down: 0n, up: 0n };
-
-/** The latest known state of a share. Its holder continues from these amounts, but checks bounds without the `uncounted` part. */
-export interface Share extends Omit<ShareContent, "kind" | "moves" | "waiting"> {
-  readonly moves: ReadonlyMap<DotKey, Move>;
-  readonly uncounted: Uncounted;
-  readonly waiting: readonly (Waiting & GivenSince)[];
-  /** The cells that store the share. There are several only if repair has restored an earlier state. */
-  readonly cells: readonly SeenCell[];
-}
-
-export function sharesIn(cells: readonly SeenCell[]): Share[] {
-  const shares = new Map<DotKey | null, Share>();
-  for (const cell of cells) {
-    const { dot, content } = cell;
-    if (content.kind !== "share") continue;
-    const name = content.name ?? dot;
-    const key = name && dotKey(name);
-    const known = shares.get(key);
-    const latest = known && known.version > content.version ? known : shareOf(content, dot);
-    shares.set(key, { ...latest, cells: [...(known?.cells ?? []), cell] });
-  }
-  return [...shares.values()];
-}
-
-/** A counter exists only if a client wrote one of its shares. Shares that only nodes wrote were created concurrently with a delete of the
- *  counter, or arrived before the counter. */
-export function isDeleted(shares: readonly Pick<ShareContent, "counted">[]): boolean {
-  return shares.every(({ counted }) => counted === 0);
-}
-
-const ALL_COUNTS: Uncounted = { value: 0n, down: 0n, up: 0n, versions: [] };
-
-function shareOf({ kind: _, moves, waiting = [], ...rest }: ShareContent, dot: Dot | null): Omit<Share, "cells"> {
-  const { uncounted = ALL_COUNTS } = rest;
-  const left = waiting.flatMap((rights) => {
-    const since = rights.since ?? dot;
-    return since === null || uncounted.versions.includes(rights.version) ? [] : [{ ...rights, since }];
-  });
-  const name = rest.name ?? dot;
-  return { ...rest, name, uncounted, waiting: left, moves: new Map(moves.map((move) => [dotKey(move.with), move])) };
-}
-
-/** Keeps only the waiting rights of the listed requests. All owners have received the other requests. */
-function stillWaiting(share: Share, unheard: Unheard = []): Share {
-  if (share.waiting.length === 0) return share;
-  return { ...share, waiting: share.waiting.filter(({ since }) => unheard.includes(dotKey(since))) };
-}
-
-/** The share without its uncounted amounts. */
-export function counting<T extends Share>(share: T): T {
-  const { value, down, up, uncounted } = share;
-  return {
-    ...share,
-    value: value - uncounted.value,
-    down: down === null ? null : down - uncounted.down,
-    up: up === null ? null : up - uncounted.up,
-  };
-}
-
-/** The share with only the rights that its holder may use now. */
-function free(share: Share): Share {
-  const { down, up, ...rest } = counting(share);
-  const waits = (side: Side): bigint => share.waiting.reduce((sum, rights) => sum + rights[side], 0n);
-  return { ...rest, down: down === null ? null : down - waits("down"), up: up === null ? null : up - waits("up") };
-}
-
-/** The rights that `from` gave to `share` and that `share` hasn't collected yet. Negative if the collection arrived before the transfer. */
-function inTransit(share: Share, from: Share): Rights {
-  if (!share.name || !from.name) return NONE;
-  const { gave } = from.moves.get(dotKey(share.name)) ?? { gave: NONE };
-  const { got } = share.moves.get(dotKey(from.name)) ?? { got: NONE };
-  return { down: gave.down - got.down, up: gave.up - got.up };
-}
-
 function totalOf(all: readonly Share[]): Bounded {
   const shares = all.map(counting);
   let [value, room] = [0n, 0n];
+  const names = new Set(shares.map(({ name }) => name && dotKey(name)));
   for (const share of shares) {
-    value += share.value;
-    for (const from of shares) {
-      const { down, up } = inTransit(share, from);
-      value += down;
-      room += down + up;
-    }
+    // Over all shares, these amounts add up to the rights that are in transit.
+    const { down, up } = netGiven([...share.moves].flatMap(([other, move]) => (names.has(other) ? move : [])));
+    value += share.value + down;
+    room += down + up;
   }
   const [lowest, highest] = [shares.map(lowestOf), shares.map(highestOf)];
   const min = lowest.includes(null) ? null : lowest.reduce<bigint>((sum, bound) => sum + (bound ?? 0n), 0n);
@@ -208,7 +142,7 @@ function heldIn(shares: readonly Share[]): Held[] {
     const { name, waiting } = share;
     const { down, up } = counting(collected(share, shares));
     const run = runOf(share, name);
-    return [{ name, id: share.id, run, node: nodeOfActor(run), down, up, waiting }];
+    return [{ name, id: share.id, run, node: nodeOfActor(run), isClosed: share.isClosed ?? false, down, up, waiting }];
   });
 }
 
@@ -223,7 +157,10 @@ export function boundedIn(row: Row): readonly { readonly path: readonly string[]
     if (counter) counter.cells.push(cell);
     else counters.set(at, { path: cell.path, cells: [cell] });
   }
-  return [...counters.values()].map((counter) => ({ path: counter.path, held: heldIn(sharesIn(counter.cells)) }));
+  return [...counters.values()].map((counter) => ({
+    path: counter.path,
+    held: heldIn(withoutMerged(sharesIn(counter.cells))),
+  }));
 }
 
 const NO_COUNTERS: ReturnType<typeof boundedIn> = [];
@@ -270,10 +207,10 @@ function emptyShare(shares: readonly Share[], of = shares.find(({ counted }) => 
   return { ...EMPTY, ...(id !== undefined && { id }), down: isFree("down") ? null : 0n, up: isFree("up") ? null : 0n };
 }
 
-/** An empty share for each counter at this path of which the writer has none. */
+/** An empty share for each counter at this path of which the writer has no open share. */
 function missingShares(shares: readonly Share[], own: readonly Share[]): Share[] {
   const counters = new Map(shares.filter(({ counted }) => counted > 0).map((share) => [share.id, share]));
-  for (const { id } of own) counters.delete(id);
+  for (const { id, isClosed } of own) if (!isClosed) counters.delete(id);
   return [...counters.values()].map((share) => emptyShare(shares, share));
 }
 
@@ -285,7 +222,7 @@ function count(
 ): Plan {
   const isHeld = heldFrom !== undefined;
   if (needsBounds && isDeleted(shares)) throw new NoBounds(path);
-  if (isHeld && (heldFrom === null || !shares.some(isNamed(heldFrom)))) throw new NoBounds(path);
+  if (isHeld && (heldFrom === null || !shares.some(includes(heldFrom)))) throw new NoBounds(path);
   const changed: Share[] = [];
   let remaining = by;
   for (const stored of own.length > 0 ? own : [emptyShare(shares)]) {
@@ -308,13 +245,18 @@ function release(
   owned: readonly Share[],
 ): Plan {
   if (!isCounterOf(heldFrom, shares)) return NOTHING;
-  const origin = shares.find(isNamed(heldFrom));
+  const origin = shares.find(includes(heldFrom));
   const own = owned.find(({ id }) => id === origin?.id) ?? emptyShare(shares, origin);
   return planShares([isKept ? moved(own, 0n, -by) : moved(own, by, 0n)], "moved");
 }
 
 function isCounterOf(share: Dot, shares: readonly Share[]): boolean {
-  return !isDeleted(shares) && shares.some(isNamed(share));
+  return !isDeleted(shares) && shares.some(includes(share));
+}
+
+/** Matches the share with this name, or the share that it was merged into. */
+function includes(name: Dot): (share: Share) => boolean {
+  return (share) => isNamed(name)(share) || isMergedInto(name, share);
 }
 
 /** True if the counter at this path is still the one that has this share. False if it was deleted or created again. */
@@ -340,7 +282,7 @@ function owing([first, ...rest]: readonly Share[], other: Share, remaining: bigi
 /** Returns the share so that it no longer contributes to the counter's bounds. */
 function unbound(share: Share): Share {
   const [lowest, highest] = [lowestOf(share), highestOf(share)];
-  const given = [...share.moves.values()].reduce((sum, { gave, got }) => sum + sumOf(gave) - sumOf(got), 0n);
+  const given = sumOf(netGiven(share.moves.values(), share.settled));
   return {
     ...share,
     down: share.down === null || lowest === null ? null : share.down + lowest,
@@ -350,39 +292,11 @@ function unbound(share: Share): Share {
 
 const sumOf = ({ down, up }: Rights): bigint => down + up;
 
-/** @param value the amount that is added to the share @param step how much closer the share gets to its upper bound */
-function moved(share: Share, value: bigint, step: bigint): Share {
-  const { down, up } = share;
-  return {
-    ...share,
-    value: share.value + value,
-    down: down === null ? null : down + value,
-    up: up === null ? null : up - step,
-  };
-}
-
-/** The share after it has collected all rights that other shares gave to it. */
-function collected(share: Share, shares: readonly Share[]): Share {
-  let all = share;
-  for (const from of shares) {
-    const coming = inTransit(share, from);
-    const [down, up] = [greater(coming.down, 0n), greater(coming.up, 0n)];
-    if (!from.name || down + up === 0n) continue;
-    all = { ...moved(all, down, -up), moves: withMove(all, from.name, "got", { down, up }) };
-  }
-  return all;
-}
-
-function withMove({ moves }: Share, other: Dot, what: "gave" | "got", { down, up }: Rights): Share["moves"] {
-  const previous = moves.get(dotKey(other)) ?? { with: other, gave: NONE, got: NONE };
-  const sum = { down: previous[what].down + down, up: previous[what].up + up };
-  return new Map([...moves, [dotKey(other), { ...previous, [what]: sum }]]);
-}
-
 function give(op: BoundedOp & { op: "give" }, shares: readonly Share[], own: readonly Share[]): Plan {
   const { to, side, least, wished } = op;
   const receiver = shares.find(isNamed(to));
   if (!receiver) throw new InputError("unknown-share", "this node doesn't know that share");
+  if (receiver.isClosed) return NOTHING;
   // Rights stay in their counter. Otherwise they would outlast its delete.
   const givers = own.filter((share) => share.name && share !== receiver && share.id === receiver.id);
   const all = givers.map((share) => collected(share, shares));
@@ -392,10 +306,7 @@ function give(op: BoundedOp & { op: "give" }, shares: readonly Share[], own: rea
   const amount = smaller(available, greater(least, smaller(wished, available / 2n)));
   if (!richest || amount <= 0n) return op.isLast ? handOver(shares, own, to) : NOTHING;
   const rights = side === "down" ? { down: amount, up: 0n } : { down: 0n, up: amount };
-  return planShares(
-    [{ ...moved(richest, -rights.down, rights.up), moves: withMove(richest, to, "gave", rights) }],
-    "moved",
-  );
+  return planShares([giving(richest, to, rights)], "moved");
 }
 
 function handOver(shares: readonly Share[], own: readonly Share[], to: Dot): Plan {
@@ -409,45 +320,33 @@ function handOver(shares: readonly Share[], own: readonly Share[], to: Dot): Pla
     : NOTHING;
 }
 
-const compare = (a: bigint, b: bigint): number => (a < b ? -1 : a > b ? 1 : 0);
-const smaller = (a: bigint, b: bigint): bigint => (a < b ? a : b);
-const greater = (a: bigint, b: bigint): bigint => (a > b ? a : b);
-
-function planShares(shares: readonly Share[], how: "counted" | "moved"): Plan {
-  return {
-    adds: shares.map(({ cells: _, uncounted: __, waiting, moves, ...share }) => ({
-      kind: "share",
-      ...share,
-      ...(waiting.length > 0 && { waiting }),
-      version: share.version + 1,
-      counted: how === "counted" ? share.version + 1 : share.counted,
-      moves: [...moves.values()].sort((a, b) => compareDots(a.with, b.with)),
-    })),
-    removes: shares.flatMap(({ cells }) => cells),
-  };
-}
-
 /** What clients did in a counter with bounds. */
 export interface ClientsPart extends Bounded {
-  /** For each share in which a client has counted, its name and the version that this write left. Sorted by name. */
-  readonly versions: readonly (readonly [Dot, number])[];
+  /** Identifies the last count of a client in each share. */
+  readonly counts: string;
 }
 
-/** The result stays the same while nodes pass amounts between shares, in whatever order these writes arrive: each share counts as if it
+/** The result stays the same while nodes pass amounts between shares or merge shares, in whatever order these writes arrive: each share counts as if it
  *  had given and got nothing. */
 export function clientsPartOf(cells: readonly SeenCell[]): ClientsPart {
   const shares = sharesIn(cells).map(counting);
   let value = 0n;
   let [min, max]: [bigint | null, bigint | null] = [0n, 0n];
   for (const share of shares) {
-    let [down, up] = [0n, 0n];
-    for (const { gave, got } of share.moves.values()) [down, up] = [down + gave.down - got.down, up + gave.up - got.up];
+    const { down, up } = netGiven(share.moves.values(), share.settled);
     value += share.value + down;
     min = min === null || share.down === null ? null : min + share.value - share.down;
     max = max === null || share.up === null ? null : max + share.value + share.up + down + up;
   }
+  return { value, min, max, counts: countsOf(shares) };
+}
+
+/** A counter from before IDS_LEVEL keeps the list that older nodes compute, until its first merge. */
+function countsOf(shares: readonly Share[]): string {
+  if (shares.some(({ id, merged }) => id !== undefined || merged))
+    return String(shares.map(countsDigest).reduce(joinDigests));
   const versions = shares.flatMap(({ name, counted }) => (name && counted > 0 ? [[name, counted] as const] : []));
-  return { value, min, max, versions: versions.sort(([a], [b]) => compareDots(a, b)) };
+  return String(versions.sort(([a], [b]) => compareDots(a, b)).map(([name, version]) => `${dotKey(name)} ${version}`));
 }
 
 // The errors of counters with bounds. They are classes of their own, so that a caller can fetch escrow or wait, and try again.

@@ -31,8 +31,33 @@ export interface ShareContent {
   readonly waiting?: readonly Waiting[];
   /** The run that took over the share after the node that began it left. */
   readonly heir?: ActorId;
+  /** No other share may give to this one, because its node is about to merge it (escrow-merge.ts). */
+  readonly isClosed?: true;
+  /** What the share gave minus what it got, in moves that it no longer lists. Never zero on both sides. */
+  readonly settled?: Rights;
+  readonly merged?: Merged;
   /** The amounts that are excluded as duplicates. Set only where a row is read or checked (duplicate-shares.ts), and never stored. */
   readonly uncounted?: Uncounted;
+}
+
+/** The shares that were merged into a share: all of its counter whose names come after its own, up to `last`. */
+export interface Merged {
+  readonly last: Dot;
+  /** The digest of their last counts, which keeps the record's revision unchanged (`countsDigest`). */
+  readonly counts: number;
+}
+
+/** True if the share with this name was merged into the share `into`. */
+export function isMergedInto(name: Dot, into: { readonly name: Dot | null; readonly merged?: Merged }): boolean {
+  if (!into.name || !into.merged) return false;
+  return compareDots(into.name, name) < 0 && compareDots(name, into.merged.last) <= 0;
+}
+
+/** What a share has given to other shares, minus what it has got from them. */
+export function netGiven(moves: Iterable<Move>, settled: Rights = { down: 0n, up: 0n }): Rights {
+  let { down, up } = settled;
+  for (const { gave, got } of moves) [down, up] = [down + gave.down - got.down, up + gave.up - got.up];
+  return { down, up };
 }
 
 /** The total that this share has given to another share, and the total that it has collected from that share. */
@@ -85,6 +110,50 @@ export function waitingFor(share: ShareContent, { down, up }: Rights): ShareCont
 /** Does the share hold more than feature level 2 can read? */
 export function hasMore({ waiting, heir }: ShareContent): boolean {
   return waiting !== undefined || heir !== undefined;
+}
+
+/** Does the share hold more than feature level 4 can read? */
+export function hasMergeFields({ isClosed, settled, merged }: ShareContent): boolean {
+  return isClosed !== undefined || settled !== undefined || merged !== undefined;
+}
+
+const MORE = 1;
+const CLOSED = 2;
+const SETTLED = 4;
+const MERGED = 8;
+
+/** Writes the fields of merges, and then the rest of the share. */
+export function writeMergingShare(out: Writer, share: ShareContent): void {
+  const { isClosed, settled, merged } = share;
+  out.u8((hasMore(share) ? MORE : 0) | (isClosed ? CLOSED : 0) | (settled ? SETTLED : 0) | (merged ? MERGED : 0));
+  if (settled) for (const amount of [settled.down, settled.up]) writeAmount(out, amount);
+  if (merged) out.text(merged.last.actor).uint(merged.last.seq).uint(merged.counts);
+  writeShare(out, share);
+}
+
+export function readMergingShare(input: Reader): ShareContent {
+  const flags = input.u8();
+  if (flags <= MORE || flags > MORE + CLOSED + SETTLED + MERGED)
+    throw new InputError("bad-encoding", "malformed share");
+  return {
+    ...(flags & CLOSED && { isClosed: true }),
+    ...(flags & SETTLED && { settled: readSettled(input) }),
+    ...(flags & MERGED && { merged: readMerged(input) }),
+    ...readShare(input, (flags & MORE) !== 0),
+  };
+}
+
+function readSettled(input: Reader): Rights {
+  const [down, up] = [readAmount(input), readAmount(input)];
+  if (down === null || up === null || (down === 0n && up === 0n))
+    throw new InputError("bad-encoding", "malformed amount");
+  return { down, up };
+}
+
+function readMerged(input: Reader): Merged {
+  const last = { actor: parseActorId(input.text()), seq: input.uint() };
+  if (last.seq < 1) throw new InputError("bad-encoding", "malformed share");
+  return { last, counts: input.uint() };
 }
 
 export function writeShare(out: Writer, share: ShareContent): void {
@@ -191,6 +260,8 @@ export interface Held {
   readonly id: number | undefined;
   readonly run: ActorId;
   readonly node: NodeId;
+  /** True if no share may give to this one. */
+  readonly isClosed: boolean;
   readonly down: bigint | null;
   readonly up: bigint | null;
   /** The part of these amounts that waits until all owners have received the request that gave it. */

@@ -1,7 +1,7 @@
 import { type Dot, type DotKey, dotKey } from "./dot.ts";
 import { withoutCopies } from "./duplicates.ts";
 import { addedCells, type Entry } from "./entry.ts";
-import type { ShareContent } from "./escrow-share.ts";
+import { isMergedInto, type ShareContent } from "./escrow-share.ts";
 import { amountIn } from "./exact-removal.ts";
 import { hides } from "./hidden-cells.ts";
 import { type Cell, findCells, hasKind, isTombstone, type Row, type TombstoneCell } from "./row.ts";
@@ -91,7 +91,10 @@ function hasCountAfter({ counted, uncounted }: ShareContent, version: number): b
 /** The newest state of each share, by its name. Of two cells with the same version, the later one in `cells` applies. */
 function newestStates(stock: RemovedStock, cells: readonly ShareCell[]): States {
   const states = new Map<DotKey, ShareState>();
+  const merging = cells.map(({ content }) => content).filter(({ merged }) => merged);
   const note = (name: Dot, state: ShareState): void => {
+    // The amount of a merged share is part of another share's amount.
+    if (merging.some((into) => isMergedInto(name, into))) return;
     if (state.version >= (states.get(dotKey(name))?.version ?? 0)) states.set(dotKey(name), state);
   };
   for (const cell of cells) for (const { name, ...state } of amountIn(cell)) note(name, { ...state, cell });

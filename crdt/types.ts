@@ -26,6 +26,7 @@ export const BRINGS_VALUES: Readonly<Record<SlotOp["op"], boolean>> = {
   end: false,
   hold: false,
   give: false,
+  merge: false,
   enable: true,
   disable: false,
   add: true,
@@ -53,6 +54,7 @@ export function planSlot(op: SlotOp, type: SlotType, slot: SlotView): Plan {
     case "end":
     case "hold":
     case "give":
+    case "merge":
       return bounded.plan(op, slot);
     case "enable":
     case "disable":
@@ -81,6 +83,7 @@ export function slotTypeOfOp(op: SlotOp): SlotType {
     case "end":
     case "hold":
     case "give":
+    case "merge":
       return "bounded";
     case "enable":
     case "disable":

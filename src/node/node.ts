@@ -240,6 +240,7 @@ function startReplication(
   healthReports.reportWhenReady();
   upstream?.start();
   closers.push(() => upstream?.stop());
+  closers.push(() => replica.passSharesBeforeStop());
 }
 
 function reachBy(gossip: () => MemberList | null, shaped: ShapedNetwork | undefined): Reach {

@@ -182,6 +182,7 @@ export class Replica implements ReplicaApi {
     this.#parts.peers.start();
     this.#parts.catchUp.start();
     this.#parts.gc.start();
+    this.#parts.escrow.start();
     this.followerSync?.start();
     this.#repairs.watchIndexes();
   }
@@ -209,10 +210,16 @@ export class Replica implements ReplicaApi {
     this.#parts.peers.seen(node);
   }
 
+  /** To be called before `stop`, while peers can still reach this replica. */
+  passSharesBeforeStop(): Promise<void> {
+    return this.#parts.escrow.passBeforeStop();
+  }
+
   async stop(): Promise<void> {
     if (this.#stopped) return;
     this.#stopped = true;
     this.#parts.gc.stop();
+    this.#parts.escrow.stop();
     this.followerSync?.stop();
     this.#parts.peers.stop();
     this.#parts.waiting.stop();

@@ -226,6 +226,7 @@ export class NaiveTwin implements Twin {
       case "end":
       case "hold":
       case "give":
+      case "merge":
         return; // by their names, which no twin knows (bounded.test.ts)
       case "increment": {
         if (!here.some(({ kind }) => kind === "share")) {

@@ -16,6 +16,7 @@ import { ofThePromises } from "./of-the-promises.ts";
 import { ofTheRaft } from "./of-the-raft.ts";
 import { ofTheRemovals } from "./of-the-removals.ts";
 import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
+import { ofTheShares } from "./of-the-shares.ts";
 import { ofTheStore } from "./of-the-store.ts";
 import { ofTheKernel, ofTheTypes } from "./of-the-types.ts";
 import { ofTheVectors } from "./of-the-vectors.ts";
@@ -43,6 +44,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheObjects,
   ...ofTheDevices,
   ...ofTheRemovals,
+  ...ofTheShares,
 ];
 
 /** Every mutant of the model, by name: those here and those that can't be. */

@@ -3,7 +3,6 @@ import {
   clientsPartOf,
   compareHlc,
   countedAgain,
-  dotKey,
   largeCells,
   PAST_LEVEL,
   rejoined,
@@ -97,8 +96,8 @@ function byPlace(cells: readonly Cell[]): [string, Cell[]][] {
 
 function writeCounter(out: Writer, cells: readonly Cell[]): void {
   if (cells[0]?.content.kind === "share") {
-    const { value, min, max, versions } = clientsPartOf(cells);
-    out.text(`${value} ${min} ${max} ${versions.map(([name, version]) => `${dotKey(name)} ${version}`)}`);
+    const { value, min, max, counts } = clientsPartOf(cells);
+    out.text(`${value} ${min} ${max} ${counts}`);
     return;
   }
   const { hlc } = latest(cells).stamp;

@@ -4,9 +4,9 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { RowReader } from "../read/reader.ts";
 import type { Page } from "../types/records.ts";
-import { isTransient } from "../types/transient-errors.ts";
+import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 
-// Handoff of escrow shares when a node is decommissioned.
+// Handoff of escrow shares when a node is decommissioned, or when it stops while an owner is away.
 
 /** One counter with bounds, at a key or in a map. */
 export interface Counter extends RowKey {
@@ -42,13 +42,30 @@ export class EscrowHandoff {
   readonly #options: EscrowHandoffOptions;
   #polledMs = Number.NEGATIVE_INFINITY;
   #state: "none" | "under way" | "done" = "none";
+  #isStopping = false;
 
   constructor(options: EscrowHandoffOptions) {
     this.#options = options;
   }
 
   get isLeaving(): boolean {
-    return this.#options.env.clock.monotonicMs() - this.#polledMs < POLL_TIMEOUT_MS;
+    return this.#isStopping || this.#options.env.clock.monotonicMs() - this.#polledMs < POLL_TIMEOUT_MS;
+  }
+
+  /** Hands off the shares of these counters, as long as other nodes take them. From now on, the node prefetches nothing. */
+  async beforeStop(counters: readonly Counter[], sharesOf: (counter: Counter) => Promise<Passed[]>): Promise<void> {
+    this.#isStopping = true;
+    const passAll = async (counter: Counter): Promise<boolean> => {
+      // A transfer empties one share, and the node may have several.
+      for (let [share] = await sharesOf(counter); share; [share] = await sharesOf(counter))
+        if (!(await this.#options.pass(share))) return false;
+      return true;
+    };
+    for (let at = 0; at < counters.length; at += CONCURRENCY) {
+      const part = counters.slice(at, at + CONCURRENCY);
+      const passed = await Promise.all(part.map((counter) => passAll(counter).catch(ignoreTransient)));
+      if (!passed.includes(true)) return;
+    }
   }
 
   /** Have all shares been handed off? The first call starts the work. */

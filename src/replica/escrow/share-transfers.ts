@@ -1,8 +1,18 @@
 import type { GivenSince, Held, Op, Row, Side } from "../../../crdt/index.ts";
-import { boundedIn, dotKey, lastSeq, OutOfBounds, parseDotKey, samePath, VersionVector } from "../../../crdt/index.ts";
+import {
+  boundedIn,
+  compareDots,
+  dotKey,
+  lastSeq,
+  OutOfBounds,
+  parseDotKey,
+  samePath,
+  VersionVector,
+} from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
+import { within } from "../../runtime/async/timeout.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { callRpc, type Outgoing, type RequestOf } from "../../runtime/transport/rpc.ts";
@@ -15,16 +25,17 @@ import { isAuxRow } from "../rows/aux-rows.ts";
 import { SHARE, TAKE_SHARE } from "../sync/messages.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { WriteRequest } from "../types/records.ts";
-import { RefusedItem } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
-import { NOBODY } from "../types/share-owners.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Accepted } from "../write/jobs.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import { mayMissShares, withSeenCounts } from "./moved-shares.ts";
 import { OrphanShares } from "./orphan-shares.ts";
+import { ShareDemand } from "./share-demand.ts";
 import { type Counter, EscrowHandoff, type Passed } from "./share-handoff.ts";
+import { ShareMerger } from "./share-merger.ts";
+import { explainRefusal, shortageIn, sumOf, waitingIn } from "./share-shortage.ts";
 
 // Escrow transfers for counters with bounds (crdt/escrow-counter.ts). A node may use only its own share, so it asks others for more. If
 // that fails, the refusal tells the client where the rest is.
@@ -38,6 +49,8 @@ const KNOWN_MS = 500;
 const QUIET_MS = 2_000;
 /** For how many counters shares are prefetched at a time. For further counters, shares are requested when a write needs them. */
 const PREFETCH_MAX = 64;
+/** How long a node that stops tries to pass its shares on. Longer: more counters keep their stock; shorter: a faster restart. */
+const STOP_MS = 3_000;
 const SIDES = ["down", "up"] as const;
 const POLL_MS = 50;
 const DIALS_UNTIL_DOWN = 2;
@@ -51,7 +64,7 @@ export interface EscrowTransfersOptions {
   readonly room: DiskSpaceMonitor;
   readonly peers: Pick<Peers, "outgoing" | "showed" | "peerListener">;
   readonly reader: Pick<RowReader, "scan">;
-  readonly store: Pick<Store, "buckets" | "readLogOf">;
+  readonly store: Pick<Store, "buckets" | "readLogOf" | "scanKeys">;
   readonly saved: Pick<StoreState, "settings">;
   readonly isReplaying?: boolean;
 }
@@ -68,6 +81,8 @@ export class EscrowTransfers {
   readonly handoff: EscrowHandoff;
   readonly #orphanShares: OrphanShares;
   readonly #syncBarrier: SyncBarrier;
+  readonly #merger: ShareMerger;
+  readonly #demand = new ShareDemand();
   #hasAny: boolean;
 
   constructor(options: EscrowTransfersOptions) {
@@ -75,6 +90,7 @@ export class EscrowTransfers {
     const { env, reader, store, saved } = options;
     this.#orphanShares = new OrphanShares(options.node, store, options.pipeline);
     this.#syncBarrier = new SyncBarrier(options);
+    this.#merger = new ShareMerger(options);
     this.#hasAny = saved.settings.has(HAS_SHARES_SETTING);
     this.handoff = new EscrowHandoff({
       env,
@@ -87,6 +103,14 @@ export class EscrowTransfers {
     options.pipeline.runs.others = () => (options.owners.notServing === null ? options.peers.outgoing : null);
     options.pipeline.runs.mayBeMore = () => options.owners.mayBeMore();
     options.peers.peerListener.rpc.handle(SHARE, (request) => this.#give(request));
+  }
+
+  start(): void {
+    if (this.#hasAny) this.#merger.resume();
+  }
+
+  stop(): void {
+    this.#merger.stop();
   }
 
   /** Like `Pipeline.write`. A request that is refused because other nodes hold the rest is retried with what they give. */
@@ -133,12 +157,14 @@ export class EscrowTransfers {
       const hasFound =
         clock.monotonicMs() < untilMs &&
         ((await this.#confirmRights(counter, waitingIn(held.filter(this.#isOwn), side))) ||
-          (await this.#find(counter, side, lacking, held)) ||
+          (await this.#demand.during(counter, side, lacking, () => this.#find(counter, side, lacking, held))) ||
           (!hadOwn && runs.wasLevel));
       hadOwn = runs.wasLevel;
       // A request with an idempotency key may have been applied at the node that was called. If so, its entry has arrived by now.
-      if (hasFound || requests.some(({ mark }) => mark))
+      if (hasFound || requests.some(({ mark }) => mark)) {
         results = await this.#options.pipeline.write(requests, isAtomic);
+        for (const [at, request] of requests.entries()) this.#afterWrite(request, results[at]);
+      }
       if (!hasFound) return results.map((result) => explainRefusal(result, this.#isOwn, this.#whyNot));
     }
     return results;
@@ -196,12 +222,15 @@ export class EscrowTransfers {
     const others = this.#givers(held, side);
     if (sumOf(others, side) < least) return false;
     if (await this.#regainEarlierShares(others)) return true;
-    const hasShares = others.every(({ id }) => held.some((share) => share.id === id && this.#isOwn(share)));
-    const own = (hasShares ? held : await this.#createShares(counter)).filter(this.#isOwn);
-    const wished = this.handoff.isLeaving ? 0n : this.#evenShare(held, side);
+    const isOpen = (share: Held): boolean => this.#isOwn(share) && !share.isClosed;
+    const hasShares = others.every(({ id }) => held.some((share) => share.id === id && isOpen(share)));
+    const own = (hasShares ? held : await this.#createShares(counter)).filter(isOpen);
+    own.sort((a, b) => compareDots(a.name, b.name)); // a merge never closes the first share
+    const wished = this.handoff.isLeaving ? 0n : this.#target(counter, held, side);
     const body = { ...counter, side, least: String(least), wished: String(wished) };
     const untilMs = this.#options.env.clock.monotonicMs() + FIND_MS;
-    for (const { node, id } of others.sort((a, b) => Number((b[side] ?? 0n) - (a[side] ?? 0n)))) {
+    others.sort((a, b) => Number((b[side] ?? 0n) - (a[side] ?? 0n)));
+    for (const { node, id } of new Map(others.map((share) => [`${share.node} ${share.id}`, share])).values()) {
       if (this.#options.env.clock.monotonicMs() >= untilMs) return false;
       const peer = this.#options.peers.outgoing.find((candidate) => candidate.node === node);
       const to = own.find((share) => share.id === id)?.name;
@@ -300,6 +329,18 @@ export class EscrowTransfers {
     return SIDES.filter((side) => sumOf(own, side) > 0n).map((side) => ({ ...counter, side }));
   }
 
+  /** To be called before the node stops. While an owner is away, the next run can't spend this run's shares, so they go to a peer. */
+  async passBeforeStop(): Promise<void> {
+    const { env, owners, peers, pipeline } = this.#options;
+    if (owners.notServing !== null || new Set(peers.outgoing.map(({ isUp }) => isUp)).size < 2) return;
+    const sharesOf = async (counter: Counter): Promise<Passed[]> => {
+      const row = await pipeline.rows.read(counter);
+      return this.#toPass(counter, row ? heldAt(row, counter.path).filter(this.#isOwn) : []);
+    };
+    const counters = this.#demand.recent();
+    if (counters.length > 0) await within(env, STOP_MS, this.handoff.beforeStop(counters, sharesOf));
+  }
+
   /** Hands a share off after a delay, so that other nodes have received the latest write. */
   #passSoon(share: Passed): void {
     this.#options.env.timers.after(KNOWN_MS, () => void this.#pass(share).catch(ignoreTransient));
@@ -335,6 +376,7 @@ export class EscrowTransfers {
     for (const op of ops) {
       if (!("slot" in op) || (op.slot.op !== "increment" && op.slot.op !== "bound")) continue;
       const [counter, held] = [{ bucket, key, path: op.path }, heldAt(result.row, op.path)];
+      if (held.length > 0 && op.slot.op === "increment" && result.entry) this.#demand.counted(counter, op.slot.by);
       if (!this.handoff.isLeaving) this.#refill(counter, held);
       else for (const share of this.#toPass(counter, held)) this.#passSoon(share);
     }
@@ -352,12 +394,15 @@ export class EscrowTransfers {
       if (this.#options.isReplaying) continue;
       void this.#orphanShares.takeAway(working, log).catch(ignoreTransient);
       const { bucket, key } = working.place;
-      if (this.handoff.isLeaving) continue;
-      for (const { path, held } of counters) this.#refill({ bucket, key, path }, held, true);
+      this.#merger.committed(working.place, working.row);
+      for (const { path, held } of counters) {
+        this.#demand.touch({ bucket, key, path });
+        if (!this.handoff.isLeaving) this.#refill({ bucket, key, path }, held, true);
+      }
     }
   }
 
-  /** Requests more if less than half of an even share is left here. For a new counter, or a counter in which this node is in debt, it
+  /** Requests more if less than half of the target is left here. For a new counter, or a counter in which this node is in debt, it
    *  makes the request even if this node hasn't written to the counter. */
   #refill(counter: Counter, held: readonly Held[], isNew = false): void {
     if (held.length === 0 || this.#inFlight.size >= PREFETCH_MAX) return;
@@ -366,18 +411,23 @@ export class EscrowTransfers {
     for (const side of SIDES) {
       const has = sumOf(own, side);
       if (isNew && own.length > 0 && has >= 0n) continue;
-      const unconfirmed = this.#unconfirmed(counter, held, side);
-      if (unconfirmed.length > 0 && 2n * (has - sumOf(unconfirmed, side)) < this.#evenShare(held, side))
+      const [unconfirmed, target] = [this.#unconfirmed(counter, held, side), this.#target(counter, held, side)];
+      if (unconfirmed.length > 0 && 2n * (has - sumOf(unconfirmed, side)) < target)
         void this.#prefetch(counter, side, () => this.#confirmRights(counter, unconfirmed));
       const [owed, ofOthers] = [has < 0n ? -has : 0n, sumOf(this.#givers(held, side), side)];
-      if (owed > 0n || 2n * has < this.#evenShare(held, side))
+      if (owed > 0n || 2n * has < target)
         void this.#prefetch(counter, side, () => this.#find(counter, side, owed < ofOthers ? owed : ofOthers, held));
     }
   }
 
-  #evenShare(held: readonly Held[], side: Side): bigint {
+  /** How much this node wants to hold: an even share, so that it can sell in a partition. But a run that hasn't heard from all owners
+   *  takes no more than it has needed so far, because each further restart freezes what it holds. */
+  #target(counter: Counter, held: readonly Held[], side: Side): bigint {
+    const { owners, pipeline } = this.#options;
     const all = sumOf(held, side);
-    return all > 0n ? all / BigInt(Math.max(1, this.#options.owners.all.length)) : 0n;
+    const even = all > 0n ? all / BigInt(Math.max(1, owners.all.length)) : 0n;
+    const needed = pipeline.runs.isLevel() ? even : this.#demand.touch(counter)[side];
+    return needed < even ? needed : even;
   }
 
   async #prefetch(counter: Counter, side: Side, request: () => Promise<boolean>): Promise<void> {
@@ -408,51 +458,4 @@ function heldAt(row: Row, path: readonly string[]): readonly Held[] {
 
 function transferRequest({ bucket, key }: RowKey, op: Op): WriteRequest {
   return { bucket, key, ops: [op], seen: "blind", author: "starling", reason: "nodes share a counter's bounds" };
-}
-
-/** A write was refused because this node's share of a bounded counter is too small. */
-interface Shortage {
-  /** The index of the refused request among those that were made together. */
-  readonly at: number;
-  readonly refusal: OutOfBounds;
-}
-
-function shortageIn(results: readonly (Accepted | Error)[]): Shortage | null {
-  for (const [at, result] of results.entries()) {
-    if (result instanceof OutOfBounds) return { at, refusal: result };
-    if (result instanceof RefusedItem && result.refusal instanceof OutOfBounds)
-      return { at: result.at, refusal: result.refusal };
-  }
-  return null;
-}
-
-/** Adds to a refusal which nodes hold the rest, and why it couldn't be transferred.
- *  @param isOwn may the writer use that share? */
-function explainRefusal(
-  result: Accepted | Error,
-  isOwn: (share: Held) => boolean,
-  whyNot: (node: NodeId) => string,
-): Accepted | Error {
-  if (result instanceof RefusedItem) {
-    const refusal = explainRefusal(result.refusal, isOwn, whyNot);
-    return refusal instanceof Error ? new RefusedItem(result.at, refusal) : result;
-  }
-  if (!(result instanceof OutOfBounds)) return result;
-  const { held, side } = result;
-  const names = held.flatMap((share) => {
-    const waits = sumOf(share.waiting, side);
-    const amount = isOwn(share) ? waits : (share[side] ?? 1n);
-    if (amount <= 0n) return [];
-    if (share.run === NOBODY) return `nobody ${amount} (it may have been sold already)`;
-    return `${share.node} ${amount}${waits > 0n ? " until all nodes have heard of it" : whyNot(share.node)}`;
-  });
-  return names.length === 0 ? result : new OutOfBounds(result, `; the rest is held by ${names.join(", ")}`);
-}
-
-function waitingIn(held: readonly Held[], side: Side): GivenSince[] {
-  return held.flatMap(({ waiting }) => waiting.filter((rights) => rights[side] > 0n));
-}
-
-function sumOf(held: readonly Partial<Record<Side, bigint | null>>[], side: Side): bigint {
-  return held.reduce((sum, { [side]: amount }) => sum + (amount ?? 0n), 0n);
 }

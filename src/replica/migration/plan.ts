@@ -7,9 +7,11 @@ import {
   dotKey,
   ENGINES,
   endCell,
+  isMergedInto,
   lifeOf,
   MAX_REMOVES,
   markCells,
+  samePath,
 } from "../../../crdt/index.ts";
 import { originOf } from "../../core/conflicts/orderings.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
@@ -61,12 +63,22 @@ export function planBeside({ row, parts, next }: Target, values: readonly Value[
   const edits = documentValue(live, parts).parts;
   const isThere = (value: Value): boolean => {
     if (value.parts) return missingFrom(edits, value.parts).length === 0;
-    if (value.content.kind === "register" || value.content.kind === "share") return names.has(nameOf(value));
+    if (value.content.kind === "register" || value.content.kind === "share")
+      return names.has(nameOf(value)) || isMergedIn(cells, value);
     return cells.some((cell) => nameOf(cell) === nameOf(value) && compareContent(cell.content, value.content) === 0);
   };
   const steps = new Steps(next);
   steps.addWithEnds(values.filter((value) => !isThere(value)));
   return steps.all;
+}
+
+function isMergedIn(cells: readonly Cell[], { path, content: share }: Value): boolean {
+  if (share.kind !== "share" || !share.name) return false;
+  const { id, name } = share;
+  return cells.some(
+    ({ path: at, content }) =>
+      content.kind === "share" && content.id === id && samePath(at, path) && isMergedInto(name, content),
+  );
 }
 
 /** Appends edits to the row's document. */

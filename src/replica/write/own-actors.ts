@@ -70,8 +70,12 @@ export class OwnActors {
   isLevel(): boolean {
     if (!this.#isLevel && this.mayBeMore()) return false;
     const others = this.#isLevel ? null : this.others();
+    // Comparing the vectors takes long, and each write calls this for each frozen share while an owner is away.
+    const haveAnswered = others?.every(({ shownAtStart }) => shownAtStart !== null);
     if (others)
-      this.#isLevel = others.every(({ shownAtStart }) => shownAtStart?.every(this.#hasOwnOf)) || this.isPastAgreed();
+      this.#isLevel =
+        (haveAnswered && others.every(({ shownAtStart }) => shownAtStart?.every(this.#hasOwnOf))) ||
+        this.isPastAgreed();
     return this.#isLevel;
   }
 
@@ -85,6 +89,16 @@ export class OwnActors {
   hasAllHeard(partition: number, dot: Dot): boolean {
     const { levelled, stable } = this.#partitions[partition] ?? {};
     return this.others()?.every(({ node }) => stable?.vector.covers(dot) || levelled?.get(node)?.covers(dot)) ?? false;
+  }
+
+  /** Like `hasAllHeard`, for everything that a vector covers. */
+  hasAllReached(partition: number, vector: VersionVector): boolean {
+    const { levelled, stable } = this.#partitions[partition] ?? {};
+    if (this.mayBeMore()) return false;
+    return (
+      this.others()?.every(({ node }) => stable?.vector.reaches(vector) || levelled?.get(node)?.reaches(vector)) ??
+      false
+    );
   }
 
   readonly #hasOwnOf = (shown: VersionVector, partition: number): boolean => {

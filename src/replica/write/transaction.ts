@@ -26,6 +26,7 @@ import { present } from "../../core/kernel/assert.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import type { Commit, LogRecord, RowKey } from "../../storage/store.ts";
+import { mergeRows } from "../escrow/merge-index.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import { tombstoneRows } from "../gc/tombstone-index.ts";
 import { noteTaken, Receipts, receiptOf } from "../idempotency/deduplication.ts";
@@ -295,6 +296,7 @@ export class Transaction {
       rows.push(this.#toStore(working));
       for (const due of this.context.expiryFilter.dueRows(place, before, row)) rows.push(due);
       for (const due of tombstoneRows(place, before, row, this.context.owners.self)) rows.push(due);
+      for (const due of mergeRows(place, before, row, this.context.owners)) rows.push(due);
       if (!isPresent(row) && isPresent(before))
         deletions.push({ bucket, key, atMs: this.wallMs, body: this.#deletionOf(working) });
     }

@@ -113,6 +113,7 @@ export class HeldShard {
       held.follow(parts.plane.state ?? state);
       await held.chunks.open();
       closers.push(parts.everywhere.peerListener.passTo(shard.number, held.replica.peerListener));
+      closers.push(() => held.replica.passSharesBeforeStop());
       held.replica.start();
       return held;
     } catch (error) {

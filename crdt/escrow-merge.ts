@@ -1,0 +1,166 @@
+import { type NodeId, nodeOfActor } from "../src/core/kernel/ids.ts";
+import type { Plan } from "./contract.ts";
+import { compareDots, type Dot, type DotKey, dotKey } from "./dot.ts";
+import { isMergedInto, type Move, netGiven, type Rights } from "./escrow-share.ts";
+import {
+  collected,
+  countsDigest,
+  free,
+  giving,
+  greater,
+  inTransit,
+  joinDigests,
+  planShares,
+  runOf,
+  type Share,
+  sharesIn,
+  withoutMerged,
+} from "./escrow-state.ts";
+import { withoutHidden } from "./hidden-cells.ts";
+import { type Cell, findCells, hasKind, type Row } from "./row.ts";
+
+// Merges the shares of one node, which has one for each run that counted while an owner was away (docs/internals/data.md, Shares).
+//
+// 1. The node closes each share but its first, and moves the rights to the first. Nobody gives to a closed share, and the other nodes
+//    collect what it gave them.
+// 2. All owners have that state, and this node has everything that they wrote before. So the share's transfers and duplicates are final.
+//    The node adds the share to the one before it, and removes it.
+// 3. All owners have the merge. Each node then drops its moves with the merged share.
+//
+// Only neighbours in the order of names merge, so a range of names says exactly which shares were merged. Holds, duplicates and stray
+// records still refer to these names.
+
+type Named = Share & { readonly name: Dot };
+
+/** Plans all steps that are possible now.
+ *  @param own the shares that the writer may spend
+ *  @param stable the shares at a time of which all owners have everything */
+export function planMerge(shares: readonly Share[], own: readonly Share[], stable: readonly Share[]): Plan {
+  const isGone = goneIn(stable);
+  const isFinal = finalIn(shares, stable);
+  const changed: Share[] = [];
+  const merged: Share[] = [];
+  for (const chain of chainsOf(shares, (share) => own.includes(share))) {
+    const kept: Named[] = [];
+    for (const share of chain) {
+      const last = kept.at(-1);
+      if (last && isFinal(share)) {
+        kept[kept.length - 1] = sumOf(last, share);
+        merged.push(share);
+      } else kept.push(withoutMoves(collectedFromClosed(share, shares), isGone));
+    }
+    changed.push(...drained(kept).filter((share) => !chain.includes(share)));
+  }
+  const { adds, removes } = planShares(changed, "moved");
+  return { adds, removes: [...removes, ...merged.flatMap(({ cells }) => cells)] };
+}
+
+/** Groups the chosen shares into chains of neighbours that may be merged. An inherited share stays by itself, because its name is another
+ *  node's, or from another replica. */
+function chainsOf(shares: readonly Share[], isChosen: (share: Named) => boolean): Named[][] {
+  const chains: Named[][] = [];
+  const lastOfCounter = new Map<Share["id"], Named[]>();
+  for (const share of shares.filter(hasName).sort((a, b) => compareDots(a.name, b.name))) {
+    const chain = lastOfCounter.get(share.id);
+    if (!isChosen(share)) lastOfCounter.delete(share.id);
+    else if (chain && areAlike(chain[0] as Named, share)) chain.push(share);
+    else {
+      chains.push([share]);
+      lastOfCounter.set(share.id, chains.at(-1) as Named[]);
+    }
+  }
+  return chains;
+}
+
+const hasName = (share: Share): share is Named => share.name !== null;
+
+function areAlike(a: Share, b: Share): boolean {
+  return !a.heir && !b.heir && (a.down === null) === (b.down === null) && (a.up === null) === (b.up === null);
+}
+
+/** Matches the shares that no node will refer to again, except by a late duplicate. A share with a duplicate that doesn't count is never
+ *  final, because the row's record of the duplicate needs it (duplicate-shares.ts). */
+function finalIn(shares: readonly Share[], stable: readonly Share[]): (share: Named) => boolean {
+  const known = new Map(stable.filter(hasName).map((share) => [dotKey(share.name), share]));
+  return (share) => {
+    if (!share.isClosed || share.uncounted.versions.length > 0) return false;
+    if (known.get(dotKey(share.name))?.version !== share.version) return false;
+    const isSettled = (other: Share): boolean => isZero(inTransit(share, other)) && isZero(inTransit(other, share));
+    return shares.every(isSettled) && stable.every(isSettled);
+  };
+}
+
+/** Matches the moves with shares that were merged. */
+function goneIn(shares: readonly Share[]): (move: Move) => boolean {
+  const merging = shares.filter(({ merged }) => merged);
+  const names = new Set<DotKey>(shares.filter(hasName).map(({ name }) => dotKey(name)));
+  return (move) => merging.some((into) => isMergedInto(move.with, into)) && !names.has(dotKey(move.with));
+}
+
+const isZero = ({ down, up }: Rights): boolean => down === 0n && up === 0n;
+
+/** A closed share collects from all shares. An open one collects only from closed shares, because other transfers hold up no merge. */
+function collectedFromClosed(share: Named, shares: readonly Share[]): Named {
+  return collected(share, share.isClosed ? shares : shares.filter(({ isClosed }) => isClosed));
+}
+
+function withoutMoves(share: Named, isGone: (move: Move) => boolean): Named {
+  const gone = [...share.moves.values()].filter(isGone);
+  if (gone.length === 0) return share;
+  const moves = new Map([...share.moves].filter(([, move]) => !isGone(move)));
+  return withSettled({ ...share, moves }, netGiven(gone, share.settled));
+}
+
+function withSettled({ settled: _, ...share }: Named, settled: Rights): Named {
+  return isZero(settled) ? share : { ...share, settled };
+}
+
+function sumOf(into: Named, share: Named): Named {
+  const [net, { settled = { down: 0n, up: 0n } }] = [netGiven(share.moves.values(), share.settled), into];
+  // The counter exists as long as one of its shares has a client's count.
+  const counted = into.counted === 0 && share.counted > 0 ? 1 : into.counted;
+  const counts = [into, share, { name: into.name, counted }].map(countsDigest).reduce(joinDigests);
+  const sum = {
+    ...into,
+    counted,
+    value: into.value + share.value,
+    down: into.down === null ? null : into.down + (share.down ?? 0n),
+    up: into.up === null ? null : into.up + (share.up ?? 0n),
+    merged: { last: share.merged?.last ?? share.name, counts },
+  };
+  return withSettled(sum, { down: settled.down + net.down, up: settled.up + net.up });
+}
+
+/** Opens the first share, closes the others, and moves their free rights to the first. So sales no longer change the closed shares. */
+function drained([first, ...others]: readonly Named[]): Named[] {
+  if (!first) return [];
+  const closed = others.map((share): Named => {
+    const { down, up } = free(share);
+    const rights = { down: greater(down ?? 0n, 0n), up: greater(up ?? 0n, 0n) };
+    const empty = isZero(rights) ? share : giving(share, first.name, rights);
+    return share.isClosed ? empty : { ...empty, isClosed: true };
+  });
+  const { isClosed, ...open } = first;
+  return [collected(isClosed ? open : first, closed), ...closed];
+}
+
+/** The cells of each counter in which this node may have a step to take. Whether it may spend its shares isn't considered. */
+export function countersToMerge(row: Row, node: NodeId): readonly (readonly [Cell, ...Cell[]])[] {
+  if (!hasKind(row, "share")) return NO_COUNTERS;
+  const counters = new Map<string, [Cell, ...Cell[]]>();
+  for (const cell of findCells(withoutHidden(row), "share")) {
+    const at = JSON.stringify(cell.path);
+    if (!counters.get(at)?.push(cell)) counters.set(at, [cell]);
+  }
+  return [...counters.values()].filter((cells) => hasSteps(withoutMerged(sharesIn(cells)), node));
+}
+
+const NO_COUNTERS: ReturnType<typeof countersToMerge> = [];
+
+function hasSteps(shares: readonly Share[], node: NodeId): boolean {
+  const isGone = goneIn(shares);
+  const isUntidy = (share: Named): boolean =>
+    share.isClosed || [...share.moves.values()].some(isGone) || collectedFromClosed(share, shares) !== share;
+  const chains = chainsOf(shares, (share) => nodeOfActor(runOf(share, share.name)) === node);
+  return chains.some((chain) => chain.length > 1 || chain.some(isUntidy));
+}

@@ -1,0 +1,54 @@
+import { type GivenSince, type Held, OutOfBounds, type Side } from "../../../crdt/index.ts";
+import type { NodeId } from "../../core/kernel/ids.ts";
+import { RefusedItem } from "../types/records.ts";
+import { NOBODY } from "../types/share-owners.ts";
+import type { Accepted } from "../write/jobs.ts";
+
+// Finds the writes that were refused for lack of escrow, and explains where the rest of the counter is.
+
+/** A write was refused because this node's share of a bounded counter is too small. */
+interface Shortage {
+  /** The index of the refused request among those that were made together. */
+  readonly at: number;
+  readonly refusal: OutOfBounds;
+}
+
+export function shortageIn(results: readonly (Accepted | Error)[]): Shortage | null {
+  for (const [at, result] of results.entries()) {
+    if (result instanceof OutOfBounds) return { at, refusal: result };
+    if (result instanceof RefusedItem && result.refusal instanceof OutOfBounds)
+      return { at: result.at, refusal: result.refusal };
+  }
+  return null;
+}
+
+/** Adds to a refusal which nodes hold the rest, and why it couldn't be transferred.
+ *  @param isOwn may the writer use that share? */
+export function explainRefusal(
+  result: Accepted | Error,
+  isOwn: (share: Held) => boolean,
+  whyNot: (node: NodeId) => string,
+): Accepted | Error {
+  if (result instanceof RefusedItem) {
+    const refusal = explainRefusal(result.refusal, isOwn, whyNot);
+    return refusal instanceof Error ? new RefusedItem(result.at, refusal) : result;
+  }
+  if (!(result instanceof OutOfBounds)) return result;
+  const { held, side } = result;
+  const names = held.flatMap((share) => {
+    const waits = sumOf(share.waiting, side);
+    const amount = isOwn(share) ? waits : (share[side] ?? 1n);
+    if (amount <= 0n) return [];
+    if (share.run === NOBODY) return `nobody ${amount} (it may have been sold already)`;
+    return `${share.node} ${amount}${waits > 0n ? " until all nodes have heard of it" : whyNot(share.node)}`;
+  });
+  return names.length === 0 ? result : new OutOfBounds(result, `; the rest is held by ${names.join(", ")}`);
+}
+
+export function waitingIn(held: readonly Held[], side: Side): GivenSince[] {
+  return held.flatMap(({ waiting }) => waiting.filter((rights) => rights[side] > 0n));
+}
+
+export function sumOf(held: readonly Partial<Record<Side, bigint | null>>[], side: Side): bigint {
+  return held.reduce((sum, { [side]: amount }) => sum + (amount ?? 0n), 0n);
+}

@@ -1,0 +1,105 @@
+// Laws of counters with bounds whose nodes merge their shares (crdt/escrow-merge.ts).
+
+import { describe, expect, it } from "vitest";
+import { amountIn } from "../../crdt/exact-removal.ts";
+import {
+  bounded,
+  boundedIn,
+  type Cell,
+  countersToMerge,
+  countingFor,
+  dotKey,
+  IDS_LEVEL,
+  planWrite,
+  type Row,
+  takenBy,
+} from "../../crdt/index.ts";
+import { EMPTY_TOMBSTONE } from "../../crdt/tombstone.ts";
+import { present } from "../../src/core/kernel/assert.ts";
+import { parseNodeId } from "../../src/core/kernel/ids.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import { planBeside } from "../../src/replica/migration/plan.ts";
+import { NEVER } from "../../src/replica/migration/values.ts";
+import { Disk, MergingShop, Run } from "./share-merge-model.ts";
+
+/** More: MERGE_SEEDS=5000 npx vitest run test/crdt/laws-merged-shares.test.ts */
+const SEEDS = Number(process.env.MERGE_SEEDS ?? 25);
+const STEPS = 250;
+
+describe("a counter with bounds whose nodes merge their shares", () => {
+  it.each([
+    ["restart", false],
+    ["restart and are rolled back", true],
+  ])("is never oversold, loses nothing and shrinks, while nodes %s", { timeout: 900_000 }, (_, mayRollBack) => {
+    let merged = 0;
+    for (let seed = 1; seed <= SEEDS; seed++) {
+      const shop = new MergingShop(seededRng(seed));
+      try {
+        for (let step = 0; step < STEPS; step++) shop.step(mayRollBack);
+        shop.finish();
+      } catch (cause) {
+        throw new Error(`seed ${seed}: ${cause}`, { cause });
+      }
+      merged += shop.merged;
+    }
+    expect(merged).toBeGreaterThan(2 * SEEDS);
+  });
+});
+
+/** A node whose first run has created a counter of 10, and whose second run has added 5. Returns its row before and after the merge. */
+function mergedOnce(): { readonly before: Row; readonly after: Row; readonly second: Cell; readonly run: Run } {
+  const [node, disk] = [parseNodeId("a"), new Disk()];
+  new Run(node, 0, disk).write({ op: "bound", value: 10n, min: 0n, max: null, id: 7 });
+  const run = new Run(node, 1, disk);
+  run.write({ op: "increment", by: 5n });
+  const [before, second] = [disk.row, present(run.cells.at(-1), "the second run has a share")];
+  run.isLevel = true;
+  for (let step = 0; step < 3; step++) run.write({ op: "merge", stable: run.cells });
+  expect([run.cells.length, countersToMerge(disk.row, node)]).toEqual([1, []]);
+  return { before, after: disk.row, second, run };
+}
+
+const withCell = (row: Row, cell: Cell): Row => ({ ...row, cells: new Map([...row.cells, [dotKey(cell.dot), cell]]) });
+
+describe("a merge of shares", () => {
+  it("writes nothing below the feature level that can read it", () => {
+    const { before, run } = mergedOnce();
+    const ops = countingFor(before, [{ path: [], slot: { op: "merge", stable: [] } }], run.mayCountFor);
+    const adds = (level: number): number => planWrite(before, ops, "blind", run.actor, level).adds.length;
+    expect([adds(IDS_LEVEL - 1), adds(IDS_LEVEL)]).toEqual([0, 2]);
+  });
+
+  it("adds nothing to what a concurrent delete has taken", () => {
+    const { before, after, second } = mergedOnce();
+    const stock = { value: 15n, shares: [...before.cells.values()].flatMap(amountIn) };
+    const content = { ...EMPTY_TOMBSTONE, ids: [[7, 7] as const], stock };
+    const tombstone = { ...second, dot: { ...second.dot, seq: 99 }, content };
+    const deleted = withCell({ cells: new Map(), stubs: new Map() }, tombstone);
+    expect(takenBy(deleted, withCell(after, tombstone), null)).toEqual([]);
+  });
+
+  it("counts a request once that a disk which was rolled back accepts again", () => {
+    const [a, b, disk] = [parseNodeId("a"), parseNodeId("b"), new Disk()];
+    const [old, first] = [new Run(a, 0, new Disk()), new Run(b, 1, disk)];
+    first.write({ op: "bound", value: 10n, min: 0n, max: null, id: 7 });
+    old.hear(first);
+    const run = new Run(b, 2, disk);
+    run.write({ op: "increment", by: 5n }, "delivery");
+    run.isLevel = true;
+    for (let step = 0; step < 3; step++) run.write({ op: "merge", stable: run.cells });
+    old.write({ op: "increment", by: 5n }, "delivery");
+    run.hear(old);
+    expect([run.cells.length, bounded.show(run.cells).value]).toEqual([2, 15n]);
+  });
+
+  it("is not undone by a stray record", () => {
+    const { after, second } = mergedOnce();
+    const value = { ...second, content: { ...second.content, name: second.dot }, untilMs: NEVER };
+    expect(planBeside({ row: after, parts: new Map(), next: { ...second.dot, seq: 99 } }, [value])).toEqual([]);
+  });
+
+  it("leaves nothing to sell in a merged share that repair restores", () => {
+    const { after, second } = mergedOnce();
+    expect(boundedIn(withCell(after, second))[0]?.held.map(({ down }) => down)).toEqual([15n]);
+  });
+});

@@ -1,0 +1,53 @@
+// Wrong ways to merge, ask for and pass on the shares of bounded counters, as small patches.
+
+import { type Finder, inFile, type Mutant } from "./mutant.ts";
+
+const law = (named: RegExp): Finder => ({ tests: "test/crdt/laws-merged-shares.test.ts", named });
+const scenario = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/restarted-shares.test.ts", named });
+const MODEL = law(/never oversold/);
+
+const merge = inFile("crdt/escrow-merge.ts");
+const counter = inFile("crdt/escrow-counter.ts");
+const duplicates = inFile("crdt/duplicate-shares.ts");
+const transfers = inFile("src/replica/escrow/share-transfers.ts");
+
+export const ofTheShares: readonly Mutant[] = [
+  counter("share-closed-gets-rights", MODEL, ["if (receiver.isClosed) return NOTHING;", ""]),
+  merge("share-merged-while-open", MODEL, ["if (!share.isClosed || ", "if ("]),
+  merge("share-merged-with-rights-in-transit", MODEL, [
+    "return shares.every(isSettled) && stable.every(isSettled);",
+    "return true;",
+  ]),
+  merge("share-merged-with-duplicate", MODEL, [" || share.uncounted.versions.length > 0", ""]),
+  merge("share-merged-though-fenced", MODEL, [
+    "(share) => own.includes(share)",
+    "(share) => own.some(({ name }) => name && nodeOfActor(name.actor) === nodeOfActor(share.name.actor))",
+  ]),
+  merge("share-forgets-dropped-moves", MODEL, ["netGiven(gone, share.settled)", "netGiven([], share.settled)"]),
+  duplicates("share-merged-request-counts-twice", law(/accepts again/), [
+    "const unmerged = copies.filter((copy) => !copy.some(isMerged));",
+    "const unmerged = copies;",
+  ]),
+  counter("share-merged-loses-hold", MODEL, [" || isMergedInto(name, share)", ""]),
+  inFile("crdt/taken-stock.ts")("share-merged-is-taken-twice", law(/delete/), [
+    "if (merging.some((into) => isMergedInto(name, into))) return;",
+    "",
+  ]),
+  inFile("src/replica/migration/plan.ts")("share-merged-returns-as-stray", law(/stray/), [
+    " || isMergedIn(cells, value)",
+    "",
+  ]),
+  transfers("share-frozen-run-asks-for-much", scenario(/later start/), [
+    "return needed < even ? needed : even;",
+    "return even;",
+  ]),
+  transfers("share-stays-with-stopped-node", scenario(/'stop'/), [
+    "if (counters.length > 0) await",
+    "if (false) await",
+  ]),
+  transfers("share-merge-needs-a-write", scenario(/later start/), ["if (this.#hasAny) this.#merger.resume();", ""]),
+  inFile("src/replica/escrow/share-merger.ts")("share-merge-waits-for-nobody", scenario(/cut off/), [
+    "pipeline.runs.hasAllReached(partition, vector)",
+    "true",
+  ]),
+];

@@ -1,0 +1,118 @@
+import { describe, expect, it } from "vitest";
+import { IDS_LEVEL } from "../../../crdt/index.ts";
+import { mergeBucket } from "../../../src/replica/escrow/merge-index.ts";
+import { SimCluster } from "../cluster.ts";
+import { allReady, everywhere, ops } from "./kit.ts";
+
+// While a member is away, each restart freezes the shares of the restarted node. Sales must go on, and the row must shrink afterwards.
+
+const STOCK = 1_000_000;
+
+class Shop extends SimCluster {
+  sold = 0;
+
+  /** Creates the counter, and stops the member `ap`. */
+  async open(): Promise<void> {
+    await allReady(this);
+    await this.until(
+      () => this.names.every((name) => this.replica(name).owners.featureLevel >= IDS_LEVEL),
+      60_000,
+      "level 5",
+    );
+    await ops(this, "eu", "stock", [{ op: "bound", value: STOCK, min: 0 }]);
+    await this.kernel.sleep(3_000);
+    await this.stop("ap");
+  }
+
+  async restart(node: string, how: "stop" | "crash"): Promise<void> {
+    await this[how](node);
+    this.start(node);
+    await this.until(() => this.member(node).running?.replica.readiness.check().ready ?? false, 60_000, "it is ready");
+  }
+
+  async take(node: string, by = 1): Promise<void> {
+    const response = await ops(this, node, "stock", [{ op: "take", by }], "?w=2");
+    expect(response.status, `after ${this.sold} sales: ${await response.text()}`).toBe(200);
+    this.sold += by;
+  }
+
+  rowsAt(node: string, bucket: string): number[] {
+    const rows = [...(this.image(node)?.rows.values() ?? [])];
+    return rows.filter((row) => row.bucket === bucket).map(({ body }) => body?.length ?? 0);
+  }
+
+  /** Starts `ap`, and checks the counter a minute later. No client writes in that time. */
+  async checkAfterReturn(): Promise<void> {
+    const etag = async (): Promise<string | undefined> =>
+      (await this.request("us", { method: "GET", path: "/v1/kv/b/stock" })).headers.get("etag") ?? undefined;
+    const before = await etag();
+    this.start("ap");
+    await this.kernel.sleep(60_000);
+    for (const node of this.names) {
+      expect(Math.max(...this.rowsAt(node, "b")), `bytes at ${node}`).toBeLessThanOrEqual(1_000);
+      expect(this.rowsAt(node, mergeBucket)).toEqual([]);
+    }
+    expect(await everywhere(this, "stock")).toEqual(this.names.map(() => STOCK - this.sold));
+    const all = [{ op: "take", by: STOCK - this.sold }];
+    expect((await ops(this, "us", "stock", all, "", { "if-match": before ?? "none" })).status).toBe(200);
+    expect((await ops(this, "eu", "stock", [{ op: "take" }])).status).toBe(409);
+  }
+}
+
+describe("a counter with bounds, while a member is away", () => {
+  it.each([
+    { how: "crash", nodes: ["eu"], restarts: 100 },
+    { how: "stop", nodes: ["eu", "us"], restarts: 24 },
+  ] as const)(
+    "sells after $restarts restarts by a $how of $nodes, and shrinks when the member returns",
+    { timeout: 300_000 },
+    async ({ how, nodes, restarts }) => {
+      const shop = new Shop({ seed: 41 });
+      await shop.kernel.run(async () => {
+        await shop.open();
+        for (let restart = 0; restart < restarts; restart++) {
+          const node = nodes[restart % nodes.length] as string;
+          await shop.restart(node, how);
+          await shop.take(node);
+        }
+        await shop.checkAfterReturn();
+      });
+    },
+  );
+
+  it("merges after a later start without a write", async () => {
+    const shop = new Shop({ seed: 42 });
+    await shop.kernel.run(async () => {
+      await shop.open();
+      for (let restart = 0; restart < 8; restart++) {
+        await shop.restart("eu", "crash");
+        await shop.take("eu", 5);
+      }
+      // The runs have frozen little, so nearly all of the other node's even share is left.
+      await shop.take("eu", STOCK / 5);
+      await shop.kernel.sleep(3_000);
+      await shop.restart("eu", "crash");
+      await shop.checkAfterReturn();
+    });
+  });
+
+  it("merges no share while an owner is cut off", async () => {
+    const shop = new Shop({ seed: 43 });
+    await shop.kernel.run(async () => {
+      await shop.open();
+      await shop.restart("eu", "crash");
+      await shop.take("eu");
+      const shares = async (): Promise<number> =>
+        (await shop.replica("eu").read({ bucket: "b", key: "stock" })).row.cells.size;
+      const before = await shares();
+      shop.start("ap");
+      await shop.until(() => shop.replica("eu").bucketTransfer.selling() !== null, 60_000, "all owners have answered");
+      shop.cutRegion("ap");
+      await shop.kernel.sleep(15_000);
+      expect(await shares()).toBe(before);
+      shop.heal();
+      await shop.kernel.sleep(40_000);
+      expect(await shares()).toBe(before - 1);
+    });
+  });
+});
