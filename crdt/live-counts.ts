@@ -21,7 +21,7 @@ import type { Cell, CopiedCount } from "./row.ts";
 /** One run's sums, as far as all cells of the counter tell. */
 export interface LiveSums extends SeenSums {
   readonly live: readonly CountRange[];
-  /** True if nothing is live, and a tombstone names these sums. Neither readers nor writers see them. */
+  /** True if a tombstone names these sums, and they have no live count and no copy of one. Neither readers nor writers see them. */
   readonly isRemoved: boolean;
   /** True if nothing is live but a copy of an increment whose other copy was deleted. Readers don't see these sums. */
   readonly isLeftover: boolean;
@@ -49,12 +49,15 @@ export function liveSumsOf(
   ];
   const counted = subtract([...runs.flatMap((run) => rangesOfSums(run)), ...apart], cancelled);
   const { duplicates, ofDeleted } = duplicatesAmong(counted, copies, totals);
-  const live = groupedBySums(subtract(counted, duplicates));
+  const counting = subtract(counted, duplicates);
+  const live = groupedBySums(counting);
+  // Without one of its copies, a live increment would look like the duplicate of a deleted one.
+  const needed = new Set(withOtherCopies(counting, copies).map(sumsKey));
   const [named, leftovers] = [new Set(removed.map(sumsKey)), new Set(ofDeleted.map(sumsKey))];
   return new Map(
     [...totals].map(([key, sums]) => {
       const left = live.get(key) ?? [];
-      const isEmpty = left.length === 0;
+      const isEmpty = !needed.has(key);
       return [
         key,
         { ...sums, live: left, isRemoved: isEmpty && named.has(key), isLeftover: isEmpty && leftovers.has(key) },

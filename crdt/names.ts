@@ -63,7 +63,7 @@ export function stockKey(share: Cell): string {
   return `${idOf(share)} ${JSON.stringify(share.path)}`;
 }
 
-/** The cells of which the names cover everything. A sum with one unnamed count is not among them.
+/** The cells of which the names cover everything. A sum with one unnamed count, or with a copy of one, is not among them.
  *  @param cells from a row as readers see it, with all cells of each counter
  *  @param stored the stored row, which knows the duplicates of increments */
 export function namedAmong(cells: readonly Cell[], { ids, ranges }: Names, stored: Row): Cell[] {
@@ -73,7 +73,7 @@ export function namedAmong(cells: readonly Cell[], { ids, ranges }: Names, store
   const all = withCopiesIn(stored, ranges);
   const sums = new Set(all.map(sumsKey));
   for (const counter of countersAmong(cells)) {
-    const unnamed = new Set(subtract(shownRangesOf(counter), all).map(sumsKey));
+    const unnamed = new Set(subtract(withCopiesIn(stored, shownRangesOf(counter)), all).map(sumsKey));
     const isWhole = (key: string): boolean => sums.has(key) && !unnamed.has(key);
     named.push(...counter.filter((cell) => !hasId(cell) && sumsKeysOf(cell).every(isWhole)));
   }

@@ -21,6 +21,14 @@ export const ofTheRemovals: readonly Mutant[] = [
     "for (const [at, ranges] of this.#counts)",
     "for (const [at, ranges] of [])",
   ]),
+  inFile("crdt/live-counts.ts")("hidden-copy-is-collected", by("deletes", /collection of a concurrent/), [
+    "withOtherCopies(counting, copies).map",
+    "counting.map",
+  ]),
+  inFile("crdt/names.ts")("hidden-copy-counts-as-named", by("deletes", /with an earlier context/), [
+    "withCopiesIn(stored, shownRangesOf(counter))",
+    "shownRangesOf(counter)",
+  ]),
   removal("no-tombstone-for-stock", by("deletes", /created again/), ["if (this.#stocks.has(key)) return;", "return;"]),
   removal("undo-keeps-tombstone", by("deletes", /an undo/), ["tombstones.release(op);", ";"]),
   removal("oldest-tombstones-dropped", by("deletes", /the oldest/), [

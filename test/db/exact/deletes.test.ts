@@ -349,3 +349,36 @@ describe("a tombstone", () => {
       await scene.shows("k", 2);
     }));
 });
+
+describe("an increment that two nodes accepted", () => {
+  /** The copy at us1 doesn't count, and is all that the delete leaves of that node's sum. */
+  async function acceptedTwice(scene: Scene, c: SimCluster): Promise<Record<string, string>> {
+    await scene.write("us1", "k", [increment(1)]);
+    await scene.replicate();
+    const context = await scene.context("ap1", "k");
+    for (const region of ["eu", "us"]) c.cutRegion(region);
+    for (const node of ["eu1", "us1"]) await scene.write(node, "k", [increment(5)], { "idempotency-key": "once" });
+    return context;
+  }
+
+  it("survives the collection of a concurrent delete", () =>
+    inScene(async (scene, c) => {
+      await acceptedTwice(scene, c);
+      await scene.delete("ap1", "k");
+      await scene.heal();
+      await c.kernel.sleep(120_000);
+      await scene.shows("k", 5);
+      await scene.delete("ap1", "k");
+      await c.kernel.sleep(120_000);
+      expect(c.names.flatMap((node) => rowsAt(c, node))).toEqual([]);
+    }));
+
+  it("survives a delete with an earlier context", () =>
+    inScene(async (scene, c) => {
+      const context = await acceptedTwice(scene, c);
+      await scene.heal();
+      await scene.delete("ap1", "k", context);
+      await c.kernel.sleep(120_000);
+      await scene.shows("k", 5);
+    }));
+});
