@@ -19,6 +19,7 @@ import { moved } from "../../sim/moves.ts";
 import { SHARDS_DIR } from "../../sim/observed.ts";
 import { get, ops, put, said } from "../../sim/scenarios/kit.ts";
 import { agreed, inCluster, startOne } from "../control-plane/clusters.ts";
+import { age } from "./aged-kit.ts";
 
 // Holders come and go, and a disk doesn't have what others count on.
 
@@ -114,6 +115,7 @@ it("a former holder outside the home's regions lets the holders copy such writes
       c,
       holds: [stays = "", goes = ""],
     } = scene;
+    await age(c, Number(process.env.PAST_RUNS ?? 200));
     await strandWrite(scene);
     await setHome(c, "eu", { regions: { eu: 1 } });
     await put(c, stays, "later", "kept");

@@ -19,6 +19,7 @@ import {
   type MigrationResponse,
   type Vectors,
 } from "./rpc-messages.ts";
+import type { VectorCodec } from "./vector-codec.ts";
 
 // One attempt at a bucket migration. Attempts are numbered, so that a coordinator that was replaced is fenced off.
 
@@ -32,6 +33,7 @@ export interface MigrationContext {
   readonly hashing: Hashing;
   readonly plane: Pick<PlaneApi, "state" | "propose" | "read">;
   readonly calls: MigrationRpcClient;
+  readonly codec: VectorCodec;
   readonly isAlive: (node: NodeId) => boolean;
 }
 
@@ -103,12 +105,17 @@ export async function callAnyHolder<K extends Kind>(
   throw firstError ?? new Unavailable("move-waits", `no node holds shard ${shard.name}`);
 }
 
+interface Position extends Omit<MigrationResponse<"stand">[number], "vectors" | "stopped"> {
+  readonly vectors: Vectors;
+  readonly stopped: Vectors | null;
+}
+
 /** What the called members have of each shard. */
 export class ShardPositions {
-  readonly #positions: MigrationResponse<"stand">;
-  readonly #byNode: ReadonlyMap<string, MigrationResponse<"stand">>;
+  readonly #positions: readonly Position[];
+  readonly #byNode: ReadonlyMap<string, readonly Position[]>;
 
-  constructor(byNode: ReadonlyMap<string, MigrationResponse<"stand">>) {
+  constructor(byNode: ReadonlyMap<string, readonly Position[]>) {
     this.#positions = [...byNode.values()].flat();
     this.#byNode = byNode;
   }
@@ -180,8 +187,15 @@ export class Attempt {
   }
 
   async fetchPositions({ bucket, phaseSince }: Move, nodes: Iterable<string>): Promise<ShardPositions> {
-    const [{ calls }, all] = [this.context, [...nodes]];
-    const pending = all.map((node) => calls.call(node, "stand", { bucket, phaseSince }, SHORT_MS));
+    const [{ calls, codec }, all] = [this.context, [...nodes]];
+    const decoded = async ({ vectors, stopped, ...rest }: MigrationResponse<"stand">[number]): Promise<Position> => ({
+      ...rest,
+      vectors: await codec.decode(rest.shard, vectors),
+      stopped: stopped && (await codec.decode(rest.shard, stopped)),
+    });
+    const pending = all.map(async (node) =>
+      allOf((await calls.call(node, "stand", { bucket, phaseSince }, SHORT_MS)).map(decoded)),
+    );
     const responses = await allOf(pending);
     return new ShardPositions(new Map(all.map((node, i) => [node, responses[i] ?? []])));
   }
@@ -189,9 +203,11 @@ export class Attempt {
   /** Resolves once the nodes of each shard have its vectors. */
   async awaitVectors(wanted: readonly Wanted[], stoppedIn: number | null = null): Promise<void> {
     const byNode = new Map<string, MigrationRequest<"level">["shards"]>();
-    for (const { shard, nodes, vectors } of wanted)
-      for (const node of nodes) byNode.set(node, [...(byNode.get(node) ?? []), { shard: shard.number, vectors }]);
     const { bucket, context } = this;
+    for (const { shard, nodes, vectors } of wanted) {
+      const level = { shard: shard.number, vectors: context.codec.encode(shard, vectors) };
+      for (const node of nodes) byNode.set(node, [...(byNode.get(node) ?? []), level]);
+    }
     await allOf(
       [...byNode].map(([node, shards]) => context.calls.call(node, "level", { bucket, shards, stoppedIn }, SHORT_MS)),
     );

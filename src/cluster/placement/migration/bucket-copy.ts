@@ -11,13 +11,7 @@ import { MigratedEdits } from "./document-edits.ts";
 import { afterMove, shardsNamed, staying } from "./homes.ts";
 import { hasEnded } from "./retired-actors.ts";
 import { allOf } from "./rpc-client.ts";
-import {
-  decodeVectors,
-  type MigrationRequest,
-  type MigrationResponse,
-  type Packed,
-  type Vectors,
-} from "./rpc-messages.ts";
+import { type MigrationRequest, type MigrationResponse, type Packed, type Vectors } from "./rpc-messages.ts";
 
 // The data transfer of an online migration: a bulk copy, then rounds that catch up with the changes.
 
@@ -45,6 +39,10 @@ interface Range {
   after: string | null;
 }
 
+interface Changes extends Omit<NonNullable<MigrationResponse<"changes">>, "told"> {
+  readonly told: Vectors;
+}
+
 /** Makes the new home's copy of a bucket equal to the old home's, and keeps it so. A step that fails has marked nothing as done, so it
  *  can be repeated. */
 export class BucketCopy {
@@ -70,12 +68,12 @@ export class BucketCopy {
       const [node] = inOrder(context, staying(state, shard));
       if (node === undefined) throw new Unavailable("move-waits", `no node holds shard ${shard.name}`);
       const { vectors, actor } = await context.calls.call(node, "begin", { bucket, shard: shard.number });
-      return { shard, node, actor, told: vectors };
+      return { shard, node, actor, told: await context.codec.decode(shard.number, vectors) };
     };
     const movers = await allOf(shardsNamed(state, move.to).map(beginMover));
     const beginSource = async (shard: Shard): Promise<SourceShard & { records: number }> => {
       const { vectors, records } = await attempt.callAnyHolder(shard, "begin", { bucket, shard: shard.number });
-      return { shard, told: vectors, records };
+      return { shard, told: await context.codec.decode(shard.number, vectors), records };
     };
     const sources = await allOf(shardsNamed(state, move.from).map(beginSource));
     Object.assign(attempt.progress, { done: 0, total: sources.reduce((sum, { records }) => sum + records, 0) });
@@ -103,7 +101,7 @@ export class BucketCopy {
   async step(): Promise<void> {
     const range = present(this.#remainingRanges[0], "the pass isn't done");
     const { at, among, after } = range;
-    const request = { bucket: this.#bucket, shard: at.shard.number, atLeast: at.told, among, after };
+    const request = { ...this.#reading(at.shard, at.told), among, after };
     const { calls } = this.#attempt.context;
     const { records, next } = await ("node" in at
       ? calls.call(at.node, "page", request)
@@ -138,13 +136,17 @@ export class BucketCopy {
     }
   }
 
-  async #changesOf(at: SourceShard | Mover): Promise<NonNullable<MigrationResponse<"changes">>> {
-    const request = { bucket: this.#bucket, shard: at.shard.number, atLeast: at.told };
+  #reading(shard: Shard, atLeast: Vectors): Omit<MigrationRequest<"read">, "keys"> {
+    return { bucket: this.#bucket, shard: shard.number, atLeast: this.#attempt.context.codec.encode(shard, atLeast) };
+  }
+
+  async #changesOf(at: SourceShard | Mover): Promise<Changes> {
+    const request = this.#reading(at.shard, at.told);
     const response = await ("node" in at
       ? this.#attempt.context.calls.call(at.node, "changes", { ...request, except: at.actor })
       : this.#attempt.callAnyHolder(at.shard, "changes", { ...request, except: null }));
     if (!response) throw new AttemptOver(`the log of ${at.shard.name} no longer has all changes`);
-    return response;
+    return { ...response, told: await this.#attempt.context.codec.decode(at.shard.number, response.told) };
   }
 
   /** The vectors of each mover. Throws AttemptOver if a mover has restarted, because its disk may have lost writes. */
@@ -152,7 +154,7 @@ export class BucketCopy {
     const ofMover = async ({ shard, node, actor }: Mover): Promise<{ shard: Shard; vectors: Vectors }> => {
       const now = await this.#attempt.context.calls.call(node, "begin", { bucket: this.#bucket, shard: shard.number });
       if (now.actor !== actor) throw new AttemptOver(`${node} has started again`);
-      return { shard, vectors: now.vectors };
+      return { shard, vectors: await this.#attempt.context.codec.decode(shard.number, now.vectors) };
     };
     return allOf(this.movers.map(ofMover));
   }
@@ -160,8 +162,8 @@ export class BucketCopy {
   /** Throws AttemptOver if disks were rolled back, and no member still has what this copy has seen. Every call would wait forever. */
   mustNotBeAhead(positions: ShardPositions): void {
     for (const { shard, told } of [...this.#sources, ...this.movers]) {
-      const left = decodeVectors(positions.of(shard));
-      const isLost = decodeVectors(told).some((vector, i) => vector.size > 0 && !left[i]?.reaches(vector));
+      const left = positions.of(shard);
+      const isLost = told.some((vector, i) => vector.size > 0 && !left[i]?.reaches(vector));
       if (isLost) throw new AttemptOver(`${shard.name} has lost writes that this attempt has seen`);
     }
   }
@@ -209,7 +211,7 @@ export class BucketCopy {
     if (!maySearch) throw new Unavailable("move-waits", "a new hold would be parted from its counter");
     for (const { shard, told } of this.#sources)
       for (let after: string | null = null, isEnd = false; !isEnd; isEnd = after === null) {
-        const request: MigrationRequest<"holds"> = { bucket: this.#bucket, shard: shard.number, atLeast: told, after };
+        const request: MigrationRequest<"holds"> = { ...this.#reading(shard, told), after };
         const { holds, next } = await this.#attempt.callAnyHolder(shard, "holds", request);
         const separated = this.#findSeparatedHold(holds);
         if (separated)
@@ -247,12 +249,7 @@ export class BucketCopy {
     for (let open = [...bySource]; open.length > 0; open = open.filter(([, left]) => left.length > 0)) {
       const readSome = async ([source, left]: [SourceShard, string[]]): Promise<Packed[]> => {
         const { shard, told } = source;
-        const request = {
-          bucket: this.#bucket,
-          shard: shard.number,
-          atLeast: reached?.get(source) ?? told,
-          keys: left.slice(0, STEP.limit),
-        };
+        const request = { ...this.#reading(shard, reached?.get(source) ?? told), keys: left.slice(0, STEP.limit) };
         const records = await this.#attempt.callAnyHolder(shard, "read", request);
         left.splice(0, records.length);
         return records;

@@ -23,6 +23,7 @@ import { MigrationRpcClient, type MigrationRpcHandlers, SHORT_MS } from "./rpc-c
 import type { MigrationProgress } from "./rpc-messages.ts";
 import { MigrationRpcServer } from "./rpc-server.ts";
 import { StrayRecords } from "./stray-records.ts";
+import { VectorCodec } from "./vector-codec.ts";
 
 // The composition root of online bucket migration between homes.
 
@@ -33,6 +34,8 @@ export const CLOSED_MS_MAX = 3_000;
 const UNREACHABLE_MS = 3_000;
 const TICK_MS = 250;
 const STRAYS_MS = 5_000;
+/** The tables of runs are kept this long after the last move, because moves often follow each other. */
+const TABLES_STAY_MS = 600_000;
 /** With nothing to wait for, the next tick effectively comes only when the state changes. */
 const IDLE_MS = 3_600_000;
 
@@ -72,6 +75,8 @@ export class BucketMoves {
   /** When this node first saw each condition that has a time limit (a closed bucket, an unreachable coordinator). */
   #seenSinceMs = new Map<string, number>();
   #followed: ControlState | null = null;
+  /** When this node last knew of a move, or else its start. */
+  #lastMoveMs: number;
   #isStopped = false;
 
   constructor(options: BucketMovesOptions) {
@@ -80,7 +85,14 @@ export class BucketMoves {
     const [self, hashing] = [config.node.id, { sha256: env.sha256, salt: config.cluster.salt }];
     this.replicas = new Replicas({ ...options, hashing });
     const progress = async ({ bucket }: { bucket: string }): Promise<MigrationProgress> => this.#progressHere(bucket);
-    const ofRecords = new MigrationRpcServer(env, this.replicas).handlers;
+    const codec = new VectorCodec({
+      self,
+      replicas: this.replicas,
+      fetch: (node, request) => this.#context.calls.call(node, "runs", request),
+    });
+    const server = new MigrationRpcServer(env, this.replicas, codec);
+    const ofRecords = server.handlers;
+    this.#lastMoveMs = env.clock.monotonicMs();
     const handlers: MigrationRpcHandlers = {
       ...ofRecords,
       progress,
@@ -96,6 +108,7 @@ export class BucketMoves {
       hashing,
       plane,
       isAlive,
+      codec,
       calls: new MigrationRpcClient({ env, self, plane, links, handlers, isAlive }),
     };
     const chunkTransfer = new ChunkTransfer(this.#context, this.replicas);
@@ -107,6 +120,11 @@ export class BucketMoves {
     this.#ticker = new PeriodicTask(env, async () => this.#tick());
     this.#strayTicker = new PeriodicTask(env, async () => {
       await this.#strays.tick().catch((error: unknown) => this.#fail(error));
+      if (plane.state?.moves.size === 0 && env.clock.monotonicMs() - this.#lastMoveMs > TABLES_STAY_MS)
+        await server
+          .forget()
+          .catch(ignoreTransient)
+          .catch((error: unknown) => this.#fail(error));
       return plane.state?.homes.size ? STRAYS_MS : IDLE_MS;
     });
     this.#stopFollowing = plane.onChange(() => this.#follow());
@@ -179,6 +197,7 @@ export class BucketMoves {
     const { state } = plane;
     const [nowMs, previous] = [env.clock.monotonicMs(), this.#seenSinceMs];
     this.#seenSinceMs = new Map();
+    if (state?.moves.size) this.#lastMoveMs = nowMs;
     const durationMsOf = (what: string): number => {
       this.#seenSinceMs.set(what, previous.get(what) ?? nowMs);
       return nowMs - (previous.get(what) ?? nowMs);

@@ -186,11 +186,12 @@ export class Coordinator {
     await report(attempt.context, move, "end");
   }
 
-  async #empty(move: Move, shard: Shard, upTo: Vectors | null): Promise<void> {
+  async #empty(move: Move, shard: Shard, stopped: Vectors | null): Promise<void> {
     const attempt = this.#attempt;
     attempt.progress.waitsFor = null;
     for (let after: string | null = null, isEnd = false; !isEnd; isEnd = after === null) {
       while (attempt.now.move.isPaused) await attempt.rest(RETRY_MS);
+      const upTo = stopped && attempt.context.codec.encode(shard, stopped);
       const request = { bucket: move.bucket, shard: shard.number, attempt: attempt.name, after, upTo };
       const cleared: MigrationResponse<"clear"> = await attempt.callAnyHolder(shard, "clear", request);
       after = cleared.next;

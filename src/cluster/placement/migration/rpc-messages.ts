@@ -1,5 +1,5 @@
 import { z } from "zod";
-import { decodePart, dotKey, encodePart, parseDotKey, VersionVector } from "../../../../crdt/index.ts";
+import { decodePart, dotKey, encodePart, parseDotKey, type VersionVector } from "../../../../crdt/index.ts";
 import { encodeReceipt, readReceipt } from "../../../replica/idempotency/receipts.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
 import { bytes, count, text } from "../../../runtime/transport/frames.ts";
@@ -11,7 +11,7 @@ import { BLOB_NAME } from "../../../storage/blobs/blob-store.ts";
 /** Keys may be longer than other texts. */
 const key = z.string();
 const after = key.nullable();
-/** One vector for each partition. */
+/** The long form of each partition's vector, or the short form of all and the id of its sender (vector-codec.ts). */
 const vectors = z.array(bytes);
 const record = z.tuple([key, bytes.nullable(), z.array(z.tuple([text, bytes])), z.array(bytes)]);
 const records = z.array(record);
@@ -68,6 +68,8 @@ export const CALLS = {
   chunk: call({ shard: count, name: z.string().regex(BLOB_NAME) }, bytes.nullable()),
   /** Returns once the node has all chunks that the bucket's records refer to in these shards. */
   "chunks-held": call({ bucket: text, shards: z.array(count) }, nothing),
+  /** A table of runs with the vectors that the node has sent in this short form. From feature level 5 on. */
+  runs: call({ shard: count, short: bytes, partitions: z.array(count) }, z.array(bytes)),
   ping: call({}, nothing),
   progress: call(
     { bucket: text },
@@ -85,7 +87,9 @@ export type MigrationResponse<K extends Kind> = ResponseOf<(typeof CALLS)[K]>;
 export type MigrationProgress = MigrationResponse<"progress">;
 /** A record in transit. The coordinator reads only its first member, the key. */
 export type Packed = z.infer<typeof record>;
-export type Vectors = Uint8Array[];
+export type EncodedVectors = z.infer<typeof vectors>;
+/** One vector for each partition. */
+export type Vectors = readonly VersionVector[];
 
 export function packed({ key, body, parts, receipts }: MigratedRecord): Packed {
   return [key, body, parts.map((part) => [dotKey(part.dot), encodePart(part)]), receipts.map(encodeReceipt)];
@@ -96,20 +100,12 @@ export function unpacked([key, body, parts, receipts]: Packed): MigratedRecord {
   return { key, body, parts: decoded, receipts: receipts.map(readReceipt) };
 }
 
-export function encodeVectors(all: readonly VersionVector[]): Vectors {
-  return all.map((vector) => vector.encode());
-}
-
-export function decodeVectors(all: Vectors): VersionVector[] {
-  return all.map((vector) => VersionVector.decode(vector));
-}
-
 /** The join of these vectors, partition by partition. */
 export function joinVectors(several: readonly Vectors[]): Vectors {
   const joined: VersionVector[] = [];
-  for (const encoded of several)
-    for (const [partition, vector] of decodeVectors(encoded).entries())
+  for (const all of several)
+    for (const [partition, vector] of all.entries())
       if (joined[partition]) joined[partition].join(vector);
-      else joined[partition] = vector;
-  return encodeVectors(joined);
+      else joined[partition] = vector.copy();
+  return joined;
 }

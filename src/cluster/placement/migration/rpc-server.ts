@@ -2,7 +2,7 @@ import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES, type RequestMark } from "../../..
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
 import { parseActorId } from "../../../core/kernel/ids.ts";
 import { type PartitionSeen, Unavailable } from "../../../replica/api.ts";
-import type { MigratedRecord } from "../../../replica/migration/source.ts";
+import type { MigratedRecord, MigrationSource } from "../../../replica/migration/source.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { seenOf } from "../../../replica/types/records.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
@@ -11,14 +11,14 @@ import { shardsNamed } from "./homes.ts";
 import type { LocalReplica, Replicas } from "./replicas.ts";
 import type { MigrationRpcHandlers } from "./rpc-client.ts";
 import {
-  decodeVectors,
-  encodeVectors,
+  type EncodedVectors,
   type MigrationRequest,
   type MigrationResponse,
   packed,
   unpacked,
   type Vectors,
 } from "./rpc-messages.ts";
+import type { VectorCodec } from "./vector-codec.ts";
 import { CutoverWatermarks } from "./watermarks.ts";
 
 // The server side of the migration RPC.
@@ -39,11 +39,13 @@ interface WriteQueue {
 export class MigrationRpcServer {
   readonly #env: Env;
   readonly #replicas: Replicas;
+  readonly #codec: VectorCodec;
   readonly #watermarks = new WeakMap<Replica, CutoverWatermarks>();
   readonly #writeQueues = new WeakMap<Replica, Map<string, WriteQueue>>();
   readonly #fetching = new WeakSet<Replica>();
 
-  constructor(env: Env, replicas: Replicas) {
+  constructor(env: Env, replicas: Replicas, codec: VectorCodec) {
+    this.#codec = codec;
     this.#env = env;
     this.#replicas = replicas;
   }
@@ -54,36 +56,47 @@ export class MigrationRpcServer {
     begin: async ({ bucket, shard }) => {
       const replica = this.#replicas.ready(shard);
       const records = (await replica.buckets()).find((entry) => entry.bucket === bucket)?.rows ?? 0;
-      const vectors = encodeVectors(await replica.bucketTransfer.source.vectors());
+      const vectors = this.#encode(shard, await replica.bucketTransfer.source.vectors());
       return { vectors, actor: replica.actor(), records, selling: replica.bucketTransfer.selling() };
     },
     page: async (request) => {
       const { bucket, among, after } = request;
-      const source = await this.#sourceFor(request);
+      const { source } = await this.#sourceFor(request);
       const { records, next } = await (among === null
         ? source.page(bucket, after)
         : source.receipts(bucket, among, after));
       return { records: records.map(packed), next };
     },
-    read: async (request) => (await (await this.#sourceFor(request)).read(request.bucket, request.keys)).map(packed),
-    holds: async (request) => (await this.#sourceFor(request)).holds(request.bucket, request.after),
+    read: async (request) =>
+      (await (await this.#sourceFor(request)).source.read(request.bucket, request.keys)).map(packed),
+    holds: async (request) => (await this.#sourceFor(request)).source.holds(request.bucket, request.after),
     changes: async (request) => {
       const except = request.except === null ? null : parseActorId(request.except);
-      const changes = await (await this.#sourceFor(request)).changes(
-        request.bucket,
-        decodeVectors(request.atLeast),
-        except,
-      );
+      const { source, atLeast } = await this.#sourceFor(request);
+      const changes = await source.changes(request.bucket, atLeast, except);
       if (!changes) return null;
       const { records, holds, told, isEnd } = changes;
-      return { records: records.map(packed), holds: [...holds], told: encodeVectors(told), isEnd };
+      return { records: records.map(packed), holds: [...holds], told: this.#encode(request.shard, told), isEnd };
     },
     write: (request) => this.#write(request),
-    clear: async ({ bucket, shard, attempt, after, upTo }) =>
-      this.#replicas.ready(shard).bucketTransfer.clear(bucket, after, { attempt, upTo: upTo && decodeVectors(upTo) }),
+    clear: async ({ bucket, shard, attempt, after, upTo: encoded }) => {
+      const upTo = encoded && (await this.#codec.decode(shard, encoded));
+      return this.#replicas.ready(shard).bucketTransfer.clear(bucket, after, { attempt, upTo });
+    },
+    runs: (request) => this.#codec.runs(request),
     strays: (request) => this.#takeStrays(request),
     ping: async () => null,
   };
+
+  /** Frees what past moves have left in memory and on disk. No move may be running. Rejects with Unavailable. */
+  async forget(): Promise<void> {
+    this.#codec.forget();
+    await Promise.all(this.#replicas.all.map(({ replica }) => this.#watermarksOf(replica).forget()));
+  }
+
+  #encode(shard: number, vectors: Vectors): EncodedVectors {
+    return this.#codec.encode(this.#replicas.open(shard).shard, vectors);
+  }
 
   /** The fence is up before the vectors are read, so no write of an earlier phase comes after them. */
   async #positions({ bucket, phaseSince }: MigrationRequest<"stand">): Promise<MigrationResponse<"stand">> {
@@ -99,19 +112,28 @@ export class MigrationRpcServer {
       shard,
       replica,
       chunks,
-    }: LocalReplica): Promise<MigrationResponse<"stand">[number]> => ({
-      shard: shard.number,
-      vectors: encodeVectors(await replica.bucketTransfer.source.vectors()),
-      hasRecords: move.phase === "preparing" && (await replica.bucketTransfer.source.has(bucket)),
-      stopped: move.phase === "clearing" ? this.#watermarksOf(replica).of(move.since) : null,
-      selling: replica.bucketTransfer.selling(),
-      ...(chunks.isBegun && { mayHaveChunks: true as const }),
-    });
+    }: LocalReplica): Promise<MigrationResponse<"stand">[number]> => {
+      const watermarks = this.#watermarksOf(replica);
+      if (move.phase === "copying" && shard.home === move.from) await watermarks.prepare(state);
+      const stopped = move.phase === "clearing" ? watermarks.of(move.since) : null;
+      return {
+        shard: shard.number,
+        vectors: this.#codec.encode(shard, await replica.bucketTransfer.source.vectors()),
+        hasRecords: move.phase === "preparing" && (await replica.bucketTransfer.source.has(bucket)),
+        stopped: stopped && this.#codec.encode(shard, stopped),
+        selling: replica.bucketTransfer.selling(),
+        ...(chunks.isBegun && { mayHaveChunks: true as const }),
+      };
+    };
     return Promise.all(here.map(positionOf));
   }
 
   async #awaitVectors({ shards, stoppedIn }: MigrationRequest<"level">): Promise<null> {
-    const awaitShard = async ({ shard, vectors }: MigrationRequest<"level">["shards"][number]): Promise<void> => {
+    const awaitShard = async ({
+      shard,
+      vectors: encoded,
+    }: MigrationRequest<"level">["shards"][number]): Promise<void> => {
+      const vectors = await this.#codec.decode(shard, encoded);
       const here = this.#replicas.open(shard);
       await this.#reach(here, vectors);
       if (stoppedIn !== null) await this.#watermarksOf(here.replica).keep(this.#replicas.state, stoppedIn, vectors);
@@ -121,7 +143,7 @@ export class MigrationRpcServer {
   }
 
   async #reach({ shard, replica }: LocalReplica, vectors: Vectors): Promise<void> {
-    const missing = await replica.waitFor(nonEmptySeenOf(decodeVectors(vectors)), PUSHED_MS);
+    const missing = await replica.waitFor(nonEmptySeenOf(vectors), PUSHED_MS);
     if (missing.length === 0) return;
     if (!this.#fetching.has(replica)) {
       this.#fetching.add(replica);
@@ -137,12 +159,13 @@ export class MigrationRpcServer {
   async #sourceFor({
     bucket,
     shard,
-    atLeast,
-  }: Omit<MigrationRequest<"read">, "keys">): Promise<Replica["bucketTransfer"]["source"]> {
+    atLeast: encoded,
+  }: Omit<MigrationRequest<"read">, "keys">): Promise<{ readonly source: MigrationSource; readonly atLeast: Vectors }> {
+    const atLeast = await this.#codec.decode(shard, encoded);
     const replica = this.#replicas.ready(shard);
     replica.owners.mustServe(bucket);
     await this.#reach(this.#replicas.open(shard), atLeast);
-    return replica.bucketTransfer.source;
+    return { source: replica.bucketTransfer.source, atLeast };
   }
 
   async #write({ bucket, shard, attempt, serial, records, ended }: MigrationRequest<"write">): Promise<null> {
@@ -183,7 +206,7 @@ export class MigrationRpcServer {
   }
 
   #watermarksOf(replica: Replica): CutoverWatermarks {
-    const watermarks = this.#watermarks.get(replica) ?? new CutoverWatermarks(replica);
+    const watermarks = this.#watermarks.get(replica) ?? new CutoverWatermarks(replica, replica.vectors.runs);
     this.#watermarks.set(replica, watermarks);
     return watermarks;
   }
