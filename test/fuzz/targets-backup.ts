@@ -6,7 +6,7 @@ import {
   encodeLog,
   encodeRows,
 } from "../../src/cluster/backup/archive/contents.ts";
-import { decodeManifest, encodeManifest } from "../../src/cluster/backup/archive/manifest.ts";
+import { decodeManifest, encodeManifest, type Manifest } from "../../src/cluster/backup/archive/manifest.ts";
 import { equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
 import { manifestOf, T0 } from "../cluster/backup/archives.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
@@ -32,16 +32,19 @@ function content<T extends object>(
 
 const row = (key: string) => ({ bucket: "b", key, slot: 2 ** 31, conflict: key === "x", body: utf8(`body of ${key}`) });
 const part = { rowsAt: { eu: 3 }, from: { eu: 3 }, to: { eu: 5, us: 2 } };
-const manifest = manifestOf(T0, [part, part], {
+const { table: _, ...manifest } = manifestOf(T0, [part, part], {
   files: [{ kind: "log", name: "0".repeat(64), sizeBytes: 7, partitions: [1] }],
   owners: [{ node: "us", region: "us", isLinked: false, behindEntries: null, heardMs: T0 }],
   bucketKeys: [{ bucket: "b", fingerprint: null }],
 });
 
 export const BACKUP_TARGETS: readonly Target[] = [
-  content(
+  content<Manifest>(
     "backup-manifest",
-    [manifest],
+    [
+      manifest,
+      { ...manifest, format: 2, runs: { files: [{ kind: "runs", name: "1".repeat(64), sizeBytes: 9 }], sizeBytes: 0 } },
+    ],
     (one) => encodeManifest(one, true),
     (bytes) => decodeManifest("name", bytes),
   ),

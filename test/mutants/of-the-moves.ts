@@ -4,7 +4,9 @@ import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
 const byRule = (named: RegExp): Finder => ({ tests: "test/cluster/placement/moving-rules.test.ts", named });
+const byVectors = (named: RegExp): Finder => ({ tests: "test/cluster/placement/move-vectors.test.ts", named });
 
+const codec = inFile("src/cluster/placement/migration/vector-codec.ts");
 const coordinator = inFile("src/cluster/placement/migration/coordinator.ts");
 const fence = inFile("src/cluster/placement/shards/write-fence.ts");
 
@@ -34,4 +36,18 @@ export const ofTheMoves: readonly Mutant[] = [
     "await replicas.keepState();",
     "await null;",
   ]),
+  codec("move-believes-listed-runs", byVectors(/fetches the partitions/), [
+    "if (isComplete(vectors)) return vectors;",
+    "if (short.length > 0) return vectors.map((vector, at) => vector ?? short.listedOf(known.actors, at));",
+  ]),
+  inFile("src/cluster/placement/migration/watermarks.ts")(
+    "watermark-over-a-later-table",
+    byVectors(/level 4 survives/),
+    ["const table = isDifference ? present", "const table = isDifference || this.#table ? present"],
+  ),
+  inFile("src/cluster/backup/archive/chain.ts")(
+    "differences-compared-across-tables",
+    { tests: "test/cluster/backup/chain.test.ts", named: /two tables of runs/ },
+    ["if (before.table === next.table)", "if (before.table.actors === next.table.actors)"],
+  ),
 ];

@@ -2,9 +2,9 @@ import { type DotKey, decodeEntry, decodeRow, dotKey, lastSeq, VersionVector } f
 import { Archive } from "../../src/cluster/backup/archive/archive.ts";
 import { type Chain, chainFor, firstComplete } from "../../src/cluster/backup/archive/chain.ts";
 import { decodeLog, decodeRows } from "../../src/cluster/backup/archive/contents.ts";
-import type { StoredManifest } from "../../src/cluster/backup/archive/manifest.ts";
+import { vectorIn, type WithTable } from "../../src/cluster/backup/archive/runs.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";
-import { fromBase64, toBase64 } from "../../src/core/kernel/bytes.ts";
+import { toBase64 } from "../../src/core/kernel/bytes.ts";
 import { makeAead } from "../../src/runtime/env/real/aead.ts";
 import { memoryArchives } from "./archives.ts";
 import type { Asker } from "./asker.ts";
@@ -97,28 +97,26 @@ export class Archivist implements Customer {
   }
 }
 
-const decode = (text: string): VersionVector => VersionVector.decode(fromBase64(text));
-
 /** By partition: all that any of these backups says it has. */
-function reachedBy(manifests: readonly StoredManifest[]): VersionVector[] {
+function reachedBy(manifests: readonly WithTable[]): VersionVector[] {
   const all = manifests[0]?.partitions.map(() => new VersionVector()) ?? [];
-  for (const { partitions } of manifests) for (const [i, { to }] of partitions.entries()) all[i]?.join(decode(to));
+  for (const manifest of manifests) for (const [i, vector] of all.entries()) vector.join(vectorIn(manifest, i, "to"));
   return all;
 }
 
-function isLogWhole(manifests: readonly StoredManifest[]): boolean {
-  const have = manifests[0]?.partitions.map(({ to }) => decode(to)) ?? [];
-  return manifests.slice(1).every(({ partitions }) =>
-    partitions.every(({ from, to }, i) => {
-      const isJoined = have[i]?.reaches(decode(from)) ?? false;
-      have[i]?.join(decode(to));
+function isLogWhole(manifests: readonly WithTable[]): boolean {
+  const have = reachedBy(manifests.slice(0, 1));
+  return manifests.slice(1).every((manifest) =>
+    have.every((vector, i) => {
+      const isJoined = vector.reaches(vectorIn(manifest, i, "from"));
+      vector.join(vectorIn(manifest, i, "to"));
       return isJoined;
     }),
   );
 }
 
 /** Null where the log was shorter than the time between two backups. */
-function chainAt(manifests: readonly StoredManifest[], atMs: number): Chain | null {
+function chainAt(manifests: readonly WithTable[], atMs: number): Chain | null {
   try {
     return chainFor(manifests, atMs);
   } catch (error) {
@@ -132,7 +130,7 @@ async function recordsIn(archive: Archive, chain: Chain, atMs: number): Promise<
   const [live, removed] = [new Dots(), new Dots()];
   for (const file of chain.rows)
     for (const { partition, vector, rows } of decodeRows(await archive.get(file))) {
-      if (toBase64(vector) !== chain.rowsAt[partition]) continue;
+      if (toBase64(vector) !== chain.rowsTags.map(toBase64)[partition]) continue;
       for (const row of rows) {
         if (row.bucket.startsWith("$")) continue;
         const { cells, stubs } = decodeRow(row.body);
@@ -140,7 +138,7 @@ async function recordsIn(archive: Archive, chain: Chain, atMs: number): Promise<
         removed.add(keyId(row), stubs.keys());
       }
     }
-  const covered = vectorsOf(chain);
+  const covered = chain.rowsAt;
   for (const file of chain.log)
     for (const logged of decodeLog(await archive.get(file))) {
       const entry = decodeEntry(logged.body);
@@ -160,8 +158,6 @@ class Dots extends Map<KeyId, Set<DotKey>> {
   }
 }
 
-const vectorsOf = ({ rowsAt }: Chain): VersionVector[] => rowsAt.map(decode);
-
 /** What the rows include counts whatever its time: clocks of nodes differ. Who names no time gets all that is in any backup. */
 function compare(
   found: ReadonlyMap<KeyId, ReadonlySet<DotKey>>,
@@ -170,7 +166,7 @@ function compare(
   violations: Violations,
 ): void {
   const isAll = atMs === Number.POSITIVE_INFINITY;
-  const covered = isAll ? all : vectorsOf(chain);
+  const covered = isAll ? all : chain.rowsAt;
   for (const [id, writes] of ledger.byKey) {
     // Of what no disk has any more, a backup may have a part.
     if (writes.some(({ lost }) => lost)) continue;

@@ -478,7 +478,7 @@ function replicaRoutes(api: Api): Route[] {
       right: "admin",
       response: "backup.offered",
       summary: "Accepts log entries of this cluster, or a chunk of an object, as `starling restore` sends them",
-      query: ["proof", "shard", "chunk", "wantedAfter"],
+      query: ["proof", "shard", "runs", "chunk", "wantedAfter"],
       body: { [OFFER_TYPE]: bytes },
       answers: {
         200: "The entries were accepted. `gaps` names entries that must come first.",

@@ -102,7 +102,7 @@ interface BackupView {
   readonly owners: StoredManifest["owners"];
 }
 
-function backupView({ name, atMs, node, files, partitions, owners, chunks }: StoredManifest): BackupView {
+function backupView({ name, atMs, node, files, partitions, owners, runs, chunks }: StoredManifest): BackupView {
   const lacks = owners.flatMap((owner) => {
     if (!owner.isLinked)
       return [
@@ -116,7 +116,7 @@ function backupView({ name, atMs, node, files, partitions, owners, chunks }: Sto
     name,
     atMs,
     node,
-    sizeBytes: files.reduce((sum, file) => sum + file.sizeBytes, chunks?.sizeBytes ?? 0),
+    sizeBytes: files.reduce((sum, file) => sum + file.sizeBytes, (chunks?.sizeBytes ?? 0) + (runs?.sizeBytes ?? 0)),
     records: partitions.reduce<number | null>(
       (sum, { records }) => (sum === null || records === null ? null : sum + records),
       0,

@@ -1,4 +1,12 @@
-import { addDigest, decodeRow, leafOf, partitionOf, slotsOf, type VersionVector } from "../../../crdt/index.ts";
+import {
+  type ActorIndex,
+  addDigest,
+  decodeRow,
+  leafOf,
+  partitionOf,
+  slotsOf,
+  type VersionVector,
+} from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import { DamagedError, type Store, type StoreCopy, type StoredRow } from "../../storage/store.ts";
@@ -41,6 +49,11 @@ export class RawData {
 
   constructor(options: StoredOptions) {
     this.#options = options;
+  }
+
+  /** The index that the vectors share. */
+  get actors(): ActorIndex {
+    return present(this.#options.partitions[0], "a replica has partitions").actors;
   }
 
   get readLogOf(): Store["readLogOf"] {

@@ -68,11 +68,11 @@ it("manifests are sorted by the times in their names, and a later format is refu
       { from: {}, to: {} },
       { from: {}, to: {} },
     ]),
-    format: 2 as 1,
+    format: 3 as 1,
   };
   const name = await archive.putManifest(later);
   await expect(archive.newest()).rejects.toThrow(
-    `the backup ${name} has format 2, and this version of starling reads only format 1`,
+    `the backup ${name} has format 3, and this version of starling reads only formats 1 and 2`,
   );
 });
 

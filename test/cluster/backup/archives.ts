@@ -1,9 +1,10 @@
 import type { VersionVector } from "../../../crdt/index.ts";
-import { VersionVector as Vector } from "../../../crdt/index.ts";
+import { ActorIndex, VersionVector as Vector } from "../../../crdt/index.ts";
 import { Archive } from "../../../src/cluster/backup/archive/archive.ts";
 import { encodeControl, encodeLog, encodeRows } from "../../../src/cluster/backup/archive/contents.ts";
 import type { ArchiveEnv } from "../../../src/cluster/backup/archive/encryption.ts";
 import type { BackedUpPartition, BackupFile, Manifest } from "../../../src/cluster/backup/archive/manifest.ts";
+import type { Table, WithTable } from "../../../src/cluster/backup/archive/runs.ts";
 import { toBase64, utf8 } from "../../../src/core/kernel/bytes.ts";
 import type { ActorId } from "../../../src/core/kernel/ids.ts";
 import { makeAead } from "../../../src/runtime/env/real/aead.ts";
@@ -35,8 +36,10 @@ export interface Part {
   readonly to: Seqs;
 }
 
+const NO_TABLE: Table = { actors: new ActorIndex(), vectors: [] };
+
 /** A manifest of two partitions. Its files are named by what they are. */
-export function manifestOf(atMs: number, parts: readonly [Part, Part], more: Partial<Manifest> = {}): Manifest {
+export function manifestOf(atMs: number, parts: readonly [Part, Part], more: Partial<Manifest> = {}): WithTable {
   const file = (kind: BackupFile["kind"], partitions?: number[]): BackupFile => ({
     kind,
     name: `${kind} of ${(atMs - T0) / 1000}`,
@@ -65,6 +68,7 @@ export function manifestOf(atMs: number, parts: readonly [Part, Part], more: Par
     files: [...(withRows.length > 0 ? [file("rows", withRows)] : []), file("log", [0, 1]), file("control")],
     owners: [],
     bucketKeys: [],
+    table: NO_TABLE,
     ...more,
   };
 }

@@ -1,7 +1,8 @@
 import { describe, expect, it } from "vitest";
 import { chainFor, chainTo, firstComplete, gapsIn } from "../../../src/cluster/backup/archive/chain.ts";
 import type { BackupFile } from "../../../src/cluster/backup/archive/manifest.ts";
-import { encoded, manifestOf, type Part, T0 } from "./archives.ts";
+import { toBase64 } from "../../../src/core/kernel/bytes.ts";
+import { encoded, manifestOf, type Part, T0, vectorOf } from "./archives.ts";
 
 const names = (files: readonly BackupFile[]): string[] => files.map(({ name }) => name);
 const IDLE: Part = { from: {}, to: {} };
@@ -23,13 +24,16 @@ describe("the chain of files for a moment", () => {
     expect(names([chain.control, chain.newestControl])).toEqual(["control of 10", "control of 30"]);
     const later = chainFor(line, at(25));
     expect(names(later.rows)).toEqual(["rows of 0", "rows of 20"]);
-    expect(later.rowsAt).toEqual([encoded({ eu: 9 }), encoded({})]);
+    expect(later.rowsTags.map(toBase64)).toEqual([encoded({ eu: 9 }), encoded({})]);
     expect(names(later.log)).toEqual(["log of 30"]);
   });
 
   it("ends at one backup where it is asked for that one", () => {
     const chain = chainTo(line, 1);
-    expect([names(chain.log), chain.upTo]).toEqual([["log of 10"], [encoded({ eu: 7 }), encoded({})]]);
+    expect([names(chain.log), chain.upTo?.map((vector) => toBase64(vector.encode()))]).toEqual([
+      ["log of 10"],
+      [encoded({ eu: 7 }), encoded({})],
+    ]);
   });
 
   it("is refused for a time before the first backup", () => {
@@ -91,7 +95,7 @@ describe("the chain of files for a moment", () => {
       manifestOf(at(9_999), [{ rowsAt: { eu: 7 }, from: { eu: 5 }, to: { eu: 7 } }, IDLE]),
     ];
     const chain = chainFor(all, Number.POSITIVE_INFINITY);
-    expect(chain.rowsAt[0]).toBe(encoded({ eu: 9 }));
+    expect(chain.rowsTags.map(toBase64)[0]).toBe(encoded({ eu: 9 }));
     expect(names(chain.log)).toEqual(["log of 30"]);
   });
 });
@@ -146,4 +150,13 @@ describe("the newest configuration", () => {
   ])("is that of the last backup if %s", (_, all) => {
     expect(chainFor(all, Number.POSITIVE_INFINITY).control.name).toBe("control of 20");
   });
+});
+
+it("equal differences from two tables of runs don't hide a gap", () => {
+  const overTable = (atMs: number, eu: number, part: Part) => {
+    const manifest = manifestOf(atMs, [part, part]);
+    return { ...manifest, table: { ...manifest.table, vectors: [vectorOf({ eu }), vectorOf({ eu })] } };
+  };
+  const all = [overTable(at(0), 5, EMPTY), overTable(at(10), 5, IDLE), overTable(at(20), 9, IDLE)];
+  expect(gapsIn(all).map(({ message }) => message)).toEqual([expect.stringMatching(/10:00:10.*10:00:20/)]);
 });

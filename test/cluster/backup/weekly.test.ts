@@ -2,7 +2,9 @@ import { expect, it } from "vitest";
 import { Archive } from "../../../src/cluster/backup/archive/archive.ts";
 import { chainFor } from "../../../src/cluster/backup/archive/chain.ts";
 import type { StoredManifest } from "../../../src/cluster/backup/archive/manifest.ts";
+import type { WithTable } from "../../../src/cluster/backup/archive/runs.ts";
 import { makeBackup } from "../../../src/cluster/backup/create/backup.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
 import { utf8 } from "../../../src/core/kernel/bytes.ts";
 import { readableOf } from "../../../src/replica/encryption/envelope.ts";
 import { realNode } from "../../api/http/real-node.ts";
@@ -15,8 +17,8 @@ async function scene() {
   const env = archiveEnv();
   const archive = new Archive(env, env.archives.open("p"), "birds-1", null);
   const { timers, log } = makeTestEnv().env;
-  const backUp = async (atMs: number, before: StoredManifest | null) =>
-    makeBackup({
+  const backUp = async (atMs: number, before: WithTable<StoredManifest> | null) => {
+    await makeBackup({
       data: replica.stored({ store, readable: readableOf }),
       layout: replica.layout,
       archive,
@@ -37,6 +39,8 @@ async function scene() {
       progress: { startedMs: 0, rows: 0, entries: 0, partitionsDone: 0, partitions: 64, storedBytes: 0 },
       isOver: () => false,
     });
+    return present((await archive.manifests()).at(-1), "it was just made");
+  };
   await call("PUT", "/v1/kv/b/one", { body: "1" });
   return { call, backUp, first: await backUp(T0, null) };
 }

@@ -141,7 +141,8 @@ describe("the backups of a shard", () => {
       { eu: 2 },
       async (c) => {
         await setHome(c, "eu", { ...EU, shards });
-        await c.kernel.sleep(everyMs / 2);
+        // The first increment also reads the table of runs.
+        await c.kernel.sleep(1.5 * everyMs);
         requests.length = 0;
         await c.kernel.sleep(everyMs);
         const count = (verb: string): number => requests.filter((one) => one === verb).length / shards;

@@ -1,9 +1,8 @@
 import { expect, test } from "vitest";
-import { VersionVector } from "../../../crdt/index.ts";
 import type { Archive } from "../../../src/cluster/backup/archive/archive.ts";
 import { chainFor } from "../../../src/cluster/backup/archive/chain.ts";
 import type { StoredManifest } from "../../../src/cluster/backup/archive/manifest.ts";
-import { fromBase64 } from "../../../src/core/kernel/bytes.ts";
+import { vectorIn, type WithTable } from "../../../src/cluster/backup/archive/runs.ts";
 import { archiveOf, BACKUPS } from "../backups.ts";
 import { SimCluster, type SimClusterOptions } from "../cluster.ts";
 import { allReady, json, ops, put } from "./kit.ts";
@@ -45,7 +44,7 @@ const nodesOf = (manifests: readonly StoredManifest[]): string[] => manifests.ma
 const isWhole = ({ partitions }: StoredManifest): boolean => partitions.every(({ rowsAt }) => rowsAt !== null);
 
 /** Waits for a number of backups. */
-async function backups({ cluster, archive }: Scene, count: number): Promise<StoredManifest[]> {
+async function backups({ cluster, archive }: Scene, count: number): Promise<WithTable<StoredManifest>[]> {
   for (let left = 600; left > 0; left--) {
     const manifests = await archive.manifests();
     if (manifests.length >= count) return manifests;
@@ -88,7 +87,7 @@ test("one node makes each backup; when it is killed in the middle of one, anothe
     const third = (await backups(here, 3)).at(-1);
     expect(third).toMatchObject({ node: "eu", before: second?.name });
     expect(third?.owners).toContainEqual(expect.objectContaining({ node: "ap", isLinked: false }));
-    expect(() => chainFor([first, second, third] as StoredManifest[], third?.atMs ?? 0)).not.toThrow();
+    expect(() => chainFor([first, second, third] as WithTable[], third?.atMs ?? 0)).not.toThrow();
   });
 });
 
@@ -109,8 +108,9 @@ test.each([
       await askFor(cluster, {});
       await cluster.kernel.sleep(1_000);
       if (heals) cluster.heal();
-      const { owners, partitions } = (await backups(here, 2))[1] as StoredManifest;
-      const seqs = partitions.flatMap(({ to }) => VersionVector.decode(fromBase64(to)).entries());
+      const manifest = (await backups(here, 2))[1] as WithTable;
+      const { owners, partitions } = manifest;
+      const seqs = partitions.flatMap((_, partition) => vectorIn(manifest, partition, "to").entries());
       expect(seqs.reduce((sum, [, seq]) => sum + seq, 0)).toBe(entries);
       expect(owners.map(({ isLinked }) => isLinked)).toEqual([heals, heals]);
     });

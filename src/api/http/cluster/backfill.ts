@@ -1,5 +1,8 @@
 import { decodeLog } from "../../../cluster/backup/archive/contents.ts";
-import { toBase64 } from "../../../core/kernel/bytes.ts";
+import { OFFER_RUNS_MAX, restrictedTo } from "../../../cluster/backup/restore/backfill.ts";
+import { InputError } from "../../../core/kernel/assert.ts";
+import { fromUtf8, toBase64 } from "../../../core/kernel/bytes.ts";
+import { parseActorId } from "../../../core/kernel/ids.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { checkType, readBody } from "../../listener/body.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
@@ -9,11 +12,11 @@ import { stateOf } from "../handler/control.ts";
 export const OFFER_TYPE = "application/octet-stream";
 
 /** `POST /cluster/offer`: applies log entries from a backup of this cluster like entries from other nodes, so later deletes and changes are
- *  not undone. With `shard`, the entries are for the shard with that number, and the response has its vectors. With `chunk` or
- *  `wantedAfter`, the request is about the chunks of objects instead. */
+ *  not undone. With `shard`, the entries are for the shard with that number. With `runs`, the body names runs, and the
+ *  response has the vectors' entries for them. With `chunk` or `wantedAfter`, the request is about the chunks of objects instead. */
 export async function takeOffer(api: Api, call: HttpRequest): Promise<Response> {
   const query = parseQuery(call.search);
-  checkParameters(query, ["proof", "shard", "chunk", "wantedAfter"]);
+  checkParameters(query, ["proof", "shard", "runs", "chunk", "wantedAfter"]);
   checkType(call, [OFFER_TYPE]);
   const limit = { bytes: api.config.limits.bodyBytes, slug: "body-too-large", setting: "limits.body_bytes" } as const;
   const [chunk, after] = [query.get("chunk"), query.get("wantedAfter")];
@@ -34,13 +37,23 @@ export async function takeOffer(api: Api, call: HttpRequest): Promise<Response> 
     throw new ProblemError("no-such-home", `no home of ${name} has a shard with the number ${shard}`, { status: 404 });
   api.replica.owners.mustServe();
   const body = await readBody(call, limit);
+  if (query.get("runs") !== undefined) return jsonResponse(api, call, { gaps: [], vectors: vectorsOfRuns(api, body) });
   const entries = decodeLog(body).map((entry) => api.bucketKeys.openEntry(entry.body));
   if (entries.length > 0) noteAct(api, call, "offer", { entries: entries.length });
   const { gaps } = await api.replica.receive(entries);
   return jsonResponse(api, call, {
     gaps: gaps.map(({ partition, actor, from }) => ({ partition, actor, from })),
-    ...(shard !== undefined && {
-      vectors: api.replica.status().partitions.map(({ vector }) => toBase64(vector.encode())),
-    }),
+    // Below feature level 5, a restore asks for the vectors of a shard with an empty request.
+    ...(shard !== undefined &&
+      entries.length === 0 && {
+        vectors: api.replica.status().partitions.map(({ vector }) => toBase64(vector.encode())),
+      }),
   });
+}
+
+function vectorsOfRuns({ replica }: Api, body: Uint8Array): string[] {
+  const names = body.length === 0 ? [] : fromUtf8(body).split("\n", OFFER_RUNS_MAX + 1);
+  if (names.length > OFFER_RUNS_MAX) throw new InputError("bad-request", `name at most ${OFFER_RUNS_MAX} runs`);
+  const runs = names.map(parseActorId);
+  return replica.status().partitions.map(({ vector }) => toBase64(restrictedTo(runs, vector).encode()));
 }

@@ -70,7 +70,7 @@ export const offered = z
     vectors: z
       .array(z.string())
       .optional()
-      .openapi({ description: "with `shard`: the vector of each partition, in base64" }),
+      .openapi({ description: "with `runs`, or with `shard` and no entries: the vector of each partition, in base64" }),
     isHeld: z.boolean().optional().openapi({ description: "with `chunk`: whether the node has it now" }),
     wanted: z
       .array(z.object({ bucket: z.string(), key: z.string(), bodies: z.array(z.unknown()) }))

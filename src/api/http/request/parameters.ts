@@ -98,6 +98,9 @@ export const QUERY: Readonly<Record<string, z.ZodType>> = {
     description:
       "The body is the chunk of an object with this SHA-256. With an empty body, the node looks for the chunk. `Starling-Record: bucket/key` sends it to the shard of that record.",
   }),
+  runs: z
+    .literal("true")
+    .openapi({ description: "The body names runs, one on each line. Returns their entries in the vectors." }),
   wantedAfter: z.string().openapi({ description: "Lists records after this `bucket/key` that are missing chunks." }),
   proof: z.string().openapi({
     description:

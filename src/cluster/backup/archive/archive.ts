@@ -1,9 +1,11 @@
+import { ActorIndex } from "../../../../crdt/index.ts";
 import { assert, InputError } from "../../../core/kernel/assert.ts";
 import { compareText, toHex } from "../../../core/kernel/bytes.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import type { Target, TargetFile } from "../../../runtime/env/backup-target.ts";
 import { ArchiveEncryption, type ArchiveEnv, KEY_BYTES } from "./encryption.ts";
 import { type BackupFile, decodeManifest, encodeManifest, type Manifest, type StoredManifest } from "./manifest.ts";
+import { TableReader, type WithTable } from "./runs.ts";
 
 // A content-addressed backup repository. Files never change, so several nodes can write to it without a lock.
 
@@ -46,6 +48,7 @@ export class Archive {
   readonly folder: string;
   readonly #key: Uint8Array | null;
   readonly #encryption: ArchiveEncryption | null;
+  readonly #tables = new TableReader(new ActorIndex());
   #replica = EVERYWHERE;
   /** The prefix of the names of the chunk folders. */
   #objectsFolder: string;
@@ -153,9 +156,19 @@ export class Archive {
     return name === undefined ? null : this.manifest(name);
   }
 
-  /** Returns all manifests, the oldest first. Throws like `manifest`. */
-  async manifests(): Promise<StoredManifest[]> {
+  /** Returns all manifests, the oldest first, and reads no other file. Throws like `manifest`. */
+  async bareManifests(): Promise<StoredManifest[]> {
     return mapConcurrently(await this.names(), (name) => this.manifest(name));
+  }
+
+  /** Returns all manifests, the oldest first, with their tables of runs. Throws like `manifest` and `get`. */
+  async manifests(): Promise<WithTable<StoredManifest>[]> {
+    return this.withTables(await this.bareManifests());
+  }
+
+  /** Throws like `get`. */
+  withTables(manifests: readonly StoredManifest[]): Promise<WithTable<StoredManifest>[]> {
+    return this.#tables.read(this, manifests);
   }
 
   /** Compresses, encrypts and stores a file. The same content gives the same file, so no file of an existing backup changes.
@@ -194,9 +207,9 @@ export class Archive {
     return decompress(this.#env, path, opened);
   }
 
-  /** A `held` list isn't encrypted: it contains only file names, which `backup verify` must read without the key. */
+  /** Lists of file names and tables of runs aren't encrypted, because `backup verify` must read them without the key. */
   #encryptionOf(kind: BackupFile["kind"]): ArchiveEncryption | null {
-    return kind === "held" ? null : this.#encryption;
+    return kind === "held" || kind === "runs" ? null : this.#encryption;
   }
 
   /** The name under which this archive stores the chunk with this SHA-256. */
@@ -274,7 +287,7 @@ export class Archive {
   /** Returns the files of all backups, including those that no manifest refers to, and the leftovers of interrupted writes. */
   async *files(): AsyncGenerator<TargetFile> {
     for await (const file of this.target.list(this.folder))
-      if (/\/(?:(?:rows|log|control|held|wanted)\/[0-9a-f]{64}|\.unfinished-[^/]*)$/.test(file.name)) yield file;
+      if (/\/(?:(?:rows|log|control|runs|held|wanted)\/[0-9a-f]{64}|\.unfinished-[^/]*)$/.test(file.name)) yield file;
   }
 
   /** The path of a file in the target. */

@@ -1,8 +1,8 @@
-import { VersionVector } from "../../../../crdt/index.ts";
+import type { ActorIndex, MissingRange, VersionVector } from "../../../../crdt/index.ts";
 import { InputError, present } from "../../../core/kernel/assert.ts";
-import { fromBase64 } from "../../../core/kernel/bytes.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../../../core/kernel/ids.ts";
 import type { BackupFile, Manifest } from "./manifest.ts";
+import { rowsTag, vectorIn, type WithTable } from "./runs.ts";
 
 // Backup chains: which full and incremental backups make up the data of a point in time, and where the log has gaps. The ends of the
 // chains determine which configuration is the latest, because the nodes' clocks can't be trusted for that.
@@ -10,8 +10,12 @@ import type { BackupFile, Manifest } from "./manifest.ts";
 /** The files that are needed to restore the data of one moment. */
 export interface Chain {
   readonly rows: readonly BackupFile[];
-  /** By partition: the vector of the rows to use. A file may also have older rows of a partition, at another vector. */
-  readonly rowsAt: readonly string[];
+  /** By partition: the vector of the rows to use. */
+  readonly rowsAt: readonly VersionVector[];
+  /** By partition: how a file marks these rows. A file may also have older rows of a partition, at another vector. */
+  readonly rowsTags: readonly Uint8Array[];
+  /** Has at least all runs that wrote the rows and the log. */
+  readonly actors: ActorIndex;
   /** Log files, the oldest first. They may have entries that the rows already include, and entries after the requested time. */
   readonly log: readonly BackupFile[];
   /** The configuration at that moment. */
@@ -19,7 +23,7 @@ export interface Chain {
   /** The newest configuration. Only its wrapped bucket keys can be unwrapped for sure. */
   readonly newestControl: BackupFile;
   /** By partition: the vector at which the data ends; null: the time alone says where the data ends. */
-  readonly upTo: readonly string[] | null;
+  readonly upTo: readonly VersionVector[] | null;
 }
 
 /** The part of a partition's log in a run of consecutive backups, each of which continues where the previous backup ended. There may be
@@ -38,7 +42,7 @@ interface Segment {
  *  that backup's data.
  *  @param manifests sorted by time
  *  @param atMs Infinity: all data in the backups, whatever their times say */
-export function chainFor(manifests: readonly Manifest[], atMs: number): Chain {
+export function chainFor(manifests: readonly WithTable[], atMs: number): Chain {
   const last = manifests.findLastIndex((manifest) => manifest.atMs <= atMs);
   const isBetween = (manifests[last]?.atMs ?? atMs) < atMs;
   const newest = basesAt(manifests, last);
@@ -53,7 +57,7 @@ export function chainFor(manifests: readonly Manifest[], atMs: number): Chain {
 }
 
 /** Throws InputError `backup-gap` if a gap after this time may contain writes from before this time. */
-function mustHaveLateWrites(manifests: readonly Manifest[], bases: readonly number[], atMs: number): void {
+function mustHaveLateWrites(manifests: readonly WithTable[], bases: readonly number[], atMs: number): void {
   const actorsByGap = new Map<number, Set<ActorId>>();
   for (const [partition, base] of bases.entries()) {
     const { gap, lacking } = follow(manifests, partition, base, 0, manifests.length);
@@ -74,8 +78,9 @@ function mustHaveLateWrites(manifests: readonly Manifest[], bases: readonly numb
 /** Returns the files for exactly the data that one backup describes: the digests in its manifest are those of this data. Throws like
  *  `chainFor`.
  *  @param at the index of the backup's manifest in the list */
-export function chainTo(manifests: readonly Manifest[], at: number): Chain {
-  const upTo = manifests[at]?.partitions.map(({ to }) => to) ?? [];
+export function chainTo(manifests: readonly WithTable[], at: number): Chain {
+  const upTo =
+    manifests[at]?.partitions.map((_, partition) => vectorIn(manifestAt(manifests, at), partition, "to")) ?? [];
   return { ...chainAt(manifests, basesAt(manifests, at), { last: at, end: at + 1, needed: at }), upTo };
 }
 
@@ -89,7 +94,7 @@ interface Span {
 }
 
 /** @param bases by partition, the index of the manifest whose rows are used; null if a partition has no rows */
-function chainAt(manifests: readonly Manifest[], bases: readonly number[] | null, { last, end, needed }: Span): Chain {
+function chainAt(manifests: readonly WithTable[], bases: readonly number[] | null, { last, end, needed }: Span): Chain {
   if (!bases) throw tooEarly(manifests);
   const logs = new Map<number, Set<number>>();
   for (const [partition, base] of bases.entries()) {
@@ -105,7 +110,9 @@ function chainAt(manifests: readonly Manifest[], bases: readonly number[] | null
     rows: [...new Set(bases)]
       .sort(byNumber)
       .flatMap((at) => filesOf("rows", at, (partition) => bases[partition] === at)),
-    rowsAt: bases.map((at, partition) => manifests[at]?.partitions[partition]?.rowsAt ?? ""),
+    rowsAt: bases.map((at, partition) => rowsAt(manifests, partition, at)),
+    rowsTags: bases.map((at, partition) => rowsTag(manifestAt(manifests, at).format, rowsAt(manifests, partition, at))),
+    actors: manifestAt(manifests, last).table.actors,
     log: [...logs.keys()].sort(byNumber).flatMap((at) => filesOf("log", at, (id) => logs.get(at)?.has(id) ?? false)),
     control: controlAt(last),
     newestControl: controlAt(newestConfigured(manifests)),
@@ -114,19 +121,19 @@ function chainAt(manifests: readonly Manifest[], bases: readonly number[] | null
 }
 
 /** Finds log entries that are in no backup, although later backups continue from them. Returns an InputError for each such backup. */
-export function gapsIn(manifests: readonly Manifest[]): InputError[] {
+export function gapsIn(manifests: readonly WithTable[]): InputError[] {
   return gapIndexes(manifests, false).map((at) => gapError(manifests, at));
 }
 
 /** Returns the periods between backups that can't be restored. Unlike `gapsIn`, this also counts a backup that stored new rows because the
  *  log was truncated. */
-export function lostTimesIn(manifests: readonly Manifest[]): { readonly fromMs: number; readonly toMs: number }[] {
+export function lostTimesIn(manifests: readonly WithTable[]): { readonly fromMs: number; readonly toMs: number }[] {
   const timeAt = (at: number): number => manifests[at]?.atMs ?? 0;
   return gapIndexes(manifests, true).map((at) => ({ fromMs: timeAt(at - 1), toMs: timeAt(at) }));
 }
 
 /** @param withNextRows the log of the next backup with rows must connect, too */
-function gapIndexes(manifests: readonly Manifest[], withNextRows: boolean): number[] {
+function gapIndexes(manifests: readonly WithTable[], withNextRows: boolean): number[] {
   const gaps = new Set<number>();
   for (const partition of manifests[0]?.partitions.keys() ?? []) {
     const bases = [...manifests.keys()].filter((at) => hasRows(manifests, partition, at));
@@ -150,8 +157,19 @@ function hasRows(manifests: readonly Manifest[], partition: number, at: number):
   return (manifests[at]?.partitions[partition]?.rowsAt ?? null) !== null;
 }
 
-function rowsAt(manifests: readonly Manifest[], partition: number, at: number): VersionVector {
-  return decode(manifests[at]?.partitions[partition]?.rowsAt ?? "");
+function rowsAt(manifests: readonly WithTable[], partition: number, at: number): VersionVector {
+  return vectorIn(manifestAt(manifests, at), partition, "rowsAt");
+}
+
+function manifestAt(manifests: readonly WithTable[], at: number): WithTable {
+  return present(manifests[at], "the index is of this list");
+}
+
+/** True if the log of a backup begins exactly where that of the backup before it ends. Texts are comparable only within one table. */
+function continues(manifests: readonly WithTable[], partition: number, at: number): boolean {
+  const [before, next] = [manifestAt(manifests, at - 1), manifestAt(manifests, at)];
+  if (before.table === next.table) return before.partitions[partition]?.to === next.partitions[partition]?.from;
+  return vectorIn(before, partition, "to").equals(vectorIn(next, partition, "from"));
 }
 
 function hasLog(manifests: readonly Manifest[], partition: number, at: number): boolean {
@@ -174,7 +192,7 @@ function basesAt(manifests: readonly Manifest[], last: number): number[] | null 
 /** Returns the index of the manifest whose rows, followed by the log, lead to the most data. Usually that is the newest. But a backup by a
  *  node whose clock was ahead appears to be the newest for a long time. Later changes may not connect to its rows, because the log in
  *  between was truncated, or was removed with old backups. */
-function furthestBase(manifests: readonly Manifest[], partition: number, newest: number): number {
+function furthestBase(manifests: readonly WithTable[], partition: number, newest: number): number {
   let base = newest;
   let best = follow(manifests, partition, base, 0, manifests.length);
   for (let at = newest - 1; at >= 0 && !best.hasAll; at--) {
@@ -187,7 +205,7 @@ function furthestBase(manifests: readonly Manifest[], partition: number, newest:
 
 /** @param base the index of the manifest whose rows are used. Its log is a separate segment, because the rows often include that log */
 function segmentsOf(
-  manifests: readonly Manifest[],
+  manifests: readonly WithTable[],
   partition: number,
   base: number,
   begin: number,
@@ -195,10 +213,9 @@ function segmentsOf(
 ): Segment[] {
   const segments: Segment[] = [];
   for (let first = begin, last = begin; first < end; first = ++last) {
-    const toOf = (at: number): string => manifests[at]?.partitions[partition]?.to ?? "";
-    const fromOf = (at: number): string => manifests[at]?.partitions[partition]?.from ?? "";
-    while (last + 1 < end && last !== base && last + 1 !== base && fromOf(last + 1) === toOf(last)) last += 1;
-    segments.push({ first, last, from: decode(fromOf(first)), to: decode(toOf(last)) });
+    while (last + 1 < end && last !== base && last + 1 !== base && continues(manifests, partition, last + 1)) last += 1;
+    const from = vectorIn(manifestAt(manifests, first), partition, "from");
+    segments.push({ first, last, from, to: vectorIn(manifestAt(manifests, last), partition, "to") });
   }
   return segments;
 }
@@ -209,7 +226,7 @@ function segmentsOf(
  *  @returns `used`: the manifests whose logs are needed. `gap`: the first manifest after the rows whose log doesn't connect. `lacking`: the
  *    actors whose entries are left out for that reason. `have`: the resulting vector. `hasAll`: whether all logs connect */
 function follow(
-  manifests: readonly Manifest[],
+  manifests: readonly WithTable[],
   partition: number,
   base: number,
   begin: number,
@@ -239,10 +256,6 @@ function follow(
   const after = open.filter(({ first }) => first >= base);
   const lacking = after.flatMap(({ to }) => to.missingFrom(have).map(({ actor }) => actor));
   return { used, gap: after[0]?.first ?? null, lacking, have, hasAll: open.length === 0 };
-}
-
-function decode(vector: string): VersionVector {
-  return VersionVector.decode(fromBase64(vector));
 }
 
 function byNumber(a: number, b: number): number {
@@ -275,13 +288,13 @@ function timeText(ms: number): string {
  *  unreachable delivers its writes late, so a gap in the archive can contain changes from long before the gap.
  *  @param manifests the backups before the gap, sorted by time
  *  @param actors the authors of the missing changes */
-function lateWriters(manifests: readonly Manifest[], actors: Iterable<ActorId>, atMs: number): string[] {
+function lateWriters(manifests: readonly WithTable[], actors: Iterable<ActorId>, atMs: number): string[] {
   const nodes = new Set<string>([...actors].filter((actor) => startOfActor(actor) <= atMs).map(nodeOfActor));
   return [...nodes].filter((node) => !hasWritesUpTo(manifests, node, atMs)).sort();
 }
 
 /** True if these backups have all that a node wrote up to this time. */
-export function hasWritesUpTo(manifests: readonly Manifest[], node: string, atMs: number): boolean {
+export function hasWritesUpTo(manifests: readonly WithTable[], node: string, atMs: number): boolean {
   const last = manifests.at(-1);
   return manifests.some((manifest) => {
     if (manifest.atMs < atMs || !last) return false;
@@ -289,15 +302,18 @@ export function hasWritesUpTo(manifests: readonly Manifest[], node: string, atMs
     const { heardMs = null, behindEntries = null } = manifest.owners.find((owner) => owner.node === node) ?? {};
     if (heardMs === null || heardMs < atMs || behindEntries === null) return false;
     // Under load, some entries are always in flight. The following backups have them.
-    return behindEntries === 0 || entriesOf(last, node) - entriesOf(manifest, node) >= behindEntries;
+    return behindEntries === 0 || entriesBeyond(last, manifest, node) >= behindEntries;
   });
 }
 
-/** How many of a node's changes the archive has as of this backup. */
-function entriesOf({ partitions }: Manifest, node: string): number {
-  return partitions
-    .flatMap(({ to }) => VersionVector.decode(fromBase64(to)).entries())
-    .reduce((sum, [actor, seq]) => sum + (nodeOfActor(actor) === node ? seq : 0), 0);
+/** How many more of a node's changes the archive has as of one backup than as of another. */
+function entriesBeyond(a: WithTable, b: WithTable, node: string): number {
+  const entriesIn = (ranges: readonly MissingRange[]): number =>
+    ranges.reduce((sum, { actor, from, to }) => sum + (nodeOfActor(actor) === node ? to - from : 0), 0);
+  return a.partitions.reduce((sum, _, partition) => {
+    const [ofA, ofB] = [vectorIn(a, partition, "to"), vectorIn(b, partition, "to")];
+    return sum + entriesIn(ofA.missingFrom(ofB)) - entriesIn(ofB.missingFrom(ofA));
+  }, 0);
 }
 
 /** Returns the index of the backup with the newest configuration. Times are unreliable: a backup by a node whose clock was ahead appears to

@@ -15,8 +15,8 @@ export const CHUNK_YOUNG_MS: number = 3 * DAY_MS;
 const LIST_CHARS = 4 * 2 ** 20;
 
 /** All files of a backup except its chunks. */
-export function filesOf({ files, chunks }: Manifest): readonly BackupFile[] {
-  return chunks ? [...files, ...chunks.files] : files;
+export function filesOf({ files, runs, chunks }: Manifest): readonly BackupFile[] {
+  return [...files, ...(runs?.files ?? []), ...(chunks?.files ?? [])];
 }
 
 export async function putLines(

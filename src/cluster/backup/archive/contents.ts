@@ -4,12 +4,12 @@ import { fromUtf8, Reader, utf8, Writer } from "../../../core/kernel/bytes.ts";
 import type { StoredRow } from "../../../storage/store.ts";
 import { jsonIn } from "./manifest.ts";
 
-// The encoding of a backup's files (rows, log and configuration), before compression. docs/reference/backup-format.md describes the bytes.
+// The encoding of a backup's files (rows, log, runs and configuration), before compression. docs/reference/backup-format.md describes the bytes.
 
 /** Rows of a partition, including its auxiliary rows, all as of one vector. A partition may continue in the next file. */
 export interface RowsSection {
   readonly partition: number;
-  /** `VersionVector.encode()`. */
+  /** Identifies the vector: see `rowsTag` in runs.ts. */
   readonly vector: Uint8Array;
   readonly rows: readonly StoredRow[];
 }
@@ -62,6 +62,21 @@ export function decodeLog(bytes: Uint8Array): LoggedEntry[] {
   const entries: LoggedEntry[] = [];
   while (input.left > 0) entries.push({ partition: input.uint(), atMs: input.uint(), body: input.bytes() });
   return entries;
+}
+
+/** @param parts some of the parts of a table of runs (crdt/vector-tables.ts) */
+export function encodeRuns(parts: readonly Uint8Array[]): Uint8Array {
+  const out = new Writer();
+  for (const part of parts) out.bytes(part);
+  return out.finish();
+}
+
+/** Throws InputError for anything but what `encodeRuns` makes. */
+export function decodeRuns(bytes: Uint8Array): Uint8Array[] {
+  const input = new Reader(bytes);
+  const parts: Uint8Array[] = [];
+  while (input.left > 0) parts.push(input.bytes());
+  return parts;
 }
 
 /** The control plane's committed state, without members, join tokens, voters and private keys. */

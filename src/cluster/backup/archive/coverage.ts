@@ -1,5 +1,6 @@
 import { hasWritesUpTo } from "./chain.ts";
-import type { Manifest, OwnerThen } from "./manifest.ts";
+import type { OwnerThen } from "./manifest.ts";
+import type { WithTable } from "./runs.ts";
 
 // Checks whether backups cover a point in time for all nodes, so that a restore can warn of writes that may be missing.
 
@@ -15,7 +16,7 @@ export interface Shortfall {
  *  complete unless a node was unreachable.
  *  @param manifests sorted by time
  *  @param atMs Infinity: the time of the newest backup */
-export function shortfallOf(manifests: readonly Manifest[], atMs: number): Shortfall | null {
+export function shortfallOf(manifests: readonly WithTable[], atMs: number): Shortfall | null {
   const newest = manifests.at(-1);
   if (!newest) return { newestMs: null, without: [] };
   const momentMs = Number.isFinite(atMs) ? atMs : newest.atMs;

@@ -4,12 +4,13 @@ import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
 
 // The manifest of a backup and its versioned encoding. Storing it is what commits the backup.
 
-/** The format that this version writes, and the only one that it reads. docs/reference/backup-format.md describes it. */
-const FORMAT = 1;
+/** The formats that this version reads. docs/reference/backup-format.md describes them. */
+const FORMATS = [1, 2] as const;
 
 /** One backup: its files, and the state of the cluster when it was made. A reader drops fields that it doesn't know. */
 export interface Manifest {
-  readonly format: 1;
+  /** Format 2 has `runs`, and is written from feature level 5 on. */
+  readonly format: (typeof FORMATS)[number];
   readonly cluster: { readonly id: string; readonly name: string };
   /** Which replica's data this is: `everywhere`, or a shard such as `eu.7`. */
   readonly replica: string;
@@ -35,6 +36,7 @@ export interface Manifest {
   /** By partition. */
   readonly partitions: readonly BackedUpPartition[];
   readonly files: readonly BackupFile[];
+  readonly runs?: BackedUpRuns | undefined;
   /** Absent if the backup needs no chunks of objects. */
   readonly chunks?: BackedUpChunks | undefined;
   /** Live objects and attached files whose bytes are not in the archive. Absent in backups of earlier releases. */
@@ -47,7 +49,7 @@ export interface Manifest {
   readonly bucketKeys: readonly { readonly bucket: string; readonly fingerprint: string | null }[];
 }
 
-/** Vectors are `VersionVector.encode()` in base64. */
+/** Vectors are in base64, as their differences from the table of runs. `vectorIn` (runs.ts) decodes them. */
 export interface BackedUpPartition {
   /** The vector of the partition's rows among the files of this backup; null if it has none. */
   readonly rowsAt: string | null;
@@ -60,6 +62,13 @@ export interface BackedUpPartition {
   readonly records: number | null;
 }
 
+/** The table of runs: a vector for each partition. A full backup stores one, and the backups that continue it refer to the same files. */
+export interface BackedUpRuns {
+  readonly files: readonly BackupFile[];
+  /** The size of these files if this backup stored them, and else 0. */
+  readonly sizeBytes: number;
+}
+
 export interface BackedUpChunks {
   /** `held` lists the chunks that the backups since the last full backup need. `wanted` lists the objects whose chunks no node supplied. */
   readonly files: readonly BackupFile[];
@@ -70,7 +79,7 @@ export interface BackedUpChunks {
 }
 
 export interface BackupFile {
-  readonly kind: "rows" | "log" | "control" | "held" | "wanted";
+  readonly kind: "rows" | "log" | "control" | "runs" | "held" | "wanted";
   /** The SHA-256 of the bytes as they are stored, in hex. */
   readonly name: string;
   readonly sizeBytes: number;
@@ -102,7 +111,7 @@ const vector = z.string().regex(/^[A-Za-z0-9+/]*={0,2}$/);
 const file = z.object({ name: z.string().regex(/^[0-9a-f]{64}$/), sizeBytes: count });
 
 const schema = z.object({
-  format: z.literal(FORMAT),
+  format: z.literal(FORMATS),
   cluster: z.object({ id: text, name: text }),
   replica: text,
   node: text,
@@ -125,6 +134,7 @@ const schema = z.object({
     }),
   ),
   files: z.array(file.extend({ kind: z.enum(["rows", "log", "control"]), partitions: z.array(count).optional() })),
+  runs: z.object({ files: z.array(file.extend({ kind: z.literal("runs") })).min(1), sizeBytes: count }).optional(),
   chunks: z
     .object({ files: z.array(file.extend({ kind: z.enum(["held", "wanted"]) })), sizeBytes: count, lacking: count })
     .optional(),
@@ -163,15 +173,19 @@ export function encodeManifest(manifest: Manifest, isSealed: boolean): Uint8Arra
 export function decodeManifest(name: string, bytes: Uint8Array): StoredManifest {
   const raw = jsonIn(bytes);
   const format = typeof raw === "object" && raw !== null && "format" in raw ? raw.format : undefined;
-  if (typeof format === "number" && format !== FORMAT)
+  if (typeof format === "number" && !FORMATS.some((known) => known === format))
     throw new InputError(
       "unknown-backup-format",
-      `the backup ${name} has format ${format}, and this version of starling reads only format ${FORMAT}: use a later version`,
+      `the backup ${name} has format ${format}, and this version of starling reads only formats ${FORMATS.join(" and ")}: use a later version`,
     );
   const parsed = schema.safeParse(raw);
-  if (!parsed.success || parsed.data.partitions.length !== 2 ** parsed.data.layout.partitionBits)
+  if (!parsed.success || !isConsistent(parsed.data))
     throw new InputError("backup-damaged", `the backup ${name} is damaged: its manifest isn't as it was written`);
   return { ...parsed.data, name };
+}
+
+function isConsistent({ format, runs, partitions, layout }: Manifest): boolean {
+  return partitions.length === 2 ** layout.partitionBits && (format === 2) === (runs !== undefined);
 }
 
 /** Returns undefined if the bytes are not JSON. */

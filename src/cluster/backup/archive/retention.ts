@@ -2,7 +2,7 @@ import type { TargetFile } from "../../../runtime/env/backup-target.ts";
 import type { Archive } from "./archive.ts";
 import { gapsIn } from "./chain.ts";
 import { CHUNK_STAYS_MS, filesOf, heldBy } from "./chunk-files.ts";
-import type { Manifest } from "./manifest.ts";
+import type { Manifest, StoredManifest } from "./manifest.ts";
 
 // The retention policy of backups, and garbage collection of the files that no backup refers to.
 
@@ -23,10 +23,10 @@ export function isFullDue(newest: Pick<Manifest, "atMs"> | null, nowMs: number):
 
 /** Removes backups that no time within the last `keepMs` needs, and files that no backup refers to. A file younger than a day stays,
  *  because its backup may still be running. Call this after a full backup: an incremental backup makes nothing removable.
- *  Rejects, having removed nothing, if a manifest or a list of chunks can't be read. */
+ *  Rejects, having removed nothing, if a manifest, or a table of runs or a list of chunks that would stay, can't be read. */
 export async function removeOld(archive: Archive, keepMs: number, nowMs: number): Promise<Removed> {
-  const manifests = await archive.manifests();
-  const old = manifests.slice(0, firstNeeded(manifests, nowMs - keepMs));
+  const manifests = await archive.bareManifests();
+  const old = manifests.slice(0, await firstNeeded(archive, manifests, nowMs - keepMs));
   const files = manifests.slice(old.length).flatMap(filesOf);
   const referenced = await heldBy(archive, files);
   for (const file of files) referenced.add(archive.pathOf(file));
@@ -61,13 +61,11 @@ async function* sparesPutBack(archive: Archive, referenced: ReadonlySet<string>)
 }
 
 /** Returns the index of the last full backup up to this time after which no changes are missing; 0 if there is none. */
-function firstNeeded(manifests: readonly Manifest[], atMs: number): number {
-  const isFull = ({ partitions }: Manifest): boolean => partitions.every(({ rowsAt }) => rowsAt !== null);
-  return Math.max(
-    0,
+async function firstNeeded(archive: Archive, manifests: readonly StoredManifest[], atMs: number): Promise<number> {
+  for (const [at, manifest] of [...manifests.entries()].slice(1).reverse()) {
+    if (manifest.atMs > atMs || manifest.partitions.some(({ rowsAt }) => rowsAt === null)) continue;
     // Another node may have made a backup at the same time, and later backups may continue from that other backup.
-    manifests.findLastIndex(
-      (manifest, at) => manifest.atMs <= atMs && isFull(manifest) && gapsIn(manifests.slice(at)).length === 0,
-    ),
-  );
+    if (gapsIn(await archive.withTables(manifests.slice(at))).length === 0) return at;
+  }
+  return 0;
 }

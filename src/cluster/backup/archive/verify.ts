@@ -1,13 +1,14 @@
-import { VersionVector } from "../../../../crdt/index.ts";
-import { fromBase64, fromUtf8 } from "../../../core/kernel/bytes.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import { fromUtf8 } from "../../../core/kernel/bytes.ts";
 import { mapConcurrently } from "../../../runtime/async/map-concurrently.ts";
 import { type Archive, timeOfManifest } from "./archive.ts";
 import { type Chain, chainTo, firstComplete, gapsIn, lostTimesIn } from "./chain.ts";
 import { filesOf, heldBy } from "./chunk-files.ts";
-import { decodeControl, decodeLog, decodeRows } from "./contents.ts";
+import { decodeControl, decodeLog, decodeRows, decodeRuns } from "./contents.ts";
 import { type Shortfall, shortfallOf } from "./coverage.ts";
 import { type BackupFile, missingObjectsOf, type StoredManifest } from "./manifest.ts";
 import { type Finding, findingOf, readAll } from "./read-manifests.ts";
+import { vectorIn, type WithTable } from "./runs.ts";
 
 // Verifies one archive, so that damage is found before a restore needs the files.
 
@@ -44,11 +45,16 @@ export async function verifyArchive(archive: Archive, digestsOf: DigestsOf | nul
 }
 
 async function verifyOnce(archive: Archive, digestsOf: DigestsOf | null): Promise<Verified> {
-  const { manifests, damaged } = await readAll(archive);
-  const findings = [...damaged, ...missingBackups(archive, manifests, damaged)];
-  const files = new Map(manifests.flatMap((manifest) => filesOf(manifest).map((file) => [archive.pathOf(file), file])));
+  const { manifests: all, damaged } = await readAll(archive);
+  const findings = [...damaged, ...missingBackups(archive, all, damaged)];
+  const files = new Map(all.flatMap((manifest) => filesOf(manifest).map((file) => [archive.pathOf(file), file])));
   findings.push(...(await wrongSizes(archive, files)));
-  if (digestsOf) findings.push(...(await damagedFiles(archive, files, new Set(findings.map(({ file }) => file)))));
+  const toRead = new Map([...files].filter(([, { kind }]) => digestsOf !== null || kind === "runs"));
+  findings.push(...(await damagedFiles(archive, toRead, new Set(findings.map(({ file }) => file)))));
+  const unsound = new Set(findings.map(({ file }) => file));
+  const manifests = await archive.withTables(
+    all.filter(({ runs }) => !runs?.files.some((file) => unsound.has(archive.pathOf(file)))),
+  );
   const firstCompleteAt = firstComplete(manifests);
   // Missing manifests would be reported a second time as gaps.
   if (findings.length === 0) findings.push(...gapsFrom(manifests, firstCompleteAt));
@@ -63,7 +69,7 @@ async function verifyOnce(archive: Archive, digestsOf: DigestsOf | null): Promis
   const unheard = shortfallOf(manifests, Number.POSITIVE_INFINITY)?.without ?? [];
   return {
     ...(unheard.length > 0 && { unheard }),
-    backups: manifests.length,
+    backups: all.length,
     files: files.size + chunks.files,
     sizeBytes: [...files.values()].reduce((sum, { sizeBytes }) => sum + sizeBytes, chunks.sizeBytes),
     fromMs: manifests[firstCompleteAt]?.atMs ?? null,
@@ -143,7 +149,14 @@ async function wrongSizes(archive: Archive, files: ReadonlyMap<string, BackupFil
   });
 }
 
-const DECODERS = { rows: decodeRows, log: decodeLog, control: decodeControl, held: fromUtf8, wanted: fromUtf8 };
+const DECODERS = {
+  rows: decodeRows,
+  log: decodeLog,
+  control: decodeControl,
+  runs: decodeRuns,
+  held: fromUtf8,
+  wanted: fromUtf8,
+};
 
 async function damagedFiles(
   archive: Archive,
@@ -162,7 +175,7 @@ async function damagedFiles(
   return findings.flat();
 }
 
-function gapsFrom(manifests: readonly StoredManifest[], firstCompleteAt: number): Finding[] {
+function gapsFrom(manifests: readonly WithTable[], firstCompleteAt: number): Finding[] {
   if (manifests.length > 0 && firstCompleteAt < 0)
     return [{ kind: "gap", file: null, detail: "no backup has all data: the one with the first rows is missing" }];
   return gapsIn(manifests.slice(firstCompleteAt)).map((error) => findingOf(error, null));
@@ -171,17 +184,18 @@ function gapsFrom(manifests: readonly StoredManifest[], firstCompleteAt: number)
 /** Rebuilds the data of the newest backup, and compares its digests with those in the manifest. */
 async function compareDigests(
   archive: Archive,
-  manifests: readonly StoredManifest[],
+  manifests: readonly WithTable<StoredManifest>[],
   digestsOf: DigestsOf,
 ): Promise<Finding[]> {
   const newest = manifests.length - 1;
-  const { name, partitions } = manifests[newest] as StoredManifest;
+  const manifest = present(manifests[newest], "there are backups");
+  const { name, partitions } = manifest;
   const chain = chainTo(manifests, newest);
   const digests = await digestsOf(archive, chain);
-  const decode = (vector: string): VersionVector => VersionVector.decode(fromBase64(vector));
-  const other = partitions.flatMap(({ digest, to }, partition) => {
+  const other = partitions.flatMap(({ digest }, partition) => {
+    const rowsAt = present(chain.rowsAt[partition], "a chain has all partitions");
     // The rows may come from another node that had more data than the node that made this backup. Then the digests aren't comparable.
-    if (digest === null || digests[partition] === digest || !decode(to).reaches(decode(chain.rowsAt[partition] ?? "")))
+    if (digest === null || digests[partition] === digest || !vectorIn(manifest, partition, "to").reaches(rowsAt))
       return [];
     return [partition];
   });

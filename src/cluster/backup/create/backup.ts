@@ -1,6 +1,12 @@
-import { type Layout, VersionVector } from "../../../../crdt/index.ts";
+import {
+  encodeDifference,
+  type Layout,
+  PACKED_VECTORS_LEVEL,
+  packTable,
+  VersionVector,
+} from "../../../../crdt/index.ts";
 import { present } from "../../../core/kernel/assert.ts";
-import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
+import { toBase64 } from "../../../core/kernel/bytes.ts";
 import type { ActorId } from "../../../core/kernel/ids.ts";
 import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
 import { Unavailable } from "../../../replica/api.ts";
@@ -10,9 +16,10 @@ import { nextTurn, sleep } from "../../../runtime/async/sleep.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import type { Archive } from "../archive/archive.ts";
 import { type Control, encodeControl } from "../archive/contents.ts";
-import type { BackedUpPartition, BackupFile, Manifest, StoredManifest } from "../archive/manifest.ts";
+import type { BackedUpPartition, BackedUpRuns, BackupFile, Manifest, StoredManifest } from "../archive/manifest.ts";
 import { isFullDue } from "../archive/retention.ts";
-import { FileWriter } from "./file-writer.ts";
+import { rowsTag, vectorIn, type WithTable } from "../archive/runs.ts";
+import { FileWriter, putRuns } from "./file-writer.ts";
 import { type ObjectParts, ObjectWriter } from "./objects.ts";
 
 // Takes one full or incremental backup of a running replica. An adaptive throttle watches the lag of the event loop, so that clients take
@@ -51,7 +58,7 @@ export interface BackupOptions {
   readonly archive: Archive;
   readonly env: Pick<Env, "clock" | "timers" | "log">;
   /** The newest backup, which this backup continues; null if there is none. */
-  readonly before: StoredManifest | null;
+  readonly before: WithTable<StoredManifest> | null;
   readonly circumstances: () => BackupMetadata;
   /** Probes the other owners, and reports how much of their writes this node has. */
   readonly owners: () => Promise<Manifest["owners"]>;
@@ -95,10 +102,13 @@ class Backup {
   readonly #throttle: BackupThrottle;
   readonly #files: FileWriter;
   readonly #objects: ObjectWriter | undefined;
-  #chunkBytes = 0;
+  readonly #format: Manifest["format"];
+  /** The stored bytes of chunks and runs. */
+  #otherBytes = 0;
 
   constructor(options: BackupOptions) {
     this.#options = options;
+    this.#format = options.circumstances().featureLevel >= PACKED_VECTORS_LEVEL ? 2 : 1;
     this.#throttle = new BackupThrottle(options.env);
     this.#files = new FileWriter(options.archive, options.layout);
     this.#objects = options.objects && new ObjectWriter(options.objects, options.archive, options.before);
@@ -124,15 +134,19 @@ class Backup {
       progress.partitionsDone += 1;
     }
     const files = [...(await this.#files.end()), control];
-    const partitions = parts.map((part) => describePartition(part, present(now[part.id], "all partitions are there")));
+    const isFull = parts.every(({ rowsAt }) => rowsAt !== null);
+    const { runs, bases } = await this.#tableFor(now, isFull);
+    const partitions = parts.map((part) =>
+      describePartition(part, present(now[part.id], "all partitions are there"), bases[part.id]),
+    );
     const objects = await this.#objects?.end({
-      isFull: parts.every(({ rowsAt }) => rowsAt !== null),
+      isFull,
       isBehind: partitions.some(({ digest }) => digest === null),
       isReconfigured: before?.configuration?.version !== committed.configuration?.version,
       nowMs: atMs,
       isStopped: this.#options.isOver,
       step: (body, storedBytes) => {
-        this.#chunkBytes += storedBytes;
+        this.#otherBytes += storedBytes;
         return this.#step([{ body }]);
       },
     });
@@ -140,7 +154,7 @@ class Backup {
     const manifest: Manifest = {
       ...this.#options.circumstances(),
       owners,
-      format: 1,
+      format: this.#format,
       replica: archive.replica,
       atMs,
       before: before?.name ?? null,
@@ -149,6 +163,7 @@ class Backup {
       layout: this.#options.layout,
       partitions,
       files,
+      runs,
       ...objects,
     };
     await this.#step([]);
@@ -163,13 +178,26 @@ class Backup {
     return archive.put("control", encodeControl({ state, salt, bucketKeys }), undefined, isKept ? before?.files : []);
   }
 
+  /** The table of runs from which this backup's vectors are differences. A full backup needs no file of an earlier one. */
+  async #tableFor(
+    now: readonly RawSnapshot[],
+    isFull: boolean,
+  ): Promise<{ readonly runs?: BackedUpRuns; readonly bases: readonly VersionVector[] }> {
+    const { archive, before, data } = this.#options;
+    if (this.#format === 1) return { bases: [] };
+    if (before?.runs && !isFull) return { runs: { ...before.runs, sizeBytes: 0 }, bases: before.table.vectors };
+    const bases = now.map(({ vector }) => vector);
+    const runs = await putRuns(archive, packTable(data.actors, bases));
+    this.#otherBytes += runs.sizeBytes;
+    return { runs, bases };
+  }
+
   /** Decides where each partition's log continues, and stores the rows of the partitions that must start over. */
   async #begin(now: readonly RawSnapshot[]): Promise<Part[]> {
     const { before, env } = this.#options;
-    const parts = now.map((_, id): Part => {
-      const last = before?.partitions[id];
-      return { id, rowsAt: null, from: last ? VersionVector.decode(fromBase64(last.to)) : new VersionVector() };
-    });
+    const parts = now.map(
+      (_, id): Part => ({ id, rowsAt: null, from: before ? vectorIn(before, id, "to") : new VersionVector() }),
+    );
     const momentOf = ({ id }: Part): RawSnapshot => present(now[id], "all partitions are there");
     const restarted = parts.filter((part) => !before || !isInLog(momentOf(part), part.from));
     await this.#addRows(parts, restarted);
@@ -205,7 +233,7 @@ class Backup {
   }
 
   async #readCopy(copy: RawRows): Promise<void> {
-    const vectors = new Map([...copy.vectors].map(([id, vector]) => [id, vector.encode()]));
+    const vectors = new Map([...copy.vectors].map(([id, vector]) => [id, rowsTag(this.#format, vector)]));
     const vectorOf = (id: number): Uint8Array => present(vectors.get(id), "a copy has rows of its partitions only");
     const empty = new Set(vectors.keys());
     for (;;) {
@@ -244,7 +272,7 @@ class Backup {
   async #step(read: readonly { readonly body: Uint8Array }[]): Promise<void> {
     this.#options.progress.storedBytes = this.#files.files.reduce(
       (sum, { sizeBytes }) => sum + sizeBytes,
-      this.#chunkBytes,
+      this.#otherBytes,
     );
     await this.#throttle.after(read.reduce((sum, { body }) => sum + body.length, 0));
     if (this.#options.isOver()) throw new Unavailable("stopping", "this node is shutting down");
@@ -259,28 +287,31 @@ function isInLog({ vector, floor }: RawSnapshot, from: VersionVector): boolean {
 /** Where this backup's log begins if the log was truncated since the last backup. The log may still have some nodes' changes from before
  *  the rows. Including those changes makes more moments between the two backups restorable. */
 function whereLogBegins(from: VersionVector, rowsAt: VersionVector, { floor }: RawSnapshot): VersionVector {
-  const begin = from.copy();
-  for (const [actor, seq] of rowsAt.entries())
-    if (from.seq(actor) < Math.min(seq, floor.seq(actor))) begin.rise(actor, seq);
-  return begin;
+  const cut = rowsAt.missingFrom(from).filter((missing) => missing.from < floor.seq(missing.actor));
+  return from.with(new Map(cut.map(({ actor, to }) => [actor, to])));
 }
 
 /** Restores begin with the newest rows. Those rows may be missing changes that only an earlier backup's rows have, because this node could
  *  not reach their author. So the log must continue from what the new rows have, and a later backup then stores these changes again. */
 function commonOf(from: VersionVector, rowsAt: VersionVector): VersionVector {
-  return new VersionVector(from.entries().map(([actor, seq]) => [actor, Math.min(seq, rowsAt.seq(actor))] as const));
+  return from.with(new Map(from.missingFrom(rowsAt).map(({ actor }) => [actor, rowsAt.seq(actor)])));
 }
 
 /** Returns a partition's entry in the manifest. This node may be missing entries that the previous backup has. Then the archive has more
  *  than this node, and the digest of the combined data is unknown. */
-function describePartition({ rowsAt, from }: Part, { vector, digest, records }: RawSnapshot): BackedUpPartition {
+function describePartition(
+  { rowsAt, from }: Part,
+  { vector, digest, records }: RawSnapshot,
+  base: VersionVector = new VersionVector(),
+): BackedUpPartition {
+  const textOf = (of: VersionVector): string => toBase64(encodeDifference(of, base));
   const to = from.copy();
   to.join(vector);
   const isSame = vector.reaches(from);
   return {
-    rowsAt: rowsAt && toBase64(rowsAt.encode()),
-    from: toBase64(from.encode()),
-    to: toBase64(to.encode()),
+    rowsAt: rowsAt && textOf(rowsAt),
+    from: textOf(from),
+    to: textOf(to),
     digest: isSame ? digest : null,
     records: isSame ? records : null,
   };

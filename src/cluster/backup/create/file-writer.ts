@@ -1,8 +1,8 @@
 import { type Layout, partitionOf } from "../../../../crdt/index.ts";
 import type { StoredRow } from "../../../storage/store.ts";
 import type { Archive } from "../archive/archive.ts";
-import { encodeLog, encodeRows, type LoggedEntry, type RowsSection } from "../archive/contents.ts";
-import type { BackupFile } from "../archive/manifest.ts";
+import { encodeLog, encodeRows, encodeRuns, type LoggedEntry, type RowsSection } from "../archive/contents.ts";
+import type { BackedUpRuns, BackupFile } from "../archive/manifest.ts";
 
 // Buffers a backup's output, so that it needs neither much memory nor many small files.
 
@@ -11,6 +11,16 @@ const FILE_BYTES = 8 * 2 ** 20;
 
 interface OpenSection extends RowsSection {
   readonly rows: StoredRow[];
+}
+
+/** Stores the parts of a table of runs, in files of about 8 MiB. */
+export async function putRuns(archive: Archive, parts: readonly Uint8Array[]): Promise<BackedUpRuns> {
+  const files: BackupFile[] = [];
+  for (let [first, end] = [0, 0]; first < parts.length; first = end) {
+    for (let bytes = 0; end < parts.length && bytes < FILE_BYTES; end++) bytes += parts[end]?.length ?? 0;
+    files.push(await archive.put("runs", encodeRuns(parts.slice(first, end))));
+  }
+  return { files, sizeBytes: files.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) };
 }
 
 /** Packs rows and log entries into files of about 8 MiB, and stores the files in an archive. */

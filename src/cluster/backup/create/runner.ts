@@ -7,6 +7,7 @@ import type { Env } from "../../../runtime/env/env.ts";
 import { Archive, type ShardName, timeOfManifest } from "../archive/archive.ts";
 import { parseBackupKey } from "../archive/encryption.ts";
 import { missingObjectsOf, missingObjectsText, type StoredManifest } from "../archive/manifest.ts";
+import { TableReader } from "../archive/runs.ts";
 import { ArchiveWatch, type LocalState } from "./archive-watch.ts";
 import { type BackupOptions, type BackupProgress, makeBackup } from "./backup.ts";
 import type { ObjectParts } from "./objects.ts";
@@ -76,6 +77,8 @@ export interface RunOptions extends Pick<BackupOptions, "circumstances" | "owner
 export class BackupRunner {
   readonly #options: RunOptions;
   readonly watch: ArchiveWatch;
+  /** Keeps the table of the current chain, so that a node reads it only once. */
+  readonly #tables: TableReader;
   #isStopped = false;
   /** The most recent backup. */
   last: BackupRun | null = null;
@@ -88,6 +91,7 @@ export class BackupRunner {
 
   constructor(options: RunOptions) {
     this.#options = options;
+    this.#tables = new TableReader(options.data.actors);
     this.watch = new ArchiveWatch(options.env, options.localState);
   }
 
@@ -168,12 +172,14 @@ export class BackupRunner {
       await this.watch.saw(to, archive.folder, oldestMs);
   }
 
-  /** The backup that the next backup continues. If its manifest can't be read, the next backup starts a new chain. */
-  async #readPrevious(archive: Archive, newest: NewestBackup | null): Promise<StoredManifest | null> {
+  /** The backup that the next backup continues. If its manifest or its table of runs can't be read, the next backup starts a new chain. */
+  async #readPrevious(archive: Archive, newest: NewestBackup | null): Promise<BackupOptions["before"]> {
     if (newest === null) return null;
     try {
       const manifest = await archive.manifest(newest.name);
-      return manifest.layout.partitionBits === this.#options.layout.partitionBits ? manifest : null;
+      if (manifest.layout.partitionBits !== this.#options.layout.partitionBits) return null;
+      const [previous = null] = await this.#tables.read(archive, [manifest]);
+      return previous;
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
       this.#options.env.log.warn("backup.begins-anew", { after: newest.name, reason: error.message });

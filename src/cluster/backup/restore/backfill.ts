@@ -1,6 +1,7 @@
-import { decodeEntry, includes, VersionVector } from "../../../../crdt/index.ts";
-import { fromBase64 } from "../../../core/kernel/bytes.ts";
+import { decodeEntry, includes, PACKED_VECTORS_LEVEL, VersionVector } from "../../../../crdt/index.ts";
+import { fromBase64, utf8 } from "../../../core/kernel/bytes.ts";
 import { type ActorId, parseActorId } from "../../../core/kernel/ids.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import { readableOf } from "../../../replica/encryption/envelope.ts";
 import { allShards, EVERYWHERE, type Shard } from "../../placement/shard-map.ts";
 import type { Archive } from "../archive/archive.ts";
@@ -11,6 +12,9 @@ import { type Receiver, replay } from "./log-replay.ts";
 import { type ObjectRecord, offerChunks, type SendRequest } from "./objects.ts";
 
 // Backfills a running cluster from the backed-up log, to recover writes that only a lost node had.
+
+/** The most runs whose seqs one request may ask for. */
+export const OFFER_RUNS_MAX = 1_000;
 
 export interface Offered {
   /** Changes that only the backups had. */
@@ -29,7 +33,7 @@ export async function offer(archive: Archive, send: SendRequest): Promise<Offere
   const objects: { lacking?: readonly ObjectRecord[] } = {};
   const offerTo = async (shard: Shard): Promise<Offered> => {
     const shardArchive = locations.archiveOf(shard);
-    const offered = await offerToReplica(shardArchive, receiverOf(shard, locations.newest.cluster.saltProof, send));
+    const offered = await offerToReplica(shardArchive, receiverOf(shard, locations.newest, send));
     if ((await shardArchive.manifests()).some(({ chunks }) => chunks))
       objects.lacking = (objects.lacking ?? []).concat(await offerChunks(shardArchive, shard, send));
     return offered;
@@ -50,52 +54,85 @@ export async function offer(archive: Archive, send: SendRequest): Promise<Offere
   return { taken, waiting, leftOut, ...objects };
 }
 
-function receiverOf({ number }: Shard, proof: string, send: SendRequest): Receiver {
+function receiverOf({ number }: Shard, { cluster, featureLevel }: ControlState, send: SendRequest): Receiver {
   const isShard = number !== EVERYWHERE.number;
-  const receive = async (entries: readonly LoggedEntry[]): Promise<OfferResponse> => {
-    const path = `/cluster/offer?proof=${proof}${isShard ? `&shard=${number}` : ""}`;
-    return (await (await send("POST", path, encodeLog(entries))).json()) as OfferResponse;
+  const post = async (query: string, body: Uint8Array): Promise<OfferResponse> => {
+    const path = `/cluster/offer?proof=${cluster.saltProof}${isShard ? `&shard=${number}` : ""}${query}`;
+    return (await (await send("POST", path, body)).json()) as OfferResponse;
   };
-  const written = async (): Promise<readonly VersionVector[]> =>
-    isShard
-      ? (await receive([])).vectors.map((text) => VersionVector.decode(fromBase64(text)))
+  const receive = (entries: readonly LoggedEntry[]): Promise<OfferResponse> => post("", encodeLog(entries));
+  const ofRuns = async (runs: ReadonlySet<ActorId>): Promise<readonly VersionVector[]> => {
+    const [left, vectors] = [[...runs], [] as VersionVector[]];
+    do {
+      const response = await post("&runs=true", utf8(left.splice(0, OFFER_RUNS_MAX).join("\n")));
+      joinInto(vectors, vectorsOf(response));
+    } while (left.length > 0);
+    return vectors;
+  };
+  // Earlier releases can only send the vectors of all runs.
+  const ofAll = async (runs: ReadonlySet<ActorId>): Promise<readonly VersionVector[]> => {
+    const response = await receive([]);
+    const all = isShard
+      ? vectorsOf(response)
       : vectorsIn((await (await send("GET", "/v1/partitions")).json()) as PartitionsResponse);
-  return { receive, written };
+    return all.map((vector) => restrictedTo(runs, vector));
+  };
+  return { receive, written: featureLevel >= PACKED_VECTORS_LEVEL ? ofRuns : ofAll };
+}
+
+/** The entries that a vector has for these runs. */
+export function restrictedTo(runs: Iterable<ActorId>, vector: VersionVector): VersionVector {
+  return new VersionVector([...runs].map((run) => [run, vector.seq(run)] as const).filter(([, seq]) => seq > 0));
+}
+
+function joinInto(vectors: VersionVector[], more: readonly VersionVector[]): void {
+  for (const [partition, vector] of more.entries())
+    if (vectors[partition]) vectors[partition].join(vector);
+    else vectors[partition] = vector;
 }
 
 async function offerToReplica(archive: Pick<Archive, "get" | "manifests">, receiver: Receiver): Promise<Offered> {
-  // An empty request fails at once if the backups belong to another cluster.
-  await receiver.receive([]);
-  const vectors = await receiver.written();
+  // This fails at once if the backups belong to another cluster.
+  await receiver.written(new Set());
   const offered = new Set<string>();
-  const { length: waiting } = await replay(receiver, missingEntries(archive, vectors, offered));
+  const { length: waiting } = await replay(receiver, missingEntries(archive, receiver, offered));
   return { taken: offered.size - waiting, waiting };
 }
 
-/** Yields the log entries that these vectors don't cover, file by file, and adds their ids to `offered`. */
+/** Yields the log entries that the receiver was missing, file by file, and adds their ids to `offered`. */
 async function* missingEntries(
   archive: Pick<Archive, "get" | "manifests">,
-  vectors: readonly VersionVector[],
+  receiver: Receiver,
   offered: Set<string>,
 ): AsyncGenerator<readonly LoggedEntry[]> {
-  const seen = new Set<string>();
+  const [seen, knownRuns, vectors] = [new Set<string>(), new Set<ActorId>(), [] as VersionVector[]];
   for (const { files } of await archive.manifests())
     for (const file of files) {
       if (file.kind !== "log" || seen.has(file.name)) continue;
       seen.add(file.name);
-      const entries = decodeLog(await archive.get(file)).filter(({ partition, body }) => {
-        const [entry, vector] = [decodeEntry(readableOf(body)), vectors[partition]];
-        const isMissing = vector !== undefined && !includes(vector, entry);
-        if (isMissing) offered.add(`${partition} ${entry.actor} ${entry.first}`);
-        return isMissing;
+      const all = decodeLog(await archive.get(file)).map((logged) => ({
+        logged,
+        entry: decodeEntry(readableOf(logged.body)),
+      }));
+      const runs = new Set(all.map(({ entry }) => entry.actor).filter((run) => !knownRuns.has(run)));
+      if (runs.size > 0) joinInto(vectors, await receiver.written(runs));
+      for (const run of runs) knownRuns.add(run);
+      const missing = all.filter(({ logged: { partition }, entry }) => {
+        const vector = vectors[partition];
+        return vector !== undefined && !includes(vector, entry);
       });
-      if (entries.length > 0) yield entries;
+      for (const { logged, entry } of missing) offered.add(`${logged.partition} ${entry.actor} ${entry.first}`);
+      if (missing.length > 0) yield missing.map(({ logged }) => logged);
     }
+}
+
+function vectorsOf({ vectors }: OfferResponse): VersionVector[] {
+  return vectors.map((text) => VersionVector.decode(fromBase64(text)));
 }
 
 interface OfferResponse {
   readonly gaps: readonly unknown[];
-  /** Only from a shard. */
+  /** In response to `runs`, and from a shard in response to an empty request. */
   readonly vectors: readonly string[];
 }
 

@@ -12,6 +12,7 @@ import { chainFor, newestConfigured } from "../archive/chain.ts";
 import { decodeControl } from "../archive/contents.ts";
 import { type Shortfall, shortfallOf } from "../archive/coverage.ts";
 import type { StoredManifest } from "../archive/manifest.ts";
+import type { WithTable } from "../archive/runs.ts";
 import { isNewer, lackingText } from "../archive/shards.ts";
 import { RefusedMoment, withWorkingTime } from "./other-moments.ts";
 import { type DatedPlan, type Plan, planRestore, type RestoreSource, stateIn } from "./plan.ts";
@@ -63,7 +64,9 @@ export class BucketLocations {
   readonly configuredMs: number;
   readonly #stateMs: number;
   readonly #archive: Archive;
-  readonly #manifests: readonly StoredManifest[];
+  /** Kept, so that each table of runs is read once. */
+  readonly #shardArchives = new Map<number, Archive>();
+  readonly #manifests: readonly WithTable<StoredManifest>[];
   readonly #shardBackups: readonly ShardBackups[];
 
   /** Throws InputError `before-first-backup`, and for a manifest that is damaged. @param atMs Infinity: the newest data */
@@ -92,7 +95,12 @@ export class BucketLocations {
   }
 
   private constructor(
-    given: { archive: Archive; atMs: number; manifests: readonly StoredManifest[]; found: readonly ShardBackups[] },
+    given: {
+      archive: Archive;
+      atMs: number;
+      manifests: readonly WithTable<StoredManifest>[];
+      found: readonly ShardBackups[];
+    },
     then: DatedState,
     next: DatedState | null,
     newest: DatedState,
@@ -131,7 +139,11 @@ export class BucketLocations {
   }
 
   archiveOf(shard: Shard): RestoreSource & Pick<Archive, "manifests"> {
-    if (shard.number !== EVERYWHERE.number) return this.#archive.ofShard(shard);
+    if (shard.number !== EVERYWHERE.number) {
+      const ofShard = this.#shardArchives.get(shard.number) ?? this.#archive.ofShard(shard);
+      this.#shardArchives.set(shard.number, ofShard);
+      return ofShard;
+    }
     const archive = this.#archive;
     return {
       get: (file) => archive.get(file),

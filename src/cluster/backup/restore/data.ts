@@ -1,17 +1,20 @@
-import { decodeEntry, includes, VersionVector } from "../../../../crdt/index.ts";
+import { decodeEntry, includes } from "../../../../crdt/index.ts";
 import { Policies } from "../../../core/conflicts/policy.ts";
-import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
-import { type NodeId, nodeOfActor, type Region, startOfActor } from "../../../core/kernel/ids.ts";
+import { present } from "../../../core/kernel/assert.ts";
+import { equalBytes } from "../../../core/kernel/bytes.ts";
+import { type NodeId, type Region } from "../../../core/kernel/ids.ts";
 import { BucketKeys, SAVED_RELEASES } from "../../../replica/encryption/bucket-keys.ts";
 import { forRestoredRows, type KeptKey } from "../../../replica/encryption/kept-keys.ts";
 import { Replica } from "../../../replica/replica.ts";
 import { isAuxRow, recordOfAuxRow } from "../../../replica/rows/aux-rows.ts";
+import { VectorPacker } from "../../../replica/rows/stored-vectors.ts";
 import { ReplicaSet } from "../../../replica/types/replica-set.ts";
 import type { Config } from "../../../runtime/config/types.ts";
 import type { Env } from "../../../runtime/env/env.ts";
 import { BUCKET_KEY } from "../../../storage/blobs/manifest.ts";
 import { closeAll } from "../../../storage/close-all.ts";
-import { type Commit, commitOf, type RowKey } from "../../../storage/store.ts";
+import { type Commit, commitOf, type RowKey, type Store } from "../../../storage/store.ts";
+import type { Chain } from "../archive/chain.ts";
 import { decodeLog, decodeRows, type LoggedEntry } from "../archive/contents.ts";
 import { replay } from "./log-replay.ts";
 import type { Plan } from "./plan.ts";
@@ -124,9 +127,8 @@ async function* entriesOf(
 function wantedBy({ chain: { upTo }, atMs }: Plan): (entry: LoggedEntry) => boolean {
   const moment = new PointInTime(atMs);
   if (upTo === null) return (entry) => moment.has(entry);
-  const vectors = upTo.map((text) => VersionVector.decode(fromBase64(text)));
   return ({ partition, body }) => {
-    const vector = vectors[partition];
+    const vector = upTo[partition];
     return vector !== undefined && includes(vector, decodeEntry(body));
   };
 }
@@ -149,24 +151,40 @@ async function fillRows<T>(
     await store.load();
     for (const file of chain.rows)
       for (const { partition, vector, rows } of decodeRows(await plan.archive.get(file))) {
-        if (toBase64(vector) !== chain.rowsAt[partition]) continue;
+        if (!equalBytes(vector, present(chain.rowsTags[partition], "a partition is one of the layout"))) continue;
         const wanted = rows.filter(isWanted);
         for (let at = 0; at < wanted.length; at += ROWS_AT_ONCE)
           await store.commit(commitOf({ rows: wanted.slice(at, at + ROWS_AT_ONCE) }));
       }
-    const vectors = chain.rowsAt.flatMap((text, partition) =>
-      VersionVector.decode(fromBase64(text))
-        .entries()
-        .map(([actor, seq]) => ({ partition, actor, seq })),
-    );
-    const own = vectors.filter(({ actor }) => nodeOfActor(actor) === config.node.id);
-    const sinceMs = Math.max(Math.floor(env.clock.wallMs()), ...own.map(({ actor }) => startOfActor(actor) + 1));
-    // A floor without sums makes the next start recompute the sums from the rows.
-    const settings = settingsOf(plan, sinceMs, withoutSecrets === true);
-    await store.commit(commitOf({ vectors, floors: vectors, settings }));
+    await putVectors(store, plan);
+    await store.commit(commitOf({ settings: settingsOf(plan, startAfterAll(chain, env), withoutSecrets === true) }));
   } finally {
     await store.close();
   }
+}
+
+/** Stores the vectors of the rows, which are also the floors of the empty log. A floor without sums makes the next start recompute the
+ *  sums from the rows. */
+async function putVectors(store: Store, { chain: { rowsAt, actors }, newest }: Plan): Promise<void> {
+  const packer = new VectorPacker(newest);
+  for (const [id, vector] of rowsAt.entries()) {
+    const partition = { id, state: { vector, floor: vector }, actors, packed: null };
+    if (packer.isDue(partition)) {
+      const { packed, onSaved } = packer.pack(partition, partition.state);
+      await store.commit(commitOf({ packed }));
+      onSaved();
+    } else {
+      const vectors = vector.entries().map(([actor, seq]) => ({ partition: id, actor, seq }));
+      await store.commit(commitOf({ vectors, floors: vectors }));
+    }
+  }
+}
+
+/** A time after the start of each run in the backups, even if this machine's clock is behind. The restored node's runs begin later. */
+function startAfterAll({ actors }: Chain, { clock }: Env): number {
+  let sinceMs = Math.floor(clock.wallMs());
+  for (let number = 0; number < actors.size; number++) sinceMs = Math.max(sinceMs, actors.startAt(number) + 1);
+  return sinceMs;
 }
 
 /** No node may keep using its old shares of counters with bounds, because it may have used them up after the backup. So `countsSince`

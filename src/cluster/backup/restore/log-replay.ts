@@ -1,5 +1,6 @@
 import { decodeEntry, includes, type VersionVector } from "../../../../crdt/index.ts";
 import { present } from "../../../core/kernel/assert.ts";
+import type { ActorId } from "../../../core/kernel/ids.ts";
 import { readableOf } from "../../../replica/encryption/envelope.ts";
 import type { LoggedEntry } from "../archive/contents.ts";
 
@@ -12,8 +13,8 @@ const BYTES_AT_ONCE = 4 * 2 ** 20;
 /** Accepts log entries in the format that nodes send to each other. */
 export interface Receiver {
   receive(entries: readonly LoggedEntry[]): Promise<{ readonly gaps: readonly unknown[] }>;
-  /** What the receiver has applied, as one vector for each partition. */
-  written(): readonly VersionVector[] | Promise<readonly VersionVector[]>;
+  /** What the receiver has applied, as one vector for each partition. The vectors may leave out all runs but these. */
+  written(runs: ReadonlySet<ActorId>): readonly VersionVector[] | Promise<readonly VersionVector[]>;
 }
 
 /** Sends backed-up log entries to a receiver. An entry can depend on entries of a later file. Such an entry is buffered here, because
@@ -40,7 +41,7 @@ async function deliver(receiver: Receiver, entries: readonly LoggedEntry[]): Pro
     hasGaps ||= gaps.length > 0;
   }
   if (!hasGaps) return [];
-  const vectors = await receiver.written();
+  const vectors = await receiver.written(new Set(sorted.map(({ body }) => decodeEntry(readableOf(body)).actor)));
   return sorted.filter(({ partition, body }) => {
     const vector = present(vectors[partition], "an entry's partition is one of the layout");
     return !includes(vector, decodeEntry(readableOf(body)));

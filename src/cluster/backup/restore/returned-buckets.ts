@@ -4,7 +4,7 @@ import { ENDED_MOVES_MAX } from "../../../core/metadata/moves.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { Chain } from "../archive/chain.ts";
 import { shortfallOf } from "../archive/coverage.ts";
-import type { Manifest } from "../archive/manifest.ts";
+import type { WithTable } from "../archive/runs.ts";
 
 // Pure: truncates the replayed log before a bucket returns. A bucket that leaves a replica and returns is written there again, with
 // the old times of its values. In the log these entries look like late writes from before the restored moment.
@@ -39,7 +39,7 @@ export function firstReturn(
 export function chainBefore(
   bucketReturn: BucketReturn,
   chain: Chain,
-  manifests: readonly Manifest[],
+  manifests: readonly WithTable[],
   atMs: number,
 ): Chain {
   const earlier = manifests.filter((manifest) => manifest.atMs < bucketReturn.startedAtMs);

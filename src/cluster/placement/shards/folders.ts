@@ -41,9 +41,9 @@ export async function shardInFolder(
   const [, home, index] = FOLDER.exec(name) ?? [];
   if (home === undefined) return null;
   const store = await disk.openStore(folderOf(config, name), "shard");
-  const { settings, lastPos, vectors } = await store.load().finally(() => store.close());
+  const { settings, lastPos, vectors, packed } = await store.load().finally(() => store.close());
   const mark = settings.get(SHARD_NOTE);
-  if (mark === undefined) return lastPos === 0 && vectors.length === 0 ? "empty" : null;
+  if (mark === undefined) return lastPos === 0 && vectors.length === 0 && !packed ? "empty" : null;
   const shard = { home, index: Number(index), name, number: Number(mark.split(" ")[1]) };
   return markOf(config, shard) === mark ? shard : null;
 }
