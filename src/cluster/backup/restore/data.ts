@@ -2,7 +2,7 @@ import { decodeEntry, includes } from "../../../../crdt/index.ts";
 import { Policies } from "../../../core/conflicts/policy.ts";
 import { present } from "../../../core/kernel/assert.ts";
 import { equalBytes } from "../../../core/kernel/bytes.ts";
-import { type NodeId, type Region } from "../../../core/kernel/ids.ts";
+import type { NodeId, Region } from "../../../core/kernel/ids.ts";
 import { BucketKeys, SAVED_RELEASES } from "../../../replica/encryption/bucket-keys.ts";
 import { forRestoredRows, type KeptKey } from "../../../replica/encryption/kept-keys.ts";
 import { Replica } from "../../../replica/replica.ts";

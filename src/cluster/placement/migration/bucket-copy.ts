@@ -11,7 +11,7 @@ import { MigratedEdits } from "./document-edits.ts";
 import { afterMove, shardsNamed, staying } from "./homes.ts";
 import { hasEnded } from "./retired-actors.ts";
 import { allOf } from "./rpc-client.ts";
-import { type MigrationRequest, type MigrationResponse, type Packed, type Vectors } from "./rpc-messages.ts";
+import type { MigrationRequest, MigrationResponse, Packed, Vectors } from "./rpc-messages.ts";
 
 // The data transfer of an online migration: a bulk copy, then rounds that catch up with the changes.
 
