@@ -16,7 +16,7 @@ const state = { featureLevel: 5, members: new Map(), moves: new Map() } as unkno
 
 /** Two partitions. They differ between calls only in the seq of an early run in the second one. */
 const vectorsWith = (seq: number): VersionVector[] =>
-  [5, seq].map((early) => new VersionVector(RUNS.map((run) => [run, run === EARLY ? early : 5])));
+  [5, seq].map((early) => new VersionVector(RUNS.map((run) => [run, 5])).with(new Map([[EARLY, early]])));
 const entriesOf = (vectors: readonly VersionVector[] | null) => vectors?.map((vector) => vector.entries());
 
 function linkedCodecs() {
@@ -58,8 +58,8 @@ it.each([4, 5])(
     const remember = async (name: string, value: string): Promise<boolean> => Boolean(remembered.set(name, value));
     const startWith = (seq: number): CutoverWatermarks =>
       new CutoverWatermarks({ remembered, remember }, { actors: new ActorIndex(), vectors: () => vectorsWith(seq) });
-    await startWith(7).keep({ ...state, featureLevel }, 1, vectorsWith(6));
+    await startWith(7).keep({ ...state, featureLevel }, 1, vectorsWith(0));
     await startWith(8).prepare(state);
-    expect(entriesOf(startWith(9).of(1))).toEqual(entriesOf(vectorsWith(6)));
+    expect(entriesOf(startWith(9).of(1))).toEqual(entriesOf(vectorsWith(0)));
   },
 );
