@@ -22,6 +22,7 @@ const HELP = `Simulates whole clusters under faults, and checks them.
       --promises a,b                            customers who rely on these, on all, or on none
       --homes yes|no                            with the clients' buckets in a home, as half of the seeds have them
       --moves yes|no|reshard                    with a home and moves of the clients' bucket, as a quarter of the seeds
+      --past-runs N                             the cluster has had N runs before, as one in seven seeds has thousands
       --small                                   some seconds instead of ten minutes
   npm run -s sim -- --seed 42 --trace FILE      writes every event as a line of JSON: {ms, node, kind, detail}`;
 
@@ -101,6 +102,7 @@ function parse(args: readonly string[]): Asked | string {
     promises: text,
     homes: text,
     moves: text,
+    "past-runs": text,
     small: flag,
     shrink: flag,
     trace: text,
@@ -112,7 +114,7 @@ function parse(args: readonly string[]): Asked | string {
     const range = values.seeds ?? values.seed;
     if (values.help || range === undefined) return HELP;
     const [first, last] = seedsOf(range);
-    const { "until-ms": until, "more-faults": more, "heartbeat-ms": heartbeat } = values;
+    const { "until-ms": until, "more-faults": more, "heartbeat-ms": heartbeat, "past-runs": past } = values;
     const plan = {
       ...(values.nodes !== undefined && { nodes: within("nodes", values.nodes, 1, 12) }),
       ...(values.regions !== undefined && { regions: within("regions", values.regions, 1, 3) }),
@@ -130,6 +132,7 @@ function parse(args: readonly string[]): Asked | string {
         moves: values.moves === "reshard" ? ("reshard" as const) : isYes("moves", values.moves),
       }),
       ...(values.promises !== undefined && { promises: promisesOf(values.promises) }),
+      ...(past !== undefined && { pastRuns: within("past-runs", past, 0, 100_000) }),
       ...(values.small && { small: true }),
     };
     const traceFile = values.trace === "" ? undefined : values.trace;

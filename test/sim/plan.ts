@@ -70,6 +70,8 @@ export interface Plan {
   readonly home: HomePlan | null;
   /** Null: each bucket stays where it is. */
   readonly moves: MovePlan | null;
+  /** How many runs the cluster has had before the clients begin. */
+  readonly pastRuns: number;
 }
 
 /** Clients come in waves: a few hundred requests spread evenly over ten minutes would hardly ever meet. */
@@ -112,6 +114,8 @@ export interface PlanOptions {
   readonly homes?: boolean;
   /** In half of the seeds with a home the clients' bucket moves, unless told. True gives each seed a home. */
   readonly moves?: boolean | "reshard";
+  /** One in seven seeds has thousands, unless told. */
+  readonly pastRuns?: number;
   /** Ends the busy time early, all before being as without it: where a failure is cut short. */
   readonly untilMs?: number;
 }
@@ -148,6 +152,9 @@ const DEVICES_AT = 7;
 /** One in so many has reads with a bound on their staleness. */
 const BOUNDED_EACH = 8;
 const BOUNDED_AT = 6;
+/** One in so many seeds begins with an old cluster. */
+const OLD_EACH = 7;
+const OLD_AT = 4;
 const isAway = (fault: Fault): boolean => fault === "away";
 
 export function drawPlan(options: PlanOptions): Plan {
@@ -204,6 +211,7 @@ export function drawPlan(options: PlanOptions): Plan {
     promises,
     home,
     moves: ofMoves && home && drawMoves(ofMoves, home),
+    pastRuns: options.pastRuns ?? (options.seed % OLD_EACH === OLD_AT ? 2_000 + (options.seed % 1_000) : 0),
   };
 }
 

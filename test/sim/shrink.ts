@@ -188,6 +188,7 @@ export function commandOf({ seed, small, ...options }: PlanOptions): string {
     promises: promises && (promises.join(",") || "none"),
     homes: homes === undefined ? undefined : homes ? "yes" : "no",
     moves: typeof moves !== "boolean" ? moves : moves ? "yes" : "no",
+    "past-runs": options.pastRuns,
     "until-ms": untilMs,
   };
   const given = Object.entries(flags).flatMap(([name, value]) => (value === undefined ? [] : [`--${name} ${value}`]));

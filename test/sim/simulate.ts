@@ -19,6 +19,7 @@ import { SEGMENT_MS_MAX } from "./links.ts";
 import { CALM_RAFT, SUCCESSOR } from "./move-plan.ts";
 import { MoveWatch } from "./move-watch.ts";
 import { Operator } from "./operator.ts";
+import { type Age, age } from "./past-runs.ts";
 import type { Plan, PlanOptions } from "./plan.ts";
 import { drawPlan } from "./plan.ts";
 import { Replicas, type SimReplica } from "./replicas.ts";
@@ -63,6 +64,13 @@ const RUN_MS_PER_BYTE = 500;
 function smallCopies({ near, busyMs }: Plan): typeof SMALL_COPIES {
   const enough = [(near?.rowBytes ?? 0) / ANSWERS_PER_ROW, busyMs / RUN_MS_PER_BYTE];
   return { ...SMALL_COPIES, answerBytes: Math.ceil(Math.max(SMALL_COPIES.answerBytes, ...enough)) };
+}
+
+/** A tenth of the runs are of former members. In half of the seeds, one node has never received some entries of earlier runs, and in a
+ *  third the disks are as an earlier release left them. */
+function pastOf({ seed, pastRuns, nodes }: Plan): Age {
+  const behind = seed % 2 === 0 ? nodes[seed % nodes.length]?.name : undefined;
+  return { runs: pastRuns, former: Math.floor(pastRuns / 10), behind, isUnpacked: seed % 3 === 0 };
 }
 
 /** One seed: a cluster, clients and faults as it draws them, then all checks. Never rejects. */
@@ -174,11 +182,12 @@ class Run {
       if (!trouble.mayStop(name)) this.#violations.add("nodes go on", `${name} stopped by itself: ${reason}`);
       void trouble.revive(name);
     };
-    const { home } = this.#plan;
-    await (home ? founded(this.#cluster) : this.#cluster.startAll());
+    const { home, pastRuns } = this.#plan;
+    await (home || pastRuns > 0 ? founded(this.#cluster) : this.#cluster.startAll());
     for (const [name, settings] of this.#replicas.homes)
       if (name !== SUCCESSOR) await setHome(this.#cluster, name, settings);
     this.#hasHome = home !== null;
+    if (pastRuns > 0) await age(this.#cluster, pastOf(this.#plan));
     const token = this.#plan.isSecured ? await this.#makeToken() : null;
     await this.#customers.prepare(kernel.nowMs);
     void this.#stability.run(this.#plan.pace.heartbeatMs);
