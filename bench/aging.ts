@@ -62,12 +62,14 @@ async function compare(nodes: readonly BenchNode[]): Promise<[Costs, Costs]> {
 /** Restarts the nodes with so many more runs, and measures them. */
 async function measure(nodes: readonly BenchNode[], runs: number): Promise<Costs> {
   const [first, , last] = nodes as [BenchNode, BenchNode, BenchNode];
-  progress(`measuring after ${runs} past runs`);
+  const step = (what: string): void => progress(`after ${runs} past runs: ${what}`);
+  step("stopping the nodes");
   await untilLogsAreCut(nodes);
   await Promise.all(nodes.map((node) => node.stop()));
   const bytesBefore = statSync(join(first.dataDir, "data.db")).size;
   if (runs > 0) for (const node of nodes) await addPastRuns(node, runs);
   const diskBytes = statSync(join(first.dataDir, "data.db")).size - bytesBefore;
+  step("starts");
   await Promise.all(nodes.map(start));
   const starts: number[] = [];
   for (let n = 0; n < SIZE.starts; n++) {
@@ -75,10 +77,12 @@ async function measure(nodes: readonly BenchNode[], runs: number): Promise<Costs
     await start(first);
     starts.push(cpuSecondsOf(first));
   }
+  step("requests");
   const readBytes = (await bytesDuring(nodes, () => readAtQuorum(first))) / READS;
   const requestSeconds = await secondsOfRequest(nodes);
   const residentBytes = 1024 * Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${first.pid}/status`, "utf8"))?.[1]);
   await untilLogsAreCut(nodes);
+  step("an empty node");
   await last.stop();
   rmSync(last.dataDir, { recursive: true });
   const records = await recordsAt(first);

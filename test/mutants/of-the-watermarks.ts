@@ -12,7 +12,7 @@ const by = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/staleness.te
 const inRegions = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/many-regions.test.ts", named });
 
 export const ofTheWatermarks: readonly Mutant[] = [
-  watermarks("watermark-overtakes-entries", by(/entries don't come/), [" && this.#options.runs.has(watermark);", ";"]),
+  watermarks("watermark-overtakes-entries", by(/entries don't come/), ["this.#options.runs.has(watermark) && ", ""]),
   inFile("src/replica/watermarks/pending.ts")("watermark-goes-on-after-a-gap", by(/only the last/), [
     "this.#queue.pop();",
     "timed = { ...(this.#queue.pop() ?? timed), made: timed.made };",

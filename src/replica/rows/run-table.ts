@@ -29,9 +29,15 @@ export function digestOfText(text: string): number {
   return digestOfSeqs(text, []);
 }
 
+const AFTER_SLASH = fnv1a(utf8("/"));
+
 function digestOfSeqs(name: string, seqs: readonly number[]): number {
-  let [a, b] = [fnv1a(utf8(name)), fnv1a(utf8(`/${name}`))];
-  for (const seq of seqs) [a, b] = [mixed(a, seq >>> 0), mixed(b, mixed(seq >>> 0, Math.floor(seq / 2 ** 32)))];
+  const bytes = utf8(name);
+  let [a, b] = [fnv1a(bytes), fnv1a(bytes, AFTER_SLASH)];
+  for (const seq of seqs) {
+    a = mixed(a, seq >>> 0);
+    b = mixed(b, mixed(seq >>> 0, Math.floor(seq / 2 ** 32)));
+  }
   return a * 2 ** 16 + (mixed(b, a) >>> 16);
 }
 

@@ -103,7 +103,8 @@ export class Watermarks {
   /** @param made its writer made it at this moment of this node's clocks, or later */
   take(node: NodeId, watermark: Watermark, made: Instant): void {
     const { actor, ownDigest } = watermark;
-    const isReached = (): boolean => this.#digests.own(node, actor) === ownDigest && this.#options.runs.has(watermark);
+    // In this order, because the digest of all earlier runs must be computed again after each snapshot that a new node installs.
+    const isReached = (): boolean => this.#options.runs.has(watermark) && this.#digests.own(node, actor) === ownDigest;
     const now = this.#now();
     // Clocks run at slightly different rates, so `made` may be in the future.
     this.#take(node, { watermark, made: made.monotonicMs > now.monotonicMs ? now : made, isReached });
