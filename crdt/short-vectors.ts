@@ -24,7 +24,7 @@ export interface Cutoffs {
 const NO_CUTOFFS: Cutoffs = { owners: [], beforeMs: [0] };
 
 /** The numbers of each group's runs, in order of their starts. */
-function groupsOf(index: ActorIndex, owners: readonly string[]): (readonly number[])[] {
+export function groupsOf(index: ActorIndex, owners: readonly string[]): (readonly number[])[] {
   return [...owners.map((owner) => index.runsOf(owner)), index.runsOfOthers(owners)];
 }
 

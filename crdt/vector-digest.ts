@@ -34,6 +34,10 @@ export class VectorDigest {
     this.#high = (this.#high + other.#high) | 0;
   }
 
+  get words(): readonly [number, number] {
+    return [this.#low >>> 0, this.#high >>> 0];
+  }
+
   bytes(): Uint8Array {
     const bytes = new Uint8Array(VECTOR_DIGEST_BYTES);
     for (let i = 0; i < 4; i++) {

@@ -56,6 +56,7 @@ function open(deps: DatabaseDeps, shard: Shard, policies: Policies, idempotency:
     salt,
     clusterId,
     endedRuns: deps.replica.owners.endedRuns,
+    lines: deps.replica.lines,
     shard,
     featureLevel: () => deps.replica.owners.featureLevel,
   });

@@ -7,6 +7,7 @@ import type { FollowerSync } from "./peers/follower-sync.ts";
 import type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
+import type { Lines } from "./read/lines.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
 import type {
   Deletion,
@@ -31,11 +32,13 @@ export { levelOf as roomLevelOf } from "./limits/disk-space.ts";
 export type { FollowerRpc } from "./peers/follower-rpc.ts";
 export type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 export type { ReplicaEvent } from "./read/event-bus.ts";
+export { type Lines, START_BITS_MODULUS } from "./read/lines.ts";
 export { dotsIn } from "./read/log-positions.ts";
 export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.ts";
 export { detoursOf } from "./status/detours.ts";
 export { isPlaceholder, placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
 export { mustBeOpen } from "./types/bucket-rules.ts";
+export { isLine, LINE_DETAILS } from "./types/line.ts";
 export * from "./types/records.ts";
 export { RetiredActors, type RunsBefore } from "./types/retired-actors.ts";
 export type * from "./types/status.ts";
@@ -60,6 +63,8 @@ export interface ReplicaApi {
   readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "refresh" | "join" | "secondCopy">;
   /** Knows how stale this replica can be, and waits until it is fresh enough. */
   readonly watermarks: Pick<Watermarks, "stalenessMs" | "reach">;
+  /** Shortens vectors for tokens, whatever the number of past runs. */
+  readonly lines: Lines;
   /** Only a follower has it. */
   readonly followerSync?: Pick<FollowerSync, "run" | "reach"> | null;
   readonly documents: Pick<DocumentStore, "read" | "all" | "settled" | "isKnownToAll" | "replace" | "list">;

@@ -96,7 +96,7 @@ export class ClientWrites {
 
 /** Turns an accepted write into the result that its caller gets. */
 function resultOf(
-  { place, entry, row, digest, vector, hiddenDots }: Accepted,
+  { place, entry, row, digest, vector, contextVector, hiddenDots }: Accepted,
   expiryFilter: ExpiryFilter,
 ): WriteResult {
   const repeated = entry && "mark" in entry ? entry : null;
@@ -116,6 +116,7 @@ function resultOf(
     isRepeated: repeated !== null,
     stamp: written?.stamp ?? null,
     vector,
+    contextVector,
   };
   return withEnd(result, shown);
 }

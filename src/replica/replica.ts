@@ -35,6 +35,7 @@ import { DocumentStore } from "./read/documents.ts";
 import { EventBus } from "./read/event-bus.ts";
 import { ForwardedReads } from "./read/forwarded-reads.ts";
 import { LastDeletes } from "./read/last-deletes.ts";
+import { Lines } from "./read/lines.ts";
 import { hasSums, type LogEnd, seenAtDots, seenAtSums } from "./read/log-positions.ts";
 import { readWrites } from "./read/reader.ts";
 import { StoredRecords } from "./read/stored-records.ts";
@@ -43,6 +44,7 @@ import { Repairs } from "./repair/repair-run.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
 import { peerViews, sizesOf, statusOf } from "./status.ts";
+import { isLine } from "./types/line.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { BadEntry } from "./types/status.ts";
 import type { Watermarks } from "./watermarks/watermarks.ts";
@@ -74,6 +76,7 @@ export class Replica implements ReplicaApi {
   readonly readiness: Readiness;
   readonly followerSync: FollowerSync | null;
   readonly followerRpc: FollowerRpc;
+  readonly lines: Lines;
   readonly ends: ExpiredKeys;
   readonly actorRetirement: ActorRetirement;
   readonly #options: ReplicaOptions;
@@ -121,24 +124,20 @@ export class Replica implements ReplicaApi {
     this.#forwardedReads = new ForwardedReads(parts.waiting, options.env.clock);
     this.#writes = new ClientWrites(options, parts, this.#forwardedReads);
     this.#buckets = new BucketCounts({ store: options.store, alone: (run) => parts.pipeline.alone(run) });
-    this.storedRecords = new StoredRecords({
-      ...options,
-      ...parts,
-      partitions,
-      buckets: () => this.#buckets.all(true),
-    });
+    const buckets = (): ReturnType<BucketCounts["all"]> => this.#buckets.all(true);
+    this.storedRecords = new StoredRecords({ ...options, ...parts, partitions, buckets });
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
     this.durability = parts.durability;
     this.vectors = parts.peers.vectors;
     this.watermarks = parts.peers.watermarks;
     this.ends = new ExpiredKeys(options.store, parts.expiryFilter, parts.earliestNowMs);
-    const { endedRuns } = this.owners;
-    endedRuns.vectors = () => partitions.map(({ state }) => state.vector);
+    this.lines = new Lines({ ...parts, env: options.env, owners: this.owners, partitions, logEnd: () => this.#logEnd });
+    this.owners.endedRuns.vectors = () => partitions.map(({ state }) => state.vector);
     const others = (): Peers["outgoing"] => parts.peers.outgoing;
     this.actorRetirement = new ActorRetirement({
       node: this.node,
       partitions,
-      endedRuns,
+      endedRuns: this.owners.endedRuns,
       pipeline: parts.pipeline,
       others,
       owners: this.owners,
@@ -318,7 +317,9 @@ export class Replica implements ReplicaApi {
 
   waitFor(seen: readonly PartitionSeen[], timeoutMs: number): Promise<PartitionSeen[]> {
     const known = seen.filter(({ partition }) => partition < this.#partitions.length);
-    return this.#parts.waiting.wait(known, timeoutMs);
+    const missing = this.#parts.waiting.wait(known, timeoutMs);
+    if (!seen.some(isLine)) return missing;
+    return Promise.all([missing, this.lines.unmet(seen.filter(isLine), timeoutMs)]).then((both) => both.flat());
   }
 
   noteShownElsewhere(key: RowKey, seen: PartitionSeen): void {
@@ -333,7 +334,7 @@ export class Replica implements ReplicaApi {
   }
 
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[] {
-    return this.#parts.peers.notEverywhere(seen);
+    return this.#parts.peers.notEverywhere(seen).filter((part) => !this.lines.isEverywhere(part));
   }
 
   unsettledDeletes(bucket: string): PartitionSeen[] {

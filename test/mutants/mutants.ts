@@ -8,6 +8,7 @@ import { ofTheDriver } from "./of-the-driver.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
 import { ofTheHomes } from "./of-the-homes.ts";
 import { ofTheLifetime } from "./of-the-lifetime.ts";
+import { ofTheLines } from "./of-the-lines.ts";
 import { ofTheMoves } from "./of-the-moves.ts";
 import { ofTheNode } from "./of-the-node.ts";
 import { ofTheObjects } from "./of-the-objects.ts";
@@ -45,6 +46,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheDevices,
   ...ofTheRemovals,
   ...ofTheShares,
+  ...ofTheLines,
 ];
 
 /** Every mutant of the model, by name: those here and those that can't be. */

@@ -53,16 +53,18 @@ export class Finals {
       write?.key.bucket === PROMISED ? [write.key] : [],
     );
     await Promise.all(
-      [...this.#keys, TALLY, ...promised]
-        .filter(isHere)
-        .map(async (key) =>
-          explained.set(
-            keyId(key),
-            isMarkKey(key.key)
-              ? ofMark(await holder.read(key))
-              : ((await get(`/v1/explain/${key.bucket}/${key.key}`)) as Explained),
-          ),
+      [...this.#keys, TALLY, ...promised].filter(isHere).map(async (key) =>
+        explained.set(
+          keyId(key),
+          isMarkKey(key.key)
+            ? ofMark(await holder.read(key))
+            : {
+                ...((await get(`/v1/explain/${key.bucket}/${key.key}`)) as Explained),
+                // The response leaves out earlier runs that have no value in the record.
+                vector: Object.fromEntries((await holder.read(key)).contextVector.entries()),
+              },
         ),
+      ),
     );
     const stored = new Map<KeyId, readonly Uint8Array[]>();
     for (const key of this.#keys.filter((key) => key.kind === "document" && isHere(key))) {

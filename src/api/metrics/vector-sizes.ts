@@ -25,14 +25,23 @@ export function vectorSizesOf(partitions: Partitions): VectorSizes {
 const settledSizes = new WeakMap<Settled, number>();
 
 function settledBytes(settled: Settled): number {
-  const bytes = settledSizes.get(settled) ?? bytesOf(settled.entries());
+  const known = settledSizes.get(settled);
+  if (known !== undefined) return known;
+  let bytes = 0;
+  for (let run = 0; run < settled.index.size; run++) bytes += entryBytes(settled.index.actorAt(run), settled.at(run));
   settledSizes.set(settled, bytes);
   return bytes;
 }
 
-/** An entry is encoded as the length of its actor, the actor, and a varint. */
 function bytesOf(entries: Iterable<readonly [string, number]>): number {
   let bytes = 0;
-  for (const [actor, seq] of entries) bytes += 1 + actor.length + Math.ceil(Math.log2(seq + 1) / 7);
+  for (const [actor, seq] of entries) bytes += entryBytes(actor, seq);
+  return bytes;
+}
+
+/** An entry is encoded as the length of its actor, the actor, and a varint. */
+function entryBytes(actor: string, seq: number): number {
+  let bytes = seq === 0 ? 0 : 2 + actor.length;
+  for (let left = seq; left >= 128; left /= 128) bytes += 1;
   return bytes;
 }

@@ -102,8 +102,7 @@ function traceWithSiblings(cells: readonly Cell[], path: Path, writer: Writer): 
   const { device, dots, vector, next } = writer;
   const runOfDevice = (actor: ActorId): ActorId => makeActorId(nodeOfActor(actor), startOfActor(actor), device);
   const named = new Set(dots.map(dotKey));
-  const received = new Map(vector.entries().map(([run, last]) => [withoutRandom(run), last]));
-  const wasReceived = ({ actor, seq }: Dot): boolean => seq <= (received.get(withoutRandom(actor)) ?? 0);
+  const wasReceived = ({ actor, seq }: Dot): boolean => seq <= seqIgnoringRandom(vector, actor);
   const isKnown = ({ dot, paths }: Step): boolean =>
     wasReceived(dot) || dot.actor === runOfDevice(dot.actor) || (paths.length > 0 && named.has(dotKey(dot)));
   const stepsIn = (cell: Cell): readonly Step[] =>
@@ -116,6 +115,15 @@ function traceWithSiblings(cells: readonly Cell[], path: Path, writer: Writer): 
   const steps = stepsOf(known, changed);
   const step = { dot: { actor: runOfDevice(next.actor), seq: next.seq }, paths: changed };
   return bounded([], stepsOf([...steps, step], []));
+}
+
+/** The seq of the run that has this actor's node and start. A synthetic run has other random bytes. */
+function seqIgnoringRandom(vector: VersionVector, actor: ActorId): number {
+  const { settled, recent } = vector.parts;
+  const [name, startMs, { index }] = [withoutRandom(actor), startOfActor(actor), settled];
+  const numbers = index.runsOf(nodeOfActor(actor)).filter((number) => index.startAt(number) === startMs);
+  const runs = [...recent.keys(), ...numbers.map((number) => index.actorAt(number))];
+  return Math.max(0, ...runs.filter((run) => withoutRandom(run) === name).map((run) => vector.seq(run)));
 }
 
 function withoutRandom(actor: ActorId): string {

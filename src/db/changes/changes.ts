@@ -1,5 +1,6 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
+import { LINE_DETAILS } from "../../replica/api.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetForSnapshot } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
@@ -10,17 +11,19 @@ import type { Router } from "../router/router.ts";
 import {
   type FeedCheckpoint,
   feedToken,
+  feedTokenWithLine,
   hasSameRanges,
   isHomeToken,
   openCoverage,
   openFeedToken,
   openHomeToken,
+  type Scope,
   scopeFor,
   shortFeedToken,
 } from "../tokens/feed-token.ts";
 import { SHORT_TOKENS_LEVEL } from "../tokens/tokens.ts";
 import { toJson } from "../values/json.ts";
-import { Feed, type FeedChunk, type FeedOptions, isEmpty } from "./feed.ts";
+import { Feed, type FeedChunk, type FeedOptions, type FeedStart, isEmpty } from "./feed.ts";
 import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
 import { HomeFeeds } from "./home-feeds.ts";
 import { Readers, type Subscription } from "./readers.ts";
@@ -63,15 +66,15 @@ export class Changes {
   async #openHere({ caller }: Context, subscription: Subscription): Promise<Texts> {
     const local = this.#everywhere;
     local.replica.owners.mustServe(subscription.scope.bucket);
-    const { start, beforeSnapshot } = startOf(local, subscription);
+    const opening = startOf(local, subscription);
     await mustBeReadable(local);
     await meetForSnapshot(local, subscription.session, subscription.scope.bucket);
     const release = this.#readers.take(caller, subscription.scope.bucket);
-    const from = await resolveStart(local, start).catch((error: unknown) => {
+    const start = await resolveStart(local, opening).catch((error: unknown) => {
       release();
       throw error;
     });
-    const feed = new Feed(local, { ...subscription, from, beforeSnapshot });
+    const feed = new Feed(local, { ...subscription, ...start });
     feed.onEnd = release;
     const textOf = makeTexts(local, subscription);
     const next = async (): Promise<string | null> => {
@@ -103,12 +106,11 @@ function subscriptionOf(local: LocalShard, context: Context, request: WatchReque
   };
 }
 
-type Start = ReturnType<typeof openFeedToken> | "snapshot" | "now";
+interface Opening extends Pick<FeedOptions, "beforeSnapshot"> {
+  readonly start: ReturnType<typeof openFeedToken> | "snapshot" | "now";
+}
 
-function startOf(
-  { tokens }: LocalShard,
-  { scope, since }: Subscription,
-): { readonly start: Start } & Pick<FeedOptions, "beforeSnapshot"> {
+function startOf({ tokens }: LocalShard, { scope, since }: Subscription): Opening {
   if (since === null || since === "now") return { start: since ?? "snapshot" };
   if (!isHomeToken(since)) {
     const position = openFeedToken(tokens, scope, since);
@@ -121,24 +123,40 @@ function startOf(
   return { start: "snapshot" };
 }
 
-/** How long a node waits for entries that a short token covers. Without them the reader gets a snapshot. */
+/** How long a node waits for entries that a line or a short token covers. Without them the reader gets a snapshot. */
 const ARRIVAL_MS = 1_000;
 
-async function resolveStart({ replica }: LocalShard, start: Start): Promise<FeedOptions["from"]> {
-  if (typeof start === "string" || !start.sums) return start;
-  const seen = await replica.seenAtSums(start.sums, ARRIVAL_MS);
-  return seen ? { reached: { ...start.reached, seen }, policies: start.policies } : "snapshot";
+async function resolveStart({ replica }: LocalShard, { start, beforeSnapshot }: Opening): Promise<FeedStart> {
+  if (typeof start === "string") return { from: start, beforeSnapshot };
+  const { reached, policies, sums } = start;
+  const seen = await (sums ? replica.seenAtSums(sums, ARRIVAL_MS) : replica.lines.expand(reached.seen, ARRIVAL_MS));
+  return seen ? { from: { reached: { ...reached, seen }, policies } } : { from: "snapshot", beforeSnapshot: reached };
 }
 
-function makeTexts({ tokens, plane }: LocalShard, { scope, form, since }: Subscription): (chunk: FeedChunk) => string {
+/** The ways to write a token, from the most exact to the shortest. */
+function tokenMakers(
+  { tokens, plane, replica: { lines } }: LocalShard,
+  scope: Scope,
+  position: FeedCheckpoint,
+): (() => string | null)[] {
+  if (lines.areInUse)
+    return LINE_DETAILS.map(
+      (detail) => () => feedTokenWithLine(tokens, scope, position, lines.shorten(position.reached.seen, detail)),
+    );
+  const full = (): string | null => feedToken(tokens, scope, position);
+  const hasShort = (plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL;
+  return hasShort ? [full, () => shortFeedToken(tokens, scope, position)] : [full];
+}
+
+function makeTexts(local: LocalShard, { scope, form, since }: Subscription): (chunk: FeedChunk) => string {
   let isFirst = since === null;
-  // Once a token is too long, keep using short ones: vectors seldom shrink, and testing whether they fit costs as much as a token.
-  let isShort = false;
+  // Once a token is too long, keep using shorter ones: vectors seldom shrink, and testing whether they fit costs as much as a token.
+  let way = 0;
   const tokenOf = (position: FeedCheckpoint | undefined, json = "{}"): string => {
     if (!position) return "";
-    const fullToken = isShort ? null : feedToken(tokens, scope, position);
-    isShort = fullToken === null && (plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL;
-    const token = isShort ? shortFeedToken(tokens, scope, position) : fullToken;
+    const makers = tokenMakers(local, scope, position);
+    let token = makers[way]?.() ?? null;
+    while (token === null && way + 1 < makers.length) token = makers[++way]?.() ?? null;
     // A reader that gets no new token resumes from its last one.
     return token === null ? "" : form.event("token", json, token);
   };

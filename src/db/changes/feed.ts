@@ -64,6 +64,8 @@ export interface FeedOptions {
   readonly pieceBytes?: number;
 }
 
+export type FeedStart = Pick<FeedOptions, "from" | "beforeSnapshot">;
+
 /** Streams one replica's changes to one reader. Each chunk is produced when the reader requests it. The feed ends when its bucket moves to
  *  another home. */
 export class Feed {

@@ -13,12 +13,11 @@ import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetForSnapshot } from "../consistency/session.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
-import { vectorOf } from "../records/seen.ts";
+import { positionAt, vectorOf } from "../records/seen.ts";
 import type { Router } from "../router/router.ts";
 import type { FeedCheckpoint, Scope } from "../tokens/feed-token.ts";
 import {
   fromFull,
-  fromShort,
   fullSchema,
   isTooLong,
   placeSchema,
@@ -37,6 +36,9 @@ import { EVENTS, LINES } from "./feed-forms.ts";
 /** Limit for the records of one shard that are read to build a device's token. Higher: the tokens of larger local stores outlast the log,
  *  but each token takes more work. */
 const RECORDS = { limit: 500, maxBytes: 2 ** 20 };
+
+/** How long a holder waits for entries that a line covers. Without them the reader gets a snapshot. */
+const ARRIVAL_MS = 1_000;
 
 const KIND = "changes";
 /** Feeds that a holder serves of one shard, for the readers of all nodes. */
@@ -138,7 +140,9 @@ export class ShardFeeds {
     const { scope, isLines, start, pieceBytes } = request;
     const local = this.#router.localShard(held);
     const from = await this.#resolveStart(held, start);
-    const beforeSnapshot = request.beforeSnapshot && fromFull(request.beforeSnapshot).reached;
+    const before =
+      from === "snapshot" && typeof start === "object" && "vectors" in start ? start : request.beforeSnapshot;
+    const beforeSnapshot = before && fromFull(before).reached;
     const feed = new Feed(local, { scope, from, beforeSnapshot, pieceBytes, form: isLines ? LINES : EVENTS });
     const addOpen = (more: number): void => void this.#open.set(held, (this.#open.get(held) ?? 0) + more);
     let stop = (): void => {};
@@ -156,7 +160,7 @@ export class ShardFeeds {
         if (!chunk) return null;
         if (isEmpty(chunk)) continue;
         const [before, after] = [chunk.before, chunk.after].map(
-          (checkpoint) => checkpoint && shardPositionOf(local.env.sha256, checkpoint),
+          (checkpoint) => checkpoint && shardPositionOf(local.env.sha256, checkpoint, local.replica.lines),
         );
         if (!scope.marks || !chunk.after || !after) return { ...chunk, before, after };
         const failed = (error: unknown): null => this.#failed(held, feed, error);
@@ -178,12 +182,11 @@ export class ShardFeeds {
 
   async #resolveStart(held: HeldShard, start: Start): Promise<FeedOptions["from"]> {
     if (typeof start === "string") return start;
-    if ("vectors" in start) return fromFull(start);
-    const seen = await held.replica.seenAtDots(start.dots).catch((error: unknown) => {
+    const position = await positionAt(this.#router.localShard(held), start, ARRIVAL_MS).catch((error: unknown) => {
       if (held.isServing) throw error;
       return null;
     });
-    return (seen && fromShort(this.#router.everywhere.env.sha256, start, seen)) ?? "snapshot";
+    return position ?? "snapshot";
   }
 
   async #hasSession(held: HeldShard, { session, scope }: FeedRequest): Promise<boolean> {

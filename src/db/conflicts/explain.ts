@@ -1,8 +1,8 @@
-import type { Cell, Row } from "../../../crdt/index.ts";
+import type { Cell, Row, VersionVector } from "../../../crdt/index.ts";
 import { boundedIn, dotKey, typesAt } from "../../../crdt/index.ts";
 import { explainRow } from "../../core/conflicts/explain.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
-import { readJournalRecord } from "../../replica/api.ts";
+import { type ReadResult, readJournalRecord } from "../../replica/api.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, vectorView } from "../local-shard.ts";
@@ -21,6 +21,13 @@ const JOURNAL_RECORDS = 20;
 const WRITES_LOOKED_UP = 64;
 /** Lost values that are shown of one journal record. */
 const LOST_SHOWN = 64;
+
+/** The partition's vector without the earlier runs that have no value in the row. */
+function vectorFor({ replica }: LocalShard, { partition, contextVector: vector, row }: ReadResult): VersionVector {
+  const [last] = replica.lines.shorten([{ partition, vector }]);
+  const ofRow = [...row.cells.values()].map(({ dot: { actor } }) => [actor, vector.seq(actor)] as const);
+  return (last?.vector ?? vector).with(new Map(ofRow));
+}
 
 /** Explains a key's current value at this node. */
 export async function explainKey(local: LocalShard, context: Context, key: RowKey): Promise<View> {
@@ -58,7 +65,7 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
     held: heldViews(read.row),
     removedBeforeTheyCame: read.row.stubs.size,
     // The vector counts the writes to other keys too.
-    vector: context.caller.may("read", key.bucket) ? vectorView(read.contextVector) : undefined,
+    vector: context.caller.may("read", key.bucket) ? vectorView(vectorFor(local, read)) : undefined,
     deletion: view ? null : await deletionView(local, key),
     journal: journal.map((record) => journalView(local, record)),
   };

@@ -1,11 +1,20 @@
+import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isClosed } from "../../core/metadata/resharding.ts";
-import { levelName, type PartitionSeen, type ReadResult, Unavailable } from "../../replica/api.ts";
+import {
+  isLine,
+  LINE_DETAILS,
+  levelName,
+  type PartitionSeen,
+  type ReadResult,
+  Unavailable,
+} from "../../replica/api.ts";
 import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { stampOf } from "../tokens/follower-sessions.ts";
-import { joinSeen, SHORT_TOKENS_LEVEL, type Tokens } from "../tokens/tokens.ts";
+import { joinSeen, MAX_TOKEN_ENTRIES, SHORT_TOKENS_LEVEL, type Tokens } from "../tokens/tokens.ts";
+import { isLineOfAnyShard, renumbered, SHARD_PARTITIONS } from "../tokens/vector-codec.ts";
 import { toJson } from "../values/json.ts";
 import { isCounting, readLevel, usualLevel } from "./levels.ts";
 
@@ -74,7 +83,11 @@ export async function meetSession(
     );
   }
   const only = partition?.();
-  await mustHaveSeen(local, only === undefined ? seen : seen.filter((entry) => entry.partition === only), timeoutMs);
+  await mustHaveSeen(
+    local,
+    only === undefined ? seen : seen.filter((part) => part.partition === only || isLine(part)),
+    timeoutMs,
+  );
   return seen;
 }
 
@@ -87,6 +100,12 @@ export async function mustHaveSeen(
   const missing = wanted.length === 0 ? [] : await local.replica.waitFor(wanted, timeoutMs);
   mustHaveEndedRuns(local);
   if (missing.length === 0) return;
+  if (missing.some(isLine))
+    throw new ProblemError(
+      "session-not-met",
+      `after ${Math.round(timeoutMs)} ms this node is missing data that the session has seen, or can't verify that it has the data while another node is unreachable: retry, or use the node that the session used last. If no node serves the session, begin a new one`,
+      { members: { missing: [] } },
+    );
   throw new ProblemError(
     "session-not-met",
     `after ${Math.round(timeoutMs)} ms this node is still missing data that the session has seen, in ${missing.length} partition(s): retry, wait longer (timeoutMs), or use the node that the session used last`,
@@ -155,11 +174,35 @@ function notJoined(level: string, missing: readonly string[], timeoutMs: number)
   );
 }
 
-/** The session as one token. If it doesn't fit, a list of tokens in a cluster with homes, or else an abbreviated token. Null if even
- *  that is too long. */
-export function sessionText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[]): string | null {
+/** The session as a header. If it is too long, a line replaces the runs of this replica, with as much detail as fits. Null if even that is
+ *  too long. */
+export function sessionText(local: LocalShard, seen: readonly PartitionSeen[]): string | null {
+  const { replica } = local;
+  let text = listedText(local, seen);
+  for (const detail of text === null && replica.lines.areInUse ? LINE_DETAILS : []) {
+    const covered = replica.lines.cover(seen, detail);
+    text = listedText(local, orLast(replica.notEverywhere(covered), covered));
+    if (text !== null) break;
+  }
+  return text;
+}
+
+/** One token. If it doesn't fit, a list of tokens in a cluster with homes, or else an abbreviated token. */
+function listedText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[]): string | null {
   const token = tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
   return token ?? ((plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL ? tokens.abbreviatedSession(seen) : null);
+}
+
+/** What one shard adds to a session that may span all shards of its home, numbered as in tokens. It omits the writes that all holders
+ *  have. The node that makes the token can wait for the other writes to spread, but not while a holder is away. Then a line replaces
+ *  them, unless they fit this shard's part of the token. */
+export function sessionPart({ replica, shard, plane }: LocalShard, seen: readonly PartitionSeen[]): PartitionSeen[] {
+  const left = replica.notEverywhere(joinSeen(seen));
+  const entries = left.reduce((sum, { vector }) => sum + vector.size, 0);
+  const shards = plane.state?.homes.get(shard.home)?.shards ?? 1;
+  const room = replica.connectivity() === "full" ? left.length * MAX_TOKEN_ENTRIES : MAX_TOKEN_ENTRIES / shards;
+  const part = entries > room && replica.lines.areInUse ? replica.lines.cover(left, "sums") : left;
+  return renumbered([...part], shard.number * SHARD_PARTITIONS);
 }
 
 /** Several tokens that cover a session together, as a value of `Starling-Session`. Each shard has actors of its own, so one token holds
@@ -203,10 +246,18 @@ export function sessionAfter(
 ): string | null {
   // Routed clients write at all holders, so a partition's vector names all of them. Usually only one write is not fully replicated yet.
   const added = isRouted(local) ? orLast(local.replica.notEverywhere(now), now) : now;
-  const kept = before.length < TRIM_PARTITIONS ? before : local.replica.notEverywhere(before);
+  const kept = before.length < TRIM_PARTITIONS && !before.some(isLine) ? before : local.replica.notEverywhere(before);
   const isFirst = kept.length === 0 && added.length === 1;
   const seen = isFirst ? added : joinSeen([...kept, ...added]);
-  return local.tokens.session(seen) ?? sessionText(local, local.replica.notEverywhere(seen));
+  return local.tokens.session(seen) ?? trimmedText(local, seen);
+}
+
+/** The header for a session that doesn't fit as it is. Like `orLast`, it always names a partition. */
+export function trimmedText(local: LocalShard, seen: readonly PartitionSeen[]): string | null {
+  const bare = seen
+    .filter((part) => !isLineOfAnyShard(part))
+    .map(({ partition }) => ({ partition, vector: new VersionVector() }));
+  return sessionText(local, orLast(local.replica.notEverywhere(seen), bare));
 }
 
 /** The trimmed session, but never an empty one: the response to an empty session may be cached, and doesn't wait for a move's switch. */
@@ -222,5 +273,5 @@ export function sessionAfterRead(
 ): string | null {
   const seen = { partition, vector: sessionVector };
   if (before.length > 0) return sessionAfter(local, before, [seen]);
-  return local.tokens.firstSession(seen) ?? sessionText(local, local.replica.notEverywhere([seen]));
+  return local.tokens.firstSession(seen) ?? trimmedText(local, [seen]);
 }

@@ -1,4 +1,4 @@
-import type { PartitionSeen } from "../../replica/api.ts";
+import { isLine, type PartitionSeen } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, partitionOfKey } from "../local-shard.ts";
@@ -25,7 +25,7 @@ export function followSession(
   if (local.replica.owners.others.length === 0 || !seen.some(({ partition }) => partition < SHARD_PARTITIONS))
     return null;
   const written = new Set(keys.map((key) => partitionOfKey(local, key)));
-  const wanted = seen.filter(({ partition }) => written.has(partition));
+  const wanted = seen.filter((part) => written.has(part.partition) || isLine(part));
   return wanted.length === 0 ? null : waitInOrder(local, context, wanted);
 }
 
@@ -38,6 +38,8 @@ export function followSessionInShard(local: LocalShard, context: Context): Promi
 function waitInOrder(local: LocalShard, context: Context, wanted: readonly PartitionSeen[]): Promise<unknown> | null {
   if (context.needsSession) return mustHaveSeen(local, wanted, context.timeoutMs);
   const connectivity = local.replica.connectivity();
-  if (connectivity === "partial" && !isRouted(local)) return null;
+  // Lines are checked all the same, because only a line that is met here can be replaced in the response.
+  if (connectivity === "partial" && !isRouted(local))
+    return wanted.some(isLine) ? local.replica.waitFor(wanted, 0) : null;
   return local.replica.waitFor(wanted, connectivity === "catching-up" ? WRITE_ORDER_AT_START_MS : WRITE_ORDER_MS);
 }

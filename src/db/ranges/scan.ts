@@ -7,18 +7,15 @@ import { parseBody } from "../../runtime/transport/frames.ts";
 import { scanning, sizeOfRead } from "../../security/auth/covered-keys.ts";
 import type { KeyRange, RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { meetSession, sessionOf } from "../consistency/session.ts";
+import { meetSession, sessionOf, sessionPart } from "../consistency/session.ts";
 import { type Freshness, joinLate, meetBound, mustOfferBound, stalenessText } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
 import { loadPage, viewPage } from "../documents/page-loader.ts";
-import type { LocalShard } from "../local-shard.ts";
 import { noteMissing, type Refusal, seenFrom, seenText, shardsMissing, shardsOfPrefix } from "../router/fan-out.ts";
 import { type Entry, pagesOver, type Scan, type ScanPage } from "../router/merged-scan.ts";
 import type { Router } from "../router/router.ts";
 import type { ShardOp } from "../router/shard-op.ts";
 import { asIs, jsonCodec } from "../router/wire.ts";
-import { joinSeen } from "../tokens/tokens.ts";
-import { renumbered, SHARD_PARTITIONS } from "../tokens/vector-codec.ts";
 import { RawJson, toJson, type View } from "../values/json.ts";
 import { losingSiblings } from "../values/record-line.ts";
 import type { RecordView } from "../values/record-view.ts";
@@ -167,15 +164,10 @@ export const KEY_PAGE: ShardOp<z.infer<typeof pageRequestSchema>, ShardPage> = {
     ];
     const seen = rows.map(({ row }) => ({ partition: row.partition, vector: row.sessionVector }));
     seen.push(...local.replica.unsettledDeletes(bucket));
-    return { entries, next: next?.key ?? null, seen: forSession(local, seen), staleness: stalenessText(local), late };
+    const part = local.shard.number === EVERYWHERE.number ? seen : sessionPart(local, seen);
+    return { entries, next: next?.key ?? null, seen: part, staleness: stalenessText(local), late };
   },
 };
-
-/** A session may span many shards of homes, so these shards omit the writes that all their holders have. */
-function forSession({ replica, shard }: LocalShard, seen: readonly PartitionSeen[]): readonly PartitionSeen[] {
-  if (shard.number === EVERYWHERE.number) return seen;
-  return renumbered(replica.notEverywhere(joinSeen(seen)), shard.number * SHARD_PARTITIONS);
-}
 
 function itemView({ key }: RowKey, view: RecordView, withValue: boolean): View {
   const { shown, conflict, expires, lacksDocument } = view;

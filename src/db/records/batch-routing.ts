@@ -4,7 +4,7 @@ import { InputError, present } from "../../core/kernel/assert.ts";
 import type { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import { durabilityStatusOf, notMet, notMetAt } from "../consistency/durability.ts";
-import { sessionAfter, sessionOf } from "../consistency/session.ts";
+import { sessionAfter, sessionOf, sessionPart } from "../consistency/session.ts";
 import { mustOfferBound } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
@@ -50,7 +50,7 @@ export const BATCH_PART: ShardOp<BatchPart, PartResult> = {
       renumbered(local.replica.notEverywhere(all), local.shard.number * SHARD_PARTITIONS);
     return {
       results,
-      seen: unsettled(joinSeen(seen)),
+      seen: sessionPart(local, seen),
       waits: waits.map(({ level: { name, timeoutMs }, isMet, wrote }) => ({
         level: { name, timeoutMs },
         isMet,

@@ -11,8 +11,8 @@ import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { catchesUp, isInSyncWithOwners } from "../consistency/staleness.ts";
 import { type LocalShard, partitionOfKey } from "../local-shard.ts";
-import { isUnder, openCoverage, scopeFor, type TokenCoverage } from "../tokens/feed-token.ts";
-import { fromFull, fromShort, readPlaces } from "../tokens/shard-positions.ts";
+import { type FeedCheckpoint, isUnder, openCoverage, scopeFor, type TokenCoverage } from "../tokens/feed-token.ts";
+import { type FullPlace, fromFull, fromShort, readPlaces, type ShortPosition } from "../tokens/shard-positions.ts";
 import { joinSeen } from "../tokens/tokens.ts";
 import { readSeen } from "../tokens/vector-codec.ts";
 
@@ -181,25 +181,39 @@ interface Received {
 }
 
 /** What a token's reader received. Omits the part from an earlier node (`ahead`): the reader may since have got the record without it. */
-async function receivedBy(
-  { shard, replica, env }: LocalShard,
-  { place }: TokenCoverage,
-  isLate: boolean,
-): Promise<Received> {
+async function receivedBy(local: LocalShard, { place }: TokenCoverage, isLate: boolean): Promise<Received> {
+  const { shard, replica } = local;
+  const timeoutMs = isLate ? 0 : ARRIVAL_MS;
   const isInHome = shard.number !== 0;
   if ("seen" in place && !isInHome) {
-    const seen = place.sums ? await replica.seenAtSums(place.sums, isLate ? 0 : ARRIVAL_MS) : place.seen;
+    const seen = await (place.sums
+      ? replica.seenAtSums(place.sums, timeoutMs)
+      : replica.lines.expand(place.seen, timeoutMs));
     return { ...place, seen: seen ?? [], doubt: seen && place.isSure ? null : "here" };
   }
   const inShards = isInHome && "inShards" in place ? readPlaces(place.inShards, shard.number - shard.index) : null;
   const start = inShards?.[shard.index]?.start;
   // The bucket has moved, and its values have other dots now.
   if (typeof start !== "object") return { seen: [], doubt: "everywhere" };
-  if ("vectors" in start) return { ...fromFull(start).reached, doubt: null };
-  const { endsMs } = start;
-  if (start.shown) return { seen: readSeen(new Reader(start.shown)), endsMs, doubt: null };
-  const seen = await replica.seenAtDots(start.dots);
-  return seen && fromShort(env.sha256, start, seen) ? { seen, endsMs, doubt: null } : { seen: [], doubt: "here" };
+  if ("shown" in start && start.shown)
+    return { seen: readSeen(new Reader(start.shown)), endsMs: start.endsMs, doubt: null };
+  const position = await positionAt(local, start, timeoutMs);
+  return position ? { ...position.reached, doubt: null } : { seen: [], doubt: "here" };
+}
+
+/** The vectors of a reader's position in this shard. Null if this holder can't find them. */
+export async function positionAt(
+  { replica, env }: LocalShard,
+  place: FullPlace | ShortPosition,
+  timeoutMs: number,
+): Promise<FeedCheckpoint | null> {
+  if ("vectors" in place) {
+    const { reached, policies } = fromFull(place);
+    const seen = await replica.lines.expand(reached.seen, timeoutMs);
+    return seen && { reached: { ...reached, seen }, policies };
+  }
+  const seen = await replica.seenAtDots(place.dots);
+  return seen && fromShort(env.sha256, place, seen, replica.lines);
 }
 
 const OTHER_SCOPE = "this token of changes is for another bucket or prefix, so its reader never received this key";

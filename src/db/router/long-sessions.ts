@@ -4,14 +4,21 @@ import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, Reader, Writer } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
-import { levelOf, type PartitionSeen, Unavailable } from "../../replica/api.ts";
+import { isLine, levelOf, type PartitionSeen, randomOfActor, Unavailable } from "../../replica/api.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
-import { orLast, sessionText } from "../consistency/session.ts";
+import { orLast, sessionText, trimmedText } from "../consistency/session.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { restamped } from "../tokens/follower-sessions.ts";
 import { joinSeen } from "../tokens/tokens.ts";
-import { byShardNumber, readSeen, renumbered, SHARD_PARTITIONS, writeSeen } from "../tokens/vector-codec.ts";
+import {
+  byShardNumber,
+  isLineOfAnyShard,
+  readSeen,
+  renumbered,
+  SHARD_PARTITIONS,
+  writeSeen,
+} from "../tokens/vector-codec.ts";
 
 // Keeps session tokens short by dropping *settled* writes, which every holder of their shard has. Only a holder knows which writes these
 // are, and a session that spans many shards seldom returns to the same one. So the node that receives a request queries the holders.
@@ -73,9 +80,9 @@ export class LongSessions {
   /** The session after a response from many shards. If it would be too long, waits briefly until its writes have spread. Null if it is
    *  too long even then. */
   async after(before: readonly PartitionSeen[], now: readonly PartitionSeen[]): Promise<string | null> {
-    const { tokens, replica } = this.#local;
+    const { tokens } = this.#local;
     const textOf = (seen: readonly PartitionSeen[]): string | null =>
-      tokens.session(seen) ?? sessionText(this.#local, replica.notEverywhere(seen));
+      tokens.session(seen) ?? trimmedText(this.#local, seen);
     const seen = joinSeen([...before, ...now]);
     const text = textOf(seen);
     if (text !== null) return text;
@@ -106,10 +113,9 @@ export class LongSessions {
       return held ? renumbered(held.notEverywhere(renumbered([entry], base)), base) : [entry];
     };
     return seen.flatMap(unsettledHere).flatMap(({ partition, vector }) => {
-      const settled = this.#settled.get(partition);
-      const entries = vector.entries().filter(([actor, seq]) => (settled?.seq(actor) ?? 0) < seq);
-      const isLeft = entries.length > 0 && !isGone(Math.floor(partition / SHARD_PARTITIONS));
-      return isLeft ? [{ partition, vector: new VersionVector(entries) }] : [];
+      const beyond = vector.beyond(this.#settled.get(partition) ?? new VersionVector());
+      if (beyond.size === 0 || isGone(Math.floor(partition / SHARD_PARTITIONS))) return [];
+      return [{ partition, vector: isLineOfAnyShard({ partition, vector }) ? vector : beyond }];
     });
   }
 
@@ -153,10 +159,19 @@ export class LongSessions {
   #learn(requested: readonly PartitionSeen[], left: readonly PartitionSeen[]): void {
     const unsettled = new Map(left.map(({ partition, vector }) => [partition, vector]));
     for (const { partition, vector } of requested) {
-      const entries = vector.entries().filter(([actor]) => (unsettled.get(partition)?.seq(actor) ?? 0) === 0);
-      const settled = this.#settled.get(partition) ?? new VersionVector();
+      // The holder names in full the runs that the session has abbreviated.
+      const randoms = new Set(
+        unsettled
+          .get(partition)
+          ?.entries()
+          .map(([actor]) => randomOfActor(actor)),
+      );
+      const entries = vector.entries().filter(([actor]) => !randoms.has(randomOfActor(actor)));
+      // Two lines with one number have nothing in common.
+      const before = isLineOfAnyShard({ partition, vector }) ? undefined : this.#settled.get(partition);
+      const settled = before ?? new VersionVector();
       settled.join(new VersionVector(entries));
-      this.#settled.set(partition, settled, 1 + settled.entries().length);
+      this.#settled.set(partition, settled, 1 + settled.size);
     }
   }
 }
@@ -170,8 +185,10 @@ async function unsettledAt(
   const base = shard.number * SHARD_PARTITIONS;
   const seen = replica.notEverywhere(renumbered(requested, base));
   const isStuck = replica.readiness.peers().some(({ isUp }) => !isUp);
-  if (seen.length > 0 && !isStuck)
-    await (waits ? replica.durability.reach(seen, ALL, HOLDER_MS) : replica.durability.refresh(seen, HOLDER_MS));
+  const [lines, vectors] = [seen.filter(isLine), seen.filter((part) => !isLine(part))];
+  if (lines.length > 0 && !isStuck) await replica.waitFor(lines, 0);
+  if (vectors.length > 0 && !isStuck)
+    await (waits ? replica.durability.reach(vectors, ALL, HOLDER_MS) : replica.durability.refresh(vectors, HOLDER_MS));
   return { left: renumbered(replica.notEverywhere(seen), base), isStuck };
 }
 

@@ -151,7 +151,8 @@ export class Materializer implements TableMaterializer {
     if (this.#file) return this.#file;
     this.#file = await this.#parts.files.open(this.table);
     const { mark } = this.#file;
-    const seen = mark && seenOf(mark);
+    const short = mark && seenOf(mark);
+    const seen = short && (await this.#parts.replica.lines.expand(short, 0));
     if (!mark || !seen || !this.#hasAllOf(seen)) return this.#file;
     this.#changes = this.#parts.replica.changes((key) => this.#wants(key), seen);
     this.#policies = mark.policies;
@@ -398,7 +399,9 @@ export class Materializer implements TableMaterializer {
   }
 
   #mark(): Watermark {
-    const seen = this.#seen.map(({ partition, vector }) => [partition, vector.encode()] as const);
+    const seen = this.#parts.replica.lines
+      .shorten(this.#seen)
+      .map(({ partition, vector }) => [partition, vector.encode()] as const);
     this.#marked = { seen, policies: this.#policies, endedMs: this.#expiredUpToMs };
     return this.#marked;
   }

@@ -31,7 +31,7 @@ export type OnChange = (materializer: TableMaterializer, keys?: readonly string[
 export interface MaterializerParts {
   readonly replica: Pick<
     ReplicaApi,
-    "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners" | "watermarks"
+    "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners" | "watermarks" | "lines"
   > & {
     readonly ends: Pick<ExpiredKeys, "nowMs" | "between">;
     /** Brings all records to their place in the file that `TableSink.copy` reads. */

@@ -19,8 +19,8 @@ import type { Tokens } from "./tokens.ts";
 // called facts here. The token stores them as if they belonged to partitions with numbers that no cluster has. Versions that don't know
 // these facts skip them, so a reader may move between versions while a cluster is upgraded.
 //
-// With about thirty writers the vectors no longer fit. A *short* token instead has one sum for each writer, stored as further facts
-// (replica/read/writer-sums.ts).
+// From feature level 5 on, a line stands for the earlier runs (replica/types/line.ts). Below, a token omits ended runs. With about thirty
+// writers those vectors no longer fit, and a *short* token has one sum for each writer, stored as further facts (replica/read/writer-sums.ts).
 
 /** More partitions than a cluster can have. */
 const AHEAD = 2 ** 15;
@@ -67,6 +67,16 @@ export function feedToken(tokens: Pick<Tokens, "feed">, scope: Scope, checkpoint
     ...checkpoint.reached.seen.filter(({ vector }) => vector.size > 0),
     ...besidesSeen(scope, checkpoint),
   ]);
+}
+
+/** The token of a position whose vectors `Lines.shorten` has made. Returns null if it would be too long. */
+export function feedTokenWithLine(
+  tokens: Pick<Tokens, "feedOfFacts">,
+  scope: Scope,
+  checkpoint: FeedCheckpoint,
+  short: readonly PartitionSeen[],
+): string | null {
+  return tokens.feedOfFacts([...short.filter(({ vector }) => vector.size > 0), ...besidesSeen(scope, checkpoint)]);
 }
 
 /** Needs SHORT_TOKENS_LEVEL. Returns null only while the reader has seen very many writes that this node is missing. */

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { equalBytes, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import { fnv1a, type Sha256 } from "../../core/kernel/hashing.ts";
-import { dotsIn, type PartitionSeen } from "../../replica/api.ts";
+import { dotsIn, type Lines, type PartitionSeen } from "../../replica/api.ts";
 import { bytes, count } from "../../runtime/transport/frames.ts";
 import type { FeedCheckpoint } from "./feed-token.ts";
 import { readSeen, writeSeen } from "./vector-codec.ts";
@@ -13,6 +13,14 @@ import { readSeen, writeSeen } from "./vector-codec.ts";
 // position can do so unless its log was truncated, emptied or rolled back. Another holder can if its log passed through the same vectors.
 
 const HASH_BYTES = 8;
+/** From feature level 5 on, the hash is the vectors' digest, which doesn't visit each run. One more byte tells it from a hash of their bytes. */
+const DIGEST_BYTES = HASH_BYTES + 1;
+
+type PositionLines = Pick<Lines, "areInUse" | "shorten" | "digestOf">;
+
+function hashOf(sha256: Sha256, seen: readonly PartitionSeen[], lines?: PositionLines | false): Uint8Array {
+  return lines ? new Writer().raw(lines.digestOf(seen)).u8(0).finish() : sha256(seenBytes(seen)).slice(0, HASH_BYTES);
+}
 
 const commonShape = { endsMs: count, latestMs: count, policies: count.nullable() };
 export const fullSchema = z.object({ ...commonShape, vectors: bytes });
@@ -28,11 +36,15 @@ export type ShortPosition = z.infer<typeof shortSchema>;
 export type ShardPosition = z.infer<typeof placeSchema>;
 export type Start = z.infer<typeof startSchema>;
 
-export function shardPositionOf(sha256: Sha256, { reached, policies }: FeedCheckpoint): ShardPosition {
-  const seen = seenBytes(reached.seen);
+export function shardPositionOf(
+  sha256: Sha256,
+  { reached, policies }: FeedCheckpoint,
+  lines?: PositionLines,
+): ShardPosition {
+  const seen = seenBytes(lines?.shorten(reached.seen) ?? reached.seen);
   const vectors = new Writer().raw(seen).raw(seenBytes(reached.ahead)).finish();
   const times = { endsMs: Math.floor(reached.endsMs), latestMs: Math.ceil(reached.latestMs) };
-  const short = { dots: dotsIn(reached.seen), hash: sha256(seen).slice(0, HASH_BYTES) };
+  const short = { dots: dotsIn(reached.seen), hash: hashOf(sha256, reached.seen, lines?.areInUse && lines) };
   return { ...times, policies, vectors, ...short, isAhead: reached.ahead.length > 0 };
 }
 
@@ -42,9 +54,14 @@ export function fromFull({ vectors, endsMs, latestMs, policies }: FullPlace): Fe
 }
 
 /** Null unless these vectors match the position's hash. */
-export function fromShort(sha256: Sha256, place: ShortPosition, seen: readonly PartitionSeen[]): FeedCheckpoint | null {
+export function fromShort(
+  sha256: Sha256,
+  place: ShortPosition,
+  seen: readonly PartitionSeen[],
+  lines?: PositionLines,
+): FeedCheckpoint | null {
   const { hash, endsMs, latestMs, policies } = place;
-  if (!equalBytes(sha256(seenBytes(seen)).subarray(0, HASH_BYTES), hash)) return null;
+  if (!equalBytes(hashOf(sha256, seen, hash.length === DIGEST_BYTES && lines), hash)) return null;
   return { reached: { seen, ahead: [], endsMs, latestMs }, policies };
 }
 
@@ -77,6 +94,8 @@ export interface ResumePoint {
 }
 
 const KIND = { full: 0, short: 1, none: 2, shown: 3 } as const;
+/** Added to the kind of a position whose hash has DIGEST_BYTES. */
+const WITH_DIGEST = 4;
 /** More than a token can hold. Longer forms are not even written. */
 const TOKEN_BYTES = 6_000;
 
@@ -110,7 +129,7 @@ function encodePositions(
     if (isFull(place)) writeCommonFields(out.u8(KIND.full).bytes(place.vectors), place);
     else if (place.isAhead) out.u8(KIND.none);
     else {
-      out.u8(place.shown ? KIND.shown : KIND.short);
+      out.u8((place.shown ? KIND.shown : KIND.short) + (place.hash.length === DIGEST_BYTES ? WITH_DIGEST : 0));
       if (place.shown) out.bytes(place.shown);
       out.uint(place.dots).raw(place.hash);
       out.u8(teller >> 8).u8(teller & 0xff);
@@ -129,8 +148,13 @@ export function readPlaces(input: Reader, first: number): ResumePoint[] | null {
     if (kind === KIND.none) return null;
     if (kind === KIND.full) all.push({ start: { vectors: input.bytes(), ...readCommonFields(input) } });
     else {
-      const shown = kind === KIND.shown && { shown: input.bytes() };
-      const start = { ...common, ...shown, dots: input.uint(), hash: input.raw(HASH_BYTES) };
+      const shown = kind % WITH_DIGEST === KIND.shown && { shown: input.bytes() };
+      const start = {
+        ...common,
+        ...shown,
+        dots: input.uint(),
+        hash: input.raw(kind < WITH_DIGEST ? HASH_BYTES : DIGEST_BYTES),
+      };
       all.push({ start, teller: (input.u8() << 8) | input.u8() });
     }
   }

@@ -13,12 +13,13 @@ import {
   writeDots,
   writeLiveDots,
 } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
 import { type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
+import { type ContextLines, readContextLine, writeContextLine } from "./context-line.ts";
 import { needsNames, readNames, writeNames } from "./context-names.ts";
 import { rowMark } from "./etag.ts";
 import { withoutStamp } from "./follower-sessions.ts";
@@ -26,6 +27,7 @@ import {
   BAD_SESSION,
   canAbbreviate,
   type Entries,
+  isLineOfAnyShard,
   readAbbreviated,
   readSeen,
   renumber,
@@ -39,6 +41,9 @@ import {
 /** The longest context or session token, in characters of base64url. A higher limit would fit more conflicts and partitions, but
  *  proxies drop requests with large headers. */
 export const MAX_TOKEN_CHARS = 700;
+
+/** An entry of a vector takes at least two bytes. */
+export const MAX_TOKEN_ENTRIES: number = (MAX_TOKEN_CHARS * 3) / 8;
 
 /** The longest feed token. It covers all partitions and has a header of its own. Many proxies reject longer headers. */
 export const MAX_FEED_CHARS = 8_000;
@@ -75,6 +80,7 @@ export class Tokens {
   /** The prefixes of the messages from which MACs are computed, by purpose. */
   readonly #macPrefixes: Readonly<Record<Purpose, Uint8Array>>;
   readonly #endedRuns: RetiredActors;
+  readonly #lines: ContextLines | undefined;
   /** The number of this replica's first partition in sessions and receipts. */
   readonly #base: number;
   /** The prefix of each context of a home, because a context's dots mean nothing in another home. Only its ids do. */
@@ -87,6 +93,8 @@ export class Tokens {
     readonly clusterId: string;
     /** Runs that have ended. If absent, tokens name all runs. */
     readonly endedRuns?: RetiredActors;
+    /** If absent, a record with values of many runs has no context. */
+    readonly lines?: ContextLines;
     /** The shard that creates and reads the tokens. If absent, the tokens are for the data that every node holds. */
     readonly shard?: { readonly number: number; readonly index: number };
     /** The cluster's current level. If absent, contexts name no ids. */
@@ -97,6 +105,7 @@ export class Tokens {
     this.#base = number * SHARD_PARTITIONS;
     this.#home = number === 0 ? "" : `${number - index}${HOME_MARK}`;
     this.#endedRuns = parts.endedRuns ?? new RetiredActors();
+    this.#lines = parts.lines;
     this.#sha256 = parts.sha256;
     this.#salt = parts.salt;
     this.#mac = new Mac(parts.sha256, parts.sha256(new Writer().raw(parts.salt).raw(utf8("tokens")).finish()));
@@ -112,10 +121,16 @@ export class Tokens {
 
   /** A token for what a reader of this row has seen: the row's dots. If there are too many, it holds the greatest sequence number
    *  of each actor instead: entries of one actor arrive in order, so a lower dot that isn't live was removed before the row was
-   *  read. Null if even that is too long.
-   *  @param mark the row's mark, if the row has a live value: it serves as the MAC, and the response needs it anyway */
-  context(key: RowKey, row: Row, mark?: string): string | null {
-    return this.#withHomePrefix(this.#context(key, row, mark));
+   *  read. If there are too many actors, a line stands for the earlier ones. Null if even that is too long.
+   *  @param mark the row's mark, if the row has a live value: it serves as the MAC, and the response needs it anyway
+   *  @param read see `writeContextLine` */
+  context(key: RowKey, row: Row, mark?: string, read?: PartitionSeen): string | null {
+    return this.#withHomePrefix(this.#context(key, row, mark) ?? this.#withLine(key, row, read));
+  }
+
+  #withLine(key: RowKey, row: Row, read: PartitionSeen | undefined): string | null {
+    const lines = this.#lines;
+    return read && lines?.areInUse ? this.#listed(key, (out) => writeContextLine(out, lines, row, read), LINE) : null;
   }
 
   #withHomePrefix(token: string | null): string | null {
@@ -182,8 +197,9 @@ export class Tokens {
     }
     const input = this.#open("context", contextScope(key), text, MAX_TOKEN_CHARS);
     const kind = input.u8();
-    if (!isOfHome && (kind === VECTOR || kind === DOTS_OF_HOME)) throw new InputError("bad-context", OTHER_HOME);
+    if (!isOfHome && kind !== DOTS && kind !== NAMED) throw new InputError("bad-context", OTHER_HOME);
     if (kind === VECTOR) return { vector: VersionVector.read(input) };
+    if (kind === LINE) return { vector: readContextLine(input, present(this.#lines, "a replica has lines")) };
     const dots = readDots(input);
     const named = kind === NAMED ? readNames(input, dots) : undefined;
     input.end();
@@ -221,7 +237,7 @@ export class Tokens {
     const token = this.#draft("session", "");
     const out = token.out.u8(VERSION);
     const only = seen.length === 1 ? seen[0] : undefined;
-    if (only) writeOneSeen(out, renumber(only.partition, this.#base), this.#unended(only));
+    if (only && !isLineOfAnyShard(only)) writeOneSeen(out, renumber(only.partition, this.#base), this.#unended(only));
     else
       writeSeen(
         out,
@@ -241,11 +257,12 @@ export class Tokens {
     return this.#signIfFits(token, MAX_TOKEN_CHARS);
   }
 
-  /** Spares writing a token that can't fit: each entry takes more than one character. */
+  /** Spares writing a token that can't fit. */
   #hasTooManyRuns(seen: readonly PartitionSeen[]): boolean {
+    let entries = 0;
     return seen.some(({ partition, vector }) => {
-      if (vector.size <= MAX_TOKEN_CHARS) return false;
-      return partition >= SHARD_PARTITIONS || this.#endedRuns.unendedAtLeast(vector) > MAX_TOKEN_CHARS;
+      entries += partition < SHARD_PARTITIONS ? this.#endedRuns.unendedAtLeast(vector) : vector.size;
+      return entries > MAX_TOKEN_ENTRIES;
     });
   }
 
@@ -313,6 +330,7 @@ export class Tokens {
 
   /** A token for writes made at `atMs`: it names what an owner must have. Null if it is too long. */
   receipt(wrote: readonly PartitionSeen[], atMs: number): string | null {
+    if (wrote.some(({ vector }) => vector.size > MAX_RECEIPT_CHARS)) return null;
     const token = this.#draft("receipt", "");
     writeSeen(token.out.u8(VERSION), renumbered(wrote, this.#base));
     token.out.uint(Math.max(0, Math.floor(atMs)));
@@ -426,6 +444,8 @@ const VECTOR = 2;
 const NAMED = 3;
 /** Only the dots of a row whose names don't fit. */
 const DOTS_OF_HOME = 4;
+/** context-line.ts */
+const LINE = 5;
 
 /** The context for the time after a move, which has given all values new dots. */
 const NO_IDS: readonly number[] = [];

@@ -3,7 +3,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
 import { type ActorId, parseActorId } from "../../core/kernel/ids.ts";
-import { isPlaceholder, type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
+import { isLine, isPlaceholder, type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
 
 // Encodes the version vectors of partitions for tokens, and decodes them.
 
@@ -33,6 +33,10 @@ export function byShardNumber(seen: readonly PartitionSeen[]): Map<number, Parti
 
 export type Entries = readonly (readonly [ActorId, number])[];
 
+export function isLineOfAnyShard({ partition }: PartitionSeen): boolean {
+  return isLine({ partition: partition % SHARD_PARTITIONS });
+}
+
 /** @param vectors the entries to write for each partition, if not all of them */
 export function writeSeen(
   out: Writer,
@@ -41,7 +45,11 @@ export function writeSeen(
 ): void {
   const actors = actorsOf(vectors);
   out.uint(actors.length);
-  for (const actor of actors) out.text(actor);
+  // Nodes that read lines also read a placeholder as an empty name with its random bytes.
+  const hasLine = seen.some(isLineOfAnyShard);
+  for (const actor of actors)
+    if (hasLine && isPlaceholder(actor)) writeRandom(out.text(""), actor);
+    else out.text(actor);
   writeVectors(out, seen, vectors, actors);
 }
 
@@ -57,7 +65,7 @@ export function writeAbbreviated(out: Writer, seen: readonly PartitionSeen[], un
   });
   const actors = actorsOf(vectors);
   out.uint(actors.length);
-  for (const actor of actors) for (const shift of RANDOM_SHIFTS) out.u8((randomOfActor(actor) >>> shift) & 0xff);
+  for (const actor of actors) writeRandom(out, actor);
   writeVectors(out, seen, vectors, actors);
 }
 
@@ -69,9 +77,16 @@ export function canAbbreviate(vectors: readonly Entries[]): boolean {
 
 const RANDOM_SHIFTS = [24, 16, 8, 0];
 
+function writeRandom(out: Writer, actor: ActorId): void {
+  for (const shift of RANDOM_SHIFTS) out.u8((randomOfActor(actor) >>> shift) & 0xff);
+}
+
+function readPlaceholder(input: Reader): ActorId {
+  return placeholderOf(RANDOM_SHIFTS.reduce((random, shift) => random + input.u8() * 2 ** shift, 0));
+}
+
 export function readAbbreviated(input: Reader): PartitionSeen[] {
-  const readRandom = (): number => RANDOM_SHIFTS.reduce((random, shift) => random + input.u8() * 2 ** shift, 0);
-  const actors = Array.from({ length: input.count(RANDOM_SHIFTS.length) }, () => placeholderOf(readRandom()));
+  const actors = Array.from({ length: input.count(RANDOM_SHIFTS.length) }, () => readPlaceholder(input));
   return readVectors(input, actors, null);
 }
 
@@ -110,7 +125,10 @@ function actorsOf(vectors: readonly Entries[]): ActorId[] {
 export function readSeen(input: Reader, base: readonly VersionVector[] | null = null): PartitionSeen[] {
   // Each request of a session comes here, and `Array.from` costs more than all the reading.
   const actors: ActorId[] = [];
-  for (let left = input.count(2); left > 0; left--) actors.push(parseActorId(input.text()));
+  for (let left = input.count(2); left > 0; left--) {
+    const name = input.text();
+    actors.push(name === "" ? readPlaceholder(input) : parseActorId(name));
+  }
   return readVectors(input, actors, base);
 }
 

@@ -1,4 +1,4 @@
-import type { Digest, DocumentContent, Row } from "../../../crdt/index.ts";
+import type { Digest, DocumentContent, Row, VersionVector } from "../../../crdt/index.ts";
 import { rowDigest } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
@@ -33,6 +33,9 @@ export interface Found {
   readonly digest: Digest | undefined;
   /** When the record expires, in wall ms. */
   readonly expiresMs?: number | undefined;
+  /** With these two, a record with values of many runs has a context. The vector covers no write that the row is missing. */
+  readonly partition?: number | undefined;
+  readonly contextVector?: VersionVector | undefined;
 }
 
 /** The documents of a record that were read: their JSON, by engine. */
@@ -67,8 +70,8 @@ export class RecordView {
   readonly documents: DocumentsJson | undefined;
 
   constructor(parts: RecordViewParts, key: RowKey, found: Found, projection: Projection, documents?: DocumentsJson) {
-    const { row, keyHash, digest, expiresMs } = found;
-    this.#found = { row, keyHash, digest, expiresMs };
+    const { row, keyHash, digest, expiresMs, partition, contextVector } = found;
+    this.#found = { row, keyHash, digest, expiresMs, partition, contextVector };
     this.documents = documents;
     this.policy = projection.policy;
     this.#shown = projection.shown && withJson(projection.shown, documents);
@@ -149,8 +152,10 @@ export class RecordView {
 
   /** The `Starling-Context` header; null if it would be too large. */
   get context(): string | null {
-    if (this.#context === undefined)
-      this.#context = this.#parts.tokens.context(this.#key, this.#found.row, this.#rowMark);
+    if (this.#context !== undefined) return this.#context;
+    const { row, partition, contextVector: vector } = this.#found;
+    const read = vector && partition !== undefined ? { partition, vector } : undefined;
+    this.#context = this.#parts.tokens.context(this.#key, row, this.#rowMark, read);
     return this.#context;
   }
 

@@ -1,7 +1,7 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { expanded, isPlaceholder } from "../types/abbreviated-actors.ts";
+import { expanded } from "../types/abbreviated-actors.ts";
 import type { PartitionSeen } from "../types/records.ts";
 
 // Replication lag in log entries, from the differences between version vectors.
@@ -52,9 +52,7 @@ export function notEverywhere(
   for (const { partition, vector } of seen) {
     const held = partitions[partition];
     // Nothing is known here about the partitions of other replicas.
-    let missing = held ? missingAnywhere(vector, held, others) : vector.copy();
-    if (held && missing.missingFrom(held.state.vector).some(({ actor }) => isPlaceholder(actor)))
-      missing = missingAnywhere(expanded(vector, held.state.vector), held, others);
+    const missing = held ? missingAnywhere(expanded(vector, held.state.vector), held, others) : vector.copy();
     if (missing.size > 0) left.push({ partition, vector: missing });
   }
   return left;
@@ -65,10 +63,19 @@ function missingAnywhere(
   { state, acks, stable }: Partition,
   others: readonly { readonly id: NodeId }[],
 ): VersionVector {
-  const unstable = stable ? vector.beyond(stable.vector) : vector;
+  const unstable = stable ? atLeastBeyond(vector, stable.vector) : vector;
   const missing = unstable.beyond(state.vector);
-  for (const { id } of others) missing.join(unstable.beyond(acks.get(id) ?? new VersionVector()));
+  for (const { id } of others) missing.join(atLeastBeyond(unstable, acks.get(id) ?? new VersionVector()));
   return missing;
+}
+
+/** More runs than a session token can list. */
+const RUNS_MAX = 128;
+
+/** The entries beyond `other`. If they are too many for a token anyway, the whole vector, which takes no time to find. */
+function atLeastBeyond(vector: VersionVector, other: VersionVector): VersionVector {
+  const moreRuns = vector.parts.settled.size - other.parts.settled.size - other.parts.recent.size;
+  return moreRuns > RUNS_MAX ? vector : vector.beyond(other);
 }
 
 /** How many entries that any other node has reported are missing here. Null if no node has reported anything. */

@@ -1,8 +1,8 @@
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { LogRecord, Store } from "../../storage/store.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { PartitionSeen } from "../types/records.ts";
-import { ALL_WRITERS, asOneWriter, type WriterSums, writerOf, writerSumsOf } from "./writer-sums.ts";
+import { type PartitionSeen, seenOf } from "../types/records.ts";
+import { ALL_WRITERS, type WriterSums, writerOf, writerSumsOf } from "./writer-sums.ts";
 
 // Compact log positions. A point in a replica's past is encoded as the number of dots that its vectors covered then, in total or for each
 // writer. Walking the log backwards turns these numbers into the vectors again.
@@ -43,22 +43,31 @@ export function hasSums({ partitions }: Pick<LogEnd, "partitions">, { dots }: Pi
 type Dots = WriterSums["dots"];
 
 function dotsLike(wanted: Dots, partitions: LogEnd["partitions"], which: "vector" | "floor"): Dots {
-  const sums = writerSumsOf(partitions.map(({ state }, partition) => ({ partition, vector: state[which] })));
-  return (wanted.has(ALL_WRITERS) ? asOneWriter(sums) : sums).dots;
+  const seen = seenOf(partitions.map(({ state }) => state[which]));
+  return wanted.has(ALL_WRITERS) ? new Map([[ALL_WRITERS, dotsIn(seen)]]) : writerSumsOf(seen).dots;
 }
 
 /** Takes each writer's newest records off the vectors, until they cover the wanted dots. */
 async function walkBack(end: LogEnd, wanted: Dots): Promise<PartitionSeen[] | null> {
-  const { store, partitions, lastPos } = end;
-  const floors = [...dotsLike(wanted, partitions, "floor")];
+  const floors = [...dotsLike(wanted, end.partitions, "floor")];
   if (!hasSums(end, { dots: wanted })) return null;
   // Otherwise the whole log would be read in search of records that it has lost.
   if (floors.some(([writer, dots]) => dots > (wanted.get(writer) ?? 0))) return null;
+  const surplus = new Map<number, number>();
+  for (const [writer, dots] of dotsLike(wanted, end.partitions, "vector"))
+    surplus.set(writer, dots - (wanted.get(writer) ?? 0));
+  return takeBack(end, surplus, wanted.has(ALL_WRITERS) ? () => ALL_WRITERS : writerOf);
+}
+
+/** The replica's vectors without the newest records of some groups of runs. Null if the log has no such records.
+ *  @param surplus how many dots to take from each group. It is used up */
+export async function takeBack(
+  { store, partitions, lastPos }: LogEnd,
+  surplus: Map<number, number>,
+  groupOf: (actor: ActorId) => number,
+): Promise<PartitionSeen[] | null> {
   const vectors = partitions.map(({ state }) => state.vector.copy());
   const lowered = partitions.map(() => new Map<ActorId, number>());
-  const surplus = new Map<number, number>();
-  for (const [writer, dots] of dotsLike(wanted, partitions, "vector"))
-    surplus.set(writer, dots - (wanted.get(writer) ?? 0));
   let left = [...surplus.values()].reduce((sum, dots) => sum + dots, 0);
   for (let toPos = lastPos; left > 0 && toPos > 0; ) {
     // Pages grow, because the records of other writers may lie in between.
@@ -66,12 +75,12 @@ async function walkBack(end: LogEnd, wanted: Dots): Promise<PartitionSeen[] | nu
     const records = await between(store, afterPos, toPos);
     if (records.length === 0) return null;
     for (const { partition, actor, first, last } of records.reverse()) {
-      const writer = wanted.has(ALL_WRITERS) ? ALL_WRITERS : writerOf(actor);
-      const [more, dots] = [surplus.get(writer) ?? 0, last - first + 1];
+      const group = groupOf(actor);
+      const [more, dots] = [surplus.get(group) ?? 0, last - first + 1];
       if (more === 0) continue;
       if (more < dots || (lowered[partition]?.get(actor) ?? vectors[partition]?.seq(actor)) !== last) return null;
       lowered[partition]?.set(actor, first - 1);
-      surplus.set(writer, more - dots);
+      surplus.set(group, more - dots);
       left -= dots;
     }
     toPos = afterPos;

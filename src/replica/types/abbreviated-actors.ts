@@ -1,5 +1,5 @@
-import { VersionVector } from "../../../crdt/index.ts";
-import { type ActorId, startOfActor } from "../../core/kernel/ids.ts";
+import type { ActorIndex, VersionVector } from "../../../crdt/index.ts";
+import type { ActorId } from "../../core/kernel/ids.ts";
 
 // A session token with many writers names each run only by the four random bytes of its actor. The node that reads the token may not
 // know that run yet, so the vector keeps a placeholder, and each comparison looks up the run again.
@@ -20,21 +20,33 @@ export function isPlaceholder(actor: ActorId): boolean {
   return actor.startsWith(PLACEHOLDER);
 }
 
-/** The vector with the runs of `known` in place of their placeholders. If two runs have the same random bytes, the later one is meant:
- *  tokens leave out what every owner has. */
+/** For each index: the numbers of its runs by their random bytes, and how many runs were entered. */
+const byRandom = new WeakMap<ActorIndex, { readonly runs: Map<number, number>; entered: number }>();
+
+/** The number of the run with these random bytes. If two runs have the same, the later one is meant: tokens name recent runs. */
+export function runWithRandom(index: ActorIndex, random: number): number | undefined {
+  const known = byRandom.get(index) ?? { runs: new Map<number, number>(), entered: 0 };
+  byRandom.set(index, known);
+  for (; known.entered < index.size; known.entered++) {
+    const actor = index.actorAt(known.entered);
+    const other = known.runs.get(randomOfActor(actor));
+    if (!isPlaceholder(actor) && (other === undefined || index.startAt(other) < index.startAt(known.entered)))
+      known.runs.set(randomOfActor(actor), known.entered);
+  }
+  return known.runs.get(random);
+}
+
+/** The vector with the runs of `known` in place of their placeholders. */
 export function expanded(vector: VersionVector, known: VersionVector): VersionVector {
-  const entries = vector.entries();
-  if (!entries.some(([actor]) => isPlaceholder(actor))) return vector;
-  const runs = new Map<ActorId, ActorId>();
-  for (const [run] of known.entries()) {
-    const placeholder = placeholderOf(randomOfActor(run));
-    const other = runs.get(placeholder);
-    if (other === undefined || startOfActor(other) < startOfActor(run)) runs.set(placeholder, run);
+  const placeholders = vector.missingFrom(known).filter(({ actor }) => isPlaceholder(actor));
+  if (placeholders.length === 0) return vector;
+  const { settled, recent } = known.parts;
+  const recentRuns = new Map([...recent.keys()].map((run) => [randomOfActor(run), run]));
+  const changes = new Map<ActorId, number>();
+  for (const { actor, to } of placeholders) {
+    const number = runWithRandom(settled.index, randomOfActor(actor));
+    const run = recentRuns.get(randomOfActor(actor)) ?? (number === undefined ? null : settled.index.actorAt(number));
+    if (run) changes.set(actor, 0).set(run, Math.max(to, vector.seq(run)));
   }
-  const result = new VersionVector();
-  for (const [actor, seq] of entries) {
-    const run = runs.get(actor) ?? actor;
-    if (result.seq(run) < seq) result.rise(run, seq);
-  }
-  return result;
+  return vector.with(changes);
 }

@@ -162,6 +162,8 @@ export interface WriteResult {
   readonly stamp: Stamp | null;
   /** What a session that made this write has seen: this partition's vector after the commit. */
   readonly vector: VersionVector;
+  /** Covers no write that `row` is missing. */
+  readonly contextVector?: VersionVector | undefined;
 }
 
 /** One request of an atomic batch was refused, so none of the batch was applied. */

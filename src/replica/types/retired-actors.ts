@@ -105,16 +105,22 @@ export class RetiredActors {
   }
 
   /** At least how many entries `unended` returns. */
-  unendedAtLeast(vector: VersionVector): number {
-    return this.#held.size === 0 ? vector.size : this.#unendedOf(vector.parts.settled).length;
+  unendedAtLeast({ parts: { settled } }: VersionVector): number {
+    return this.#held.size === 0 || settled.size === 0 ? settled.size : this.#unendedOf(settled).length;
   }
 
+  /** Visits only the runs that have not ended. */
   #unendedOf(settled: Settled): Entries {
-    let entries = this.#unendedCache.get(settled);
-    if (!entries) {
-      entries = settled.entries().filter(([actor]) => !this.#hasEnded(actor));
-      this.#unendedCache.set(settled, entries);
+    const known = this.#unendedCache.get(settled);
+    if (known) return known;
+    const { index } = settled;
+    const entries: [ActorId, number][] = [];
+    for (const node of index.nodes()) {
+      const [runs, beforeMs] = [index.runsOf(node), this.#held.get(node)?.beforeMs ?? 0];
+      for (const run of runs.slice(runs.findLastIndex((number) => index.startAt(number) < beforeMs) + 1))
+        if (settled.at(run) > 0) entries.push([index.actorAt(run), settled.at(run)]);
     }
+    this.#unendedCache.set(settled, entries);
     return entries;
   }
 

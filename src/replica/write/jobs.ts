@@ -14,6 +14,8 @@ export type Accepted = {
   readonly row: Row;
   readonly digest: Digest;
   readonly vector: VersionVector;
+  /** `vector` without the later writes of the same transaction. */
+  readonly contextVector?: VersionVector;
   /** The dots of the expiry times that the row had before a write with a causal context. Readers never see them. */
   readonly hiddenDots?: ReadonlySet<string> | undefined;
 };

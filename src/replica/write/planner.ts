@@ -350,7 +350,7 @@ export class Planner {
       noteRemoval(batch, working, entry, request.ops, request.seen);
     if (request.span && entry && "adds" in entry) this.#rows.traces?.wrote(place.partition, entry, request.span);
     const { vector } = stateOfLeaf(batch.stateNow(place.partition), place.leaf);
-    return { place, entry, row, digest: digests.digest, vector, hiddenDots };
+    return { place, entry, row, digest: digests.digest, vector, contextVector: vector.copy(), hiddenDots };
   }
 
   #author({ author, reason }: Pick<WriteRequest, "author" | "reason">, nowMs: number): Author {

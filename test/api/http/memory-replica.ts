@@ -1,5 +1,6 @@
 import type { Dot, Entry, Hlc, PartitionState, Row } from "../../../crdt/index.ts";
 import {
+  ActorIndex,
   admitEntry,
   applyEntry,
   EMPTY_ROW,
@@ -40,6 +41,7 @@ import type {
 import { checkGrowth, checkRequest, checkRowSize } from "../../../src/replica/limits/admission.ts";
 import { Durability } from "../../../src/replica/peers/durability.ts";
 import { ChangedKeys } from "../../../src/replica/read/changed-keys.ts";
+import { Lines } from "../../../src/replica/read/lines.ts";
 import { ReplicaSet } from "../../../src/replica/types/replica-set.ts";
 import { VectorWaiters, Waiters } from "../../../src/replica/types/waiters.ts";
 import { ConflictTracker } from "../../../src/replica/write/conflict-tracker.ts";
@@ -72,6 +74,7 @@ export class MemoryReplica implements ReplicaApi {
   readonly owners: ReplicaSet;
   /** Nobody else ever acknowledges anything. */
   readonly durability: Durability;
+  readonly lines: Lines;
   readonly log: Entry[] = [];
   readonly #test: TestEnv;
   readonly #config: Config;
@@ -122,6 +125,10 @@ export class MemoryReplica implements ReplicaApi {
       waiting: this.#waiting,
       waiters: new Waiters(test.env),
     });
+    const actors = new ActorIndex();
+    const partitions = this.#partitions.map((state) => ({ state, stable: null, actors }));
+    const logEnd = () => ({ store: { readLog: async () => [] }, partitions, lastPos: 0 });
+    this.lines = new Lines({ env: test.env, owners: this.owners, partitions, logEnd, durability: this.durability });
   }
 
   readonly ends = { nowMs: () => this.#test.nowMs, earliestNowMs: () => this.#test.nowMs };

@@ -1,4 +1,5 @@
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
+import { IDS_LEVEL } from "../../../crdt/index.ts";
 import { Policies } from "../../../src/core/conflicts/policy.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import type { AgreedTable } from "../../../src/core/metadata/tables.ts";
@@ -105,5 +106,31 @@ it("a table shows all records of an atomic batch or none, however many others ch
     expect([...sums.keys()]).toEqual([100 * ACCOUNTS]);
     expect(sums.get(100 * ACCOUNTS)).toBeGreaterThan(5);
     await keeper.stop();
+  });
+});
+
+it("a table's mark doesn't list earlier runs, and the table resumes from it", async () => {
+  const cluster = new ReplicaCluster(3, ["eu"]);
+  await cluster.kernel.run(async () => {
+    const member = await cluster.start("eu");
+    const { replica, node } = member;
+    replica.owners.featureLevel = IDS_LEVEL;
+    const { keeper, files } = keep(member);
+    for (let run = 0; run < 50; run++) {
+      await replica.write(put("k", `${run}`));
+      replica.actorRetirement.beginAnother();
+    }
+    await cluster.kernel.sleep(11_000);
+    await keeper.stop();
+    const file = await files.open(TABLE);
+    expect(file.mark?.seen.reduce((bytes, [, vector]) => bytes + vector.length, 0)).toBeLessThan(400);
+    await file.close();
+    await replica.write(put("later", "v"));
+    const read = vi.spyOn(replica, "read");
+    const policies = new Policies(() => null);
+    const next = new Materializer({ replica, policies, env: node.env, files, onChange: () => {} }, TABLE);
+    await cluster.until(() => files.rowsOf(TABLE).length === 2, "resumed");
+    expect(read.mock.calls.map(([{ key }]) => key)).toEqual(["later"]);
+    await next.stop();
   });
 });

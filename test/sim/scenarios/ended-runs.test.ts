@@ -82,8 +82,8 @@ it("tokens are as short after many restarts as on the first day, and a reader th
 
     const told = new Follower();
     const last = await sizes(c, told);
-    // For each node, the time up to which its runs are over.
-    expect(last.feed - first.feed).toBeLessThan(80);
+    // The line, and the run before each node's current one.
+    expect(last.feed - first.feed).toBeLessThan(200);
     expect(last.session - first.session).toBeLessThan(10);
 
     await away.follow(c, "ap", 5_000);

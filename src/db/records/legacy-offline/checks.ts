@@ -156,7 +156,7 @@ function revivesSum(row: Row, { request, terms, seen, isLate }: OfflineItem, act
   if (paths.size === 0) return false;
   const isSeen = hasSeen(seen);
   // A node can't decode a short token while it is missing some of what the token covers.
-  const maySeeAll = isLate && seen.vector.entries().length === 0;
+  const maySeeAll = isLate && seen.vector.size === 0;
   const removals = removalsOf(request.ops);
   return [...row.cells.values()].some((cell) => {
     if (!isCounted(cell) || !paths.has(JSON.stringify(cell.path)) || !(maySeeAll || isSeen(cell.dot))) return false;
