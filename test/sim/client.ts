@@ -12,6 +12,7 @@ import type { ClientResponse, PlainRequest } from "./http.ts";
 import { itemOf, requestOf } from "./intents.ts";
 import { drawAnyIntent } from "./near-limits.ts";
 import type { Hours } from "./plan.ts";
+import type { SessionLines } from "./session-lines.ts";
 import type { HotKey, Intent } from "./workload.ts";
 import { BUCKET, pick, put } from "./workload.ts";
 
@@ -19,6 +20,8 @@ export interface ClientOptions {
   readonly name: string;
   readonly cluster: SimCluster;
   readonly history: History;
+  readonly isOld: boolean;
+  readonly lines: Pick<SessionLines, "expand">;
   /** Opens the contexts of the home with this first shard. Those of 0 open sessions, too. */
   readonly tokensOf: (firstShard: number) => Tokens;
   /** True if holders answer for its keys, whichever node it asks. */
@@ -115,7 +118,8 @@ export class Client {
 
   /** Most tokens are opened again and again. */
   #openSession(token: string): readonly PartitionSeen[] {
-    if (this.#opened?.token !== token) this.#opened = { token, seen: this.#o.tokensOf(0).openSessions(token) };
+    if (this.#opened?.token !== token)
+      this.#opened = { token, seen: this.#o.lines.expand(this.#o.tokensOf(0).openSessions(token)) };
     return this.#opened.seen;
   }
 
@@ -235,6 +239,7 @@ export class Client {
       ...(opened && "names" in opened && { namesCounts: true }),
       isAbsent,
       isMerged,
+      isOfOldCluster: this.#o.isOld,
       session,
     };
     // A context that lists no dots can't be followed: don't use it.

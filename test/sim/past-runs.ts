@@ -1,12 +1,14 @@
 import { packActors, packVectors } from "../../crdt/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
-import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { type ActorId, makeActorId, parseNodeId, startOfActor } from "../../src/core/kernel/ids.ts";
 import { loadVectors } from "../../src/replica/rows/stored-vectors.ts";
 import type { StoreImage } from "../../src/storage/memory/image.ts";
 import type { SimCluster } from "./cluster.ts";
 import { foldersAt, founded, settled } from "./homes.ts";
 
 // Makes disks old. Runs whose values were replaced and whose log was cut leave only their entries in the vectors and floors.
+
+const FIRST_START_MS = 1e12;
 
 export interface Past {
   readonly runs: readonly ActorId[];
@@ -19,8 +21,13 @@ export interface Past {
 export function pastRuns(members: readonly string[], runs: number, former = 0): ActorId[] {
   return Array.from({ length: runs }, (_, run) => {
     const node = run < former ? `former-${run >> 1}` : members[run % members.length];
-    return makeActorId(parseNodeId(node ?? ""), 1e12 + run * 6e5, Math.imul(run + 1, 0x9e3779b1));
+    return makeActorId(parseNodeId(node ?? ""), FIRST_START_MS + run * 6e5, Math.imul(run + 1, 0x9e3779b1));
   });
+}
+
+/** True for the runs that `pastRuns` makes. No ledger knows their writes. */
+export function isPastRun(actor: ActorId): boolean {
+  return startOfActor(actor) >= FIRST_START_MS && startOfActor(actor) < 1.1 * FIRST_START_MS;
 }
 
 function pastSeq(run: number, partition: number, isBehind = false): number {

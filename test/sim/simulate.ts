@@ -24,6 +24,7 @@ import type { Plan, PlanOptions } from "./plan.ts";
 import { drawPlan } from "./plan.ts";
 import { Replicas, type SimReplica } from "./replicas.ts";
 import { RunTables } from "./run-tables.ts";
+import { SessionLines } from "./session-lines.ts";
 import { commandOf } from "./shrink.ts";
 import { type ProofCounts, StabilityWatch } from "./stability-watch.ts";
 import { Tally } from "./tally.ts";
@@ -95,6 +96,9 @@ class Run {
   readonly #operator: Operator | null;
   readonly #verdict: Verdict;
   readonly #stability: StabilityWatch;
+  readonly #lines = new SessionLines(() =>
+    this.#replicas.all.flatMap(({ ledger }) => [...ledger.written.values()].map(({ entry }) => entry.actor)),
+  );
   #hasHome = false;
 
   constructor(plan: Plan, onEvent: ((event: TraceEvent) => void) | undefined) {
@@ -166,11 +170,15 @@ class Run {
   }
 
   async go(): Promise<void> {
+    const unwatch = this.#lines.watch(() =>
+      this.#replicas.all.flatMap((one) => [...this.#cluster.members.keys()].flatMap((name) => one.at(name) ?? [])),
+    );
     try {
       await this.#cluster.kernel.run(() => this.#body());
     } catch (error) {
       this.#violations.add("runs to its end", error instanceof Error ? error.message : String(error));
     }
+    unwatch();
     this.#verdict.checkHistory();
   }
 
@@ -237,6 +245,8 @@ class Run {
           cluster,
           history: this.#history,
           tokensOf,
+          isOld: this.#plan.pastRuns > 0,
+          lines: this.#lines,
           isInHome: this.#plan.home !== null,
           keys,
           rng: rng.fork(),

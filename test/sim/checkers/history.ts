@@ -54,6 +54,8 @@ export interface Seen {
   readonly isAbsent?: boolean;
   /** The answer was merged from shards: its session leaves out what all holders have. */
   readonly isMerged?: boolean;
+  /** With so many runs, each session token leaves out what every owner has. */
+  readonly isOfOldCluster?: boolean;
   /** From `Starling-Session`; null likewise. */
   readonly session: readonly PartitionSeen[] | null;
 }

@@ -1,6 +1,7 @@
 import type { DotKey } from "../../../crdt/index.ts";
 import { lastSeq, VersionVector } from "../../../crdt/index.ts";
 import type { PartitionSeen } from "../../../src/replica/api.ts";
+import { isPastRun } from "../past-runs.ts";
 import type { Written } from "./disk-state.ts";
 import type { History, KeyId, Violations } from "./history.ts";
 import { keyId } from "./history.ts";
@@ -65,7 +66,7 @@ function hasForgotten(
           write.partition === partition && write.entry.actor === actor && isWithin(lastSeq(write.entry), from, to),
       );
       const isKnown = writes.some(({ entry }) => lastSeq(entry) === to);
-      return !isKnown || writes.some((write) => !ledger.isEverywhere(write, atMs));
+      return (!isKnown && !isPastRun(actor)) || writes.some((write) => !ledger.isEverywhere(write, atMs));
     }),
   );
 }

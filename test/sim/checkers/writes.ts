@@ -97,7 +97,7 @@ function checkAcknowledged(
       `${tag} was acknowledged at ${reply.doneMs}, and durable at ${written.atMs} (${written.name})`,
     );
   const vector = reply.session?.find(({ partition }) => partition === written.partition)?.vector;
-  const isSettled = reply.isMerged && ledger.isEverywhere(written, reply.doneMs);
+  const isSettled = (reply.isMerged || reply.isOfOldCluster) && ledger.isEverywhere(written, reply.doneMs);
   if (reply.session && !isSettled && (vector?.seq(written.entry.actor) ?? 0) < lastSeq(written.entry))
     violations.add("session", `the token of ${tag} does not cover ${written.name}`);
   const shown = shownTo(attempt, written, new Set(shownAmong(ledger.liveAfter(written)).keys()));
