@@ -1,3 +1,4 @@
+import { PACKED_VECTORS_LEVEL } from "../../../crdt/index.ts";
 // Prometheus alerting rules as data, each with the reason for its threshold.
 
 /** One rule for Prometheus. Its entry in docs/operate/alarms.md has the same name, and says what to do. */
@@ -179,11 +180,11 @@ export const ALARMS: Readonly<Record<string, Alarm>> = {
     why: "Data that is deleted or overwritten by mistake now can't be restored. Nodes make backups automatically once `backup.to` is set.",
   },
   StarlingManyRuns: {
-    when: `max by (job) (starling_vector_runs) and max by (job) (starling_vector_bytes) > ${VECTOR_ALARM_BYTES}`,
+    when: `max by (job) (starling_vector_runs) and max by (job) (starling_vector_bytes) > ${VECTOR_ALARM_BYTES} unless max by (job) (starling_feature_level) >= ${PACKED_VECTORS_LEVEL}`,
     for: "10m",
     severity: "ticket",
     summary: "The cluster remembers {{ $value }} runs of its nodes",
-    why: "Each run of a node that writes stays in the version vectors permanently. They now take 4 MiB. At 16 MiB they no longer fit a message, and moves of buckets and of shards fail.",
+    why: "The version vectors now take 4 MiB. Below level 5, they no longer fit a message at 16 MiB, and moves of buckets and of shards fail.",
   },
   StarlingCheckFails: {
     // One fault often fails a check at all nodes.

@@ -173,5 +173,9 @@ export const PLANE_METRICS: Metrics = {
     "Version of the configuration that this node has; 0 before the first.",
     ({ state }) => state?.version ?? 0,
   ),
+  starling_feature_level: gauge(
+    "Feature level of the cluster, as this node knows it; 0 before the first configuration.",
+    ({ state }) => state?.featureLevel ?? 0,
+  ),
   starling_autopilot_on: gauge("1 when autopilot is switched on.", ({ state }) => Number(state?.autopilot.on ?? false)),
 };
