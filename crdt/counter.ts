@@ -5,6 +5,7 @@ import type { Content, CounterContent, ResetContent, RunSums } from "./content.t
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import type { RangesContent, SeenSums, Sums } from "./count-ranges.ts";
 import type { Dot, DotKey } from "./dot.ts";
+import { foldAmong, foldIn, isBefore } from "./fold.ts";
 
 // A PN-counter with observed reset, whose state grows with the number of runs and not of increments.
 
@@ -146,14 +147,19 @@ function planIncrement({ by, apart, repeats }: CountOp, slot: SlotView): Plan {
   return { adds: [...past.adds, content], removes: [...past.removes, ...replaced] };
 }
 
-/** Moves the sums of this node's earlier runs into one dot of this run, unless some member couldn't read that. */
+/** Moves the sums of this node's earlier runs into one dot of this run, unless some member couldn't read that. A fold keeps its own dot. */
 function planPast({ live, actor, featureLevel }: SlotView): Plan {
   const earlier = live.filter(
     ({ dot, content }) =>
-      dot && (content.kind === "counter" || content.kind === "past") && isEarlierRun(dot.actor, actor),
+      dot &&
+      (content.kind === "counter" || content.kind === "past") &&
+      isEarlierRun(dot.actor, actor) &&
+      !foldIn(content),
   );
   if (featureLevel < PAST_LEVEL || earlier.length === 0) return { adds: [], removes: [] };
-  const own = live.filter(({ dot, content }) => content.kind === "past" && (dot === null || dot.actor === actor));
+  const own = live.filter(
+    ({ dot, content }) => content.kind === "past" && (dot === null || dot.actor === actor) && !foldIn(content),
+  );
   const runs = toKeep(runsOf([...earlier, ...own], actor, live));
   return { adds: runs.length > 0 ? [{ kind: "past", runs }] : [], removes: [...earlier, ...own] };
 }
@@ -191,7 +197,10 @@ export function inOrder(a: SeenSums, b: SeenSums): number {
   return compareText(a.actor, b.actor) || a.base - b.base;
 }
 
-function planReset({ leavesDot }: ResetOp, { seen, actor }: SlotView): { adds: ResetContent[]; removes: SeenCell[] } {
+function planReset(
+  { leavesDot }: ResetOp,
+  { seen, live, actor }: SlotView,
+): { adds: ResetContent[]; removes: SeenCell[] } {
   const sums = new Map<string, SeenSums>();
   const note = ({ actor: run, base, plus, minus }: SeenSums): void => {
     const key = sumsKey({ actor: run, base });
@@ -209,7 +218,8 @@ function planReset({ leavesDot }: ResetOp, { seen, actor }: SlotView): { adds: R
       if (Number.isFinite(counted.base)) note(counted);
       else removes.push(cell); // incremented and reset in one request
   }
-  const sorted = [...sums.values()].sort(inOrder);
+  const fold = foldAmong(live);
+  const sorted = [...sums.values()].filter((name) => !isBefore(name, fold)).sort(inOrder);
   return {
     adds: sorted.length > 0 || leavesDot || seen.some(showsWithoutSums) ? [{ kind: "reset", seen: sorted }] : [],
     removes,

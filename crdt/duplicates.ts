@@ -8,6 +8,7 @@ import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
 import { leftOf, readCopied, withChange, withUncounted, writeCopied } from "./duplicate-shares.ts";
 import type { Entry } from "./entry.ts";
+import { foldIn, higher, isBefore, type SumsName } from "./fold.ts";
 import { readPath, writePath } from "./path.ts";
 import type { Cell, CopiedChange, CopiedCount, CopiedValue, Copies, OpenRow, Row, ShareChange } from "./row.ts";
 
@@ -139,12 +140,14 @@ export function settleCopies(row: OpenRow): void {
     if (dots.length === value.dots.length) return [value];
     return dots.length === 0 ? [] : [{ dots, isOver: true, stands: false }];
   });
-  const paths = new Set([...row.cells.values()].filter(isCounted).map(({ path }) => JSON.stringify(path)));
-  row.copies = copiesOf(
-    row,
-    values,
-    row.copies.counts.filter(({ path }) => paths.has(JSON.stringify(path))),
-  );
+  const folds = new Map<string, SumsName | undefined>();
+  for (const { path, content } of [...row.cells.values()].filter(isCounted))
+    folds.set(JSON.stringify(path), higher(folds.get(JSON.stringify(path)), foldIn(content)));
+  const isNeeded = ({ path, stretches }: CopiedCount): boolean => {
+    const at = JSON.stringify(path);
+    return folds.has(at) && !stretches.every((stretch) => isBefore(stretch, folds.get(at)));
+  };
+  row.copies = copiesOf(row, values, row.copies.counts.filter(isNeeded));
 }
 
 /** True if the cell holds sums of a counter without bounds. */

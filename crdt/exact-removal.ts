@@ -6,6 +6,9 @@ import { sumsKey } from "./counter.ts";
 import { compareDots, type Dot, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { clientsPartOf } from "./escrow-counter.ts";
+import { foldAmong, isBefore, isSameName } from "./fold.ts";
+import { sealsIn } from "./fold-plan.ts";
+import { planAtSeals } from "./fold-removal.ts";
 import { countersAmong, hasId, hidingIn, rangesIn, withoutHidden } from "./hidden-cells.ts";
 import { compareHlc } from "./hlc.ts";
 import { shownRangesOf } from "./live-counts.ts";
@@ -88,7 +91,7 @@ export function seenByName({ stored, shown, ops, namings }: ExactWrite, seen: Se
   return [...dots, ...shares.filter((share) => counters.has(stockKey(share))).map(({ dot }) => dot)];
 }
 
-/** Adds the tombstones that a plan needs. Throws AbsentValues.
+/** Adds the tombstones that a plan needs. Throws AbsentValues and FoldedCounts.
  *  @param seen the result of `seenByName` */
 export function withTombstones<T extends Plan>(write: ExactWrite, seen: Seen, plan: T): T {
   const { stored, ops, namings } = write;
@@ -103,7 +106,11 @@ export function withTombstones<T extends Plan>(write: ExactWrite, seen: Seen, pl
   for (const op of removed.length > 0 ? replacingOps(ops) : []) tombstones.addRemoved(op, removed, namings);
   for (const naming of namings) tombstones.addNamed(naming);
   for (const op of ops) if ("back" in op) tombstones.release(op);
-  const { adds, removes } = tombstones.finish();
+  const named = tombstones.finish();
+  const exact = { adds: [...plan.adds, ...named.adds], removes: [...plan.removes, ...named.removes] };
+  const sealed = planAtSeals(stored, replacingOps(ops), exact, write.actor);
+  const adds = [...named.adds, ...sealed.adds];
+  const removes = [...named.removes, ...sealed.removes];
   if (adds.length + removes.length === 0) return plan;
   // The response to a removal names the entry's last dot, and a later write may remove that dot. So it must not be a tombstone in use.
   const last = plan.adds.length === 0 && adds.length > 0 ? [{ path: [], content: EMPTY_TOMBSTONE }] : [];
@@ -245,21 +252,26 @@ class Tombstones {
       ...all.filter((range) => range.from === range.to && !settled.has(sumsKey(range))),
     ];
     if (ranges.length === 0) return;
-    const { inUse } = hidingIn(this.#write.stored);
+    const { inUse, counters } = hidingIn(this.#write.stored);
+    const fold = foldAmong(counters.find(({ cells }) => samePath((cells[0] as Cell).path, path))?.cells ?? []);
     for (const tombstone of inUse) {
       const { ids, isLasting } = tombstone.content;
       if (isLasting || ids.length > 0 || !samePath(tombstone.path, path)) continue;
       this.#replaced.add(tombstone);
-      ranges.push(...tombstone.content.ranges);
+      ranges.push(...tombstone.content.ranges.filter((range) => !isBefore(range, fold)));
     }
     this.#drafts.push({ path, content: { ...EMPTY_TOMBSTONE, ranges: unite(ranges) } });
   }
 
   /** Drops tombstones from the middle. An unreachable owner can know only the counters of the oldest ones, and the other owners may still
-   *  continue those of the newest. */
+   *  continue those of the newest. Seals stay, and so do the tombstones of their folds. */
   #makeRoom(needed: number): void {
     const { inUse } = hidingIn(this.#write.stored);
+    const seals = sealsIn(this.#write.stored);
+    const isOfSeal = ({ content: { seal, ranges } }: TombstoneCell): boolean =>
+      seal !== undefined || seals.some(({ fold }) => ranges.some((range) => isSameName(range, fold)));
     const idle = this.#existing
+      .filter((tombstone) => !isOfSeal(tombstone))
       .filter((tombstone) => !tombstone.content.isLasting && !inUse.has(tombstone) && !this.#replaced.has(tombstone))
       .sort((a, b) => compareHlc(a.stamp.hlc, b.stamp.hlc));
     const excess = Math.min(needed, idle.length + needed - TOMBSTONES_MAX);

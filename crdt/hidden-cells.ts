@@ -3,6 +3,8 @@ import { type CountRange, intersect, rangesOfSums } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
 import { type DotKey, dotKey } from "./dot.ts";
 import { withoutCopies } from "./duplicates.ts";
+import { foldAmong, foldIn, isBefore } from "./fold.ts";
+import { ignoresSums } from "./fold-line.ts";
 import {
   type CopiedRanges,
   contentForReaders,
@@ -16,8 +18,9 @@ import { type Cell, filterRow, findCells, hasKind, idOf, isTombstone, type Row, 
 import { LASTING_MS } from "./tombstone.ts";
 import { idOfBytes, memberOf } from "./value-id.ts";
 
-// The one place that decides which stored cells are hidden. A stored row may have tombstones, values that they name, and duplicates of
-// retried requests. Readers get a row from `onceOf`, and writers from `withoutHidden`. A row with only hidden cells is an absent record.
+// The one place that decides which stored cells are hidden. A stored row may have tombstones, values that they name, duplicates of
+// retried requests, and sums before a fold. Readers get a row from `onceOf`, and writers from `withoutHidden`. A row with only hidden cells
+// is an absent record.
 
 /** Returns the row as readers see it: without hidden cells, and with each request applied once. */
 export function onceOf(row: Row): Row {
@@ -54,9 +57,14 @@ export function mayHide(row: Row): boolean {
 const isRemoval = (kind: Content["kind"]): boolean => kind === "tombstone" || kind === "ranges";
 
 function hasRemovals(row: Row): boolean {
-  if (row.cells.size > FEW_CELLS) return hasKind(row, "tombstone") || hasKind(row, "ranges");
-  for (const { content } of row.cells.values()) if (isRemoval(content.kind)) return true;
-  return false;
+  if (row.cells.size > FEW_CELLS)
+    return hasKind(row, "tombstone") || hasKind(row, "ranges") || (hasKind(row, "past") && ignoresSums(row));
+  let hasFold = false;
+  for (const { content } of row.cells.values()) {
+    if (isRemoval(content.kind)) return true;
+    if (foldIn(content)) hasFold = true;
+  }
+  return hasFold && ignoresSums(row);
 }
 
 /** One scan of so few cells is faster than two calls of `hasKind`. */
@@ -72,7 +80,7 @@ export function isPresent(row: Row): boolean {
   return false;
 }
 
-/** A counter in which tombstones, ranges or duplicates play a part. */
+/** A counter in which tombstones, ranges, duplicates or ignored sums play a part. */
 interface Counter {
   readonly cells: readonly Cell[];
   readonly sums: ReadonlyMap<string, LiveSums>;
@@ -84,6 +92,8 @@ interface Hiding {
   /** The dots of the hidden cells, by identity. Tombstones are not among them. */
   readonly hidden: ReadonlySet<Cell["dot"]>;
   readonly counters: readonly Counter[];
+  /** The cells with a sum before the fold of their counter. */
+  readonly ignored: readonly Cell[];
   /** The tombstones that hide a value or cancel a count that the row stores. */
   readonly inUse: ReadonlySet<TombstoneCell>;
 }
@@ -97,21 +107,30 @@ export function hidingIn(row: Row): Hiding {
   const tombstones = findCells(row, "tombstone").filter(isTombstone);
   const [hidden, inUse] = [new Set<Cell["dot"]>(), new Set<TombstoneCell>()];
   hideValues(row, tombstones, hidden, inUse);
+  const ignored: Cell[] = [];
   const counters = countersIn(row).flatMap((cells): Counter[] => {
     const { path } = cells[0] as Cell;
     const above = tombstones.filter((tombstone) => startsWith(path, tombstone.path));
     const removed = above.flatMap(({ content }) => content.ranges);
     const copies = copiedRangesOf(cells, row.copies?.counts.filter((count) => samePath(count.path, path)) ?? []);
     const isPlain = cells.every(({ dot, content }) => content.kind !== "ranges" && !hidden.has(dot));
-    if (isPlain && removed.length + copies.length === 0) return [];
+    const late = withIgnoredSums(cells);
+    if (isPlain && removed.length + copies.length + late.length === 0) return [];
+    ignored.push(...late);
     const sums = liveSumsOf(cells, removed, copies);
     for (const tombstone of above) if (cancels(tombstone.content.ranges, sums, copies)) inUse.add(tombstone);
     for (const cell of cells) if (isRemovedCounts(cell, sums)) hidden.add(cell.dot);
     return [{ cells, sums, copies }];
   });
-  const hiding = { tombstones, hidden, counters, inUse };
+  const hiding = { tombstones, hidden, counters, ignored, inUse };
   known.set(row, hiding);
   return hiding;
+}
+
+function withIgnoredSums(cells: readonly Cell[]): Cell[] {
+  const fold = foldAmong(cells);
+  if (!fold) return [];
+  return cells.filter((cell) => cell.content.kind !== "reset" && rangesIn(cell).some((sums) => isBefore(sums, fold)));
 }
 
 function hideValues(
@@ -200,14 +219,19 @@ export interface Garbage {
   readonly hidden: readonly Cell[];
   /** The tombstones that hide nothing once those cells are removed. */
   readonly idle: readonly TombstoneCell[];
+  /** Seals, and cells with sums that a fold ignores. `planFolds` removes them. */
+  readonly folding: readonly Cell[];
 }
 
-const NO_GARBAGE: Garbage = { hidden: [], idle: [] };
+const NO_GARBAGE: Garbage = { hidden: [], idle: [], folding: [] };
 
 export function garbageIn(row: Row): Garbage {
   if (!hasRemovals(row)) return NO_GARBAGE;
-  const { hidden, tombstones, counters, inUse } = hidingIn(row);
-  if (hidden.size === 0) return { hidden: [], idle: tombstones.filter((tombstone) => !inUse.has(tombstone)) };
+  const { hidden, tombstones, counters, ignored, inUse } = hidingIn(row);
+  const folding = [...tombstones.filter(({ content }) => content.seal), ...ignored];
+  const allBut = (used: Hiding["inUse"]): TombstoneCell[] =>
+    tombstones.filter((tombstone) => !used.has(tombstone) && !tombstone.content.seal);
+  if (hidden.size === 0) return { hidden: [], idle: allBut(inUse), folding };
   const left = new Set(
     (counters.length > 0 || hasKind(row, "reset") ? countersIn(row).flat() : [])
       .filter(({ dot }) => !hidden.has(dot))
@@ -218,7 +242,7 @@ export function garbageIn(row: Row): Garbage {
     content.kind === "reset" && content.seen.some((sums) => left.has(sumsKey(sums)));
   const gone = new Map<DotKey, Cell>([...row.cells].filter(([, cell]) => hidden.has(cell.dot) && !isNeeded(cell)));
   const after = hidingIn({ ...row, cells: new Map([...row.cells].filter(([key]) => !gone.has(key))) });
-  return { hidden: [...gone.values()], idle: tombstones.filter((tombstone) => !after.inUse.has(tombstone)) };
+  return { hidden: [...gone.values()], idle: allBut(after.inUse), folding };
 }
 
 /** From when on a tombstone that hides nothing may be removed (wall ms). */

@@ -12,6 +12,7 @@ import {
   subtract,
 } from "./count-ranges.ts";
 import { runsOf, sumsKey } from "./counter.ts";
+import { foldAmong, isBefore, type SumsName } from "./fold.ts";
 import type { Cell, CopiedCount } from "./row.ts";
 
 // Which counts of one counter are live. The stored sums stay as each run wrote them. Three things cancel ranges of them: resets,
@@ -31,14 +32,16 @@ export type CopiedRanges = readonly CountRange[];
 
 /** @param cells the cells of one counter
  *  @param removed the ranges of the tombstones at its path and above
- *  @returns the sums by `sumsKey` */
+ *  @returns the sums by `sumsKey`, without those before the fold */
 export function liveSumsOf(
   cells: readonly Cell[],
   removed: readonly CountRange[],
   copies: readonly CopiedRanges[],
 ): Map<string, LiveSums> {
-  const runs = runsOf(cells, null);
-  const apart = cells.flatMap(({ content }) => (content.kind === "ranges" ? content.ranges : []));
+  const fold = foldAmong(cells);
+  const counts = (name: SumsName): boolean => !isBefore(name, fold);
+  const runs = runsOf(cells, null).filter(counts);
+  const apart = cells.flatMap(({ content }) => (content.kind === "ranges" ? content.ranges.filter(counts) : []));
   const totals = totalsOf(runs, apart);
   const cancelled = [
     ...runs.flatMap((run) => rangesOfSums({ ...run, ...run.cancelled })),

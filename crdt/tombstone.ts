@@ -1,7 +1,7 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
-import { type CountRange, readRanges, writeRanges } from "./count-ranges.ts";
+import { type CountRange, readRanges, type SeenSums, writeRanges } from "./count-ranges.ts";
 import type { Dot } from "./dot.ts";
 import { readAmount, writeAmount } from "./escrow-share.ts";
 import type { IdRange, ValueId } from "./value-id.ts";
@@ -24,6 +24,8 @@ export interface TombstoneContent {
   readonly isLasting: boolean;
   /** Present if `ids` names one counter with bounds. */
   readonly stock?: RemovedStock;
+  /** Present if this cell is a seal. It hides nothing, and announces this fold of the counter at its path (fold-plan.ts). */
+  readonly seal?: SeenSums;
 }
 
 /** What the remover knew of a counter with bounds. It serves to report the concurrent changes that the removal has taken with it. */
@@ -45,19 +47,22 @@ export const EMPTY_TOMBSTONE: TombstoneContent = {
   isLasting: false,
 };
 
-export function namesSomething({ ids, ranges }: TombstoneContent): boolean {
-  return ids.length + ranges.length > 0;
+export function namesSomething({ ids, ranges, seal }: TombstoneContent): boolean {
+  return ids.length + ranges.length > 0 || seal !== undefined;
 }
 
 const LASTING = 1;
 const WITH_STOCK = 2;
+const WITH_SEAL = 4;
 
-export function writeTombstone(out: Writer, { ids, elements, ranges, isLasting, stock }: TombstoneContent): void {
-  out.u8((isLasting ? LASTING : 0) | (stock ? WITH_STOCK : 0)).uint(ids.length);
+export function writeTombstone(out: Writer, content: TombstoneContent): void {
+  const { ids, elements, ranges, isLasting, stock, seal } = content;
+  out.u8((isLasting ? LASTING : 0) | (stock ? WITH_STOCK : 0) | (seal ? WITH_SEAL : 0)).uint(ids.length);
   for (const [first, last] of ids) out.uint(first).uint(last - first);
   out.uint(elements.length);
   for (const element of elements) out.uint(element);
   writeRanges(out, ranges);
+  if (seal) out.text(seal.actor).uint(seal.base).bigUint(seal.plus).bigUint(seal.minus);
   if (!stock) return;
   writeAmount(out, stock.value);
   out.uint(stock.shares.length);
@@ -67,7 +72,7 @@ export function writeTombstone(out: Writer, { ids, elements, ranges, isLasting, 
 
 export function readTombstone(input: Reader): TombstoneContent {
   const flags = input.u8();
-  if (flags > LASTING + WITH_STOCK) throw malformed();
+  if (flags > LASTING + WITH_STOCK + WITH_SEAL) throw malformed();
   const ids = Array.from({ length: input.count(2) }, (): IdRange => {
     const first = input.uint();
     const last = first + input.uint();
@@ -82,8 +87,13 @@ export function readTombstone(input: Reader): TombstoneContent {
     elements,
     ranges,
     isLasting,
+    ...(flags & WITH_SEAL && { seal: readSeal(input) }),
     ...(flags & WITH_STOCK && { stock: readStock(input) }),
   };
+}
+
+function readSeal(input: Reader): SeenSums {
+  return { actor: parseActorId(input.text()), base: input.uint(), plus: input.bigUint(), minus: input.bigUint() };
 }
 
 function readStock(input: Reader): RemovedStock {

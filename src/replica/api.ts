@@ -2,6 +2,7 @@ import type { Cell, Dot, Entry, Layout } from "../../crdt/index.ts";
 import type { ActorId, NodeId, Region } from "../core/kernel/ids.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../storage/store.ts";
 import type { ExpiredKeys } from "./expiry/expired-keys.ts";
+import type { IgnoredCounts } from "./gc/ignored-counts.ts";
 import type { Durability } from "./peers/durability.ts";
 import type { FollowerSync } from "./peers/follower-sync.ts";
 import type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
@@ -59,6 +60,7 @@ export interface ReplicaApi {
   readonly region: Region;
   readonly layout: Layout;
   readonly owners: ReplicaSet;
+  readonly ignoredCounts: Pick<IgnoredCounts, "recent">;
   /** Knows which nodes have a write on disk, and waits until enough of them do. */
   readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "refresh" | "join" | "secondCopy">;
   /** Knows how stale this replica can be, and waits until it is fresh enough. */

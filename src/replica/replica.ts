@@ -22,6 +22,7 @@ import { ClientWrites } from "./client-writes.ts";
 import { ExpiredKeys } from "./expiry/expired-keys.ts";
 import { ActorRetirement } from "./gc/actor-retirement.ts";
 import { BucketBytes } from "./gc/bucket-bytes.ts";
+import type { IgnoredCounts } from "./gc/ignored-counts.ts";
 import { BucketTransfer } from "./migration/bucket-transfer.ts";
 import type { Durability } from "./peers/durability.ts";
 import { FollowerRpc } from "./peers/follower-rpc.ts";
@@ -78,6 +79,7 @@ export class Replica implements ReplicaApi {
   readonly followerRpc: FollowerRpc;
   readonly lines: Lines;
   readonly ends: ExpiredKeys;
+  readonly ignoredCounts: IgnoredCounts;
   readonly actorRetirement: ActorRetirement;
   readonly #options: ReplicaOptions;
   readonly #partitions: readonly Partition[];
@@ -128,6 +130,7 @@ export class Replica implements ReplicaApi {
     this.storedRecords = new StoredRecords({ ...options, ...parts, partitions, buckets });
     this.bucketBytes = new BucketBytes({ ...options, rules: this.owners.rules });
     this.durability = parts.durability;
+    this.ignoredCounts = parts.ignoredCounts;
     this.vectors = parts.peers.vectors;
     this.watermarks = parts.peers.watermarks;
     this.ends = new ExpiredKeys(options.store, parts.expiryFilter, parts.earliestNowMs);

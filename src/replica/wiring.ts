@@ -1,5 +1,6 @@
 import type { Layout, Row, VersionVector } from "../../crdt/index.ts";
 import type { Policies } from "../core/conflicts/policy.ts";
+import { present } from "../core/kernel/assert.ts";
 import type { NodeId } from "../core/kernel/ids.ts";
 import type { Config } from "../runtime/config/types.ts";
 import type { Address, Env, Stream } from "../runtime/env/env.ts";
@@ -12,6 +13,8 @@ import { ExpiryFilter } from "./expiry/expiry-filter.ts";
 import { ExpiryHorizon } from "./expiry/expiry-horizon.ts";
 import { rebuildConflictIndex } from "./gc/conflict-index-rebuild.ts";
 import { ExpiryReaper } from "./gc/expiry-reaper.ts";
+import { FOLD_TUNING, FoldSchedule, type FoldTuning } from "./gc/fold-schedule.ts";
+import { IgnoredCounts } from "./gc/ignored-counts.ts";
 import { LogRetention } from "./gc/log-retention.ts";
 import { GcScheduler } from "./gc/scheduler.ts";
 import { DiskSpaceMonitor } from "./limits/disk-space.ts";
@@ -82,6 +85,7 @@ export interface Tuning {
   readonly layout?: Layout;
   /** Time between heartbeats on links to peers. A link breaks after five heartbeats of silence. */
   readonly heartbeatMs?: number;
+  readonly folding?: Partial<FoldTuning>;
   /** These sizes may differ between nodes. */
   readonly copySizes?: SnapshotSizes;
 }
@@ -121,6 +125,7 @@ export interface Parts {
   readonly timestamper: Timestamper;
   readonly escrow: EscrowTransfers;
   readonly gc: GcScheduler;
+  readonly ignoredCounts: IgnoredCounts;
   readonly ofNode: OfNode;
 }
 
@@ -199,6 +204,15 @@ function makePeers(
   });
 }
 
+function foldScheduleOf(
+  { owners, tuning }: ReplicaOptions,
+  partitions: readonly Partition[],
+  earliestNowMs: () => number,
+): FoldSchedule {
+  const { actors } = present(partitions[0], "a replica has partitions");
+  return new FoldSchedule({ actors, owners, earliestNowMs, tuning: { ...FOLD_TUNING, ...tuning?.folding } });
+}
+
 /** Makes the parts of a replica and connects them. Everything that changes data goes through the one pipeline. */
 export function makeParts(
   options: ReplicaOptions,
@@ -213,7 +227,10 @@ export function makeParts(
   const ofNode = ofNodeIn(options);
   const { timestamper, wanCompression, dialer } = ofNode;
   const expiryFilter = new ExpiryFilter(() => timestamper.nowMs(), owners);
-  const context = { partitions, sha256: env.sha256, salt, layout, limits, maxDriftMs, owners, policies, expiryFilter };
+  const earliestNowMs = (): number => timestamper.earliestNowMs(ofNode.owners.others.length === 0);
+  const folds = foldScheduleOf(options, partitions, earliestNowMs);
+  const settings = { sha256: env.sha256, salt, layout, limits, maxDriftMs };
+  const context = { ...settings, partitions, owners, policies, expiryFilter, folds };
   const room = new DiskSpaceMonitor(env, options.store);
   const pipeline = new Pipeline({
     ...context,
@@ -267,21 +284,14 @@ export function makeParts(
     reader,
     saved,
   });
-  const clocks = { ...context, env, earliestNowMs: () => timestamper.earliestNowMs(ofNode.owners.others.length === 0) };
+  const clocks = { ...context, env, earliestNowMs };
   const expiryHorizon = new ExpiryHorizon({ ...clocks, replication });
   const expiryReaper = new ExpiryReaper({ ...clocks, store, pipeline, expiryHorizon, clocks, onOver: events.onOver });
-  const gc = new GcScheduler({
-    ...repairOptions,
-    ...clocks,
-    peers,
-    reader,
-    retention,
-    replication,
-    expiryReaper,
-    room,
-  });
-  const times = { expiryHorizon, earliestNowMs: clocks.earliestNowMs };
-  const seen = { escrow, reader, waiting, durability, expiryFilter, store, logRepair, lossAcceptance };
+  const ignoredCounts = new IgnoredCounts({ env, owners, pipeline, settings: saved.settings });
+  const collectors = { retention, expiryReaper, ignoredCounts };
+  const gc = new GcScheduler({ ...repairOptions, ...clocks, ...collectors, peers, reader, replication, room });
+  const times = { expiryHorizon, earliestNowMs };
+  const seen = { ignoredCounts, escrow, reader, waiting, durability, expiryFilter, store, logRepair, lossAcceptance };
   return { ...seen, ...times, gc, pipeline, room, repair, catchUp, copies, retention, peers, timestamper, ofNode };
 }
 

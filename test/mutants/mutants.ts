@@ -5,6 +5,7 @@ import { ofTheControl } from "./of-the-control.ts";
 import { ofTheDevices } from "./of-the-devices.ts";
 import { ofTheDocuments } from "./of-the-documents.ts";
 import { ofTheDriver } from "./of-the-driver.ts";
+import { ofTheFolds } from "./of-the-folds.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
 import { ofTheHomes } from "./of-the-homes.ts";
 import { ofTheLifetime } from "./of-the-lifetime.ts";
@@ -45,6 +46,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheObjects,
   ...ofTheDevices,
   ...ofTheRemovals,
+  ...ofTheFolds,
   ...ofTheShares,
   ...ofTheLines,
 ];

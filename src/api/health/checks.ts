@@ -9,6 +9,7 @@ import type { RowKey } from "../../storage/store.ts";
 import type { HttpDeps, MemberView } from "../http/deps.ts";
 import type { LoadSampler } from "../metrics/load-sampler.ts";
 import { backgroundFinding } from "./background-work.ts";
+import { countersFinding } from "./counters.ts";
 import { type Finding, found, type MayRead, repairAdvice, warning } from "./finding.ts";
 import { linksFinding } from "./links.ts";
 import { electionsFinding, lagFinding, raftStatusOf } from "./raft.ts";
@@ -50,6 +51,7 @@ const CHECKS: { readonly [name: string]: HealthCheck } = {
   upstream: { isOwn: true, look: upstreamFinding },
   rows: { isOwn: true, look: rows },
   entries: { isOwn: true, look: entries },
+  counters: { isOwn: true, look: (api, _, mayRead) => countersFinding(api, mayRead) },
   objects: { isOwn: true, look: (api, _, mayRead) => objectsFinding(api, mayRead) },
   sets: { isOwn: true, look: ({ access }) => setsFinding(access.memberships) },
   shards: { isOwn: true, look: shardsFinding },

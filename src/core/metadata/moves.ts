@@ -55,6 +55,19 @@ export const endedMoveSchema = z.strictObject({
 });
 export type EndedMove = z.infer<typeof endedMoveSchema>;
 
+/** When the bucket's last move ended, or a later time if that move is forgotten. Infinity during a move; zero if it has never moved. */
+export function lastMoveMsOf(
+  {
+    moves,
+    endedMoves = [],
+  }: { readonly moves: ReadonlyMap<string, unknown>; readonly endedMoves?: readonly EndedMove[] },
+  bucket: string,
+): number {
+  if (moves.has(bucket)) return Number.POSITIVE_INFINITY;
+  const last = endedMoves.findLast((move) => move.bucket === bucket && move.outcome === "done");
+  return (last ?? (endedMoves.length === ENDED_MOVES_MAX ? endedMoves[0] : undefined))?.endedAtMs ?? 0;
+}
+
 /** The home that has a copy of the bucket which clients must not see; null if there is none. */
 export function hiddenIn({ phase, from, to }: Move): string | null {
   if (phase === "preparing") return null;

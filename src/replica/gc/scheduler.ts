@@ -24,7 +24,9 @@ const SAVE_INTERVAL_MS = 30_000;
 /** The delay of the first run after a start, if it has to repair or to pack. Most links to peers are up by then. */
 const FIRST_RUN_MS = 1_000;
 
-export interface GcSchedulerOptions extends ReceiptGcOptions, Pick<TombstoneGcOptions, "earliestNowMs"> {
+export interface GcSchedulerOptions
+  extends ReceiptGcOptions,
+    Pick<TombstoneGcOptions, "earliestNowMs" | "folds" | "ignoredCounts"> {
   readonly env: Env;
   readonly partitions: readonly Partition[];
   readonly reader: RowReader;

@@ -15,10 +15,13 @@ import { commitOf, type RowKey, type RowRead, type Store, StoreFailedError } fro
 import { dueMs } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { CarriedStep, WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
+import type { FoldSchedule } from "./fold-schedule.ts";
+import { foldOf, sealOf } from "./fold-writes.ts";
+import type { IgnoredCounts } from "./ignored-counts.ts";
 import { INDEX_PAGE, tombstoneRowOf } from "./tombstone-index.ts";
 
 // Removes tombstones, in two rounds of causal stability.
@@ -27,6 +30,8 @@ import { INDEX_PAGE, tombstoneRowOf } from "./tombstone-index.ts";
 //    This node then removes the cells that the tombstone hides.
 // 2. All owners have those removals. Only now is the tombstone removed. Otherwise its removal could reach a node first, and a deleted
 //    counter would show again there.
+//
+// The first round also serves to fold counters: one such round precedes a seal, and another precedes its fold (crdt/fold-plan.ts).
 
 export const COLLECTED = { author: "starling", reason: "all owners have its delete" };
 
@@ -49,6 +54,8 @@ export interface TombstoneGcOptions {
   readonly partitions: readonly Partition[];
   /** A lower bound on the true time (wall ms). Only this time may decide a removal (I15). */
   readonly earliestNowMs: () => number;
+  readonly folds: FoldSchedule;
+  readonly ignoredCounts: IgnoredCounts;
 }
 
 /** A record whose tombstones hid nothing after the first round. */
@@ -58,7 +65,7 @@ interface Idle extends RowKey {
 
 /** Work that waits until all owners have these vectors. */
 type Round = { readonly vectors: readonly VersionVector[] } & (
-  | { readonly due: readonly RowRead[] }
+  | { readonly due: readonly RowRead[]; readonly grown: readonly RowKey[] }
   | { readonly idle: readonly Idle[] }
 );
 
@@ -81,6 +88,7 @@ export class TombstoneGc {
 
   start(): void {
     this.#isStarted = true;
+    this.#options.folds.onWaiting = () => this.#task.within(POLL_MS);
     this.#task.within(RETRY_MS);
   }
 
@@ -89,9 +97,14 @@ export class TombstoneGc {
   }
 
   committed({ rows }: Pick<Published, "rows">): void {
-    if (!this.#isStarted) return;
-    const { self } = this.#options.owners;
-    if (rows.some(({ place, row }) => tombstoneRowOf(place, row, self))) this.#task.within(POLL_MS);
+    const { owners, ignoredCounts } = this.#options;
+    for (const { place, row } of this.#isStarted ? rows : []) {
+      if (!tombstoneRowOf(place, row, owners.self)) continue;
+      this.#task.within(POLL_MS);
+      // At a node that is behind, a fold may overtake the entries that have rewritten its sums. Then only the next round can tell.
+      if (row.stubs.size === 0 && owners.notServing === null && !owners.isFollower && owners.isListed(place))
+        ignoredCounts.check(place, row);
+    }
   }
 
   /** Resolves with the time until the next step. */
@@ -103,13 +116,15 @@ export class TombstoneGc {
     this.#round = null;
     if ("idle" in round) return (await this.#removeTombstones(round.idle)) > 0 ? 0 : RETRY_MS;
     const idle = await this.#removeHidden(round.due, round.vectors);
+    const { folds } = this.#options;
+    await this.#write(round.grown.map((record) => sealOf(record, this.#stableAt(record, round.vectors), folds)));
     if (idle.length === 0) return RETRY_MS;
     this.#round = { idle, vectors: this.#vectors() };
     return 0;
   }
 
   async #begin(): Promise<number> {
-    const { store, env } = this.#options;
+    const { store, env, folds } = this.#options;
     const nowMs = env.clock.wallMs();
     const due: RowRead[] = [];
     let next: RowRead | undefined;
@@ -119,13 +134,18 @@ export class TombstoneGc {
       if (next || due.length >= ROUND_MAX) break;
       rows = await store.scanKeys({ ...INDEX_PAGE, after: (rows.at(-1) as RowRead).key });
     }
-    if (due.length === 0) return Math.min(LONGEST_MS, next ? dueMs(next) - nowMs : LONGEST_MS);
-    this.#round = { due, vectors: this.#vectors() };
+    const grown = folds.take();
+    if (due.length + grown.length === 0) return Math.min(LONGEST_MS, next ? dueMs(next) - nowMs : LONGEST_MS);
+    this.#round = { due, grown, vectors: this.#vectors() };
     return 0;
   }
 
   #vectors(): VersionVector[] {
     return this.#options.partitions.map(({ state }) => state.vector.copy());
+  }
+
+  #stableAt(record: RowKey, vectors: readonly VersionVector[]): VersionVector {
+    return vectors[this.#options.pipeline.place(record).partition] as VersionVector;
   }
 
   /** Does each owner have these vectors, and does this node have all that the owner had written by then? */
@@ -141,15 +161,18 @@ export class TombstoneGc {
   }
 
   async #removeHidden(due: readonly RowRead[], vectors: readonly VersionVector[]): Promise<Idle[]> {
-    const { pipeline, earliestNowMs } = this.#options;
+    const { earliestNowMs, ignoredCounts } = this.#options;
     const idle: Idle[] = [];
     for (let at = 0; at < due.length && !this.#task.isStopped; at += STEP) {
       const records = await this.#read(due.slice(at, at + STEP));
+      const folding = records.filter(({ row }) => garbageIn(row).folding.length > 0);
+      for (const record of folding) ignoredCounts.check(record, record.row);
+      await this.#write(folding.map((record) => foldOf(record, this.#stableAt(record, vectors))));
       const withHidden = records.filter(({ row }) => garbageIn(row).hidden.length > 0);
       await this.#write(withHidden.map((record) => removalOf(record, (row) => garbageIn(row).hidden)));
       const nowMs = earliestNowMs();
       for (const { bucket, key, row } of records) {
-        const stable = vectors[pipeline.place({ bucket, key }).partition] as VersionVector;
+        const stable = this.#stableAt({ bucket, key }, vectors);
         const dots = garbageIn(row)
           .idle.filter((cell) => stable.covers(cell.dot) && (!cell.content.isLasting || keptUntilMs(cell) <= nowMs))
           .map(({ dot }) => dot);
@@ -214,9 +237,9 @@ export class TombstoneGc {
 }
 
 function removalOf({ bucket, key }: RowKey, cellsIn: (row: Row) => readonly { readonly dot: Dot }[]): WriteRequest {
-  const collects = (row: Row): Dot[] =>
-    cellsIn(row)
-      .map(({ dot }) => dot)
-      .sort(compareDots);
+  const collects = (row: Row): CarriedStep[] => {
+    const dots = cellsIn(row).map(({ dot }) => dot);
+    return [{ adds: [], removes: dots.sort(compareDots) }];
+  };
   return { bucket, key, ops: [], seen: "blind", ...COLLECTED, collects };
 }

@@ -4,7 +4,7 @@ import type { Commit, KeyRange, RowKey, Store } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 
-// A secondary index of the records that store hidden cells or tombstones without need, ordered by the time from which these may be removed.
+// A secondary index of the records that store seals, or hidden cells or tombstones without need, by the time from which these may go.
 // Like the expiry index, each node builds it from its own records, in the transactions that change them.
 
 export const tombstoneBucket: string = `${dueBucket}-tombstones`;
@@ -20,10 +20,10 @@ type RecordKey = RowKey & { readonly slot: number };
 
 /** The index row that a record should have at this node. Null for nearly all records. */
 export function tombstoneRowOf(record: RecordKey, row: Row, node: NodeId): IndexRow | null {
-  const { hidden, idle } = garbageIn(row);
-  if (hidden.length + idle.length === 0) return null;
-  const isOwn = [...idle, ...hidden].some(({ dot }) => nodeOfActor(dot.actor) === node);
-  const times = [...hidden.map(({ stamp }) => stamp.hlc.ms), ...idle.map(keptUntilMs)];
+  const { hidden, idle, folding } = garbageIn(row);
+  if (hidden.length + idle.length + folding.length === 0) return null;
+  const isOwn = [...idle, ...hidden, ...folding].some(({ dot }) => nodeOfActor(dot.actor) === node);
+  const times = [...[...hidden, ...folding].map(({ stamp }) => stamp.hlc.ms), ...idle.map(keptUntilMs)];
   const dueMs = times.reduce((a, b) => Math.min(a, b)) + (isOwn ? 0 : OTHERS_WAIT_MS);
   const body = Uint8Array.of(isPresent(row) ? PRESENT : DELETED);
   return { bucket: tombstoneBucket, key: dueKey(record, dueMs), slot: record.slot, body, conflict: false };

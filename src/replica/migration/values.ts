@@ -7,10 +7,13 @@ import {
   documentValue,
   dotKey,
   findCells,
+  foldAmong,
+  foldIn,
   IDS_LEVEL,
   idOf,
   incarnationsAfter,
   inOrder,
+  isBefore,
   isOfCounter,
   isTombstone,
   lifeOf,
@@ -122,12 +125,17 @@ function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: 
   const stamp = incarnations ? withIncarnations(last, incarnations) : last;
   const isHere = (other: { readonly path: readonly string[] }): boolean => samePath(other.path, path);
   const resets = cells.filter(({ content }) => content.kind === "reset");
-  const all = runsOf(cells, null, findCells(stored, "reset").filter(isHere));
-  const ranges = cells.flatMap(({ content }) => (content.kind === "ranges" ? content.ranges : []));
+  const fold = foldAmong(findCells(stored, "past").filter(isHere));
+  const counts = (name: Parameters<typeof isBefore>[0]): boolean => !isBefore(name, fold);
+  const folds = cells.flatMap(({ content }) => (foldIn(content) ? content : [])).slice(0, 1);
+  const others = cells.filter(({ content }) => !foldIn(content));
+  const all = runsOf(others, null, findCells(stored, "reset").filter(isHere)).filter(counts);
+  const ranges = cells.flatMap(({ content }) => (content.kind === "ranges" ? content.ranges.filter(counts) : []));
   const copies = copiedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? []);
   // A counter at zero is still a counter.
-  const runs = toKeep(all).length + resets.length + ranges.length > 0 ? toKeep(all) : all.sort(inOrder);
+  const runs = toKeep(all).length + resets.length + ranges.length + folds.length > 0 ? toKeep(all) : all.sort(inOrder);
   const contents: Content[] = [
+    ...folds,
     ...(runs.length > 0 ? [withoutDuplicates({ kind: "past", runs }, path, twice)] : []),
     ...(ranges.length + copies.length > 0 ? [{ kind: "ranges", ranges, copies } as const] : []),
   ];

@@ -78,8 +78,8 @@ export interface WriteRequest extends RowKey {
   readonly span?: Span;
   /** The write brings values from another replica, or removes those that went there. `ops` is empty then. */
   readonly carried?: CarriedWrite;
-  /** The write removes the hidden cells that this function finds in the stored row. `ops` is empty then. */
-  readonly collects?: (stored: Row) => readonly Dot[];
+  /** The write collects garbage, with the entries that this function plans for the stored row. `ops` is empty then. */
+  readonly collects?: (stored: Row) => readonly CarriedStep[];
   /** In an atomic batch: replaces `ops` by operations that depend on what the earlier requests of the batch have written.
    *  @param receipts one for each earlier request; null if it has no `mark` */
   readonly opsAfter?: (row: Row, receipts: readonly (Receipt | null)[]) => readonly Op[];

@@ -35,6 +35,8 @@ export class ReplicaSet {
   mayNoteCopies = true;
   /** By bucket: how long records live if their writers set no time, in ms. The cluster agreed on this, too. */
   ttls: ReadonlyMap<string, number> = new Map();
+  /** When this bucket last came from another replica, or a later time (wall ms). Zero if it has never moved. */
+  lastMoveMs: (bucket: string) => number = () => 0;
   readonly rules: BucketRules = new BucketRules();
   /** Buckets whose keys are destroyed. This node never serves their remaining data. */
   destroyed: ReadonlySet<string> = new Set();

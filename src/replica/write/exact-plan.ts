@@ -25,6 +25,7 @@ import {
 } from "../../../crdt/index.ts";
 import { isSettled } from "../../core/conflicts/settled.ts";
 import type { WriteRequest } from "../types/records.ts";
+import { checkDotsAtFolds, namesAtFolds, opsAtFolds, refusalAtFold } from "./folded-counters.ts";
 
 // The part of a local write that needs feature level 5: ids for its values, tombstones for its removals, and its record's incarnations.
 
@@ -44,22 +45,29 @@ export interface ExactInput {
   readonly next: Dot;
 }
 
+type Planning<T> = (ops: Ops, seen: Seen) => T;
+
 /** Plans a write with `plan`, and makes its removals exact (crdt/exact-removal.ts). */
-export function planExactly<T extends Plan>(
-  input: ExactInput,
-  given: Ops,
-  byDots: Seen,
-  plan: (ops: Ops, seen: Seen) => T,
-): T {
+export function planExactly<T extends Plan>(input: ExactInput, ops: Ops, byDots: Seen, plan: Planning<T>): T {
+  try {
+    return planWithNames(input, opsAtFolds(input.stored, ops), byDots, plan);
+  } catch (error) {
+    throw refusalAtFold(error, input.request);
+  }
+}
+
+function planWithNames<T extends Plan>(input: ExactInput, given: Ops, byDots: Seen, plan: Planning<T>): T {
   const { request, stored, next } = input;
   const { named } = request;
   const seen = withMovedValues(request, stored, byDots);
   const ops = given.some(isBound) ? withCounterIds(given, idOfWrite(request, next)) : given;
   const namings = named?.namings ?? namingsOfContext(request);
   const all = named ? named.all : request.life === undefined ? undefined : namesInContext(request);
+  if (!named && !namesInContext(request)) checkDotsAtFolds(request, stored, input.shown, seen);
   if (!named && !all && namings.length === 0 && !mayNeedTombstone(stored, ops)) return plan(ops, seen);
-  const write: ExactWrite = { stored, shown: input.shown(), ops, namings, actor: next.actor };
-  const known = seenByName(write, seen, all);
+  const asNamed: ExactWrite = { stored, shown: input.shown(), ops, namings, actor: next.actor };
+  const [write, whole] = namesAtFolds(request, asNamed, all);
+  const known = seenByName(write, seen, whole);
   const planned = plan(ops, known);
   return withTombstones(write, known, named ? { ...planned, adds: withId(planned.adds, named.id) } : planned);
 }

@@ -48,7 +48,7 @@ import { alikeOf, checkSame, type Doubled } from "../idempotency/deduplication.t
 import { sparingNewer } from "../idempotency/late-retry.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import { checkGrowth, checkRowSize } from "../limits/admission.ts";
-import type { CarriedWrite, WriteRequest } from "../types/records.ts";
+import type { CarriedStep, CarriedWrite, WriteRequest } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { checkBucketRule } from "./bucket-rules.ts";
 import { Lacking } from "./causal-wait.ts";
@@ -93,7 +93,7 @@ export function write(
     throw new Unavailable("damaged", "this record's storage is damaged and being healed from a peer; try again");
   const receipt = batch.receipts.ofRequest(request);
   if (request.carried) return receipt || writeCarried(batch, working, request, request.carried, author);
-  if (request.collects) return writeOwn(batch, working, { adds: [], removes: request.collects(working.row) }, author);
+  if (request.collects) return writeCollected(batch, working, request.collects(working.row), author);
   if (request.mark && receipt) {
     checkSame(receipt, request.mark);
     return receipt;
@@ -144,6 +144,8 @@ export function write(
   const written = applyInParts(batch, working, entry, request.ops);
   const { apart } = planned;
   if (apart) applyInParts(batch, working, { actor, first: lastSeq(written) + 1, bucket, key, stamp, ...apart }, []);
+  for (const { path, content } of adds)
+    if (content.kind === "counter" && content.base === 0) batch.context.folds.grew(working.place, working.row, path);
   if (request.settles) batch.conflicts.markAsResolution(working.id);
   return written;
 }
@@ -289,6 +291,24 @@ export function writeOwn(
   batch.hlc = stamp.hlc;
   const first = batch.state(partition).vector.seq(actor) + 1;
   return applyInParts(batch, working, { actor, first, bucket, key, ...plan, stamp }, []);
+}
+
+/** Returns the last entry; null if nothing changes. */
+function writeCollected(
+  batch: Transaction,
+  working: WorkingRow,
+  steps: readonly CarriedStep[],
+  author: Author,
+): Entry | null {
+  const { bucket, key, partition } = working.place;
+  const { actor } = author;
+  let last: Entry | null = null;
+  for (const { stamp, ...plan } of steps) {
+    const first = batch.stateNow(partition).vector.seq(actor) + 1;
+    if (stamp) last = applyInParts(batch, working, { actor, first, bucket, key, ...plan, stamp }, []);
+    else last = writeOwn(batch, working, plan, author) ?? last;
+  }
+  return last;
 }
 
 /** An entry removes at most MAX_REMOVES dots: a larger removal becomes several entries of one transaction. Returns the last entry, which

@@ -1,11 +1,13 @@
 import type { Dot, Entry, Hlc, PartitionState, Partitions, Stamp } from "../../../crdt/index.ts";
 import {
+  cellsMetBy,
   compareDots,
   copyPartition,
   decodeEntry,
   firstMissing,
   includes,
   lastSeq,
+  lineOf,
   openRow,
   receiveEntry,
   stateOfLeaf,
@@ -14,7 +16,7 @@ import {
 import { InputError } from "../../core/kernel/assert.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
-import { nodeOfActor } from "../../core/kernel/ids.ts";
+import { nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { stepsCounted, type Turns, turnsOf } from "../../runtime/async/counted-work.ts";
 import type { Env } from "../../runtime/env/env.ts";
@@ -33,6 +35,7 @@ import { hasSeen, RefusedItem } from "../types/records.ts";
 import type { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { budgetRefusal } from "./check-budget.ts";
+import { isIncrement } from "./folded-counters.ts";
 import type { Accepted, BatchJob, Job, Received } from "./jobs.ts";
 import { type Author, takeBack, together, write, writeOwn } from "./local-write.ts";
 import type { OwnActors } from "./own-actors.ts";
@@ -69,6 +72,7 @@ export interface PlannedRows {
   readonly actor: ActorId;
   readonly runs: OwnActors;
   readonly traces: Traces | null;
+  beginRunAfter(startMs: number): void;
   place(key: RowKey): KeyLocation;
   readInto(batch: Transaction, keys: readonly RowKey[]): Promise<void>;
 }
@@ -304,12 +308,15 @@ export class Planner {
     const turns = this.#turns;
     if (isAtomic) {
       while (turns.pause && requests.some(({ judge }) => judge)) yield turns.pause;
+      // The entries of a group have one actor.
+      for (const request of requests) this.#renewEndedRun(batch, request);
       return turns.run(() => this.#writeTogether(batch, requests));
     }
     const results: (Accepted | Error)[] = [];
     let steps = 0;
     for (const request of requests) {
       while (turns.pause && request.judge) yield turns.pause;
+      this.#renewEndedRun(batch, request);
       const [start, nowMs] = [stepsCounted(), batch.context.expiryFilter.nowMs()];
       results.push(
         orRefusal(() => turns.run(() => this.#writeOne(batch, request, nowMs, budgetRefusal(steps, false)))),
@@ -317,6 +324,18 @@ export class Planner {
       steps += stepsCounted() - start;
     }
     return results;
+  }
+
+  /** An increment begins a new run if a fold could ignore the sums of this one, now or later (gc/fold-schedule.ts). */
+  #renewEndedRun(batch: Transaction, request: WriteRequest): void {
+    if (!request.ops.some(isIncrement)) return;
+    const [{ row }, { actor }] = [batch.rowOf(rowId(request)), this.#rows];
+    const line = lineOf(row);
+    const isBounded = ({ path }: { readonly path: readonly string[] }): boolean =>
+      cellsMetBy({ path, removeAll: true }, row).some(({ content }) => content.kind === "share");
+    if (line && startOfActor(actor) < startOfActor(line.actor)) this.#rows.beginRunAfter(startOfActor(line.actor));
+    else if (batch.context.folds.hasEnded(actor, batch.wallMs) && !request.ops.filter(isIncrement).every(isBounded))
+      this.#rows.beginRunAfter(startOfActor(actor));
   }
 
   #writeTogether(batch: Transaction, requests: readonly WriteRequest[]): (Accepted | Error)[] {

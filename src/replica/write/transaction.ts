@@ -28,6 +28,7 @@ import type { Limits } from "../../runtime/config/types.ts";
 import type { Commit, LogRecord, RowKey } from "../../storage/store.ts";
 import { mergeRows } from "../escrow/merge-index.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
+import type { FoldSchedule } from "../gc/fold-schedule.ts";
 import { tombstoneRows } from "../gc/tombstone-index.ts";
 import { noteTaken, Receipts, receiptOf } from "../idempotency/deduplication.ts";
 import type { Removal } from "../idempotency/duplicate-deletes.ts";
@@ -77,6 +78,7 @@ export interface TransactionContext {
     "self" | "featureLevel" | "mayNoteCopies" | "regions" | "mustTake" | "isFollower" | "rules"
   >;
   readonly expiryFilter: ExpiryFilter;
+  readonly folds: Pick<FoldSchedule, "grew" | "hasEnded">;
   readonly policies: Pick<Policies, "of">;
 }
 

@@ -1,5 +1,7 @@
 import { expect, it } from "vitest";
+import { lineOf } from "../../../crdt/index.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
+import type { Tuning } from "../../../src/replica/wiring.ts";
 import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
 import { sendJson, setHome } from "../homes.ts";
@@ -118,7 +120,13 @@ class Scene {
 }
 
 /** @param first the operations that create the record */
-function example(title: string, first: readonly object[], result: string, steps: (s: Scene) => Promise<unknown>): void {
+function example(
+  title: string,
+  first: readonly object[],
+  result: string,
+  steps: (s: Scene) => Promise<unknown>,
+  tuning?: () => Tuning,
+): void {
   const run = async (c: SimCluster): Promise<void> => {
     const scene = new Scene(c);
     await scene.write("eu1", ...first);
@@ -127,7 +135,7 @@ function example(title: string, first: readonly object[], result: string, steps:
     expect(await scene.result()).toBe(result);
     for (const phone of [scene.ada, scene.bob]) phone.kill();
   };
-  it(title, () => withBackups(1, { eu: 1, us: 1 }, run, { everyMs: 36_000_000 }));
+  it(title, () => withBackups(1, { eu: 1, us: 1 }, run, { everyMs: 36_000_000, ...(tuning && { tuning }) }));
 }
 
 example("a reset leaves unseen counts", [milk(4)], "{milk:3}", async (s) => {
@@ -468,3 +476,44 @@ example(
     await s.move();
   },
 );
+
+/** Two sums of earlier runs fold at once. */
+const FOLDING = (): Tuning => ({
+  layout: { partitionBits: 2, leafBits: 3 },
+  folding: { lagMs: 0, leastSums: 2, laterRuns: () => 1 },
+});
+
+async function countInNewRun(s: Scene, by: number): Promise<void> {
+  s.c.replica("eu1").actorRetirement.beginAnother();
+  await s.write("eu1", milk(by));
+  await s.c.kernel.sleep(5_000);
+}
+
+/** The counter has 24 in three sums. The next new run folds them. */
+function folded(title: string, result: string, steps: (s: Scene) => Promise<unknown>): void {
+  const all = async (s: Scene): Promise<void> => {
+    for (const by of [10, 10]) await countInNewRun(s, by);
+    await steps(s);
+    expect(lineOf((await s.c.replica("us1").read({ bucket: "b", key: KEY })).row)).toBeDefined();
+  };
+  example(title, [milk(4)], result, all, FOLDING);
+}
+
+folded("a reset takes the counts that were folded since", "{milk:3}", async (s) => {
+  await s.sync(s.ada);
+  await s.edit(s.ada, (it) => it.milk.reset());
+  expect(lineOf((await s.c.replica("us1").read({ bucket: "b", key: KEY })).row)).toBeUndefined();
+  await countInNewRun(s, 3);
+});
+
+folded("a reset of a part of a fold is refused", "{milk:27} seen-lost", async (s) => {
+  await s.edit(s.ada, (it) => it.milk.reset());
+  await countInNewRun(s, 3);
+});
+
+folded("a restored cluster keeps a fold, and counts after its line", "{milk:127}", async (s) => {
+  await countInNewRun(s, 3);
+  await backUpNow(s.c, "eu1");
+  await s.restore();
+  await s.write("eu1", milk(100));
+});

@@ -1,0 +1,93 @@
+import { type ActorIndex, type FoldTerms, IDS_LEVEL, mayFold, type Row } from "../../../crdt/index.ts";
+import { type ActorId, startOfActor } from "../../core/kernel/ids.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { rowId } from "../rows/row-ids.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
+
+// Decides when counters fold, and up to which line. Folding is safe with any line. This one gives late disks and old contexts 30 days.
+
+export interface FoldTuning {
+  /** How long the sums of a run stay after it has ended. */
+  readonly lagMs: number;
+  /** A counter folds once so many of its sums lie before the line. More: larger counters; fewer: more folds, and more refused contexts. */
+  readonly leastSums: number;
+  /** A run stops counting once so many later runs have begun, or it would hold the line back for ever. Its successor is a later run too, so
+   *  this must be well above the number of owners. */
+  readonly laterRuns: (owners: number) => number;
+}
+
+export const FOLD_TUNING: FoldTuning = {
+  lagMs: 30 * 86_400_000,
+  leastSums: 16,
+  laterRuns: (owners) => Math.max(15, 3 * owners),
+};
+
+/** The most records that wait for a seal. A record that doesn't fit returns with the next run that counts in it. */
+const WAITING_MAX = 100_000;
+
+export interface FoldScheduleOptions {
+  readonly actors: Pick<ActorIndex, "size" | "startAt">;
+  readonly owners: Pick<ReplicaSet, "all" | "featureLevel" | "lastMoveMs">;
+  readonly tuning: FoldTuning;
+  /** A lower bound on the true time (wall ms). */
+  readonly earliestNowMs: () => number;
+}
+
+/** A counter grows only when a run counts in it for the first time. So only that write checks whether it should fold. */
+export class FoldSchedule {
+  readonly #options: FoldScheduleOptions;
+  /** The starts of all known runs, in order. */
+  readonly #starts: number[] = [];
+  readonly #waiting = new Map<string, RowKey>();
+  onWaiting: () => void = () => {};
+
+  constructor(options: FoldScheduleOptions) {
+    this.#options = options;
+  }
+
+  /** All runs that began before the result had stopped counting at this time. Zero if no run had. */
+  #endedBeforeMs(atMs: number): number {
+    const { actors, owners, tuning } = this.#options;
+    const starts = this.#starts;
+    if (owners.featureLevel < IDS_LEVEL) return 0;
+    if (starts.length < actors.size) {
+      while (starts.length < actors.size) starts.push(actors.startAt(starts.length));
+      starts.sort((a, b) => a - b);
+    }
+    let begun = starts.length;
+    while (begun > 0 && (starts[begun - 1] as number) > atMs) begun--;
+    const at = begun - tuning.laterRuns(owners.all.length);
+    return at > 0 ? (starts[at] as number) : 0;
+  }
+
+  hasEnded(run: ActorId, nowMs: number): boolean {
+    const beforeMs = this.#endedBeforeMs(nowMs);
+    return beforeMs > 0 && startOfActor(run) < beforeMs;
+  }
+
+  /** Null if the bucket's counters can't fold now. After a move, this replica doesn't know when the runs of the other replica ended. */
+  termsOf(bucket: string): FoldTerms | null {
+    const { owners, tuning, earliestNowMs } = this.#options;
+    const atMs = earliestNowMs() - tuning.lagMs;
+    const lineMs = owners.lastMoveMs(bucket) < atMs ? this.#endedBeforeMs(atMs) : 0;
+    return lineMs > 0 ? { lineMs, leastSums: tuning.leastSums } : null;
+  }
+
+  /** To be called when a write of this node adds a sum to the counter at this path. */
+  grew(record: RowKey, row: Row, path: readonly string[]): void {
+    const terms = row.cells.size > 0 ? this.termsOf(record.bucket) : null;
+    if (terms && mayFold(row, path, terms)) this.add(record);
+  }
+
+  add({ bucket, key }: RowKey): void {
+    if (this.#waiting.size < WAITING_MAX) this.#waiting.set(rowId({ bucket, key }), { bucket, key });
+    this.onWaiting();
+  }
+
+  /** Returns the records that wait for a seal, and forgets them. */
+  take(): RowKey[] {
+    const records = [...this.#waiting.values()];
+    this.#waiting.clear();
+    return records;
+  }
+}

@@ -1,0 +1,53 @@
+import {
+  type Cell,
+  compareDots,
+  dotKey,
+  EMPTY_ROW,
+  incarnationsAfter,
+  planFolds,
+  planSeals,
+  type Row,
+  type Stamp,
+  type VersionVector,
+  withIncarnations,
+} from "../../../crdt/index.ts";
+import { latest } from "../../core/conflicts/orderings.ts";
+import type { RowKey } from "../../storage/store.ts";
+import type { CarriedStep, WriteRequest } from "../types/records.ts";
+import type { FoldSchedule } from "./fold-schedule.ts";
+
+// The collector's writes that fold counters (crdt/fold-plan.ts). `stable` is a vector that all owners have.
+
+export const FOLDED = { author: "starling", reason: "the counts of old runs are folded into one sum" };
+
+export function sealOf(record: RowKey, stable: VersionVector, schedule: FoldSchedule): WriteRequest {
+  return writeOf(record, (row) => {
+    const terms = schedule.termsOf(record.bucket);
+    if (!terms) return [];
+    const { adds, isPending } = planSeals(row, terms, (dot) => stable.covers(dot));
+    if (isPending) schedule.add(record);
+    return [{ adds, removes: [] }];
+  });
+}
+
+export function foldOf(record: RowKey, stable: VersionVector): WriteRequest {
+  return writeOf(record, (row) =>
+    planFolds(row, (dot) => stable.covers(dot)).map(({ adds, removes, replaced }) => ({
+      adds,
+      removes: removes.map(({ dot }) => dot).sort(compareDots),
+      ...(adds.length > 0 && { stamp: stampOf(replaced) }),
+    })),
+  );
+}
+
+/** A fold is no change of the record. So it keeps the time, the author and the incarnations of what it replaces, as a move does. */
+function stampOf(replaced: readonly Cell[]): Stamp {
+  const stamp = { ...latest(replaced).stamp, reason: FOLDED.reason };
+  const cells = new Map(replaced.map((cell) => [dotKey(cell.dot), cell]));
+  const incarnations = incarnationsAfter({ ...EMPTY_ROW, cells }, () => 0);
+  return incarnations ? withIncarnations(stamp, incarnations) : stamp;
+}
+
+function writeOf({ bucket, key }: RowKey, collects: (stored: Row) => readonly CarriedStep[]): WriteRequest {
+  return { bucket, key, ops: [], seen: "blind", ...FOLDED, collects };
+}

@@ -1,0 +1,98 @@
+import {
+  type BackOp,
+  dotKey,
+  type ExactWrite,
+  FoldedCounts,
+  hasKind,
+  lineOf,
+  mustFollowLine,
+  mustHaveSeenFolds,
+  type Names,
+  namesAcrossFolds,
+  type Op,
+  type Row,
+  replacingOps,
+  type Seen,
+  samePath,
+  sealsIn,
+} from "../../../crdt/index.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import type { WriteRequest } from "../types/records.ts";
+
+// What a client's write must do if a counter of its record has a fold or a seal, and the errors if it can't (crdt/fold-removal.ts).
+
+type Ops = readonly (Op | BackOp)[];
+
+const WHOLE_RECORD: Op = { path: [], removeAll: true };
+
+export function isIncrement(op: Op | BackOp): boolean {
+  return "slot" in op && op.slot.op === "increment";
+}
+
+/** An increment at a seal leaves the sums of earlier runs under their dots, because the fold removes these dots. Throws FoldedCounts. */
+export function opsAtFolds(stored: Row, ops: Ops): Ops {
+  for (const op of ops) mustFollowLine(stored, op);
+  if (!ops.some(isIncrement) || !hasKind(stored, "tombstone")) return ops;
+  const seals = sealsIn(stored);
+  return ops.map((op) =>
+    "slot" in op && op.slot.op === "increment" && seals.some(({ path }) => samePath(path, op.path))
+      ? { ...op, slot: { ...op.slot, apart: op.slot.apart ?? "continue" } }
+      : op,
+  );
+}
+
+/** True if the write changes when the values that its writer saw expire. */
+function setsExpiry({ life }: WriteRequest, stored: Row): boolean {
+  return life === null ? hasKind(stored, "expiry") : typeof life === "object";
+}
+
+/** Checks a write whose context has no names. Throws FoldedCounts. */
+export function checkDotsAtFolds(request: WriteRequest, stored: Row, shown: () => Row, seen: Seen): void {
+  if (seen === "blind" || request.seen === "blind" || !lineOf(stored)) return;
+  if (!("vector" in request.seen) && seen.every((dot) => stored.cells.has(dotKey(dot)))) return;
+  const ops = setsExpiry(request, stored) ? [WHOLE_RECORD] : replacingOps(request.ops);
+  mustHaveSeenFolds({ stored, shown: shown() }, ops, seen);
+}
+
+/** Translates the names of a write. Throws FoldedCounts.
+ *  @param all what the writer saw of the whole record, if the write sets a TTL */
+export function namesAtFolds(
+  request: WriteRequest,
+  write: ExactWrite,
+  all: Names | undefined,
+): [ExactWrite, Names | undefined] {
+  if (!lineOf(write.stored)) return [write, all];
+  const namings = write.namings.map((naming) => ({
+    ...naming,
+    names: namesAcrossFolds(write, naming.op, naming.names),
+  }));
+  return [
+    { ...write, namings },
+    all && setsExpiry(request, write.stored) ? namesAcrossFolds(write, WHOLE_RECORD, all) : all,
+  ];
+}
+
+const FOLDED = "old counts of a counter in this record were folded into one sum";
+
+/** The error that the client gets. Other errors pass unchanged. */
+export function refusalAtFold(error: unknown, { offline }: WriteRequest): unknown {
+  if (!(error instanceof FoldedCounts)) return error;
+  const conflict = (slug: string, advice: string): ProblemError =>
+    new ProblemError(slug, `${FOLDED}, ${advice}`, { status: 409 });
+  if (error.need === "undo")
+    return conflict("not-kept", "so an undo can't restore them: add the missing amount with an increment");
+  if (error.need === "repeat")
+    return conflict(
+      "seen-lost",
+      "and the node can't tell whether that sum has this edit's count: look at the counter, and count again if the amount is missing",
+    );
+  return offline
+    ? conflict(
+        "seen-lost",
+        "and this edit can't take only those that its writer saw: look at the record, and decide again",
+      )
+    : new ProblemError(
+        "bad-context",
+        `${FOLDED}, and the context of this write doesn't name exactly these counts: read the record again, and send its new Starling-Context`,
+      );
+}
