@@ -1,4 +1,4 @@
-import type { Cell, Entry } from "../../../crdt/index.ts";
+import type { Cell, DotKey, Entry } from "../../../crdt/index.ts";
 import { counter, slotTypeOf } from "../../../crdt/index.ts";
 import { toHex } from "../../../src/core/kernel/bytes.ts";
 import type { Written } from "./disk-state.ts";
@@ -29,6 +29,27 @@ export class Origins {
   isCarried({ entry }: Written): boolean {
     return this.#carried.has(entry);
   }
+}
+
+/** Adds to the dots that a reader saw those of the live cells that hold the same values: a bucket that moves away and back has its values
+ *  under new dots. A copy is recognized by its stamp, place and content, and not by the id that the product gives it.
+ *  @param writes all writes of the key */
+export function withCopies(
+  saw: ReadonlySet<DotKey>,
+  live: ReadonlyMap<DotKey, Cell>,
+  writes: readonly Written[],
+): ReadonlySet<DotKey> {
+  const gone = writes.flatMap(({ cells }) => [...cells].filter(([dot]) => saw.has(dot) && !live.has(dot)));
+  const values = new Set(gone.flatMap(([, cell]) => originText(cell) ?? []));
+  const copies = [...live].filter(([, cell]) => values.has(originText(cell) ?? ""));
+  return new Set([...saw, ...copies.map(([dot]) => dot)]);
+}
+
+/** Equal for all copies of one written value. Null for cells that a move doesn't copy one by one. */
+function originText({ path, content, stamp: { reason, hlc } }: Cell): string | null {
+  if (content.kind !== "register" && content.kind !== "element" && content.kind !== "flag") return null;
+  const value = content.kind === "element" ? toHex(content.element) : registerText(content);
+  return JSON.stringify([reason, hlc.ms, hlc.counter, path, content.kind, value]);
 }
 
 /** All values that these writes of a key leave, without their dots, as a text that is equal in each replica with these values. Each

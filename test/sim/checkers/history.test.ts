@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import type { DotKey, Entry, Op } from "../../../crdt/index.ts";
 import { VersionVector } from "../../../crdt/index.ts";
 import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
+import { Origins } from "./carried.ts";
 import { assign, FakeNode, KEY, removeAll, Scene } from "./fake-node.ts";
 import type { Seen } from "./history.ts";
 import { checkReads } from "./reads.ts";
@@ -63,6 +64,39 @@ describe("histories of honest nodes", () => {
     scene.acknowledged(eu, null, { ops, tag: "unanswered", outcome: "unknown", reply: null });
     check(scene);
     expect(scene.violations.list).toEqual([]);
+  });
+});
+
+describe("a context from before a move away and back", () => {
+  /** Reads a value, lets `rewrite` store it under a new dot, and replaces the value with the context of that read. */
+  async function brokenAfter(
+    rewrite: (all: Stage, first: Entry) => Promise<Entry>,
+    isNamed: boolean,
+  ): Promise<string[]> {
+    const [all, origins] = [stage(), new Origins()];
+    const { scene, eu } = all;
+    scene.ledger.tagOf = (entry) => origins.tagOf(entry);
+    const first = await told(all, [assign("1")], "1");
+    const context = scene.seen(eu);
+    const second = await rewrite(all, first);
+    const removes = [first, ...(isNamed ? [second] : [])].map(({ actor, first: seq }) => ({ actor, seq }));
+    const entry = await eu.write([assign("3")], "3", { entry: (entry) => ({ ...entry, removes }) });
+    scene.acknowledged(eu, entry, { ops: [assign("3")], context, outcome: "unknown", reply: null });
+    check(scene);
+    return scene.broken;
+  }
+
+  it("must remove the copy of the value that it saw", async () => {
+    const carry = ({ eu }: Stage, { stamp }: Entry): Promise<Entry> =>
+      eu.write([assign("1")], "1", { entry: (entry) => ({ ...entry, stamp }) });
+    expect(await brokenAfter(carry, true)).toEqual([]);
+    expect(await brokenAfter(carry, false)).toEqual(["names what it saw"]);
+  });
+
+  it("must not remove an equal value of another write", async () => {
+    const writeAgain = (all: Stage): Promise<Entry> => told(all, [assign("1")], "2");
+    expect(await brokenAfter(writeAgain, false)).toEqual([]);
+    expect(await brokenAfter(writeAgain, true)).toEqual(["names what it saw"]);
   });
 });
 

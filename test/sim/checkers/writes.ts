@@ -3,7 +3,7 @@ import { dotKey, isOfCounter, isTombstone, lastSeq } from "../../../crdt/index.t
 import { toHex } from "../../../src/core/kernel/bytes.ts";
 import { PROMISED } from "../customer.ts";
 import { TALLY_REASONS } from "../tally.ts";
-import { CARRIED } from "./carried.ts";
+import { CARRIED, withCopies } from "./carried.ts";
 import type { Written } from "./disk-state.ts";
 import { keepsDocument, updateOf } from "./documents.ts";
 import type { History, Violations, WriteAttempt } from "./history.ts";
@@ -60,10 +60,11 @@ function checkEntry(attempt: WriteAttempt, written: Written, ledger: Ledger, vio
   const { entry, here } = written;
   if (keyId(attempt.key) !== keyId(entry) || attempt.node !== written.node)
     violations.add("written by clients", `${attempt.tag} became ${written.name}: another key or node`);
-  const saw = sawOf(attempt);
-  if (saw === undefined) return;
+  const dots = sawOf(attempt);
+  if (dots === undefined) return;
   const stored = ledger.liveOf(here);
   const live = shownAmong(stored);
+  const saw = dots && withCopies(dots, live, ledger.byKey.get(keyId(entry)) ?? []);
   const expected = removesOf(attempt.ops, live, saw, entry.actor, levelOf(written));
   // A tombstone may replace another one. A context that names counts removes them under any dot; the twin checks which ones.
   const isNamedOtherwise = (dot: DotKey, cell: Cell): boolean =>
@@ -125,7 +126,9 @@ function checkNothingToDo(attempt: WriteAttempt, ledger: Ledger, violations: Vio
   const saw = sawOf(attempt);
   if (!reply || saw === undefined) return;
   const states = ledger.statesOf(node, keyId(key), sentMs, reply.doneMs);
-  if (!states.some(({ live }) => changesNothing(ops, shownAmong(live), saw)))
+  const writes = ledger.byKey.get(keyId(key)) ?? [];
+  const shown = states.map(({ live }) => shownAmong(live));
+  if (!shown.some((live) => changesNothing(ops, live, saw && withCopies(saw, live, writes))))
     violations.add(
       "acknowledged is durable",
       `${tag}: ${opsText(ops)} of ${keyId(key)} was acknowledged by ${node} and is in no log; there was ${states.map(({ live }) => `[${[...live.keys()]}]`)}, it saw ${saw && [...saw]}`,
