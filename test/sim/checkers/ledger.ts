@@ -370,7 +370,7 @@ export class Ledger implements DiskObserver {
   /** What was on a disk at some moment between two times. */
   statesOf(node: string, id: KeyId, fromMs: number, toMs: number): RowState[] {
     if (node === ANY_HOLDER) return this.disks.ever.flatMap((one) => this.statesOf(one, id, fromMs, toMs));
-    const states = this.disk(node).states.get(id) ?? [];
+    const states = (this.disks.ever.includes(node) && this.disk(node).states.get(id)) || [];
     const before = states.findLast((state) => state.fromMs <= fromMs) ?? NOTHING;
     return [before, ...states.filter((state) => state.fromMs > fromMs && state.fromMs <= toMs)];
   }

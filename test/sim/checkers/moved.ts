@@ -8,7 +8,7 @@ import { BUCKET } from "../workload.ts";
 import type { Written } from "./disk-state.ts";
 import { updateOf } from "./documents.ts";
 import type { FinalNode } from "./final.ts";
-import { type History, keyId, type Violations, type WriteAttempt } from "./history.ts";
+import { type History, keyId, type Seen, type Violations, type WriteAttempt } from "./history.ts";
 import { collects, levelOf } from "./naive.ts";
 import { checkShown, exactAmong, sawBy } from "./values.ts";
 
@@ -69,8 +69,8 @@ export class Moved {
           );
       for (const { client, level, session, reply } of reads) {
         if (level !== "session" || keyId(reply.key) !== keyId(key) || this.#wentBack(reply.node)) continue;
-        const home = this.#replicas.answering(reply)?.shard.home;
-        const stay = this.#stays.findLastIndex((one) => one.home === home && one.sinceMs <= reply.doneMs);
+        const answering = this.#replicas.answering(reply);
+        const [home, stay] = [answering?.shard.home, this.#stayOf(answering, reply)];
         const isSeen = ({ write: { partition, entry }, replica: { shard } }: Placed): boolean =>
           session
             ?.find((seen) => seen.partition === shard.number * SHARD_PARTITIONS + partition)
@@ -102,16 +102,9 @@ export class Moved {
     for (const [id, placed] of writes.entries()) {
       const [{ write, replica, stay, isStray }, attempt] = [placed, attemptOf(placed)];
       if (!attempt || updateOf(attempt) || isStray) return null;
-      const sinceMs = this.#stays[stay]?.sinceMs ?? 0;
-      const base = (replica.ledger.byKey.get(keyId(write.key)) ?? []).filter(({ atMs }) => atMs < sinceMs);
-      const earlier = writes.flatMap((other, i) => (other.stay < stay ? [i] : []));
-      // A disk that went back may lack what was carried, and a context may be from an earlier stay in the same home.
-      const idsOf = (seen: ReadonlySet<Written>): Set<number> | undefined =>
-        base.every((one) => seen.has(one))
-          ? new Set([...earlier, ...[...seen].flatMap((one) => ids.get(one) ?? [])])
-          : undefined;
-      const [here, seen] = [idsOf(write.here), sawBy(attempt, replica.ledger)];
-      const saw = seen && (attempt.context?.dots?.size === 0 ? new Set<number>() : idsOf(new Set(seen)));
+      const base = this.#baseOf(replica, write.key, stay);
+      const here = this.#idsOf(write.here, base, stay, writes);
+      const saw = this.#idsSeenBy(attempt, writes);
       if (!here || saw === undefined) return null;
       const removes = (other: Placed): boolean => other.stay === stay && isRemoval(attemptOf(other));
       if (takesOver(attempt, write, base) && writes.some((other) => removes(other) && !write.here.has(other.write)))
@@ -122,6 +115,35 @@ export class Moved {
       twin.record({ id, actor, key: "", ops: attempt.ops, here, saw, featureLevel: levelOf(write), ...removal });
     }
     return twin.show("", new Set(ids.values()));
+  }
+
+  /** The stay during which this replica's home gave an answer; -1 if the bucket had not lived there. */
+  #stayOf(replica: SimReplica | undefined, { doneMs }: Seen): number {
+    return this.#stays.findLastIndex(({ home, sinceMs }) => home === replica?.shard.home && sinceMs <= doneMs);
+  }
+
+  /** The writes of a key that a replica had when a stay began, among them all that were carried there. */
+  #baseOf({ ledger }: SimReplica, key: RowKey, stay: number): Written[] {
+    const sinceMs = this.#stays[stay]?.sinceMs ?? 0;
+    return (ledger.byKey.get(keyId(key)) ?? []).filter(({ atMs }) => atMs < sinceMs);
+  }
+
+  /** The twin's ids of these writes and of all earlier stays. Undefined if a disk that went back lacked what was carried. */
+  #idsOf(seen: ReadonlySet<Written>, base: Written[], stay: number, all: readonly Placed[]): Set<number> | undefined {
+    if (!base.every((one) => seen.has(one))) return undefined;
+    return new Set(all.flatMap((one, id) => (one.stay < stay || seen.has(one.write) ? [id] : [])));
+  }
+
+  /** A context survives a move, so only the replica that issued it can tell what it covers. Null for a blind write. */
+  #idsSeenBy(attempt: WriteAttempt, all: readonly Placed[]): Set<number> | null | undefined {
+    const { context, key } = attempt;
+    if (!context) return null;
+    if (context.dots?.size === 0) return new Set();
+    const replica = this.#replicas.answering(context);
+    const seen = replica && sawBy(attempt, replica.ledger);
+    if (!replica || !seen) return undefined;
+    const stay = this.#stayOf(replica, context);
+    return this.#idsOf(new Set(seen), this.#baseOf(replica, key, stay), stay, all);
   }
 }
 
