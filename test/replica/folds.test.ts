@@ -22,11 +22,12 @@ import {
   VersionVector,
 } from "../../crdt/index.ts";
 import { type ActorId, parseNodeId, parseRegion, startOfActor } from "../../src/core/kernel/ids.ts";
-import { ENDED_MOVES_MAX, type EndedMove, lastMoveMsOf } from "../../src/core/metadata/moves.ts";
+import { ENDED_MOVES_MAX, type EndedMove } from "../../src/core/metadata/moves.ts";
 import { FOLD_TUNING, FoldSchedule } from "../../src/replica/gc/fold-schedule.ts";
 import { foldOf } from "../../src/replica/gc/fold-writes.ts";
 import { valuesToCarry } from "../../src/replica/migration/values.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
+import { FULL_STATE } from "../core/metadata/kinds-and-events/full-state.ts";
 import { DELETE, increment, OneRow, RESET, run } from "./folds-kit.ts";
 
 // The rules of folding, on single rows. test/sim/folds has the random schedules, and test/db/exact/folds.test.ts the whole nodes.
@@ -286,6 +287,23 @@ describe("after a fold", () => {
   });
 });
 
+const NO_PAST = { members: new Map(), removed: { ...FULL_STATE.removed, ids: new Map() }, moves: new Map() };
+
+it("no run is folded within the lag after an upgrade, or sooner because the cluster has shrunk", () => {
+  const [actors, owners] = [new ActorIndex(), new ReplicaSet(parseNodeId("a"), [])];
+  actors.addAll([A, B, C]);
+  owners.agree(IDS_LEVEL);
+  const tuning = { lagMs: 100, leastSums: 1, laterRuns: (count: number) => 1 + count };
+  const schedule = new FoldSchedule({ actors, owners, tuning, earliestNowMs: () => 1_000 });
+  const lineWith = (past: object): number | undefined => {
+    owners.past = { ...NO_PAST, ...past };
+    return schedule.termsOf("b")?.lineMs;
+  };
+  const removedAt = (atMs: number) => ({ removed: { ids: new Map([["gone", { atMs }]]) } });
+  expect([lineWith({ foldsSinceMs: 850 }), lineWith({ foldsSinceMs: 950 })]).toEqual([30, undefined]);
+  expect([lineWith(removedAt(850)), lineWith(removedAt(950))]).toEqual([30, 20]);
+});
+
 it("a bucket has no line during a move and for the lag after it, also if the move may be forgotten", () => {
   const [actors, owners] = [new ActorIndex(), new ReplicaSet(parseNodeId("a"), [])];
   actors.addAll([A, B, C]);
@@ -293,7 +311,7 @@ it("a bucket has no line during a move and for the lag after it, also if the mov
   const tuning = { lagMs: 100, leastSums: 1, laterRuns: () => 1 };
   const schedule = new FoldSchedule({ actors, owners, tuning, earliestNowMs: () => 1_000 });
   const lineAfter = (endedMoves: readonly EndedMove[], moves = new Map<string, unknown>()): number | undefined => {
-    owners.lastMoveMs = (bucket) => lastMoveMsOf({ moves, endedMoves }, bucket);
+    owners.past = { ...NO_PAST, moves: moves as never, endedMoves: [...endedMoves] };
     return schedule.termsOf("b")?.lineMs;
   };
   const ended = (bucket: string, endedAtMs: number) => ({ bucket, endedAtMs, outcome: "done" }) as EndedMove;

@@ -1,4 +1,3 @@
-import { lastMoveMsOf } from "../../core/metadata/moves.ts";
 import { type ControlState, ttlsOf } from "../../core/metadata/state.ts";
 import type { ReplicaSet } from "../../replica/types/replica-set.ts";
 import type { Ownership } from "./ownership.ts";
@@ -33,7 +32,7 @@ export class StatePublisher {
     this.#published = state;
     owners.agree(state?.featureLevel ?? null);
     if (state) owners.ttls = ttlsOf(state);
-    if (state) owners.lastMoveMs = (bucket) => lastMoveMsOf(state, bucket);
+    owners.past = state;
     if (state) owners.followers = state.followers;
     // Most versions change only settings, and they come in bursts. So the work that depends on members is skipped for them.
     const isAboutMembers = previous?.members !== state?.members || previous?.cluster !== state?.cluster;

@@ -166,6 +166,7 @@ const stateSchema = z.strictObject({
   keys: z.array(keyReferenceSchema).max(MAX.keys),
   /** Left out if there are none: states of feature level 1 have no such table. */
   bucketKeys: z.array(bucketKeySchema).min(1).max(KEY_ROWS_MAX).exactOptional(),
+  foldsSinceMs: count.exactOptional(),
   keyReleases: keyReleasesSchema.exactOptional(),
   defaultKey: defaultKeySchema.exactOptional(),
   /** Left out if there are none: nodes of level 1 don't know it. */

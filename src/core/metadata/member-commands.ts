@@ -11,6 +11,7 @@ import {
   AUTOPILOT_DEFAULTS,
   behind,
   type ControlState,
+  FOLDS_LEVEL,
   type FormerMembers,
   ownersOf,
   sorted,
@@ -263,7 +264,7 @@ function raiseIncarnation(state: ControlState, command: CommandOf<"raise-incarna
   return { ...state, members, cluster: { ...state.cluster, incarnation } };
 }
 
-function finalize(state: ControlState, { featureLevel }: CommandOf<"finalize">): ControlState {
+function finalize(state: ControlState, { featureLevel, atMs }: CommandOf<"finalize">): ControlState {
   if (featureLevel <= state.featureLevel)
     refuse(
       "bad-level",
@@ -272,7 +273,7 @@ function finalize(state: ControlState, { featureLevel }: CommandOf<"finalize">):
   const late = behind(state, featureLevel);
   if (late.length > 0)
     refuse("protocol-mismatch", `not all members know level ${featureLevel}: upgrade ${listIds(late)}`);
-  return { ...state, featureLevel };
+  return { ...state, featureLevel, ...(featureLevel >= FOLDS_LEVEL && { foldsSinceMs: state.foldsSinceMs ?? atMs }) };
 }
 
 function listIds(members: readonly Readonly<Member>[]): string {

@@ -69,6 +69,8 @@ export interface ControlState {
   readonly issuers: ReadonlyMap<string, Readonly<Issuer>>;
   readonly keys: ReadonlyMap<string, Readonly<KeyReference>>;
   readonly bucketKeys: ReadonlyMap<string, Readonly<BucketKey>>;
+  /** When the cluster was upgraded to FOLDS_LEVEL. Absent if it began at that level, or is below it. */
+  readonly foldsSinceMs?: number;
   /** From feature level 5 on, once the key of a dropped bucket has expired. */
   readonly keyReleases?: Readonly<KeyReleases>;
   /** From feature level 4 on, if all new buckets are encrypted. */
@@ -110,6 +112,8 @@ export const AUTOPILOT_DEFAULTS: AutopilotSettings = {
 /** The newest feature level that this version knows. It can't read commands or states of a later level. What each level allows:
  *  docs/operate/upgrade.md, Feature levels. */
 export const LEVEL_KNOWN = 5;
+/** From this feature level on, runs stop counting once many later runs have begun, so that counters can fold their sums. */
+export const FOLDS_LEVEL = 5;
 
 /** Throws `level-not-final` if the cluster may still have a member of an earlier version, which couldn't read what is to be
  *  written. */

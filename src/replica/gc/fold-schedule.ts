@@ -1,5 +1,6 @@
 import { type ActorIndex, type FoldTerms, IDS_LEVEL, mayFold, type Row } from "../../../crdt/index.ts";
 import { type ActorId, startOfActor } from "../../core/kernel/ids.ts";
+import { lastMoveMsOf } from "../../core/metadata/moves.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
@@ -27,7 +28,7 @@ const WAITING_MAX = 100_000;
 
 export interface FoldScheduleOptions {
   readonly actors: Pick<ActorIndex, "size" | "startAt">;
-  readonly owners: Pick<ReplicaSet, "all" | "featureLevel" | "lastMoveMs">;
+  readonly owners: Pick<ReplicaSet, "all" | "featureLevel" | "past">;
   readonly tuning: FoldTuning;
   /** A lower bound on the true time (wall ms). */
   readonly earliestNowMs: () => number;
@@ -45,8 +46,9 @@ export class FoldSchedule {
     this.#options = options;
   }
 
-  /** All runs that began before the result had stopped counting at this time. Zero if no run had. */
-  #endedBeforeMs(atMs: number): number {
+  /** All runs that began before the result had stopped counting at this time. Zero if no run had.
+   *  @param mostOwners at least as many as the replica has had at any time since */
+  #endedBeforeMs(atMs: number, mostOwners: number): number {
     const { actors, owners, tuning } = this.#options;
     const starts = this.#starts;
     if (owners.featureLevel < IDS_LEVEL) return 0;
@@ -56,20 +58,25 @@ export class FoldSchedule {
     }
     let begun = starts.length;
     while (begun > 0 && (starts[begun - 1] as number) > atMs) begun--;
-    const at = begun - tuning.laterRuns(owners.all.length);
+    const at = begun - tuning.laterRuns(mostOwners);
     return at > 0 ? (starts[at] as number) : 0;
   }
 
   hasEnded(run: ActorId, nowMs: number): boolean {
-    const beforeMs = this.#endedBeforeMs(nowMs);
+    const beforeMs = this.#endedBeforeMs(nowMs, this.#options.owners.all.length);
     return beforeMs > 0 && startOfActor(run) < beforeMs;
   }
 
-  /** Null if the bucket's counters can't fold now. After a move, this replica doesn't know when the runs of the other replica ended. */
+  /** Null if the bucket's counters can't fold now. After a move, this replica doesn't know when the runs of the other replica ended. And
+   *  before the upgrade, no run stopped counting by itself. */
   termsOf(bucket: string): FoldTerms | null {
     const { owners, tuning, earliestNowMs } = this.#options;
     const atMs = earliestNowMs() - tuning.lagMs;
-    const lineMs = owners.lastMoveMs(bucket) < atMs ? this.#endedBeforeMs(atMs) : 0;
+    const { past } = owners;
+    if (past && Math.max(lastMoveMsOf(past, bucket), past.foldsSinceMs ?? 0) >= atMs) return null;
+    // Runs end later in a larger cluster. Each recent owner is a member, or was removed since.
+    const removed = [...(past?.removed.ids.values() ?? [])].filter((member) => member.atMs >= atMs).length;
+    const lineMs = this.#endedBeforeMs(atMs, Math.max(owners.all.length, (past?.members.size ?? 0) + removed));
     return lineMs > 0 ? { lineMs, leastSums: tuning.leastSums } : null;
   }
 

@@ -1,6 +1,7 @@
 import { COPIES_LEVEL } from "../../../crdt/index.ts";
 import { assert } from "../../core/kernel/assert.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
+import type { ControlState } from "../../core/metadata/state.ts";
 import type { Address } from "../../runtime/env/env.ts";
 import { BucketRules } from "./bucket-rules.ts";
 import { AwaitedHomes, AwaitedKeys } from "./metadata-gates.ts";
@@ -35,8 +36,8 @@ export class ReplicaSet {
   mayNoteCopies = true;
   /** By bucket: how long records live if their writers set no time, in ms. The cluster agreed on this, too. */
   ttls: ReadonlyMap<string, number> = new Map();
-  /** When this bucket last came from another replica, or a later time (wall ms). Zero if it has never moved. */
-  lastMoveMs: (bucket: string) => number = () => 0;
+  /** What the agreed state says about the cluster's past, which decides when counters fold. Null while nothing was agreed. */
+  past: Pick<ControlState, "members" | "removed" | "moves" | "endedMoves" | "foldsSinceMs"> | null = null;
   readonly rules: BucketRules = new BucketRules();
   /** Buckets whose keys are destroyed. This node never serves their remaining data. */
   destroyed: ReadonlySet<string> = new Set();

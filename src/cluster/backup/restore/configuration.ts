@@ -4,7 +4,7 @@ import { hasPlace, withPlace } from "../../../core/metadata/dropped-keys.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import type { BucketKey } from "../../../core/metadata/schemas.ts";
-import { type ControlState, sorted } from "../../../core/metadata/state.ts";
+import { type ControlState, FOLDS_LEVEL, sorted } from "../../../core/metadata/state.ts";
 import type { Plan } from "./plan.ts";
 import { rightsAfterRestore } from "./rights.ts";
 
@@ -41,6 +41,7 @@ const SOURCES = {
   issuers: "derived",
   keys: "founding",
   bucketKeys: "derived",
+  foldsSinceMs: "derived",
   keyReleases: "derived",
   defaultKey: "derived",
   limits: "backup",
@@ -100,7 +101,10 @@ export function restoredState(bootstrapped: ControlState, restored: Restored): R
     ...unfinishedIn(state),
     ...laterHomes(restored),
   ];
-  return { state: { ...bootstrapped, ...copied, ...rights, ...keys, tables, version }, leftOut };
+  // A restore is an upgrade, too.
+  const foldsSinceMs = newest.foldsSinceMs ?? (newest.featureLevel < FOLDS_LEVEL ? Math.floor(restored.nowMs) : null);
+  const folds = foldsSinceMs === null ? {} : { foldsSinceMs };
+  return { state: { ...bootstrapped, ...copied, ...rights, ...keys, ...folds, tables, version }, leftOut };
 }
 
 /** Uses the newest keys: a rewrapped key opens only with the new wrapping key, and a destroyed key stays destroyed. So does a key that was

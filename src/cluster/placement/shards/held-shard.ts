@@ -2,7 +2,6 @@ import type { Policies } from "../../../core/conflicts/policy.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { NodeId } from "../../../core/kernel/ids.ts";
 import { type Holders, isInside, nodesOf } from "../../../core/metadata/homes.ts";
-import { lastMoveMsOf } from "../../../core/metadata/moves.ts";
 import { type ControlState, ttlsOf } from "../../../core/metadata/state.ts";
 import type { Chunks } from "../../../replica/chunks/chunks.ts";
 import type { Documents } from "../../../replica/documents/documents.ts";
@@ -208,7 +207,7 @@ export class HeldShard {
     this.#followed = state;
     if (this.role !== "left") this.role = roleIn(holders, node);
     owners.agree(state.featureLevel);
-    owners.lastMoveMs = (bucket) => lastMoveMsOf(state, bucket);
+    owners.past = state;
     owners.fence = fenceOf(state, { sha256: env.sha256, salt: config.cluster.salt }, this.shard);
     // A former holder that starts with an outdated holder table still requests the entries that it is missing.
     owners.maySendTo = (other) => mayHaveData(state, this.shard, other);

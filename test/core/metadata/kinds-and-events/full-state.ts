@@ -179,6 +179,7 @@ export const FULL_STATE: Full<ControlState> = {
     skewMs: 7,
   }),
   keys: one("gossip", { key: "gossip", kind: "gossip", location: "file", fingerprint: HASH }),
+  foldsSinceMs: 50,
   keyReleases: { revision: 3, closed: [{ bucket: "gone", since: 60 }] },
   defaultKey: { fingerprint: HASH, wrapped: "B".repeat(80), exempt: ["eu-secret", "shop"], revision: 2 },
   bucketKeys: one("eu-secret", {
