@@ -23,7 +23,9 @@ async function write(nodes: readonly string[], method: string, path: string, bod
   const init = json(method, body, { ...headers, "idempotency-key": `request-${requests++}` });
   for (let attempt = 0; ; attempt++) {
     const { url, name } = cluster.node(nodes[attempt % nodes.length] ?? "");
-    const response = await fetch(`${url}${path}`, { ...init, signal: AbortSignal.timeout(ANSWER_MS) }).catch(() => null);
+    const response = await fetch(`${url}${path}`, { ...init, signal: AbortSignal.timeout(ANSWER_MS) }).catch(
+      () => null,
+    );
     const text = await response?.text().catch(() => "");
     if (response?.ok) return response.headers;
     if (attempt >= 100 || (response && response.status < 500))
@@ -50,7 +52,7 @@ async function sell(nodes: readonly string[]): Promise<void> {
 }
 
 /** What each run does. It leaves a sum in the counter, a share in the stock and an element in the set. */
-async function useRun(run: number): Promise<void> {
+async function writeInRun(run: number): Promise<void> {
   await sell(["killed"]);
   await ops(["killed"], "runs", { op: "add", elements: [`${run}`] });
   ledger.add("runs", `${run}`);
@@ -76,7 +78,11 @@ test("the ledger is exact, and sessions, contexts and bounded counters work thro
   await write(["c"], "POST", `/v1/ops/${BUCKET}/stock?w=all`, { ops: [{ op: "bound", value: STOCK, min: 0 }] });
   ledger.count("stock", STOCK);
   let isOver = false;
-  const clients = [["killed", "c"], ["killed", "d"], ["away", "e"]].map(async (nodes) => {
+  const clients = [
+    ["killed", "c"],
+    ["killed", "d"],
+    ["away", "e"],
+  ].map(async (nodes) => {
     for (; !isOver; await pause(300)) await sell(nodes);
   });
   const restartAll = async (): Promise<void> => {
@@ -86,7 +92,7 @@ test("the ledger is exact, and sessions, contexts and bounded counters work thro
       await cluster.kill("killed");
       await cluster.start("killed");
       await until("the restarted node is ready", isReady("killed"), 60_000);
-      await useRun(run);
+      await writeInRun(run);
     }
   };
   const end = (): void => {

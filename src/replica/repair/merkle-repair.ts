@@ -15,7 +15,7 @@ import {
   repairRow,
   rowInventory,
   stateOfLeaf,
-  VersionVector,
+  type VersionVector,
 } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";

@@ -1,4 +1,4 @@
-import { addDigest, readSum, VersionVector, wantsCopy } from "../../../crdt/index.ts";
+import { addDigest, readSum, type VersionVector, wantsCopy } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES, equalBytes } from "../../core/kernel/bytes.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";

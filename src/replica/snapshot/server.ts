@@ -1,4 +1,4 @@
-import { slotsOf, VersionVector } from "../../../crdt/index.ts";
+import { slotsOf, type VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, equalBytes } from "../../core/kernel/bytes.ts";
 import type { Timer } from "../../runtime/env/env.ts";

@@ -1,4 +1,4 @@
-import { addDigest, readSum, VersionVector } from "../../../crdt/index.ts";
+import { addDigest, readSum, type VersionVector } from "../../../crdt/index.ts";
 import { childSums, type LeafSums } from "../../../gossip/antientropy/merkle.ts";
 import type { Standing, SyncHost, SyncMessage } from "../../../gossip/antientropy/session.ts";
 import { answerSync, HASH_BYTES } from "../../../gossip/antientropy/session.ts";

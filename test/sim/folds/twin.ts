@@ -13,7 +13,8 @@ const INCREMENTS_MAX = 31;
 /** The increments that count in these cells, of one counter or several. */
 export function bitsIn(cells: Iterable<Cell>): bigint {
   let bits = 0n;
-  for (const { plus, minus, cancelled } of runsOf([...cells], null)) bits += plus - cancelled.plus + minus - cancelled.minus;
+  for (const { plus, minus, cancelled } of runsOf([...cells], null))
+    bits += plus - cancelled.plus + minus - cancelled.minus;
   if (bits & FREE_BITS) throw new TwinDiffers(`an increment counts twice: ${bits.toString(4)}`);
   return bits;
 }
@@ -58,9 +59,16 @@ export class Twin {
     if (this.away === 0n) this.#mustBeNone(this.logged, "are logged although no disk was away");
     for (const path of this.paths) {
       const here = this.#amounts.filter((one, at) => samePath(one.path, path) && (shown >> BigInt(2 * at)) & 1n);
-      const runs = runsOf(cells.filter((cell) => samePath(cell.path, path)), null);
-      const value = runs.reduce((sum, run) => sum + run.plus - run.cancelled.plus - run.minus + run.cancelled.minus, 0n);
-      if (value !== here.reduce((sum, { by }) => sum + by, 0n)) throw new TwinDiffers(`${this.key} ${path} shows ${value}`);
+      const runs = runsOf(
+        cells.filter((cell) => samePath(cell.path, path)),
+        null,
+      );
+      const value = runs.reduce(
+        (sum, run) => sum + run.plus - run.cancelled.plus - run.minus + run.cancelled.minus,
+        0n,
+      );
+      if (value !== here.reduce((sum, { by }) => sum + by, 0n))
+        throw new TwinDiffers(`${this.key} ${path} shows ${value}`);
     }
     return [
       ...(lost ? ["limit 1: a late increment is ignored, and logged"] : []),
