@@ -104,7 +104,7 @@ export async function startDevCluster(
     return stopAll(children);
   };
   try {
-    await Promise.all(children.map((child) => waitUntilReady(child, POLL_GAP_MS * children.length, cancelled)));
+    await Promise.all(children.map((child) => waitUntilReady(child, plan, cancelled)));
   } catch (error) {
     await stop();
     throw error;
@@ -164,7 +164,7 @@ function openLog(node: DevNode): { log: number; logStart: number } {
   return { log: openSync(path, "a", 0o600), logStart: isLong ? 0 : bytes };
 }
 
-async function waitUntilReady(child: Child, everyMs: number, cancelled: AbortSignal): Promise<void> {
+async function waitUntilReady(child: Child, plan: DevPlan, cancelled: AbortSignal): Promise<void> {
   const deadline = Date.now() + READY_TIMEOUT_MS;
   while (Date.now() < deadline) {
     if (cancelled.aborted) throw new CliError(EXIT.failed, "stopped before it was ready");
@@ -173,17 +173,21 @@ async function waitUntilReady(child: Child, everyMs: number, cancelled: AbortSig
         `${child.node.id} did not start (${await child.exited}). The end of ${logPath(child.node)}:`,
         ...logEnd(child),
       ]);
-    if (await isReady(child.node)) return;
-    await sleep(everyMs);
+    if (await isReady(child.node, plan)) return;
+    await sleep(POLL_GAP_MS * plan.nodes.length);
   }
   throw new CliError(EXIT.failed, `${child.node.id} was not ready within 5 minutes: see ${logPath(child.node)}`);
 }
 
-async function isReady({ url }: DevNode): Promise<boolean> {
+/** True if the node serves data, and knows where clients reach the other nodes. Commands such as `tour` ask it for these addresses. */
+async function isReady({ url }: DevNode, plan: DevPlan): Promise<boolean> {
   try {
     const response = await fetch(`${url}/health/ready`, { signal: AbortSignal.timeout(2000) });
     await response.arrayBuffer();
-    return response.status === 200;
+    if (response.status !== 200) return false;
+    const list = await fetch(`${url}/cluster/nodes`, { signal: AbortSignal.timeout(2000) });
+    const { nodes } = (await list.json()) as ResponseOf<"GET /cluster/nodes">;
+    return nodes.every(({ id, addresses }) => addresses.client !== null || !plan.nodes.some((node) => node.id === id));
   } catch {
     return false; // not listening yet
   }
