@@ -75,7 +75,9 @@ test("the ledger is exact, and sessions, contexts and bounded counters work thro
   cluster = await RealCluster.make(NAMES);
   await cluster.startAll();
   await cluster.founded();
-  await write(["c"], "POST", `/v1/ops/${BUCKET}/stock?w=all`, { ops: [{ op: "bound", value: STOCK, min: 0 }] });
+  // With an idempotency key, the stock would be for sale only once all nodes know that all have it.
+  const bound = json("POST", { ops: [{ op: "bound", value: STOCK, min: 0 }] });
+  expect((await fetch(`${cluster.node("c").url}/v1/ops/${BUCKET}/stock?w=all`, bound)).status).toBeLessThan(300);
   ledger.count("stock", STOCK);
   let isOver = false;
   const clients = [
