@@ -65,11 +65,16 @@ describe("nine nodes in three regions", () => {
         await c.kernel.sleep(1_000);
         return world.traffic.take().handshakes.bytes;
       };
+      const beginRuns = async (count: number): Promise<void> => {
+        for (let run = 0; run < count; run++) {
+          for (const name of up) c.replica(name).actorRetirement.beginAnother();
+          await world.touchAll(up);
+        }
+      };
+      // A handshake lists the last two runs of each node.
+      await beginRuns(1);
       const before = await restartBytes();
-      for (let run = 0; run < 4; run++) {
-        for (const name of up) c.replica(name).actorRetirement.beginAnother();
-        await world.touchAll(up);
-      }
+      await beginRuns(4);
       expect((await restartBytes()) / before).toBeLessThan(1.3);
     }));
 
