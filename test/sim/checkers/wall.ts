@@ -26,8 +26,8 @@ interface SentOn {
 export class Wall {
   readonly #o: WallOptions;
   readonly #violations: Violations;
-  /** The id of each call that takes a detour, with its proxy. */
-  readonly #proxies = new Set<string>();
+  /** By the id of a request and a proxy: how many of its calls the proxy has yet to pass on. */
+  readonly #proxies = new Map<string, number>();
   /** By the id of a call: the node that has sent it on. */
   readonly #senders = new Map<string, string>();
 
@@ -69,9 +69,10 @@ export class Wall {
     if (this.#o.refuses && !this.#o.isInside(node))
       this.#search(node, `a call to ${to}`, `${path} ${textOf(first.bytes)}`);
     if (id === undefined) return;
-    // The proxy of a detour may pass the request on, once, and only directly.
-    if (!isDetour && this.#proxies.delete(`${id} ${node}`)) return;
-    if (isDetour) this.#proxies.add(`${id} ${to}`);
+    // The proxy of a detour may pass each call on, once, and only directly. A request has a call for each shard, all with its id.
+    const calls = this.#proxies.get(`${id} ${node}`) ?? 0;
+    if (!isDetour && calls > 0) return void this.#proxies.set(`${id} ${node}`, calls - 1);
+    if (isDetour) this.#proxies.set(`${id} ${to}`, (this.#proxies.get(`${id} ${to}`) ?? 0) + 1);
     const sender = this.#senders.get(id) ?? node;
     this.#senders.set(id, sender);
     if (sender !== node) this.#violations.add("one hop", `${node} sends ${path} to ${to}, and has it from ${sender}`);
