@@ -21,7 +21,7 @@ const EDITS_MAX = 1_024;
 const CHARS_MIN = 50_000;
 const UNKNOWN = { slug: "outcome-unknown", detail: "a node may have taken this edit" };
 const ROLLED_BACK = { ...UNKNOWN, detail: "this device was restored from a backup, and may have sent this edit" };
-const RENAMED = { ...UNKNOWN, detail: "a node may have taken this edit under another name of the person" };
+const RENAMED = { ...UNKNOWN, detail: "a node may have taken this edit under another name" };
 
 /** One attempt to send some edits. */
 interface Attempt {

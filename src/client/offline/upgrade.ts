@@ -14,7 +14,7 @@ import type { OfflineOptions } from "./types.ts";
 /** At another place, a removal would succeed and do nothing, and a value could replace one that its author meant to keep. */
 const MOVED = {
   slug: "seen-lost",
-  detail: "upgrade has moved this edit, or an earlier one, to other values",
+  detail: "upgrade has moved this or an earlier edit",
 };
 
 const OLD_TAB = { ...MOVED, detail: "an older tab has sent an earlier edit without upgrade" };
