@@ -34,6 +34,8 @@ describe("who becomes an owner while the others run", () => {
       const { eu, us, all } = await startTwo(cluster);
       for (let i = 0; i < 50; i++) await eu.write(put(`k${i}`, "before"));
       await cluster.converged();
+      // Only a round tells `us` that `eu` has these entries.
+      await us.syncNow();
       for (const replica of [eu, us]) await replica.cutLog();
       expect([...logOf(cluster, "eu"), ...logOf(cluster, "us")]).toEqual([]);
 
