@@ -74,6 +74,7 @@ export interface PeersOptions {
   readonly copies: SnapshotServer;
   readonly waiting: VectorWaiters;
   readonly vectors: VectorExchange;
+  readonly readsShortVectors: boolean;
   readonly addressOf: (node: NodeId) => Address | null;
   /** The share of gossip's probes that the node did not answer directly; null if unknown. */
   readonly directLossOf: (node: NodeId) => number | null;
@@ -132,7 +133,10 @@ export class Peers implements PeerHost {
     this.#quorumFence = new QuorumFence(options.partitions, () => this.#outgoing);
     const { env, layout, heartbeatMs, attribute } = options;
     const { cluster, node } = options.config;
-    const features = env.packing ? [READS_PACKED, READS_SHORT_VECTORS] : [READS_SHORT_VECTORS];
+    const features = [
+      ...(env.packing ? [READS_PACKED] : []),
+      ...(options.readsShortVectors ? [READS_SHORT_VECTORS] : []),
+    ];
     this.#baseHello = { ...makeHello({ cluster, node, layout }, env.sha256), features };
     this.wanCompression = options.wanCompression;
     const { owners, partitions, pipeline } = options;
