@@ -78,7 +78,9 @@ async function measure(nodes: readonly BenchNode[], runs: number): Promise<Costs
     starts.push(cpuSecondsOf(first));
   }
   step("requests");
-  const readBytes = (await bytesDuring(nodes, () => readAtQuorum(first))) / READS;
+  const bytesBeforeReads = await linkBytes(nodes);
+  await readAtQuorum(first);
+  const readBytes = ((await linkBytes(nodes)) - bytesBeforeReads) / READS;
   const requestSeconds = await secondsOfRequest(nodes);
   const residentBytes = 1024 * Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${first.pid}/status`, "utf8"))?.[1]);
   await untilLogsAreCut(nodes);
@@ -86,10 +88,9 @@ async function measure(nodes: readonly BenchNode[], runs: number): Promise<Costs
   await last.stop();
   rmSync(last.dataDir, { recursive: true });
   const records = await recordsAt(first);
-  const joinBytes = await bytesDuring(nodes.slice(0, -1), async () => {
-    await start(last);
-    await until("the empty node has all records", async () => (await recordsAt(last)) === records, READY_MS);
-  });
+  await start(last);
+  await until("the empty node has all records", async () => (await recordsAt(last)) === records, READY_MS);
+  const joinBytes = await linkBytes([last]);
   const joinSeconds = cpuSecondsOf(last);
   return { startSeconds: median(starts), diskBytes, residentBytes, requestSeconds, readBytes, joinBytes, joinSeconds };
 }
@@ -136,12 +137,9 @@ async function secondsOfRequest(nodes: readonly BenchNode[]): Promise<number> {
   return (spent() - before) / latenciesMs.length;
 }
 
-/** The bytes that these nodes send to their peers meanwhile. */
-async function bytesDuring(nodes: readonly BenchNode[], work: () => Promise<void>): Promise<number> {
-  const sent = (): Promise<number> => sumOf(nodes, "starling_peer_sent_bytes_total");
-  const before = await sent();
-  await work();
-  return (await sent()) - before;
+/** The bytes in both directions on the links that these nodes have opened, since their starts. */
+function linkBytes(nodes: readonly BenchNode[]): Promise<number> {
+  return sumOf(nodes, "starling_peer_(?:sent|received)_bytes_total");
 }
 
 async function sumOf(nodes: readonly BenchNode[], metric: string): Promise<number> {
@@ -179,8 +177,8 @@ function figuresOf(young: Costs, old: Costs): Figure[] {
     ...pair("processor time of a start", "startSeconds", "s"),
     { name: "a start, old − new", value: old.startSeconds - young.startSeconds, unit: "s", aim: { atMost: 1 } },
     { name: "disk space of a run", value: old.diskBytes / SIZE.runs, unit: "B", aim: { atMost: 250 } },
-    ...pair("bytes that an empty node receives", "joinBytes", "MB", 1e-6),
-    ratio("bytes that an empty node receives", "joinBytes", 1.2),
+    ...pair("bytes of an empty node's catch-up", "joinBytes", "MB", 1e-6),
+    ratio("bytes of an empty node's catch-up", "joinBytes", 1.2),
     ...pair("processor time of that node", "joinSeconds", "s"),
   ];
 }

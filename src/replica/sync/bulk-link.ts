@@ -27,6 +27,11 @@ export class BulkLink {
     this.#backoff = new Backoff(env, PAUSE_MS);
   }
 
+  /** Null unless the link is open. */
+  get current(): Link | null {
+    return this.#link;
+  }
+
   /** Null while no problem is known. */
   get waiting(): BackoffState | null {
     return this.#link ? null : this.#backoff.waiting("link");

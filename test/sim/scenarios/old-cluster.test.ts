@@ -54,6 +54,11 @@ it("an empty node fetches the runs once, stores them packed, and has them after 
     await c.until(() => isReady(c, "c"), 30_000, "the empty node is ready");
     // The rest is mostly the inventories of 64 snapshots.
     expect(traffic.take().all.bytes).toBeLessThan(1.2 * BYTES_PER_RUN * OLD.runs + 64 * 24_000);
+    const counted = c
+      .replica("c")
+      .status()
+      .peers.reduce((sum, peer) => sum + peer.sentBytes, 0);
+    expect(counted, "its status counts the requests for snapshots").toBeGreaterThan(64 * 16_000);
     expect(await c.getJson("c", "/v1/kv/b?r=quorum")).toMatchObject({ items: [{ key: "k" }] });
     await c.stop("c");
     expect(present(c.image("c"), "it has a disk").vectors.size).toBeLessThan(64);
