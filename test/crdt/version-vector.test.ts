@@ -90,3 +90,10 @@ describe("version vectors of many actors", () => {
     );
   });
 });
+
+it("comparing two vectors changes neither, even if they have the same actors", () => {
+  const low = VersionVector.of(new ActorIndex()).with(new Map(ACTORS.map((actor) => [actor, 1])));
+  const high = low.with(new Map(ACTORS.map((actor) => [actor, 2])));
+  expect([high.reaches(low), low.reaches(high)]).toEqual([true, false]);
+  expect([low, high].map((vector) => vector.seq(ACTORS[0] as ActorId))).toEqual([1, 2]);
+});

@@ -8,7 +8,7 @@ const short = inFile("crdt/short-vectors.ts");
 const settled = inFile("crdt/settled.ts");
 
 const inShortForm = (named: RegExp): Finder => ({ tests: "test/crdt/short-vectors.test.ts", named });
-const byTwin: Finder = { tests: "test/crdt/version-vector.test.ts", named: /maps are/ };
+const byComparing: Finder = { tests: "test/crdt/version-vector.test.ts", named: /changes neither/ };
 const inOldCluster = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/old-cluster.test.ts", named });
 const DIFFERS = inShortForm(/differs in an earlier run/);
 
@@ -33,7 +33,7 @@ export const ofTheVectors: readonly Mutant[] = [
     "if (after.has(actor)) listed.add(actor);",
   ]),
   short("clones-on-both-sides-of-a-cutoff", inShortForm(/never refused/), [" && index.startAt(number) < lastMs)", ")"]),
-  settled("unequal-pages-are-shared", byTwin, [
+  settled("unequal-pages-are-shared", byComparing, [
     "if (seq !== otherSeq) isEqual = false;",
     "if (seq > otherSeq) isEqual = false;",
   ]),
