@@ -44,7 +44,7 @@ export class Verdict {
 
   /** Judges each answer that a client got. */
   checkHistory(): void {
-    const { replicas, history: all, violations } = this.#o;
+    const { replicas, history: all, violations, stays } = this.#o;
     for (const replica of replicas.all) {
       const history = this.#historyOf(replica);
       checkWrites(history, replica.ledger, violations);
@@ -56,7 +56,9 @@ export class Verdict {
       const ofAll = replicas.home
         ? historyOfShard({ writes: [], reads }, replica.shard, replica.ledger, () => true)
         : all;
-      checkSessions(ofAll, replica.ledger, violations);
+      const leftAt = stays.findLastIndex(({ home }) => home === replica.shard.home) + 1;
+      const retiredAtMs = replicas.living.includes(replica) ? undefined : stays[leftAt]?.sinceMs;
+      checkSessions(ofAll, replica.ledger, violations, retiredAtMs);
     }
     this.#moved?.checkOrder(all);
   }

@@ -10,8 +10,14 @@ import { liveCells, shownAmong } from "./naive.ts";
 import { valuesShown } from "./reads.ts";
 
 /** Read-your-writes and monotonic reads by the tokens themselves: what a token covers is shown, or was removed by a
- *  write that the answer's token covers, or need not; what a token knew as removed is not shown again. */
-export function checkSessions(history: History, ledger: Ledger, violations: Violations): void {
+ *  write that the answer's token covers, or need not; what a token knew as removed is not shown again.
+ *  @param retiredAtMs from this time on, the replica's shard is retired, and tokens may leave it out */
+export function checkSessions(
+  history: History,
+  ledger: Ledger,
+  violations: Violations,
+  retiredAtMs: number = Number.POSITIVE_INFINITY,
+): void {
   for (const { client, level, session, reply } of history.reads) {
     if (level !== "session" || !session || !reply.dots) continue;
     const id = keyId(reply.key);
@@ -28,7 +34,7 @@ export function checkSessions(history: History, ledger: Ledger, violations: Viol
     }
     for (const dot of valuesShown(reply, ledger) ?? [])
       if (isRemoved(dot, known)) violations.add("session", `${what}: ${dot} was known as removed and is shown again`);
-    if (reply.session && hasForgotten(reply.session, session, reply.doneMs, ledger))
+    if (reply.session && reply.doneMs < retiredAtMs && hasForgotten(reply.session, session, reply.doneMs, ledger))
       violations.add("session", `${what}: the token forgot what it covered`);
   }
 }
