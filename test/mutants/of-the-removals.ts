@@ -3,9 +3,8 @@
 import { type Finder, inFile, type Mutant } from "./mutant.ts";
 
 const by = (file: string, named: RegExp): Finder => ({ tests: `test/db/exact/${file}.test.ts`, named });
-const ABSENT_VALUES = by("deletes", /absent values/);
 const example = (named: RegExp): Finder => ({ tests: "test/sim/five-rules/examples.test.ts", named });
-const schedule = (named: RegExp): Finder => ({ tests: "test/sim/five-rules/five-rules.test.ts", named });
+const written = (named: RegExp): Finder => ({ tests: "test/sim/five-rules/written.test.ts", named });
 
 const dependents = inFile("src/client/offline/dependent-edits.ts");
 const sight = inFile("src/client/offline/sight.ts");
@@ -17,7 +16,7 @@ const checks = inFile("src/db/records/edits/checks.ts");
 const judge = inFile("src/db/rules/judge.ts");
 
 export const ofTheRemovals: readonly Mutant[] = [
-  removal("no-tombstone-for-counts", by("deletes", /across a partition/), [
+  removal("no-tombstone-for-counts", written(/no-tombstone-for-counts$/), [
     "for (const [at, ranges] of this.#counts)",
     "for (const [at, ranges] of [])",
   ]),
@@ -29,47 +28,55 @@ export const ofTheRemovals: readonly Mutant[] = [
     "withCopiesIn(stored, shownRangesOf(counter))",
     "shownRangesOf(counter)",
   ]),
-  removal("no-tombstone-for-stock", by("deletes", /created again/), ["if (this.#stocks.has(key)) return;", "return;"]),
+  removal("no-tombstone-for-stock", written(/no-tombstone-for-stock$/), [
+    "if (this.#stocks.has(key)) return;",
+    "return;",
+  ]),
   removal("undo-keeps-tombstone", by("deletes", /an undo/), ["tombstones.release(op);", ";"]),
   removal("oldest-tombstones-dropped", by("deletes", /the oldest/), [
     "idle.slice(TOMBSTONES_MAX / 2, TOMBSTONES_MAX / 2 + Math.max(0, excess))",
     "idle.slice(0, Math.max(0, excess))",
   ]),
-  item("no-tombstone-for-absent-id", by("rules", /may change/), ['? "hide-lasting" :', '? "ignore" :']),
-  item("queue-without-ids", by("rules", /not given out/), ['edit.names ? { dots: [] } : "blind"', '"blind"']),
-  item("no-lasting-tombstone", ABSENT_VALUES, ['? "hide-lasting" :', '? "hide" :']),
-  item("own-edits-count-as-here", by("edits", /own value/), [
+  item("no-tombstone-for-absent-id", written(/no-tombstone-for-absent-id$/), ['? "hide-lasting" :', '? "ignore" :']),
+  item("queue-without-ids", written(/queue-without-ids$/), ['edit.names ? { dots: [] } : "blind"', '"blind"']),
+  item("no-lasting-tombstone", written(/no-lasting-tombstone$/), ['? "hide-lasting" :', '? "hide" :']),
+  item("own-edits-count-as-here", written(/own-edits-count-as-here$/), [" && !edit.namesMissing && !isMarkBehind", ""]),
+  item("mark-never-behind", by("edits", /own value/), [
     "const { edit, isMarkBehind } = state;",
     "const { edit } = state, isMarkBehind = false;",
   ]),
-  item("repeated-count-gets-new-id", by("edits", /keeps its range/), [
+  item("repeated-count-gets-new-id", written(/repeated-count-gets-new-id$/), [
     "if (counts.length === 0) return ops;",
     "return ops;",
   ]),
-  inFile("src/replica/write/exact-plan.ts")("repeated-value-gets-new-id", ABSENT_VALUES, [
+  inFile("src/replica/write/exact-plan.ts")("repeated-value-gets-new-id", written(/repeated-value-gets-new-id$/), [
     "withId(planned.adds, named.id)",
     "planned.adds",
   ]),
-  collection("collected-before-stable", by("deletes", /however long/), [
+  collection("collected-before-stable", written(/collected-before-stable$/), [
     "if (!this.#isEverywhere(round.vectors)) return POLL_MS;",
     "",
   ]),
+  // Only a third owner can get the removal of a tombstone before that of what it hid, and schedules have two nodes.
   collection("collected-in-one-round", by("deletes", /what it hid/), [
     "{ idle, vectors: this.#vectors() }",
     "{ idle, vectors: round.vectors }",
   ]),
-  carried("move-drops-tombstones", ABSENT_VALUES, ["[...values, ...tombstonesOf(stored)]", "values"]),
-  carried("move-gives-new-ids", by("deletes", /survives a move/), ["id: idOf(cell) }", "id: idOf(cell) ^ 1 }"]),
-  checks("no-incarnation", by("edits", /its incarnation/), ["if (!incarnations) return null;", "return null;"]),
-  inFile("crdt/incarnation.ts")("inherits-one-incarnation", by("edits", /created twice/), [
+  carried("move-drops-tombstones", written(/move-drops-tombstones$/), [
+    "[...values, ...tombstonesOf(stored)]",
+    "values",
+  ]),
+  carried("move-gives-new-ids", written(/move-gives-new-ids$/), ["id: idOf(cell) }", "id: idOf(cell) + 1 }"]),
+  checks("no-incarnation", written(/no-incarnation$/), ["if (!incarnations) return null;", "return null;"]),
+  inFile("crdt/incarnation.ts")("inherits-one-incarnation", written(/inherits-one-incarnation$/), [
     "found.slice(0, INCARNATIONS_MAX)",
     "found.slice(0, 1)",
   ]),
-  checks("stock-not-compared", by("edits", /at the number/), [
+  checks("stock-not-compared", written(/stock-not-compared$/), [
     "if (hasOtherStock(met, removed, naming.names))",
     "if (false)",
   ]),
-  checks("removal-may-miss-after-loss", by("edits", /before a loss/), ["edit.beforeLoss || ", ""]),
+  checks("removal-may-miss-after-loss", written(/removal-may-miss-after-loss$/), ["edit.beforeLoss || ", ""]),
   inFile("src/replica/read/bucket-counts.ts")("hidden-rows-counted-after-restart", by("absence", /without a home/), [
     "if (!isMarkKey(key)) addTo(this.#hidden, bucket, 1);",
     ";",
@@ -90,28 +97,28 @@ export const ofTheRemovals: readonly Mutant[] = [
     "incarnations ? withIncarnations(last, incarnations) : last",
     "last",
   ]),
-  carried("move-forgets-copies", example(/a repeated count that it saw/), [
+  carried("move-forgets-copies", written(/move-forgets-copies$/), [
     "copiedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? [])",
     "[]",
   ]),
-  inFile("src/db/records/edits/marks.ts")("mark-is-last-number", schedule(/schedule 6$/), [
+  inFile("src/db/records/edits/marks.ts")("mark-is-last-number", written(/mark-is-last-number$/), [
     "[from, Math.max(...numbers)]",
     "[0, Math.max(...numbers)]",
   ]),
-  inFile("src/client/offline/values.ts")("own-counts-not-named", schedule(/schedule 20$/), [
+  inFile("src/client/offline/values.ts")("own-counts-not-named", written(/own-counts-not-named$/), [
     "!/delete|Field|reset/.test(placeOf(op)[0].op)",
     "true",
   ]),
-  sight("names-only-what-shows", schedule(/schedule 29$/), ["[...itemsOf(told), ...shown]", "shown"]),
-  sight("again-keeps-old-token", example(/removes what shows now/), ['seen: "", saw }', "seen: old.seen, saw }"]),
-  sight("again-takes-new-token", example(/comes back later/), ['seen: "", saw }', "saw }"]),
+  sight("names-only-what-shows", written(/names-only-what-shows$/), ["[...itemsOf(told), ...shown]", "shown"]),
+  sight("again-keeps-old-token", written(/again-keeps-old-token$/), ['seen: "", saw }', "seen: old.seen, saw }"]),
+  sight("again-takes-new-token", written(/again-takes-new-token$/), ['seen: "", saw }', "saw }"]),
   sight("repeat-of-received-edit-not-named", example(/sent again as a new edit/), [
     "saw?.names?.flat().includes(",
     "[].includes(",
   ]),
   checks(
     "incarnation-guessed",
-    example(/replaced every value/),
+    written(/incarnation-guessed$/),
     [
       "{ request, edit, terms, shown }: EditItem, found",
       "{ request, edit, terms, shown, vector }: EditItem & { vector: VersionVector }, found",
@@ -126,8 +133,8 @@ export const ofTheRemovals: readonly Mutant[] = [
     ' || content.kind === "reset";',
     ";",
   ]),
-  dependents("condition-ignores-refused-edit", example(/conditional edits along/), ["later.onlyIf ||", ""]),
-  dependents("removal-ignores-count-in-doubt", example(/count in doubt/), [
+  dependents("condition-ignores-refused-edit", written(/condition-ignores-refused-edit$/), ["later.onlyIf ||", ""]),
+  dependents("removal-ignores-count-in-doubt", written(/removal-ignores-count-in-doubt$/), [
     "isAsked && !taken && !refusal?.isBehind",
     "false",
   ]),

@@ -1,4 +1,5 @@
-import { RuleBroken, runSchedule } from "./schedule.ts";
+import { runSchedule } from "./random-schedule.ts";
+import { RuleBroken } from "./schedule.ts";
 
 // Runs many schedules of devices against the oracle: `node dist/test/sim/five-rules/main.js FIRST_SEED SEEDS`.
 // Each seed above 1,000,000 concentrates on a few kinds of steps and operations.

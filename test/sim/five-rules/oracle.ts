@@ -19,6 +19,8 @@ export interface Write {
   view?: View;
   /** For a device: the writes that created the records which its author has ever seen at this key. */
   meant?: ReadonlySet<Write>;
+  /** For a device: the writes whose values its author knew to be removed. */
+  gone?: ReadonlySet<Write>;
   /** For a device: how often the cluster had lost writes when the device last heard from it. */
   losses?: number;
 }
@@ -54,6 +56,10 @@ export function viewOf(history: History): View {
   const standing = new Set([...history].map(({ write }) => write).filter(hasValue));
   for (const { saw } of history) for (const write of saw) standing.delete(write);
   return { shown: [...standing], stock: stockIn(history, [...standing]) };
+}
+
+export function goneIn(history: History): Set<Write> {
+  return new Set([...history].flatMap(({ saw }) => [...saw]));
 }
 
 function stockIn(history: History, shown: readonly Write[]): number {
@@ -147,7 +153,8 @@ export function reasonsFor(
     changed: exactly(op.onlyIf && op.op === "delete" && !isAsShown),
     stock: exactly(shown.some((other) => other.op.op === "restock" && saw.has(other)) && stock !== view?.stock),
     missed: exactly(left.length > 0 && !view?.shown.some((other) => takesAway(op, other))),
-    lost: { must: false, may: left.length > 0 && wasLoss },
+    // A node may be unable to tell a value that is back from a concurrent one.
+    lost: { must: wasLoss && left.some((other) => write.gone?.has(other)), may: left.length > 0 && wasLoss },
     "older-stock": {
       must: op.op === "take" && lacksStock && !wasLoss,
       may: op.op === "take" && shown.some(isStock) && !view?.shown.some((one) => isStock(one) && shown.includes(one)),

@@ -10,6 +10,7 @@ import { put } from "../scenarios/kit.ts";
 import { restoredNode } from "../twins.ts";
 import {
   deviceViewOf,
+  goneIn,
   type History,
   type Op,
   onlyRemoves,
@@ -23,81 +24,31 @@ import {
   type Write,
 } from "./oracle.ts";
 
-// Runs a random schedule with two real nodes and two real offline clients, and compares each step with the oracle. Devices are offline
+// Runs a schedule with two real nodes and two real offline clients, and compares each step with the oracle. Devices are offline
 // between their steps, and nodes that reach each other converge between steps. So the schedule knows what each of them has.
 
-const NODES = ["eu1", "us1"] as const;
+export const NODES = ["eu1", "us1"] as const;
 type Node = (typeof NODES)[number];
 /** These lie in different shards of most homes. */
-const KEYS = ["dev-page-1", "dev-page-2", "dev-page-3"] as const;
-type Key = (typeof KEYS)[number];
+export const KEYS = ["dev-page-1", "dev-page-2", "dev-page-3"] as const;
+export type Key = (typeof KEYS)[number];
 
-const OPS = [
-  "set r",
-  "add s",
-  "count c",
-  "remove s",
-  "drop s",
-  "reset c",
-  "drop c",
-  "delete",
-  "take k",
-  "drop k",
-  "restock k",
-];
-const USUAL = { edit: 8, sync: 5, follow: 2, online: 4, again: 3 };
-const FAULTS = {
-  cut: 1.5,
-  heal: 1,
-  silence: 2,
-  move: 0.6,
-  reshard: 0.3,
-  backup: 1,
-  restore: 0.1,
-  lose: 0.4,
-  restart: 0.3,
-  dismiss: 0.3,
-};
-type Step = keyof typeof USUAL | keyof typeof FAULTS;
-
-/** A few kinds of steps and operations, which meet more often than in a schedule that draws from all. */
-interface Focus {
-  readonly kinds: Partial<Record<Step, number>>;
-  readonly ops: string[];
-  /** True if the schedule has a backup near its start, and a restore in its middle. */
-  readonly restores?: true;
+export interface Step {
+  readonly kind: "edit" | "online" | "sync" | "follow" | "silence" | "again" | "dismiss" | Fault;
+  readonly device: 0 | 1;
+  readonly node: Node;
+  /** For `edit` and `online`. */
+  readonly write?: readonly [Key, Op];
+  /** For `edit`: whether it has `onlyIf`. Only asked if the device shows the record. */
+  readonly hasCondition?: () => boolean;
+  /** For `again`: true if only the first listed edit is sent again. */
+  readonly isFirstOnly?: boolean;
 }
+type Fault = "cut" | "heal" | "move" | "reshard" | "backup" | "restore" | "lose" | "restart" | "wait";
 
-/** The seeds above this one have a focus. */
-const UNFOCUSED_MAX = 1_000_000;
-const FOCUSES: readonly Focus[] = [
-  // Counters that are removed on one side of a partition.
-  {
-    kinds: { online: 8, edit: 4, sync: 4, cut: 2, heal: 1, move: 0.3 },
-    ops: ["count c", "count c", "delete", "restock k", "take k", "take k", "drop k"],
-  },
-  // Counts that both sides of a partition take.
-  {
-    kinds: { edit: 6, silence: 4, follow: 3, sync: 3, online: 1, again: 1, cut: 3, move: 0.7 },
-    ops: ["count c", "count c", "reset c", "delete"],
-  },
-  // Removals of values that their node is missing.
-  {
-    kinds: { edit: 6, sync: 5, follow: 3, silence: 2, online: 4, again: 3, cut: 3, heal: 0.5, move: 0.3 },
-    ops: ["add s", "add s", "remove s", "set r", "delete"],
-  },
-  // Lost values and their lost removals.
-  {
-    kinds: { edit: 5, sync: 7, online: 1, again: 4 },
-    ops: ["add s", "add s", "drop s", "set r", "delete"],
-    restores: true,
-  },
-  {
-    kinds: { edit: 5, sync: 7, online: 1, again: 4 },
-    ops: ["count c", "count c", "reset c", "delete"],
-    restores: true,
-  },
-];
+/** These are counted: a record that the oracle no longer judges, and a step that was not possible. */
+export const UNJUDGED = "records in which a doubled count showed";
+export const SKIPPED = "steps skipped";
 
 const REASONS: readonly (readonly [RegExp, Reason])[] = [
   [/^precondition-failed/, "absent"],
@@ -114,10 +65,17 @@ type Histories = Record<Key, Set<Taking>>;
 const historiesOf = (...all: Histories[]): Histories =>
   Object.fromEntries(KEYS.map((key) => [key, new Set(all.flatMap((histories) => [...histories[key]]))])) as Histories;
 
+interface OwnWrite {
+  readonly key: Key;
+  readonly write: Write;
+  /** For an edit with a condition, the ids of the record's edits that were waiting when it was made. `again()` may overrule them. */
+  readonly after?: readonly number[];
+}
+
 interface Device {
   readonly phone: Phone;
   /** By the id of their edit, in the order of the queue. */
-  readonly writes: Map<number, { readonly key: Key; readonly write: Write }>;
+  readonly writes: Map<number, OwnWrite>;
   readonly told: Histories;
   readonly everTold: Histories;
   /** The records that the current connection has sent. */
@@ -132,12 +90,11 @@ interface Device {
 export class RuleBroken extends Error {}
 
 /** Resolves with how often each kind of step and of refusal has occurred. Rejects with RuleBroken, whose message has the steps. */
-export async function runSchedule(seed: number): Promise<Map<string, number>> {
+export async function runSteps(seed: number, stepsOf: (rng: Rng) => Iterable<Step>): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
-  const focus = seed > UNFOCUSED_MAX ? FOCUSES[seed % FOCUSES.length] : undefined;
-  await withBackups(seed, { eu: 1, us: 1 }, (c) => new Schedule(c, seededRng(seed), counts, focus).run(), {
-    everyMs: 36_000_000,
-  });
+  const rng = seededRng(seed);
+  const steps = stepsOf(rng);
+  await withBackups(seed, { eu: 1, us: 1 }, (c) => new Schedule(c, rng, counts).run(steps), { everyMs: 36_000_000 });
   return counts;
 }
 
@@ -146,9 +103,7 @@ class Schedule {
   readonly #rng: Rng;
   readonly #counts: Map<string, number>;
   readonly #log: string[] = [];
-  readonly #devices: Device[];
-  readonly #ops: string[];
-  readonly #focus: Focus | undefined;
+  readonly #devices: readonly [Device, Device];
   #at: Record<Node, Histories> = { eu1: historiesOf(), us1: historiesOf() };
   #backup: { readonly atMs: number; readonly histories: Histories; readonly isCut: boolean } | undefined;
   #restored: SimCluster["request"] | undefined;
@@ -164,40 +119,23 @@ class Schedule {
   /** The new id of each edit that was sent again under one. */
   readonly #repeats = new Map<Write, number>();
 
-  constructor(c: SimCluster, rng: Rng, counts: Map<string, number>, focus: Focus | undefined) {
-    [this.#c, this.#rng, this.#counts, this.#focus] = [c, rng, counts, focus];
+  constructor(c: SimCluster, rng: Rng, counts: Map<string, number>) {
+    [this.#c, this.#rng, this.#counts] = [c, rng, counts];
     this.#join();
-    const share = 3 + rng.below(7);
-    this.#ops = focus?.ops ?? [OPS[rng.below(3)] as string, ...OPS.filter(() => rng.below(10) < share)];
     this.#devices = [this.#newDevice(), this.#newDevice()];
   }
 
-  async run(): Promise<void> {
-    const rng = this.#rng;
-    const focus = this.#focus;
-    const kinds = focus
-      ? Object.entries(focus.kinds)
-      : [...Object.entries(USUAL), ...Object.entries(FAULTS).filter(() => rng.below(10) < 6)];
-    const weighted = kinds.flatMap(([kind, weight]) =>
-      Array<Step>(Math.ceil(weight * (2 + rng.below(12)))).fill(kind as Step),
-    );
+  async run(steps: Iterable<Step>): Promise<void> {
     try {
       // Only a bucket that has a record can move.
       await put(this.#c, "eu1", "anchor", 0);
       for (const device of this.#devices) await device.phone.load().then(() => this.#connect(device, "eu1", "sync"));
-      const steps = Array.from({ length: 30 + rng.below(40) }, () => this.#pick(weighted));
-      // A restore ends all other faults, so it comes late.
-      if (focus ? focus.restores : rng.below(2) === 0) steps.splice(rng.below(12), 0, "backup");
-      if (steps.includes("backup")) steps.splice(focus ? steps.length >> 1 : -8 - rng.below(15), 0, "restore");
       for (const step of steps) await this.#step(step);
       await this.#finish();
+      for (const _ of this.#unjudged) this.#count(UNJUDGED);
     } finally {
       for (const { phone } of this.#devices) phone.kill();
     }
-  }
-
-  #pick<T>(all: readonly T[]): T {
-    return all[this.#rng.below(all.length)] as T;
   }
 
   #count(what: string): void {
@@ -208,13 +146,15 @@ class Schedule {
     if (!holds) this.#broken ??= what;
   }
 
-  async #step(step: Step, device = this.#pick(this.#devices), node = this.#pick(NODES)): Promise<void> {
-    this.#log.push(`${step} (device ${this.#devices.indexOf(device)}, ${node})`);
-    if (step === "edit") await this.#edit(device);
-    else if (step === "online") await this.#online(node);
-    else if (step === "sync" || step === "follow" || step === "silence") await this.#connect(device, node, step);
-    else if (step === "again" || step === "dismiss") await this.#decide(device, step);
-    else if (await this.#fault(step, node)) this.#count(step);
+  async #step(step: Step): Promise<void> {
+    const { kind, node, write } = step;
+    const device = this.#devices[step.device];
+    this.#log.push(`${kind} (device ${step.device}, ${node})`);
+    if (kind === "edit") await this.#edit(device, write as [Key, Op], step.hasCondition);
+    else if (kind === "online") await this.#online(node, write as [Key, Op]);
+    else if (kind === "sync" || kind === "follow" || kind === "silence") await this.#connect(device, node, kind);
+    else if (kind === "again" || kind === "dismiss") await this.#decide(device, step);
+    else this.#count((await this.#fault(kind, node)) ? kind : SKIPPED);
     await this.#compare();
   }
 
@@ -237,8 +177,10 @@ class Schedule {
   }
 
   /** Returns false if the step is not possible now. A restored cluster has one node. */
-  async #fault(step: Step, node: Node): Promise<boolean> {
+  async #fault(step: Fault, node: Node): Promise<boolean> {
     const c = this.#c;
+    // Long enough for both rounds of the collection of tombstones.
+    if (step === "wait") return c.kernel.sleep(70_000).then(() => true);
     if (step === "restore" && this.#backup) {
       // A restore refuses a time at which it can't tell where the bucket lived.
       const restored = await restoredNode(c, this.#backup.atMs, `restorer-${this.#serial++}`).catch(
@@ -305,14 +247,6 @@ class Schedule {
 
   // ---- writes
 
-  #newOp(): [Key, Op] {
-    const [op, field = ""] = this.#pick(this.#ops).split(" ") as [Op["op"], string?];
-    const value = op === "set" ? ++this.#serial : op === "restock" ? 20 : 1 + this.#rng.below(3);
-    const element = op === "add" || op === "remove" ? this.#pick(["p", "q"]) : undefined;
-    // Most writes go to one record, so that they meet.
-    return [this.#rng.below(4) > 0 ? KEYS[0] : this.#pick(KEYS), { op, field, value, element }];
-  }
-
   #take(node: Node, key: Key, write: Write): void {
     const history = this.#at[node][key];
     if ([...history].some((taking) => taking.write === write)) return;
@@ -321,8 +255,7 @@ class Schedule {
     history.add(takingOf(history, write));
   }
 
-  async #online(wanted: Node): Promise<void> {
-    const [key, op] = this.#newOp();
+  async #online(wanted: Node, [key, op]: [Key, Op]): Promise<void> {
     // With one creator, a record has at most one stock.
     const node = op.op === "restock" ? "eu1" : wanted;
     const request =
@@ -362,45 +295,43 @@ class Schedule {
       saw: new Set([...write.saw, ...seenAt(write.op, view.known)]),
       view,
       meant,
+      gone: goneIn(device.told[key]),
       losses: device.losses,
     };
   }
 
-  async #edit(device: Device): Promise<void> {
-    const [key, wanted] = this.#newOp();
+  async #edit(device: Device, [key, wanted]: [Key, Op], hasCondition = () => false): Promise<void> {
     const { shown, stock } = this.#deviceView(device, key);
     const hasStock = shown.some(({ op }) => op.op === "restock");
-    if (wanted.op === "restock" || (wanted.op === "take" && (!hasStock || stock <= 0))) return;
-    if (this.#unjudged.has(key) || (shown.length === 0 && onlyRemoves(wanted))) return;
-    const op = { ...wanted, onlyIf: shown.length > 0 && this.#rng.below(4) === 0 };
+    if (wanted.op === "restock" || (wanted.op === "take" && (!hasStock || stock <= 0))) return this.#count(SKIPPED);
+    if (this.#unjudged.has(key) || (shown.length === 0 && onlyRemoves(wanted))) return this.#count(SKIPPED);
+    const op = { ...wanted, onlyIf: shown.length > 0 && hasCondition() };
     const write = this.#look(device, key, { op, saw: new Set() });
+    const after = this.#stored(device).flatMap(({ id = 0, refusal, isConfirmed }) =>
+      op.onlyIf && !refusal && !isConfirmed && device.writes.get(id)?.key === key ? id : [],
+    );
     const record = device.phone.copy.at(key);
     const options = op.onlyIf ? ({ onlyIf: "present" } as const) : {};
     await this.#c.kernel.sleep(2);
     await (op.op === "delete" ? record.delete(options) : record.edit((it) => change(it as never, op), options));
     const { id = 0, n } = this.#stored(device).at(-1) as Edit;
-    device.writes.set(id, { key, write });
+    device.writes.set(id, { key, write, after });
     this.#log.push(`  ${key} ${JSON.stringify(op)} as edit ${n}`);
   }
 
-  async #decide(device: Device, step: "again" | "dismiss"): Promise<void> {
+  async #decide(device: Device, { kind, isFirstOnly }: Step): Promise<void> {
     const listed = device.phone.copy.refused;
-    for (const entry of step === "again" && this.#rng.below(3) > 0 ? listed : listed.slice(0, 1)) {
+    for (const entry of kind === "again" && !isFirstOnly ? listed : listed.slice(0, 1)) {
       const old = this.#stored(device).find(
         ({ refusal, atMs }) => refusal && Math.floor(atMs) === entry.at.getTime(),
       ) as Edit;
       const own = device.writes.get(old.id ?? 0);
-      if (step === "dismiss" || !own) await entry.dismiss();
+      if (kind === "dismiss" || !own) await entry.dismiss();
       else await this.#again(device, entry, old, own);
     }
   }
 
-  async #again(
-    device: Device,
-    entry: Phone["copy"]["refused"][number],
-    old: Edit,
-    { key, write }: { key: Key; write: Write },
-  ) {
+  async #again(device: Device, entry: Phone["copy"]["refused"][number], old: Edit, { key, write }: OwnWrite) {
     const looksAgain = /seen-lost|precondition/.test(entry.slug);
     const next = looksAgain
       ? this.#look(device, key, old.isAsked ? write : { ...write, saw: new Set() })
@@ -475,7 +406,7 @@ class Schedule {
     this.#log.push(`  ${device.node} gets ${numbers}: ${type ? `${type} ${detail?.slice(0, 130)}` : "taken"}`);
     // A refusal of a later item is judged when the device sends that edit first.
     for (const { edit } of type ? items.slice(0, Number(item === 0)) : items) {
-      const { key, write } = device.writes.get(edit.id) as { key: Key; write: Write };
+      const { key, write, after = [] } = device.writes.get(edit.id) as OwnWrite;
       const history = this.#at[device.node][key];
       const isKnown = [...history].some((taking) => taking.write === write);
       const reasons = reasonsFor(history, write, this.#losses);
@@ -488,6 +419,9 @@ class Schedule {
         isRight || this.#unjudged.has(key),
         type ? `a needless refusal: ${reason}` : `an edit was not refused: ${ignored}`,
       );
+      // Rule 4.
+      const isBehind = this.#stored(device).some(({ id = 0, refusal }) => refusal && after.includes(id));
+      this.#check(type || isKnown || !isBehind, "an edit with a condition has passed a refused one");
       if (!type) this.#take(device.node, key, write);
     }
   }
@@ -523,7 +457,7 @@ class Schedule {
   // ---- comparing
 
   async #compare(): Promise<void> {
-    for (const node of this.#isCut ? NODES : [this.#pick(NODES)]) {
+    for (const node of this.#isCut ? NODES : [NODES[this.#rng.below(NODES.length)] as Node]) {
       const text = await (await this.#request(node, { method: "GET", path: "/v1/export?bucket=b" })).text();
       const lines = text.split("\n").flatMap((line) => (line ? [JSON.parse(line) as Line] : []));
       for (const key of KEYS) {
@@ -546,23 +480,24 @@ class Schedule {
     const withoutCounters = (text: string): string => text.replace(/,"[ck]":-?\d+/g, "");
     if (!this.#doubled.has(key) || withoutCounters(shown) !== withoutCounters(expected))
       this.#check(false, `${where} shows ${shown} in ${key}, and not ${expected}`);
-    this.#count("records in which a doubled count showed");
     this.#unjudged.add(key);
   }
 
   /** Rules 1 and 5: in the end, each confirmed edit is there or listed. */
   async #finish(): Promise<void> {
-    await this.#step("heal");
-    for (const device of this.#devices) {
-      await this.#step("sync", device, "eu1");
+    if (this.#isCut) await this.#step({ kind: "heal", device: 0, node: "eu1" });
+    for (const at of [0, 1] as const) {
+      const device = this.#devices[at];
+      const step = (kind: Step["kind"]): Promise<void> => this.#step({ kind, device: at, node: "eu1" });
+      await step("sync");
       for (const { id = 0, n, isConfirmed, isLost, refusal } of this.#stored(device)) {
         const own = device.writes.get(id);
         const isThere = own && [...this.#at.eu1[own.key]].some(({ write }) => write === own.write);
         this.#check(!isConfirmed || isThere, `the confirmed edit ${n} is neither there nor listed`);
         this.#check(!(isLost && refusal && isThere), `edit ${n} is listed, although the cluster has it`);
       }
-      await this.#step("again", device);
-      await this.#step("sync", device, "eu1");
+      await step("again");
+      await step("sync");
     }
   }
 }
