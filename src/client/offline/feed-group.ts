@@ -56,7 +56,9 @@ export function newsOf(
   const why = isRestored ? (isForbidden ? MAY_LACK : RESTORED) : NODE_LOST;
   const isLoss = isWhole && (isRestored || group.isLost);
   const sharded = (group.shards?.length ?? 0) > 1 ? told : undefined;
-  const lost = isLoss || (isWhole && isMove) ? lostEdits(copy, { why, isMove: !isLoss, marks, batches, sharded }) : [];
+  // After a loss or a move, the edits that the marks lack are listed. Otherwise they are still on their way to this node.
+  const mayList = isWhole && (isLoss || isMove);
+  const lost = mayList ? lostEdits(copy, { why, isMove: !isLoss, marks, batches, sharded }) : [];
 
   // Other rights come with a snapshot. No value of a record that the person may no longer read stays on the disk.
   const mayLackRights = (edit: Edit): unknown =>
@@ -70,10 +72,13 @@ export function newsOf(
   if (isWhole)
     for (const { key } of [...copy.records.values(), ...copy.journal.all().flatMap(({ parts }) => parts)])
       if (!told.has(key)) told.set(key, { key });
-  const isMissing = (edit: Edit): unknown => !isLoss && !isForbidden && isInMark(copy, edit, marks) === false;
   const records = [...told.values()]
     .map((record) => {
-      const without = copy.journal.on(record.key).flatMap(({ edit }) => (isMissing(edit) ? (edit.id as number) : []));
+      const without = copy.journal
+        .on(record.key)
+        .flatMap(({ edit }) =>
+          !mayList && !isForbidden && isInMark(copy, edit, marks) === false ? (edit.id as number) : [],
+        );
       return without.length > 0 ? { ...record, without } : record;
     })
     .filter((record) => {

@@ -25,8 +25,7 @@ const SCHEDULES: Record<string, string> = {
   "repeated-count-gets-new-id": "backup; bob count c; bob sync; ada sync; ada reset c; ada sync; restore",
   "removal-may-miss-after-loss": "eu1 add s p; eu1 add s q; backup; eu1 remove s p; ada sync; ada drop s; restore",
   "move-gives-new-ids": "eu1 add s p; ada sync; ada remove s p; move",
-  "move-drops-tombstones":
-    "eu1 set r; cut; bob add s p; bob sync us1; ada sync us1; ada remove s p; lose; ada sync; move",
+  "move-drops-tombstones": "cut; bob add s p; bob sync us1; ada sync us1; ada remove s p; lose; ada sync; move",
   "move-forgets-copies": "cut; ada count c; ada silence; ada sync us1; bob sync us1; bob reset c; move",
   "no-incarnation": "eu1 set r; ada sync; ada add s p if; eu1 delete; eu1 set r",
   "incarnation-guessed": "eu1 set r; ada sync; ada add s p if; eu1 set r",
