@@ -7,6 +7,7 @@
 //    Methods that end in `At` skip the routing. They are for HTTP, which forwards whole requests to a holder.
 // 4. Turn errors into responses with `problemOf`.
 //
+// A protocol whose responses depend on the record uses `applyUpdates` in a `ShardOp`, which decides inside the write's transaction.
 // A protocol with its own data layout uses `db.rows`, which returns each concurrent value and leaves rights to the adapter.
 // `BucketMirror` keeps a bucket in memory, and a `ShardOp` runs the adapter's own code at a holder.
 
@@ -47,12 +48,21 @@ export type { InvalidRequest } from "./ranges/invalid-records.ts";
 export type { Line } from "./ranges/shard-import.ts";
 export { type Ack, ackOf, type Written } from "./records/ack.ts";
 export { type Batch, tooManyItems } from "./records/batch.ts";
+export { mustBeTogether } from "./records/colocation.ts";
 export { DEVICE } from "./records/device-marks.ts";
 export { editSchema, editsSchema } from "./records/edits/schemas.ts";
 export { seenTermsOf } from "./records/legacy-offline/batch.ts";
 export { LOCKS_BUCKET } from "./records/locks.ts";
+export { createByMajority } from "./records/majority-create.ts";
 export type { Read } from "./records/read.ts";
 export type { SeenClaim } from "./records/seen.ts";
+export {
+  applyUpdates,
+  type Change as RecordChange,
+  type RecordState,
+  readState,
+  type Update,
+} from "./records/update.ts";
 export { recordSiblings, recordView } from "./records/views.ts";
 export type { Write } from "./records/write.ts";
 export { onLeaving } from "./router/bucket-home.ts";
@@ -114,7 +124,14 @@ export {
 export { etag, matchesView, parseTags, type ViewName, whyTooWeak } from "./tokens/etag.ts";
 export { stamped, stampOf } from "./tokens/follower-sessions.ts";
 export { joinSeen, MAX_TOKEN_CHARS } from "./tokens/tokens.ts";
-export { checkUpload, FILE_BYTES_MAX, type FileManifest, fileTooLarge, PART_BYTES } from "./values/file-values.ts";
+export {
+  checkUpload,
+  FILE_BYTES_MAX,
+  type FileManifest,
+  fileTooLarge,
+  forReaders,
+  PART_BYTES,
+} from "./values/file-values.ts";
 export { parseJson, parseToStore, RawJson, toJson, type View } from "./values/json.ts";
 export { type OpJson, opsFrom, tooManyOps } from "./values/ops.ts";
 export { type Found, type RecordSummary, type RecordView, summaryOf } from "./values/record-view.ts";

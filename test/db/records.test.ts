@@ -150,7 +150,7 @@ describe.each(SETUPS)("$name", (setup) => {
       records.write(stranger, { ...KEY, change: REMOVE }),
       records.get(ANYBODY, { bucket: "$system", key: "k" }),
       records.write(ANYBODY, { bucket: "b", key: "", change: REMOVE }),
-      records.write(ANYBODY, { ...KEY, change: assign("one"), ttlMs: 5 }),
+      records.write(ANYBODY, { ...KEY, change: assign("one"), ttlMs: 0 }),
     ];
     const slugs = await Promise.all(calls.map((call) => call.then(null, (error: ProblemError) => error.slug)));
     expect(slugs).toEqual(["forbidden", "forbidden", "reserved-bucket", "bad-key", "bad-ttl"]);

@@ -8,8 +8,6 @@ import type { DatabaseDeps } from "../deps.ts";
 
 // Parses and checks the TTLs and expiry times that clients give to records.
 
-/** The shortest lifetime: clocks may be half a second apart. */
-const TTL_MS_MIN = 1_000;
 export const TTL_MS_MAX: number = 3_650 * 86_400_000;
 
 /** Reads a duration such as `90s`, `12h`, `30d`. Throws InputError `bad-ttl`. */
@@ -18,14 +16,13 @@ export function parseTtlMs(text: string): number {
   try {
     ttlMs = parseDurationMs(text);
   } catch {
-    throw new InputError("bad-ttl", "ttl must be a duration with a unit (s, m, h, d), such as 90s or 12h, or none");
+    throw new InputError("bad-ttl", "ttl must be a duration with a unit (ms, s, m, h, d), such as 90s or 12h, or none");
   }
   return checkTtlMs(ttlMs);
 }
 
 function checkTtlMs(ttlMs: number): number {
-  if (!(ttlMs >= TTL_MS_MIN && ttlMs <= TTL_MS_MAX))
-    throw new InputError("bad-ttl", "ttl must be between 1s and 3650d");
+  if (!(ttlMs >= 1 && ttlMs <= TTL_MS_MAX)) throw new InputError("bad-ttl", "ttl must be between 1ms and 3650d");
   return ttlMs;
 }
 

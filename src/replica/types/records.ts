@@ -69,7 +69,7 @@ export interface WriteRequest extends RowKey {
   readonly hasWaited?: boolean;
   /** When the record expires: `ttlMs` after this write, or at `untilMs` (wall ms). Null: never. "kept": as before, although the values are
    *  rewritten. If absent, an existing record keeps its expiry, and a new record gets its bucket's default. */
-  readonly life?: { readonly ttlMs: number } | { readonly untilMs: number } | null | "kept";
+  readonly life?: { readonly ttlMs: number } | { readonly untilMs: number } | null | "kept" | undefined;
   /** The values were written earlier, on a device. */
   readonly offline?: OfflineWrite;
   /** As in `LifeWish`. */
@@ -80,9 +80,20 @@ export interface WriteRequest extends RowKey {
   readonly carried?: CarriedWrite;
   /** The write collects garbage, with the entries that this function plans for the stored row. `ops` is empty then. */
   readonly collects?: (stored: Row) => readonly CarriedStep[];
-  /** In an atomic batch: replaces `ops` by operations that depend on what the earlier requests of the batch have written.
-   *  @param receipts one for each earlier request; null if it has no `mark` */
-  readonly opsAfter?: (row: Row, receipts: readonly (Receipt | null)[]) => readonly Op[];
+  /** Runs inside the transaction, and replaces `ops` and `life` by what suits the record at that moment. Null: nothing is written. Limits
+   *  are checked before, on `ops`. It may run more than once. */
+  readonly revise?: (current: CurrentRecord) => Pick<WriteRequest, "ops" | "life"> | null;
+}
+
+/** A record inside a transaction, after the earlier requests. */
+export interface CurrentRecord extends Pick<ReadResult, "row"> {
+  readonly expiresMs: number | undefined;
+  /** The row with its expired and hidden cells. */
+  readonly stored: Row;
+  /** The time that decides what has expired, and from which a TTL counts (wall ms). */
+  readonly nowMs: number;
+  /** One for each earlier request of the batch; null if it has no `mark`. */
+  receipts(): readonly (Receipt | null)[];
 }
 
 /** A causal context may also name values by id, and counts by their ranges. */

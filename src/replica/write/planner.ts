@@ -314,13 +314,13 @@ export class Planner {
     }
     const results: (Accepted | Error)[] = [];
     let steps = 0;
-    for (const request of requests) {
+    for (const [at, request] of requests.entries()) {
       while (turns.pause && request.judge) yield turns.pause;
       this.#renewEndedRun(batch, request);
       const [start, nowMs] = [stepsCounted(), batch.context.expiryFilter.nowMs()];
-      results.push(
-        orRefusal(() => turns.run(() => this.#writeOne(batch, request, nowMs, budgetRefusal(steps, false)))),
-      );
+      const writeOne = (): Accepted =>
+        this.#writeOne(batch, revised(batch, requests, at, nowMs), nowMs, budgetRefusal(steps, false));
+      results.push(orRefusal(() => turns.run(writeOne)));
       steps += stepsCounted() - start;
     }
     return results;
@@ -346,7 +346,7 @@ export class Planner {
       const results = requests.map((_, at) => {
         // Only the trial may refuse.
         const overBudget = on === batch ? undefined : budgetRefusal(stepsCounted() - start, true);
-        const result = orRefusal(() => this.#writeOne(on, withLateOps(on, requests, at), nowMs, overBudget));
+        const result = orRefusal(() => this.#writeOne(on, revised(on, requests, at, nowMs), nowMs, overBudget));
         if (result instanceof Error) throw new RefusedItem(at, result);
         return result;
       });
@@ -439,11 +439,16 @@ function noteRemoval(
 }
 
 /** Returns a request of an atomic batch with the operations that depend on the requests before it. */
-function withLateOps(batch: Transaction, requests: readonly WriteRequest[], at: number): WriteRequest {
+function revised(batch: Transaction, requests: readonly WriteRequest[], at: number, nowMs: number): WriteRequest {
   const request = requests[at] as WriteRequest;
-  if (!request.opsAfter) return request;
-  const receipts = requests.slice(0, at).map((earlier) => batch.receipts.ofRequest(earlier) || null);
-  return { ...request, ops: request.opsAfter(batch.rowOf(rowId(request)).row, receipts) };
+  if (!request.revise) return request;
+  const stored = batch.rowOf(rowId(request)).row;
+  const { row, expiresMs } = batch.context.expiryFilter.show(stored, nowMs);
+  const receipts = (): (Receipt | null)[] =>
+    requests.slice(0, at).map((earlier) => batch.receipts.ofRequest(earlier) || null);
+  const revision = request.revise({ row, expiresMs, stored, nowMs, receipts });
+  if (revision) return { ...request, ops: revision.ops, life: revision.life };
+  return { bucket: request.bucket, key: request.key, ops: [], seen: "blind", author: request.author };
 }
 
 function orRefusal<T>(write: () => T): T | Error {

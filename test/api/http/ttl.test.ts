@@ -166,8 +166,13 @@ test("a write without operations changes only the TTL of a record of any type", 
   expect((await node.json("GET", "/v1/kv/touch")).items).toEqual([]);
 });
 
+test("a ttl may be shorter than a second", async () => {
+  const answer = await node.call("PUT", "/v1/kv/ends/short?ttl=250ms", { body: "x" });
+  expect(answer.status).toBe(204);
+});
+
 test("a ttl without a unit, too short or too long is refused, and nothing is written", async () => {
-  for (const ttl of ["90", "1ms", "4000d", "-1s", ""]) {
+  for (const ttl of ["90", "0ms", "4000d", "-1s", ""]) {
     const answer = await node.call("PUT", `/v1/kv/ends/bad?ttl=${ttl}`, { body: "x" });
     expect([ttl, answer.status, await slugOf(answer)]).toEqual([ttl, 400, "bad-ttl"]);
   }
@@ -184,7 +189,7 @@ test("what a bucket says is agreed on, with its version", async () => {
   expect(node.plane.state && ttlsOf(node.plane.state)).toEqual(new Map([["sessions", 90 * 60_000]]));
   expect((await node.call("DELETE", path)).status).toBe(204);
   expect(await node.json("GET", path)).toMatchObject({ ttl: null });
-  expect(await node.json("PUT", path, { ttl: "soon" })).toMatchObject({ type: "bad-ttl" });
+  for (const ttl of ["soon", "500ms"]) expect(await node.json("PUT", path, { ttl })).toMatchObject({ type: "bad-ttl" });
 });
 
 test("where very many are over at once, a page ends early, and its cursor leads to what is left", async () => {

@@ -73,6 +73,7 @@ function changeOf(
   { ttl, type, quota, history }: z.infer<typeof settingsRequest>,
 ): (old: Settings) => Settings {
   const ttlMs = typeof ttl === "string" ? parseTtlMs(ttl) : ttl;
+  if (ttlMs && ttlMs < 1_000) throw new InputError("bad-ttl", "a bucket's ttl must be between 1s and 3650d");
   const named = {
     ...(type !== undefined && { type }),
     ...(quota !== undefined && { quotaBytes: quota === null ? null : parseSizeBytes(quota) }),

@@ -1,4 +1,4 @@
-import { AbsentValues, IDS_LEVEL, type Row, SIDES, VersionVector } from "../../../../crdt/index.ts";
+import { AbsentValues, IDS_LEVEL, SIDES, VersionVector } from "../../../../crdt/index.ts";
 import { InputError, present } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { markKey } from "../../../core/kernel/device-mark-keys.ts";
@@ -202,8 +202,9 @@ class BatchWriter {
   /** It is written even if all edits were taken before, so that the change feed confirms them under their new numbers. */
   #markRequest(open: readonly number[]): WriteRequest {
     const { caller, requestId } = this.#context;
-    const opsAfter = (row: Row, receipts: readonly (Receipt | null)[]): ReturnType<typeof markOps> => {
-      const mark = readMark(row);
+    const life = { ttlMs: MARK_TTL_MS };
+    const revise: WriteRequest["revise"] = (current) => {
+      const [mark, receipts] = [readMark(current.stored), current.receipts()];
       const earlier = mark.batches.flatMap(({ edits }) => edits);
       const edits = new Map<number, TakenEdit & { readonly counts: (readonly EditCount[])[] }>();
       for (const [at, item] of this.#items.entries()) {
@@ -216,10 +217,9 @@ class BatchWriter {
       const taken = [...edits.values()].map(({ counts, ...edit }) =>
         counts.flat().length > 0 ? { ...edit, counts } : edit,
       );
-      return markOps(mark, taken, this.#terms.edits, this.#local.shard.index);
+      return { ops: markOps(mark, taken, this.#terms.edits, this.#local.shard.index), life };
     };
-    const life = { ttlMs: MARK_TTL_MS };
-    return { ...this.#markKey, ops: [], opsAfter, seen: "blind", author: caller.name, requestId, life };
+    return { ...this.#markKey, ops: [], revise, seen: "blind", author: caller.name, requestId, life };
   }
 
   #countsIn(item: Item, receipt: Receipt | null | undefined): EditCount[] {

@@ -1,0 +1,114 @@
+import type { Op, Row } from "../../../crdt/index.ts";
+import type { Policy } from "../../core/conflicts/policy.ts";
+import { present } from "../../core/kernel/assert.ts";
+import { needsLevel } from "../../core/metadata/state.ts";
+import { type CurrentRecord, RefusedItem, type WriteRequest, type WriteResult } from "../../replica/api.ts";
+import type { RowKey } from "../../storage/store.ts";
+import { notMet, waitsFor } from "../consistency/durability.ts";
+import { writeLevel } from "../consistency/levels.ts";
+import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
+import { isPlain, meetSession } from "../consistency/session.ts";
+import type { Context } from "../context.ts";
+import { writeAllWithFiles } from "../files/file-writes.ts";
+import type { LocalShard } from "../local-shard.ts";
+import { judgeOf } from "../rules/judge.ts";
+import { wroteOf } from "../shard/write-position.ts";
+import { joinSeen } from "../tokens/tokens.ts";
+import { lifeOf } from "../values/ttl.ts";
+import { placeOf } from "./read.ts";
+
+// Atomic read-modify-write at one replica, for requests whose effect and response depend on the record, such as "add these elements, and
+// say how many were new". The decision runs inside the write's transaction, so it needs no retry, however often the record changes.
+
+/** A record as readers see it. */
+export interface RecordState {
+  /** Empty if the key is absent. */
+  readonly row: Row;
+  /** When the record expires (wall ms). */
+  readonly expiresMs: number | undefined;
+  readonly nowMs: number;
+  readonly policy: Policy;
+}
+
+export interface Change {
+  readonly ops: readonly Op[];
+  /** Null: the record never expires. "kept": as before, although the operations replace the record. If absent, an existing record keeps its
+   *  expiry, and a new or replaced record gets its bucket's default. */
+  readonly ttlMs?: number | null | "kept" | undefined;
+}
+
+export interface Update {
+  readonly key: string;
+  /** The operations that the update usually writes, by which limits are checked. Null if it only reads. */
+  readonly ops: readonly Op[] | null;
+  /** True if the update may set a TTL, which needs a checked clock. */
+  readonly setsTtl: boolean;
+  /** Returns what to write, or null. It may run more than once, and only the last call counts. */
+  decide(record: RecordState): Change | null;
+}
+
+export interface Updates {
+  readonly bucket: string;
+  readonly updates: readonly Update[];
+  /** All updates are accepted, and appear together at every node, or none is. */
+  readonly isAtomic: boolean;
+}
+
+export interface UpdateResults {
+  /** For each update, its commit or its refusal. */
+  readonly results: readonly (WriteResult | Error)[];
+  /** Set if the commits did not reach their consistency level. They are not undone. */
+  readonly unmet: Error | undefined;
+}
+
+/** Reads a record at the bucket's consistency level, without the tokens and tags of a full read. */
+export async function readState(local: LocalShard, context: Context, key: RowKey): Promise<RecordState> {
+  context.caller.mustRecord("read", key.bucket, key.key);
+  if (!isReadable(local)) await mustBeReadable(local);
+  if (!isPlain(local, context, key.bucket)) await meetSession(local, context, placeOf(local, key));
+  const { row, expiresMs } = await local.replica.read(key);
+  return {
+    row,
+    expiresMs,
+    nowMs: Math.floor(local.env.clock.wallMs()),
+    policy: local.policies.of(key.bucket, key.key),
+  };
+}
+
+/** Applies the updates in their order, in one commit, and waits for the consistency level. Rejects if an atomic update is refused. */
+export async function applyUpdates(
+  local: LocalShard,
+  context: Context,
+  { bucket, updates, isAtomic }: Updates,
+): Promise<UpdateResults> {
+  if (isAtomic) needsLevel(local.plane.state, 2, "atomic batches");
+  const awaited = writeLevel(local, context, bucket);
+  const requests = updates.map((update) => requestOf(local, context, bucket, update));
+  if (!isReadable(local)) await mustBeReadable(local);
+  const results = await writeAllWithFiles(local, context, requests, isAtomic);
+  const first = present(results[0], "there are updates");
+  if (isAtomic && first instanceof Error) throw first instanceof RefusedItem ? first.refusal : first;
+  if (awaited.level === "auto" && !local.replica.durability.secondCopy.isPossible) return { results, unmet: undefined };
+  const positions = results.flatMap((result) => (result instanceof Error ? [] : [wroteOf(result)]));
+  const [wrote, isNew] = [joinSeen(positions), positions.some((position) => position.isNew)];
+  const isMet = (await waitsFor(local, awaited, wrote, isNew)) ?? true;
+  return { results, unmet: isMet ? undefined : notMet(local, awaited, wrote, "a retry would apply it again") };
+}
+
+function requestOf(local: LocalShard, { caller, requestId }: Context, bucket: string, update: Update): WriteRequest {
+  const { key, ops } = update;
+  caller.mustRecord(ops ? "write" : "read", bucket, key);
+  const revise = ({ row, expiresMs, nowMs }: CurrentRecord): Pick<WriteRequest, "ops" | "life"> | null => {
+    const change = update.decide({ row, expiresMs, nowMs, policy: local.policies.of(bucket, key) });
+    if (!change) return null;
+    const { ttlMs } = change;
+    return { ops: change.ops, life: ttlMs === undefined || ttlMs === "kept" ? ttlMs : lifeOf(local, ttlMs) };
+  };
+  const life = update.setsTtl ? ANY_TTL : undefined;
+  const request = { bucket, key, ops: ops ?? [], seen: "blind", author: caller.name, requestId, life, revise } as const;
+  const judge = ops && judgeOf(local, caller, request);
+  return judge ? { ...request, judge } : request;
+}
+
+/** Stands for the TTL until the update has decided on it. */
+const ANY_TTL = { ttlMs: 1 };
