@@ -50,6 +50,7 @@ export const QUICK_BY_FOLDER: Readonly<Record<string, readonly string[]>> = {
   "src/api/listener": ["api/http/origins"],
   "src/api/metrics": ["api/http/metrics", "api/metrics/merged-text"],
   "src/api/postgres": ["api/postgres/{listener,statements}"],
+  "src/api/redis": ["api/redis/regions"],
   "src/api/s3": ["api/s3/{bodies,errors}"],
   "src/node": ["runtime/config/{gossip-memory,peer-address}", "e2e/cut"],
   "src/cli": ["cli/{client,dev-regions,format,help,import-order,local-files,restore,role}"],

@@ -65,11 +65,11 @@ const DRIVERS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** These share the listener with the HTTP API, and nothing else. */
-const BESIDE_HTTP = /^src\/api\/(?:s3|hkp|consul|postgres|editors|gateway|listener)\//;
+const BESIDE_HTTP = /^src\/api\/(?:s3|hkp|consul|postgres|redis|editors|gateway|listener)\//;
 
 /** These reach data through src/db alone. */
 const ADAPTERS =
-  /^src\/api\/(?:s3|hkp|consul|postgres|editors|http\/(?:records|buckets|conflicts|documents|services|sql))\//;
+  /^src\/api\/(?:s3|hkp|consul|postgres|redis|editors|http\/(?:records|buckets|conflicts|documents|services|sql))\//;
 const BELOW_DB = /^src\/(?:replica|cluster\/placement)\//;
 
 /** What src/api may import of src/db: its entry, and the SQL driver. */

@@ -138,6 +138,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
       "src/storage/blobs/manifest.ts",
       "src/replica/chunks",
       "src/api/s3",
+      "src/api/redis/shard-ops.ts",
       "src/runtime/transport/channels.ts",
       "src/security/oidc",
       "src/replica/documents",

@@ -203,7 +203,15 @@ function makeCluster(values: Values, own: OwnCluster | null, isLost: boolean): C
 }
 
 /** Settings that make a node write as itself, need files that only members have, or would let it bootstrap its cluster again. */
-const MEMBER_ONLY_SETTINGS = ["s3.bind", "hkp.bind", "consul.bind", "dns.bind", "backup.to", "cluster.id"] as const;
+const MEMBER_ONLY_SETTINGS = [
+  "s3.bind",
+  "redis.bind",
+  "hkp.bind",
+  "consul.bind",
+  "dns.bind",
+  "backup.to",
+  "cluster.id",
+] as const;
 
 /** Throws InputError `bad-config`. */
 export function mustSuitFollower(values: Values): void {
@@ -322,7 +330,7 @@ function listenerProblems(values: Values, isEncrypted: boolean): string[] {
         "security.any_origin = true if you mean it",
     );
   const isGuarded = isEncrypted && values["security.clients"] === "tokens";
-  for (const name of ["postgres.bind", "hkp.bind", "consul.bind"] as const) {
+  for (const name of ["postgres.bind", "redis.bind", "hkp.bind", "consul.bind"] as const) {
     const bind = values[name];
     if (bind && !isLoopbackHost(bind.host) && !isGuarded && !values["security.insecure"])
       problems.push(

@@ -16,6 +16,7 @@ import {
   oneOf,
   origins,
   owners,
+  redisBucket,
   region,
   regionAddresses,
   secret,
@@ -184,6 +185,14 @@ export const SETTINGS = {
   "peer.advertise_to": setting(regionAddresses, "", "address for the nodes of other regions: region=host:port"),
 
   "postgres.bind": optional(address, "address for SQL queries from Postgres clients (TCP)", "off"),
+
+  "redis.bind": optional(address, "address for Redis clients (TCP); its usual port is 6379", "off"),
+  "redis.bucket": setting(redisBucket, "redis", "bucket of Redis' database 0; database 2 is this name with -db2"),
+  "redis.set_nx": live(
+    oneOf("node", "majority"),
+    "node",
+    "who checks that the key of a SET NX is absent: this node, or a majority, so that only one client succeeds",
+  ),
 
   "hkp.bind": optional(address, "address of the OpenPGP key server (TCP); its usual port is 11371", "off"),
   "hkp.without_token": live(

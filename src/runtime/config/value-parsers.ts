@@ -61,6 +61,17 @@ export const region: ValueParser<Region> = {
   show: (value) => value,
 };
 
+/** Short enough for the suffix of the last database, `-db15`. */
+export const redisBucket: ValueParser<string> = {
+  parse(raw) {
+    const what = "a bucket's name: a-z, 0-9, '.', '_' and '-', at most 59";
+    const name = asText(raw, what);
+    if (!/^[a-z0-9._-]{1,59}$/.test(name)) throw expected(what);
+    return name;
+  },
+  show: (value) => value,
+};
+
 /** `host:port` or `[v6]:port`. Port 0 means any free port. */
 export const address: ValueParser<Address> = {
   parse: (raw) => parseAddress(asText(raw, "host:port, such as 127.0.0.1:7001")),

@@ -152,8 +152,8 @@ export interface Stream {
 }
 
 /** What a stream is for. Peers use mutual TLS if the Env has certificates. Gossip has its own keys. Postgres clients request TLS in
- *  plain text first, and are accepted without TLS only if the Env has no certificate. */
-export type StreamUse = "gossip" | "peers" | "postgres";
+ *  plain text first. They and Redis clients are accepted without TLS only if the Env has no certificate. */
+export type StreamUse = "gossip" | "peers" | "postgres" | "redis";
 
 /** The paths of PEM files. */
 export interface CertificateFiles {

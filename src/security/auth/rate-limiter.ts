@@ -6,7 +6,7 @@ import type { Connection } from "../../runtime/env/env.ts";
 export interface MeteredRequest {
   readonly method: string;
   readonly path?: string;
-  readonly body: Uint8Array | undefined;
+  readonly body: Pick<Uint8Array, "length"> | undefined;
   readonly connection: Connection | null;
 }
 
@@ -86,6 +86,11 @@ export class Meter {
     }
     if (deposit && items.length > 0) this.#spend(deposit, -1);
     for (const [rate, count] of counts) this.#spend(rate, count);
+  }
+
+  /** Counts more keys of a request that was just admitted. They may go into debt, like the items of a batch. */
+  countMore(request: MeteredRequest, keys: number, nowMs: number): void {
+    this.#spend(this.#kindOf(request, nowMs), keys);
   }
 
   /** Counts a new connection. Throws 429 if there are too many, and closes the connection, as it would otherwise stay open

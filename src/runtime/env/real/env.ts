@@ -16,6 +16,7 @@ import { resolveReal, resolveRealServices } from "./dns.ts";
 import { serveRealHttp } from "./http.ts";
 import { getReal } from "./http-get.ts";
 import { listenPostgres } from "./postgres.ts";
+import { listenRedis } from "./redis.ts";
 import { listStores, nodeDirOf, removeStore } from "./store-folders.ts";
 import { connectReal, listenReal } from "./streams.ts";
 import { Certificates } from "./tls.ts";
@@ -44,10 +45,11 @@ export function makeRealEnv(parts: RealParts): Env {
     rng: systemRng(),
     network: {
       bindDatagrams: (local, onPacket) => bindRealDatagrams(local, onPacket, log),
-      listen: (local, onStream, use) =>
-        use === "postgres"
-          ? listenPostgres(local, onStream, log, certificates)
-          : listenReal(local, onStream, log, certificatesFor(use)),
+      listen(local, onStream, use) {
+        if (use === "postgres") return listenPostgres(local, onStream, log, certificates);
+        if (use === "redis") return listenRedis(local, onStream, log, certificates);
+        return listenReal(local, onStream, log, certificatesFor(use));
+      },
       connect: (to, timeoutMs, use) => connectReal(to, timeoutMs, certificatesFor(use)),
       serveHttp: (local, handler, limits, buffered, sockets) =>
         serveRealHttp(

@@ -1,0 +1,102 @@
+import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { type Context, checkKey, problemOf } from "../../db/api.ts";
+import type { Connection } from "../../runtime/env/env.ts";
+import { type Principal, UNAUTHENTICATED } from "../../security/auth/principal.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
+import type { Words } from "./command-reader.ts";
+import type { Plan } from "./plans.ts";
+import { ReplyError } from "./replies.ts";
+
+// Who is connected, what that client has chosen, and whether it may send a command.
+
+export type ClientParts = Pick<GatewayParts, "access" | "audit" | "config" | "env">;
+
+export class Client {
+  /** The version of RESP. */
+  version: 2 | 3 = 2;
+  database = 0;
+  name: string | null = null;
+  readonly number: number;
+  readonly #parts: ClientParts;
+  readonly #connection: Connection;
+  readonly #id: string;
+  #requests = 0;
+  #token: string | null = null;
+  #caller: Principal = UNAUTHENTICATED;
+
+  /** @param idPrefix makes the ids of requests unique in the cluster */
+  constructor(parts: ClientParts, connection: Connection, number: number, idPrefix: string) {
+    this.#parts = parts;
+    this.#connection = connection;
+    this.number = number;
+    this.#id = `${idPrefix}-${number.toString(36)}`;
+  }
+
+  /** Databases get the bucket names that `starling import` gives them. */
+  get bucket(): string {
+    const bucket = this.#parts.config.settings["redis.bucket"];
+    return this.database === 0 ? bucket : `${bucket}-db${this.database}`;
+  }
+
+  get needsLogin(): boolean {
+    return this.#token === null && this.#parts.access.requiresToken;
+  }
+
+  /** For commands that were just admitted. */
+  newContext(): Context {
+    return {
+      caller: this.#caller,
+      requestId: `${this.#id}-${(++this.#requests).toString(36)}`,
+      from: this.#connection.from,
+    };
+  }
+
+  reset(): void {
+    [this.version, this.database, this.name, this.#token] = [2, 0, null, null];
+  }
+
+  /** A wrong token leaves the client as it was. */
+  async login(token: string): Promise<void> {
+    await this.#parts.access.check(token);
+    this.#admitAs(token, ["auth"], null, "WRONGPASS");
+    this.#token = token;
+  }
+
+  /** What to wait for before `admit`. */
+  check(): Promise<void> | null {
+    return this.#parts.access.check(this.#token);
+  }
+
+  /** Checks the token, the rate limits, and each key with the right to it. The token is checked for each command, because it may have
+   *  expired or been revoked. */
+  admit(words: Words, plan: Plan | null): void {
+    if (this.needsLogin) throw new ReplyError("NOAUTH Authentication required.");
+    this.#caller = this.#admitAs(this.#token, words, plan, "NOAUTH");
+  }
+
+  /** @param code of the error for a token that isn't valid */
+  #admitAs(token: string | null, words: Words, plan: Plan | null, code: string): Principal {
+    const { access, config, audit, env } = this.#parts;
+    const connection = this.#connection;
+    const body = { length: words.reduce((sum, { length }) => sum + length, 0) };
+    const method = plan?.isWrite ? "POST" : "GET";
+    const request = { method, body, connection, from: connection.from, id: this.#id, caller: UNAUTHENTICATED };
+    try {
+      const caller = access.admit(request, token);
+      for (const { key } of plan?.calls ?? []) {
+        checkKey(key, config.limits.keyBytes);
+        caller.mustRecord(plan?.isWrite ? "write" : "read", this.bucket, key);
+      }
+      if (plan && plan.calls.length > 1)
+        caller.meter?.countMore(request, plan.calls.length - 1, env.clock.monotonicMs());
+      return caller;
+    } catch (error) {
+      const { status = 0, type = "" } = problemOf(error)?.problem ?? {};
+      if ([401, 403, 429].includes(status)) {
+        const by = request.caller === UNAUTHENTICATED ? null : request.caller.name;
+        audit.refused({ request: this.#id, by, from: connection.from, method, path: "redis", why: type });
+      }
+      throw error instanceof ProblemError && status === 401 ? new ReplyError(`${code} ${error.message}`) : error;
+    }
+  }
+}

@@ -1,0 +1,149 @@
+import { ReplyError } from "./replies.ts";
+
+// An incremental parser of requests: arrays of bulk strings, as client libraries send them, and inline commands, as people type them.
+
+/** A command's name and arguments, as binary strings. */
+export type Words = readonly string[];
+
+/** The longest inline command, as in Redis. */
+const LINE_BYTES_MAX = 65_536;
+/** The longest line with a length, such as `$1048576`. */
+const HEAD_BYTES_MAX = 24;
+/** What a word takes in memory besides its bytes. It counts towards the limit, so that empty words are not free. */
+export const WORD_BYTES = 16;
+
+const [STAR, DOLLAR, CR, LF] = [42, 36, 13, 10];
+const EMPTY = Buffer.alloc(0);
+
+export class CommandReader {
+  #buffer: Buffer = EMPTY;
+  #at = 0;
+  /** Chunks after the buffer. They are joined to it only when they can complete a word, so a large value is copied once. */
+  #chunks: Buffer[] = [];
+  #chunkBytes = 0;
+  /** The state of an incomplete command: its words so far and their size, the number of missing words, and the length of the next. */
+  #words: string[] = [];
+  #wordBytes = 0;
+  #missing = 0;
+  #length: number | null = null;
+
+  /** The bytes that wait here. */
+  get bytes(): number {
+    return this.#unread + this.#wordBytes;
+  }
+
+  get #unread(): number {
+    return this.#buffer.length - this.#at + this.#chunkBytes;
+  }
+
+  push(bytes: Uint8Array): void {
+    this.#chunks.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+    this.#chunkBytes += bytes.length;
+  }
+
+  /** The next command; null until it is complete. Throws ReplyError as soon as the input is malformed, or announces more than `bytesMax`.
+   *  The input can't be read after that. */
+  next(bytesMax: number): Words | null {
+    while (this.#missing === 0) {
+      if (!this.#has(1)) return null;
+      if (this.#buffer[this.#at] !== STAR) {
+        const line = this.#line(Math.min(LINE_BYTES_MAX, bytesMax), "too big inline request");
+        if (line === null) return null;
+        const words = inlineWords(line);
+        if (words.length > 0) return words;
+        continue;
+      }
+      const count = this.#integer("invalid multibulk length");
+      if (count === null) return null;
+      if (count * WORD_BYTES > bytesMax) throw tooLarge(bytesMax);
+      this.#missing = Math.max(0, count);
+    }
+    while (this.#missing > 0) if (!this.#readWord(bytesMax)) return null;
+    const words = this.#words;
+    this.#words = [];
+    this.#wordBytes = 0;
+    return words;
+  }
+
+  #readWord(bytesMax: number): boolean {
+    if (this.#length === null) {
+      if (!this.#has(1)) return false;
+      const first = this.#buffer[this.#at] ?? 0;
+      if (first !== DOLLAR) throw malformed(`expected '$', got '${String.fromCharCode(first)}'`);
+      this.#length = this.#integer("invalid bulk length");
+      if (this.#length === null) return false;
+      if (this.#length < 0) throw malformed("invalid bulk length");
+      if (this.#wordBytes + this.#length + WORD_BYTES > bytesMax) throw tooLarge(bytesMax);
+    }
+    if (!this.#has(this.#length + 2)) return false;
+    const end = this.#at + this.#length;
+    if (this.#buffer[end] !== CR || this.#buffer[end + 1] !== LF) throw malformed("invalid CRLF in request");
+    this.#words.push(this.#buffer.toString("latin1", this.#at, end));
+    this.#wordBytes += this.#length + WORD_BYTES;
+    this.#advanceTo(end + 2);
+    this.#length = null;
+    this.#missing -= 1;
+    return true;
+  }
+
+  /** Makes this many bytes available in the buffer. False if they haven't arrived. */
+  #has(bytes: number): boolean {
+    if (this.#buffer.length - this.#at >= bytes) return true;
+    if (this.#unread < bytes) return false;
+    const parts = this.#at < this.#buffer.length ? [this.#buffer.subarray(this.#at), ...this.#chunks] : this.#chunks;
+    this.#buffer = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts);
+    this.#at = 0;
+    this.#chunks = [];
+    this.#chunkBytes = 0;
+    return true;
+  }
+
+  #advanceTo(at: number): void {
+    const isUsedUp = at === this.#buffer.length;
+    if (isUsedUp) this.#buffer = EMPTY;
+    this.#at = isUsedUp ? 0 : at;
+  }
+
+  #line(bytesMax: number, problem: string): string | null {
+    let end = this.#buffer.indexOf(LF, this.#at);
+    if (end < 0 && this.#has(this.#unread)) end = this.#buffer.indexOf(LF, this.#at);
+    if ((end < 0 ? this.#buffer.length : end) - this.#at > bytesMax) throw malformed(problem);
+    if (end < 0) return null;
+    const line = this.#buffer.toString("latin1", this.#at, end);
+    this.#advanceTo(end + 1);
+    return line;
+  }
+
+  /** Reads a line such as `*3` or `$5`. */
+  #integer(problem: string): number | null {
+    const line = this.#line(HEAD_BYTES_MAX, problem);
+    if (line === null) return null;
+    if (!/^.(?:0|-?[1-9]\d*)\r$/.test(line)) throw malformed(problem);
+    return Number(line.slice(1, -1));
+  }
+}
+
+function malformed(problem: string): ReplyError {
+  return new ReplyError(`ERR Protocol error: ${problem}`);
+}
+
+function tooLarge(bytesMax: number): ReplyError {
+  return malformed(`a command has at most ${bytesMax} bytes (limits.body_bytes, and less before AUTH)`);
+}
+
+const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
+
+/** Splits a line at spaces. A word may end with a part in double quotes, which knows escapes, or in single quotes. */
+function inlineWords(line: string): string[] {
+  const word = /[ \t\r]*(?![ \t\r])(?:$|([^ \t\r"']*)(?:"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)')?(?=[ \t\r]|$))/sy;
+  const words: string[] = [];
+  for (;;) {
+    const [all, bare, double = "", single = ""] = word.exec(line) ?? [];
+    if (all === undefined) throw malformed("unbalanced quotes in request");
+    if (bare === undefined) return words;
+    const unescaped = double.replaceAll(/\\(?:x([\da-fA-F]{2})|(.))/gs, (_, hex: string | undefined, char: string) =>
+      hex ? String.fromCharCode(Number.parseInt(hex, 16)) : (ESCAPES[char] ?? char),
+    );
+    words.push(bare + unescaped + single.replaceAll("\\'", "'"));
+  }
+}

@@ -1,0 +1,133 @@
+import { fail, integerOf, keywordOf, syntaxError, wrongArity } from "./arguments.ts";
+import type { Client } from "./client.ts";
+import type { Words } from "./command-reader.ts";
+import type { Keyspace, Scope } from "./keyspace.ts";
+import { OK, type Reply, ReplyError } from "./replies.ts";
+
+// The commands that name no key: those that clients send when they connect, and those about a whole database.
+
+/** The release of Redis whose commands these are. Clients choose their commands by it. */
+const REDIS_VERSION = "7.2.0";
+const DATABASES = 16;
+const NAME_BYTES_MAX = 1_024;
+
+export interface Server {
+  readonly keyspace: Keyspace;
+  /** Starling's version. */
+  readonly version: string;
+  wallMs(): number;
+}
+
+export interface ConnectionCommand {
+  /** As in KeyCommand. */
+  readonly arity: number;
+  /** True if the command may be sent before AUTH. */
+  readonly isLogin?: boolean;
+  /** True if the command may be in a transaction, because it neither reads nor changes anything. */
+  readonly isInert?: boolean;
+  run(args: Words, client: Client, server: Server): Reply | Promise<Reply>;
+}
+
+const scopeOf = (client: Client): Scope => ({ context: client.newContext(), bucket: client.bucket });
+
+export const CONNECTION_COMMANDS: ReadonlyMap<string, ConnectionCommand> = new Map(
+  Object.entries({
+    // The user name is ignored: the token alone says who the client is.
+    auth: {
+      arity: -2,
+      isLogin: true,
+      run: (args, client) => (args.length > 2 ? syntaxError() : client.login(args.at(-1) ?? "").then(() => OK)),
+    },
+    hello: { arity: -1, isLogin: true, run: hello },
+    ping: {
+      arity: -1,
+      isInert: true,
+      run: (args) => (args.length > 1 ? wrongArity("ping") : (args[0] ?? { status: "PONG" })),
+    },
+    echo: { arity: 2, isInert: true, run: ([text = ""]) => text },
+    time: { arity: 1, isInert: true, run: (_, __, server) => timeOf(server.wallMs()) },
+    info: { arity: -1, isInert: true, run: (_, __, { version }) => infoOf(version) },
+    select: { arity: 2, run: select },
+    client: { arity: -2, run: aboutClient },
+    scan: { arity: -2, run: (args, client, { keyspace }) => keyspace.scan(scopeOf(client), args) },
+    keys: { arity: 2, run: ([pattern = ""], client, { keyspace }) => keyspace.keys(scopeOf(client), pattern) },
+    dbsize: { arity: 1, run: (_, client, { keyspace }) => keyspace.size(scopeOf(client)) },
+    flushdb: { arity: -1, run: (args, client, { keyspace }) => keyspace.flush(scopeOf(client), args) },
+  } satisfies Record<string, ConnectionCommand>),
+);
+
+async function hello([requested, ...options]: Words, client: Client): Promise<Reply> {
+  const version = Number(
+    integerOf(requested ?? String(client.version), "Protocol version is not an integer or out of range"),
+  );
+  if (version !== 2 && version !== 3) throw new ReplyError("NOPROTO unsupported protocol version");
+  let [token, name]: [string | undefined, string | null] = [undefined, client.name];
+  for (let at = 0; at < options.length; at++) {
+    const option = keywordOf(options[at] ?? "");
+    if (option === "auth" && at + 2 < options.length) {
+      at += 2;
+      token = options[at];
+    } else if (option === "setname" && at + 1 < options.length) name = clientNameOf(options[++at] ?? "");
+    else fail(`Syntax error in HELLO option '${option}'`);
+  }
+  if (token !== undefined) await client.login(token);
+  if (client.needsLogin) throw new ReplyError("NOAUTH HELLO needs the option AUTH with a token, or an AUTH before it");
+  [client.version, client.name] = [version, name];
+  const facts = {
+    server: "redis",
+    version: REDIS_VERSION,
+    proto: version,
+    id: client.number,
+    mode: "standalone",
+    role: "master",
+  };
+  return { map: [...Object.entries(facts).flat(), "modules", []] };
+}
+
+function select([index = ""]: Words, client: Client): Reply {
+  const database = Number(integerOf(index));
+  if (database < 0 || database >= DATABASES) fail("DB index is out of range");
+  client.database = database;
+  return OK;
+}
+
+function aboutClient([first = "", ...args]: Words, client: Client): Reply {
+  const subcommand = keywordOf(first);
+  const count = new Map(Object.entries({ id: 0, getname: 0, setname: 1, setinfo: 2 })).get(subcommand);
+  if (count === undefined)
+    fail(`unknown subcommand '${subcommand}'. Starling supports CLIENT ID, GETNAME, SETNAME and SETINFO`);
+  if (args.length !== count) wrongArity(`client|${subcommand}`);
+  if (subcommand === "id") return client.number;
+  if (subcommand === "getname") return client.name;
+  if (subcommand === "setname") client.name = clientNameOf(args[0] ?? "");
+  return OK;
+}
+
+function clientNameOf(name: string): string | null {
+  if (/[^!-~]/.test(name)) fail("Client names cannot contain spaces, newlines or special characters.");
+  if (name.length > NAME_BYTES_MAX) fail(`a client's name has at most ${NAME_BYTES_MAX} bytes`);
+  return name === "" ? null : name;
+}
+
+function timeOf(wallMs: number): Reply {
+  return [String(Math.floor(wallMs / 1_000)), String(Math.floor((wallMs % 1_000) * 1_000))];
+}
+
+/** What clients look at before they use a server. */
+function infoOf(version: string): string {
+  const sections = {
+    Server: [
+      `redis_version:${REDIS_VERSION}`,
+      "redis_mode:standalone",
+      "server_name:starling",
+      `starling_version:${version}`,
+    ],
+    Memory: ["maxmemory_policy:noeviction"],
+    Persistence: ["loading:0"],
+    Replication: ["role:master"],
+    Cluster: ["cluster_enabled:0"],
+  };
+  return Object.entries(sections)
+    .map(([title, lines]) => `# ${title}\r\n${lines.join("\r\n")}\r\n`)
+    .join("\r\n");
+}

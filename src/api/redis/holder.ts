@@ -1,0 +1,95 @@
+import { InputError, present } from "../../core/kernel/assert.ts";
+import {
+  applyUpdates,
+  type Context,
+  createByMajority,
+  type LocalShard,
+  readState,
+  Unavailable,
+  type Update,
+} from "../../db/api.ts";
+import { fail } from "./arguments.ts";
+import type { Step } from "./key-commands/step.ts";
+import { KEY_COMMANDS } from "./key-commands/table.ts";
+import type { Call, ShardCalls } from "./plans.ts";
+import { errorReply } from "./refusals.ts";
+import { type Reply, sizeOf } from "./replies.ts";
+
+// Runs calls at a replica of their shard. An error of one call is that call's reply, as in Redis.
+
+/** The most bytes of values in the replies to writes that share a commit. */
+const VALUE_BYTES_MAX = 16 * 2 ** 20;
+/** Smaller replies don't count towards that limit. */
+const SMALL_BYTES = 1_024;
+
+function stepOf({ name, args }: Call): Step {
+  return (KEY_COMMANDS.get(name) ?? fail(`the node that has this key doesn't know ${name}`)).parse(args, name);
+}
+
+/** Rejects if this replica can't serve the calls, so that another holder is tried. */
+export function runReads(local: LocalShard, context: Context, { bucket, calls }: ShardCalls): Promise<Reply[]> {
+  const read = async (call: Call): Promise<Reply> => {
+    const record = await readState(local, context, { bucket, key: call.key });
+    try {
+      return stepOf(call).decide(record).reply;
+    } catch (error) {
+      return errorReply(error, local.env);
+    }
+  };
+  return Promise.all(calls.map(read));
+}
+
+/** Rejects if nothing was written because this replica is unavailable, or because an atomic call was refused. */
+export async function runWrites(local: LocalShard, context: Context, request: ShardCalls): Promise<Reply[]> {
+  const { bucket, calls, isAtomic, needsMajority } = request;
+  const replies: Reply[] = calls.map(() => null);
+  const updates = calls.map((call, at) => updateOf(local, context, bucket, call, replies, at));
+  if (needsMajority && updates.some(({ creates }) => creates)) {
+    if (calls.length > 1)
+      throw new InputError(
+        "bad-ops",
+        "with redis.set_nx = majority, SET NX can't be in a transaction with other commands",
+      );
+    await createByMajority(local, context, bucket, present(updates[0], "there is a call"));
+    return replies;
+  }
+  const { results, unmet } = await applyUpdates(local, context, { bucket, updates, isAtomic });
+  if (results.every((result) => result instanceof Unavailable)) throw results[0];
+  return results.map((result, at) => {
+    const error = result instanceof Error ? result : unmet;
+    return error ? errorReply(error, local.env) : (replies[at] ?? null);
+  });
+}
+
+/** The update puts its reply into `replies`. After an error of the command, it writes nothing. */
+function updateOf(
+  local: LocalShard,
+  context: Context,
+  bucket: string,
+  call: Call,
+  replies: Reply[],
+  at: number,
+): Update & Pick<Step, "creates"> {
+  const { key } = call;
+  let step: Step;
+  try {
+    step = stepOf(call);
+    if (step.showsValue) context.caller.mustRecord("read", bucket, key);
+  } catch (error) {
+    const reply = errorReply(error, local.env);
+    step = { ops: KEY_COMMANDS.get(call.name)?.isWrite ? [] : null, decide: () => ({ reply }) };
+  }
+  const decide: Update["decide"] = (record) => {
+    try {
+      const { reply, change = null } = step.decide(record);
+      if (sizeOf(reply) > SMALL_BYTES && sizeOf([...replies.slice(0, at), reply]) > VALUE_BYTES_MAX)
+        fail(`the replies of one transaction have at most ${VALUE_BYTES_MAX} bytes: send this command by itself`);
+      replies[at] = reply;
+      return change;
+    } catch (error) {
+      replies[at] = errorReply(error, local.env);
+      return null;
+    }
+  };
+  return { key, ops: step.ops, setsTtl: step.setsTtl ?? false, creates: step.creates ?? false, decide };
+}

@@ -1,0 +1,124 @@
+import type { Op } from "../../../../crdt/index.ts";
+import { fieldsOf } from "../../../core/conflicts/projection.ts";
+import type { RecordState } from "../../../db/api.ts";
+import { fail, integerOf, nameOf, wrongArity } from "../arguments.ts";
+import type { Words } from "../command-reader.ts";
+import {
+  assignment,
+  COUNT_FIELD,
+  COUNT_PREFIX,
+  cellsAt,
+  exists,
+  fieldValueOf,
+  increment,
+  isRegister,
+  removal,
+  VALUE_FIELD,
+} from "../layout.ts";
+import { binaryOfText, OK, type Reply } from "../replies.ts";
+import { cursorOf, scanOptionsOf } from "../scan-options.ts";
+import { type KeyCommands, reading, type Step, writing } from "./step.ts";
+import { sumOf } from "./strings.ts";
+
+// Commands on hashes. Each field merges by itself.
+
+export const HASH_COMMANDS: KeyCommands = {
+  hget: reading(3, (record, [field = ""]) => valueAt(record, fieldOf(field))),
+  hmget: reading(-3, (record, fields) => fields.map((field) => valueAt(record, fieldOf(field)))),
+  hexists: reading(3, (record, [field = ""]) => Number(valueAt(record, fieldOf(field)) !== null)),
+  hstrlen: reading(3, (record, [field = ""]) => valueAt(record, fieldOf(field))?.length ?? 0),
+  hgetall: reading(2, (record) => ({ map: entriesOf(record).flat() })),
+  hkeys: reading(2, (record) => entriesOf(record).map(([field]) => field)),
+  hvals: reading(2, (record) => entriesOf(record).map(([, value]) => value)),
+  hlen: reading(2, (record) => entriesOf(record).length),
+  hscan: reading(-3, scan),
+  hset: writing(-4, (pairs, name) => setFields(pairs, name, (added) => added)),
+  hmset: writing(-4, (pairs, name) => setFields(pairs, name, () => OK)),
+  hsetnx: writing(4, (pair, name) => {
+    const { ops, decide } = setFields(pair, name, (added) => added);
+    return { ops, decide: (record) => (decide(record).reply === 1 ? decide(record) : { reply: 0 }) };
+  }),
+  hdel: writing(-3, (names) => {
+    const fields = [...new Set(names)].map(fieldOf);
+    return {
+      ops: fields.map((field) => removal(field)),
+      decide(record) {
+        const found = fields.filter((field) => valueAt(record, field) !== null);
+        const ops = found.flatMap((field) => [removal(field), ...counterRemoval(record, field)]);
+        return found.length === 0 ? { reply: 0 } : { reply: found.length, change: { ops } };
+      },
+    };
+  }),
+  hincrby: writing(4, ([name = "", amount = ""]) => {
+    const [field, by] = [fieldOf(name), integerOf(amount)];
+    const besideRegister = increment(by, COUNT_PREFIX + field);
+    return {
+      ops: [besideRegister],
+      decide(record) {
+        const reply = sumOf(integerOf(valueAt(record, field) ?? "0", "hash value is not an integer"), by);
+        const op = cellsAt(record, field).some(isRegister) ? besideRegister : increment(by, field);
+        return { reply, change: { ops: [op] } };
+      },
+    };
+  }),
+};
+
+function fieldOf(binary: string): string {
+  const field = nameOf(binary, "the name of a field");
+  const isReserved = field === VALUE_FIELD || field === COUNT_FIELD || field.startsWith(COUNT_PREFIX);
+  return isReserved
+    ? fail(`the fields ${VALUE_FIELD}, ${COUNT_FIELD} and ${COUNT_PREFIX}* are reserved for numbers`)
+    : field;
+}
+
+/** Throws WRONGTYPE. */
+function valueAt(record: RecordState, field: string): string | null {
+  if (!exists(record, "hash")) return null;
+  return fieldValueOf(cellsAt(record, field), cellsAt(record, COUNT_PREFIX + field), record.policy);
+}
+
+function entriesOf(record: RecordState): [field: string, value: string][] {
+  if (!exists(record, "hash")) return [];
+  const inFields = [...record.row.cells.values()].filter(({ path }) => path.length > 0);
+  const cells = new Map(fieldsOf(inFields, 0));
+  const fields = new Set(
+    [...cells.keys()].map((name) => (name.startsWith(COUNT_PREFIX) ? name.slice(COUNT_PREFIX.length) : name)),
+  );
+  return [...fields].map((field) => {
+    const value = fieldValueOf(cells.get(field) ?? [], cells.get(COUNT_PREFIX + field) ?? [], record.policy);
+    return [binaryOfText(field), value ?? ""];
+  });
+}
+
+function counterRemoval(record: RecordState, field: string): Op[] {
+  return cellsAt(record, COUNT_PREFIX + field).length > 0 ? [removal(COUNT_PREFIX + field)] : [];
+}
+
+function setFields(pairs: Words, command: string, replyOf: (added: number) => Reply): Step {
+  if (pairs.length % 2 === 1) wrongArity(command);
+  const assignments = new Map<string, Op>();
+  for (let at = 0; at < pairs.length; at += 2) {
+    const field = fieldOf(pairs[at] ?? "");
+    assignments.set(field, assignment(pairs[at + 1] ?? "", field));
+  }
+  return {
+    ops: [...assignments.values()],
+    decide(record) {
+      const added = [...assignments.keys()].filter((field) => valueAt(record, field) === null).length;
+      const ops = [...assignments].flatMap(([field, assign]) => {
+        const isRegisterOrAbsent = cellsAt(record, field).every((cell) => isRegister(cell) && cell.path.length === 1);
+        return [...(isRegisterOrAbsent ? [] : [removal(field)]), ...counterRemoval(record, field), assign];
+      });
+      return { reply: replyOf(added), change: { ops } };
+    },
+  };
+}
+
+/** A record is read whole, so one call returns all fields, as Redis does for a small hash. */
+function scan(record: RecordState, [cursor = "", ...options]: Words): Reply {
+  cursorOf(cursor);
+  if (!exists(record, "hash")) return ["0", []];
+  const { glob, hasValues } = scanOptionsOf(options, "hscan");
+  const entries = entriesOf(record).filter(([field]) => glob.matches(field));
+  return ["0", hasValues ? entries.flat() : entries.map(([field]) => field)];
+}

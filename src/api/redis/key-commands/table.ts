@@ -1,0 +1,10 @@
+import { HASH_COMMANDS } from "./hashes.ts";
+import { GENERIC_COMMANDS } from "./keys.ts";
+import { SET_COMMANDS } from "./sets.ts";
+import type { KeyCommand } from "./step.ts";
+import { STRING_COMMANDS } from "./strings.ts";
+
+/** All commands on one key, by their names in lower case. */
+export const KEY_COMMANDS: ReadonlyMap<string, KeyCommand> = new Map(
+  Object.entries({ ...STRING_COMMANDS, ...GENERIC_COMMANDS, ...HASH_COMMANDS, ...SET_COMMANDS }),
+);

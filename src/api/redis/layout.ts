@@ -1,0 +1,145 @@
+import {
+  type Cell,
+  cellsMetBy,
+  decodeElement,
+  type ElementValue,
+  encodeElement,
+  type Op,
+} from "../../../crdt/index.ts";
+import type { Policy } from "../../core/conflicts/policy.ts";
+import { placeOf, projectSlot, typeAt, typeShown } from "../../core/conflicts/projection.ts";
+import { leading, showRegister } from "../../core/conflicts/resolution-rules.ts";
+import { isJsonType } from "../../core/kernel/content-types.ts";
+import { BYTES_TYPE, forReaders, type RecordState, shownView, toJson } from "../../db/api.ts";
+import { integerIn } from "./arguments.ts";
+import { binaryOf, binaryOfText, bytesOf, ReplyError, textOf } from "./replies.ts";
+
+// How Redis' values are stored as records. A string is a register, a hash is a map, and a set is a set, as `starling import` writes them.
+//
+// Applications SET a number and then INCR it. A register can't be incremented, and a counter can't be set: two regions that each set it to
+// 24 would read 48. So such a number has two parts, a register and a counter, and a read adds them:
+//
+//   a string         {"$value": "5", "$count": 2}
+//   a hash's field   {"age": "5", "$count:age": 2}
+//
+// A number that was only ever incremented is a plain counter.
+
+export const VALUE_FIELD = "$value";
+export const COUNT_FIELD = "$count";
+/** Comes before a field's name in the name of the field's counter. */
+export const COUNT_PREFIX: string = `${COUNT_FIELD}:`;
+
+export type Kind = "none" | "string" | "hash" | "set" | "document";
+
+/** If concurrent writes have left several types, the policy chooses one, as it does over HTTP. */
+export function kindOf(record: RecordState): Kind {
+  const { row, policy } = record;
+  if (row.cells.size === 0) return "none";
+  const type = typeShown(row) ?? typeAt(leading([...row.cells.values()], policy), 0);
+  if (type === "map")
+    return cellsAt(record, VALUE_FIELD).length + cellsAt(record, COUNT_FIELD).length > 0 ? "string" : "hash";
+  if (type === "set") return type;
+  return type === "document" || type === "yjs" || type === "automerge" ? "document" : "string";
+}
+
+/** False if the key is absent. Throws WRONGTYPE if it has another kind. */
+export function exists(record: RecordState, wanted: Kind): boolean {
+  const kind = kindOf(record);
+  if (kind === "none" || kind === wanted) return kind === wanted;
+  throw new ReplyError("WRONGTYPE Operation against a key holding the wrong kind of value");
+}
+
+export function removal(...path: string[]): Op {
+  return { path, removeAll: true };
+}
+
+export function assignment(binary: string, ...path: string[]): Op {
+  const contentType = textOf(binary) === null ? BYTES_TYPE : "text/plain; charset=utf-8";
+  return { path, slot: { op: "assign", contentType, bytes: bytesOf(binary) } };
+}
+
+export function increment(by: bigint, ...path: string[]): Op {
+  return { path, slot: { op: "increment", by } };
+}
+
+/** The cells of a field. In a large map, this is a search and not a scan. */
+export function cellsAt({ row }: RecordState, field: string): Cell[] {
+  return cellsMetBy(removal(field), row);
+}
+
+export function isRegister({ content }: Cell): boolean {
+  return content.kind === "register";
+}
+
+/** The cells at the key itself, and not in a field. */
+export function cellsAtKey({ row }: RecordState): Cell[] {
+  return [...row.cells.values()].filter(({ path }) => path.length === 0);
+}
+
+/** Null if the key is absent. Throws WRONGTYPE. */
+export function stringOf(record: RecordState): string | null {
+  if (!exists(record, "string")) return null;
+  const atKey = cellsAtKey(record);
+  const [only] = atKey;
+  if (only?.content.kind === "register" && record.row.cells.size === 1) return binaryOf(forReaders(only.content).bytes);
+  const places = [placeOf(atKey, 0), ...[VALUE_FIELD, COUNT_FIELD].map((field) => placeOf(cellsAt(record, field), 1))];
+  return valueOfPlaces(places, record.policy, false);
+}
+
+/** The value of a hash's field, from the cells of the field and of its counter. Null if there are none. */
+export function fieldValueOf(own: readonly Cell[], counted: readonly Cell[], policy: Policy): string | null {
+  return valueOfPlaces([placeOf(own, 1), placeOf(counted, 1)], policy, true);
+}
+
+/** The winning register plus all counters. If that register is no integer, a SET was concurrent with the increments, and wins. Values of
+ *  other types, which only HTTP can write, read as their JSON.
+ *  @param isField true if a JSON string reads without its quotes: that is how maps have their texts */
+function valueOfPlaces(places: readonly ReturnType<typeof placeOf>[], policy: Policy, isField: boolean): string | null {
+  const registers: Cell[] = [];
+  let [count, other]: [bigint | null, string | null] = [null, null];
+  for (const { slots, depth } of places)
+    for (const [type, cells] of slots) {
+      const shown = type === "register" ? null : projectSlot(type, cells, depth, policy);
+      if (!shown) registers.push(...cells);
+      else if (shown.type === "counter") count = (count ?? 0n) + shown.value;
+      else other = binaryOfText(toJson(shownView(shown)));
+    }
+  if (registers.length === 0) return count?.toString() ?? other;
+  const { contentType, bytes } = forReaders(showRegister(registers, policy));
+  const value = isField && isJsonType(contentType) ? unquoted(binaryOf(bytes)) : binaryOf(bytes);
+  const base = count === null ? null : integerIn(value);
+  return base === null ? value : String(base + (count ?? 0n));
+}
+
+function unquoted(json: string): string {
+  try {
+    return json.startsWith('"') ? binaryOfText(JSON.parse(textOf(json) ?? "")) : json;
+  } catch {
+    return json; // whatever its content type says, the value is not JSON
+  }
+}
+
+/** The element that stores a member of a set. */
+export function elementOf(member: string): Uint8Array {
+  return encodeElement(textOf(member) ?? bytesOf(member));
+}
+
+/** All elements that read as this member. HTTP can add the number 5 as well as the text "5". */
+export function elementsLike(member: string): Uint8Array[] {
+  const values: ElementValue[] = [bytesOf(member)];
+  const text = textOf(member);
+  if (text !== null) values.push(text);
+  if (Number.isFinite(Number(member)) && String(Number(member)) === member) values.push(Number(member));
+  if (member === "true" || member === "false") values.push(member === "true");
+  return values.map(encodeElement);
+}
+
+export function membersIn(cells: Iterable<Cell>): Set<string> {
+  const members = new Set<string>();
+  for (const { path, content } of cells) {
+    if (content.kind !== "element" || path.length > 0) continue;
+    const value = decodeElement(content.element);
+    members.add(value instanceof Uint8Array ? binaryOf(value) : binaryOfText(String(value)));
+  }
+  return members;
+}

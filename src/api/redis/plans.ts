@@ -1,0 +1,103 @@
+import { fail, nameOf, wrongArity } from "./arguments.ts";
+import type { Words } from "./command-reader.ts";
+import { KEY_COMMANDS } from "./key-commands/table.ts";
+import { isError, OK, type Reply } from "./replies.ts";
+
+// Splits a command into calls on one key each, because its keys may be in different shards. For example, MGET is several GETs.
+
+/** The most keys in one command. */
+const KEYS_MAX = 10_000;
+
+/** A command of KEY_COMMANDS, as it is sent to a node that has the key. */
+export interface Call {
+  readonly name: string;
+  readonly key: string;
+  readonly args: Words;
+}
+
+/** The calls that go to one shard together. */
+export interface ShardCalls {
+  readonly bucket: string;
+  readonly calls: readonly Call[];
+  readonly isAtomic: boolean;
+  /** True if a majority must agree to a SET NX. */
+  readonly needsMajority: boolean;
+}
+
+export interface Plan {
+  readonly calls: readonly Call[];
+  readonly isWrite: boolean;
+  /** All calls take effect, or none. */
+  readonly isAtomic: boolean;
+  /** Makes the command's reply from those of its calls. */
+  join(replies: readonly Reply[]): Reply;
+}
+
+interface Splitting {
+  /** The command for each key. */
+  readonly each: string;
+  readonly join: Plan["join"];
+}
+
+const sum = orFirstError((replies) => replies.reduce((total: number, reply) => total + Number(reply), 0));
+
+const OF_MANY_KEYS: ReadonlyMap<string, Splitting> = new Map(
+  Object.entries({
+    mget: { each: "get", join: (replies) => orFirstError((all) => all)(replies.map(withoutWrongType)) },
+    mset: { each: "set", join: orFirstError(() => OK) },
+    del: { each: "del", join: sum },
+    unlink: { each: "del", join: sum },
+    exists: { each: "exists", join: sum },
+    touch: { each: "exists", join: sum },
+    sunion: ofSets((sets) => sets.flatMap((set) => [...set])),
+    sinter: ofSets(([first = [], ...others]) => [...first].filter((member) => others.every((set) => set.has(member)))),
+    sdiff: ofSets(([first = [], ...others]) => [...first].filter((member) => !others.some((set) => set.has(member)))),
+  } satisfies Record<string, Splitting>),
+);
+
+/** Null if the command is not about keys. Throws ReplyError. */
+export function planOf(name: string, words: Words): Plan | null {
+  const splitting = OF_MANY_KEYS.get(name);
+  const command = KEY_COMMANDS.get(splitting?.each ?? name);
+  if (!command) return null;
+  const { arity, isWrite } = command;
+  if (!splitting) {
+    checkArity(name, words, arity);
+    return { calls: [callOf(name, words, 1, words.length)], isWrite, isAtomic: false, join: onlyReply };
+  }
+  const width = Math.abs(arity) - 1;
+  if (words.length === 1 || (words.length - 1) % width !== 0) wrongArity(name);
+  if (words.length - 1 > KEYS_MAX * width) fail(`a command has at most ${KEYS_MAX} keys`);
+  const calls: Call[] = [];
+  for (let at = 1; at < words.length; at += width) calls.push(callOf(splitting.each, words, at, at + width));
+  return { calls, isWrite, isAtomic: name === "mset" && calls.length > 1, join: splitting.join };
+}
+
+export function checkArity(name: string, { length }: Words, arity: number): void {
+  if (arity < 0 ? length < -arity : length !== arity) wrongArity(name);
+}
+
+function callOf(name: string, words: Words, keyAt: number, end: number): Call {
+  return { name, key: nameOf(words[keyAt] ?? "", "a key"), args: words.slice(keyAt + 1, end) };
+}
+
+function onlyReply([reply = null]: readonly Reply[]): Reply {
+  return reply;
+}
+
+function orFirstError(join: Plan["join"]): Plan["join"] {
+  return (replies) => replies.find(isError) ?? join(replies);
+}
+
+function withoutWrongType(reply: Reply): Reply {
+  return isError(reply) && reply.error.startsWith("WRONGTYPE") ? null : reply;
+}
+
+function ofSets(combine: (sets: readonly ReadonlySet<string>[]) => string[]): Splitting {
+  const setsOf = (replies: readonly Reply[]): Set<string>[] =>
+    replies.map((reply) => new Set((reply as { readonly set: readonly string[] }).set));
+  return {
+    each: "smembers",
+    join: orFirstError((replies) => ({ set: [...new Set(combine(setsOf(replies)))].sort() })),
+  };
+}

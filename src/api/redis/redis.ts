@@ -1,0 +1,19 @@
+import type { Closer } from "../../storage/close-all.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
+import { READS, WRITES } from "./shard-ops.ts";
+
+// The Redis protocol, for sessions, caches and counters. A command takes this path:
+//
+//   connection.ts → command-reader.ts → session.ts → plans.ts (one call for each key) → routing.ts → holder.ts → key-commands/
+//
+// layout.ts says how Redis' values are stored as records.
+
+/** Serves the calls of other nodes, and returns the function that opens this node's port, if `redis.bind` is set. */
+export function serveRedis(parts: GatewayParts): (closers: Closer[]) => Promise<void> {
+  parts.db.router.serve(READS);
+  parts.db.router.serve(WRITES);
+  return async (closers) => {
+    const bind = parts.config.settings["redis.bind"];
+    if (bind) closers.push(await (await import("./listener.ts")).listen(parts, bind));
+  };
+}

@@ -1,0 +1,71 @@
+import { INTERNAL, problemOf } from "../../db/api.ts";
+import type { Env } from "../../runtime/env/env.ts";
+import type { Words } from "./command-reader.ts";
+import { binaryOfText, ReplyError } from "./replies.ts";
+
+// The errors for commands that Starling doesn't serve, and for the database's refusals.
+
+const REFUSED: readonly (readonly [names: RegExp, reason: string])[] = [
+  [/^(?:b[lrz]\w*(?:pop|move)\w*|wait(?:aof)?)$/, "blocking calls need one node that orders all clients"],
+  [
+    /^(?:[lr](?:push|pop)x?|rpoplpush|l(?:index|insert|len|move|mpop|pos|range|rem|set|trim)|sort(?:_ro)?)$/,
+    "lists have one order, and concurrent pops in two regions would take the same item",
+  ],
+  [
+    /^(?:z(?:add|card|count|diff|incrby|inter|lexcount|mpop|mscore|pop|rand|range|rank|rem|rev|scan|score|union)|geo)\w*$/,
+    "sorted sets have no data type here",
+  ],
+  [
+    /^x(?:ack|add|autoclaim|claim|del|group|info|len|pending|range|read|revrange|setid|trim)\w*$/,
+    "streams have one order, which regions that write concurrently can't agree on; see the change feed",
+  ],
+  [/^(?:eval(?:sha)?(?:_ro)?|script|fcall(?:_ro)?|function)$/, "scripts would not be atomic across regions"],
+  [/^(?:un)?watch$/, "a node can't watch for writes that other regions have already accepted"],
+  [/^(?:[ps]?(?:un)?subscribe|s?publish|pubsub|monitor)$/, "there is no pub/sub; see the change feed"],
+  [/^(?:getdel|hgetdel|spop|smove)$/, "two regions could take the same value"],
+  [/^(?:append|setrange|[gs]etbit|bit\w+|pf\w+)$/, "concurrent changes inside a string can't be merged"],
+  [/^h?incrbyfloat$/, "counters hold only integers"],
+  [/^(?:rename(?:nx)?|copy|move|swapdb|msetnx|s(?:inter|union|diff)store)$/, "a write can't depend on another key"],
+  [/^h(?:p?expire(?:at|time)?|p?ttl|persist|[gs]etex)$/, "a TTL belongs to a whole key, not to a field"],
+  [
+    /^(?:randomkey|srandmember|hrandfield|sintercard|lcs|object|memory|dump|restore|migrate)$/,
+    "it has no counterpart here",
+  ],
+  [/^flushall$/, "each database is a bucket of its own: use FLUSHDB in each"],
+  [
+    /^(?:acl|bgrewriteaof|bgsave|cluster|command|config|debug|failover|lastsave|latency|module|p?sync|readonly|readwrite|replicaof|role|save|sentinel|shutdown|slaveof|slowlog)$/,
+    "a cluster is operated with the command starling, and clients connect as to a single server",
+  ],
+];
+
+/** @param name in lower case */
+export function unsupported(name: string, [typed = "", ...args]: Words): ReplyError {
+  const reason = REFUSED.find(([names]) => names.test(name))?.[1];
+  if (reason) return new ReplyError(`ERR Starling doesn't support ${name.toUpperCase()}: ${reason}`);
+  let quoted = "";
+  for (const arg of args) if (quoted.length < 128) quoted += `'${arg.slice(0, 128 - quoted.length)}' `;
+  return new ReplyError(`ERR unknown command '${typed.slice(0, 128)}', with args beginning with: ${quoted}`);
+}
+
+/** The codes that clients know, by the type of the problem. */
+const CODES: Readonly<Record<string, string>> = {
+  forbidden: "NOPERM",
+  "wrong-type": "WRONGTYPE",
+  "quota-exceeded": "OOM",
+  "disk-full": "OOM",
+  apart: "CROSSSLOT",
+};
+
+/** The reply for an error. It names the problem's type, as the HTTP API does. An internal error is logged, and the client gets no details. */
+export function errorReply(error: unknown, { log }: Pick<Env, "log">): { readonly error: string } {
+  if (error instanceof ReplyError) return { error: error.message };
+  const problem = problemOf(error)?.problem ?? INTERNAL;
+  if (problem === INTERNAL)
+    log.error("http.failed", {
+      path: "redis",
+      failure: error instanceof Error ? (error.stack ?? error.message) : String(error),
+    });
+  // Only TRYAGAIN promises that nothing was written.
+  const code = CODES[problem.type] ?? (problem.status === 503 ? "TRYAGAIN" : "ERR");
+  return { error: binaryOfText(`${code} ${problem.type}: ${problem.detail}`) };
+}

@@ -1,0 +1,89 @@
+// Replies, and their encoding in RESP 2 and RESP 3.
+//
+// Redis has no text, only bytes. This folder keeps bytes in *binary strings*, with one character for each byte, because these can be
+// compared, matched, used as keys of maps, and sent to other nodes as JSON.
+
+export type Reply =
+  | null
+  /** A bulk string. */
+  | string
+  | number
+  | readonly Reply[]
+  /** An integer that may be too large for a number. */
+  | { readonly integer: string }
+  | { readonly status: string }
+  /** Begins with a code in capitals, such as ERR. */
+  | { readonly error: string }
+  | { readonly set: readonly string[] }
+  /** Keys and values in turns. */
+  | { readonly map: readonly Reply[] };
+
+export const OK: Reply = { status: "OK" };
+
+/** An error whose message is sent to the client as it is. */
+export class ReplyError extends Error {
+  override name = "ReplyError";
+}
+
+export function isError(reply: Reply): reply is { readonly error: string } {
+  return typeof reply === "object" && reply !== null && "error" in reply;
+}
+
+export function binaryOf(bytes: Uint8Array): string {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
+}
+
+/** The bytes have their own memory, so that a stored value keeps no other bytes alive. */
+export function bytesOf(binary: string): Uint8Array {
+  return new Uint8Array(Buffer.from(binary, "latin1"));
+}
+
+const NOT_ASCII = /[^\0-\x7f]/;
+
+/** The UTF-8 of a text. */
+export function binaryOfText(text: string): string {
+  return NOT_ASCII.test(text) ? Buffer.from(text).toString("latin1") : text;
+}
+
+/** Null if the bytes are not UTF-8. */
+export function textOf(binary: string): string | null {
+  if (!NOT_ASCII.test(binary)) return binary;
+  const text = Buffer.from(binary, "latin1").toString();
+  return binaryOfText(text) === binary ? text : null;
+}
+
+export function encodeReply(reply: Reply, version: 2 | 3): string {
+  if (reply === null) return version === 3 ? "_\r\n" : "$-1\r\n";
+  if (typeof reply === "string") return `$${reply.length}\r\n${reply}\r\n`;
+  if (typeof reply === "number") return `:${reply}\r\n`;
+  if ("status" in reply) return `+${reply.status}\r\n`;
+  if ("integer" in reply) return `:${reply.integer}\r\n`;
+  // An error may quote a client's bytes, which must not end the line.
+  if ("error" in reply) return `-${reply.error.replaceAll(/[\r\n]/g, " ")}\r\n`;
+  const items = itemsOf(reply);
+  let head = `*${items.length}`;
+  if (version === 3 && "set" in reply) head = `~${items.length}`;
+  if (version === 3 && isMap(reply)) head = `%${items.length / 2}`;
+  return `${head}\r\n${items.map((item) => encodeReply(item, version)).join("")}`;
+}
+
+type Aggregate = Extract<Reply, readonly Reply[] | { set: unknown } | { map: readonly Reply[] }>;
+
+function isMap(reply: Aggregate): reply is { readonly map: readonly Reply[] } {
+  return Object.hasOwn(reply, "map");
+}
+
+function itemsOf(reply: Aggregate): readonly Reply[] {
+  return "set" in reply ? reply.set : isMap(reply) ? reply.map : reply;
+}
+
+/** What a reply takes in memory besides its strings. */
+const ITEM_BYTES = 24;
+
+/** About how much memory a reply takes. */
+export function sizeOf(reply: Reply): number {
+  if (typeof reply === "string") return ITEM_BYTES + reply.length;
+  if (typeof reply !== "object" || reply === null || "status" in reply || "integer" in reply) return ITEM_BYTES;
+  if ("error" in reply) return sizeOf(reply.error);
+  return itemsOf(reply).reduce((sum: number, item) => sum + sizeOf(item), ITEM_BYTES);
+}

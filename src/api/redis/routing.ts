@@ -1,0 +1,71 @@
+import { IDS_LEVEL } from "../../../crdt/index.ts";
+import { needsLevel } from "../../core/metadata/state.ts";
+import { type Context, LEVEL_MS, mustBeTogether, problemOf, type Router } from "../../db/api.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
+import type { Call, ShardCalls } from "./plans.ts";
+import { errorReply } from "./refusals.ts";
+import type { Reply } from "./replies.ts";
+import { READS, WRITES } from "./shard-ops.ts";
+
+// Sends calls to the shards of their keys, and puts the replies back in order.
+
+/** A move closes a bucket for a moment. Clients of Redis don't retry, so the node does, this often and for up to LEVEL_MS. */
+const RETRY_MS = 50;
+const WHILE_MOVING: ReadonlySet<string | undefined> = new Set(["bucket-closed", "moved"]);
+
+export interface Calls extends ShardCalls {
+  readonly isWrite: boolean;
+}
+
+/** Resolves with a reply for each call. Rejects if the calls are atomic and none was applied, or if that is unknown. */
+export function route(router: Router, context: Context, request: Calls): Promise<Reply[]> {
+  if (request.isAtomic) return retrying(router, () => sendToOneShard(router, context, request));
+  return perShard(router, request, (part) =>
+    // After a move, the keys of one part may be in several shards.
+    retrying(router, () => sendToOneShard(router, context, part)).catch((error: unknown) => {
+      if (problemOf(error)?.problem.type === "apart") return route(router, context, part);
+      const reply = errorReply(error, router.everywhere.env);
+      return part.calls.map(() => reply);
+    }),
+  );
+}
+
+function perShard(router: Router, request: Calls, send: (part: Calls) => Promise<Reply[]>): Promise<Reply[]> {
+  const { bucket, calls } = request;
+  if (calls.length === 1 || !router.everywhere.plane.state?.homes.size) return send(request);
+  const parts = new Map<number, number[]>();
+  for (const [at, { key }] of calls.entries()) {
+    const { number } = router.shardOf({ bucket, key });
+    parts.set(number, [...(parts.get(number) ?? []), at]);
+  }
+  const replies: Reply[] = calls.map(() => null);
+  const sendPart = async (places: readonly number[]): Promise<void> => {
+    const received = await send({ ...request, calls: places.map((at) => calls[at] as Call) });
+    for (const [i, at] of places.entries()) replies[at] = received[i] ?? null;
+  };
+  return Promise.all([...parts.values()].map(sendPart)).then(() => replies);
+}
+
+function sendToOneShard(router: Router, context: Context, request: Calls): Promise<Reply[]> {
+  const { everywhere } = router;
+  const { bucket, calls, isWrite } = request;
+  const shard = router.shardOf({ bucket, key: calls[0]?.key ?? "" });
+  if (router.everywhere.plane.state?.homes.size) {
+    const keys = calls.map(({ key }) => ({ bucket, key }));
+    mustBeTogether(everywhere, "the keys of a transaction or an MSET", keys);
+    if (shard.number !== everywhere.shard.number)
+      needsLevel(everywhere.plane.state, IDS_LEVEL, "Redis commands in a home");
+  }
+  return router.one(shard, isWrite ? WRITES : READS, context, request);
+}
+
+async function retrying(router: Router, attempt: () => Promise<Reply[]>): Promise<Reply[]> {
+  for (let waitedMs = 0; ; waitedMs += RETRY_MS) {
+    try {
+      return await attempt();
+    } catch (error) {
+      if (waitedMs >= LEVEL_MS || !WHILE_MOVING.has(problemOf(error)?.problem.type)) throw error;
+      await sleep(router.everywhere.env.timers, RETRY_MS);
+    }
+  }
+}

@@ -1,0 +1,219 @@
+import { MAX_GROUP } from "../../../crdt/index.ts";
+import type { GatewayParts } from "../gateway/gateway.ts";
+import { fail, keywordOf } from "./arguments.ts";
+import type { Client } from "./client.ts";
+import { WORD_BYTES, type Words } from "./command-reader.ts";
+import { CONNECTION_COMMANDS, type Server } from "./connection-commands.ts";
+import { type Call, checkArity, type Plan, planOf } from "./plans.ts";
+import { errorReply, unsupported } from "./refusals.ts";
+import { isError, OK, type Reply, ReplyError, sizeOf } from "./replies.ts";
+import { route } from "./routing.ts";
+
+// Runs one client's commands in their order. Consecutive writes of a pipeline share one commit, and consecutive reads run together.
+
+/** How many reads run together. Each may load a record of several megabytes. */
+const READS_AT_ONCE = 16;
+/** Commands stop joining a batch at this size. */
+const BATCH_BYTES = 2 ** 20;
+
+export interface SessionParts extends Pick<GatewayParts, "db" | "config" | "env" | "requests"> {
+  readonly server: Server;
+}
+
+export interface Output {
+  send(reply: Reply): void;
+  /** Reports the memory of replies that can't be sent yet. False if the connection was closed for it. */
+  hold(bytes: number): boolean;
+  close(): void;
+}
+
+/** The commands between MULTI and EXEC. */
+interface Transaction {
+  readonly plans: Plan[];
+  calls: number;
+  bytes: number;
+  hasFailed: boolean;
+}
+
+export class Session {
+  readonly #parts: SessionParts;
+  readonly #client: Client;
+  readonly #output: Output;
+  /** Commands that were admitted and have not run yet: only reads, or only writes. */
+  #batch: Plan[] = [];
+  #batchBytes = 0;
+  #transaction: Transaction | null = null;
+
+  constructor(parts: SessionParts, client: Client, output: Output) {
+    this.#parts = parts;
+    this.#client = client;
+    this.#output = output;
+  }
+
+  /** The memory of the commands that wait here. */
+  get bytes(): number {
+    return this.#batchBytes + (this.#transaction?.bytes ?? 0);
+  }
+
+  /** Takes the next command. If it returns a promise, the caller must wait for it. The command may run only at the next `flush`. */
+  take(words: Words): Promise<void> | null {
+    const name = keywordOf(words[0] ?? "");
+    let plan: Plan | null;
+    try {
+      plan = planOf(name, words);
+      if (plan) this.#client.admit(words, plan);
+    } catch (error) {
+      return this.#afterBatch(() => Promise.reject(error));
+    }
+    if (!plan) return this.#afterBatch(() => this.#runWithoutKeys(name, words));
+    const admitted = plan;
+    if (this.#transaction) return this.#afterBatch(async () => this.#queue(admitted, words));
+    if (this.#batch.length > 0 && !this.#fitsBatch(plan)) return this.flush().then(() => this.#add(admitted, words));
+    this.#add(plan, words);
+    return null;
+  }
+
+  #add(plan: Plan, words: Words): void {
+    this.#batch.push(plan);
+    this.#batchBytes += bytesOf(words);
+  }
+
+  #fitsBatch(plan: Plan): boolean {
+    const [first] = this.#batch;
+    if (first?.isWrite !== plan.isWrite || first.isAtomic || plan.isAtomic) return false;
+    return this.#batch.length < this.#callsAtOnce(plan.isWrite) && this.#batchBytes < BATCH_BYTES;
+  }
+
+  /** A write that may need a majority runs by itself. */
+  #callsAtOnce(isWrite: boolean): number {
+    return isWrite ? (this.#needsMajority ? 1 : MAX_GROUP) : READS_AT_ONCE;
+  }
+
+  get #needsMajority(): boolean {
+    return this.#parts.config.settings["redis.set_nx"] === "majority";
+  }
+
+  /** Runs the commands that wait, and sends their replies. Never rejects. */
+  async flush(): Promise<void> {
+    const plans = this.#batch;
+    const [first] = plans;
+    if (!first) return;
+    this.#batch = [];
+    const startedMs = this.#parts.env.clock.monotonicMs();
+    let replies: readonly Reply[];
+    try {
+      replies = await this.#run(plans, first);
+    } catch (error) {
+      const reply = errorReply(error, this.#parts.env);
+      replies = plans.map(() => reply);
+    }
+    this.#batchBytes = 0;
+    for (const reply of replies) this.#send(reply, first.isWrite, startedMs);
+  }
+
+  /** Resolves with a reply for each plan. */
+  async #run(plans: readonly Plan[], { isWrite, isAtomic }: Pick<Plan, "isWrite" | "isAtomic">): Promise<Reply[]> {
+    const [context, { bucket }, needsMajority] = [this.#client.newContext(), this.#client, this.#needsMajority];
+    const all: Call[] = [];
+    for (const plan of plans) for (const call of plan.calls) all.push(call);
+    if (isAtomic && all.length > MAX_GROUP) throw tooManyKeys();
+    const step = isAtomic ? all.length : this.#callsAtOnce(isWrite);
+    const replies: Reply[] = [];
+    for (let [at, heldBytes] = [0, 0]; at < all.length; at += step) {
+      if (heldBytes > 0 && !this.#output.hold(heldBytes)) return [];
+      const calls = all.slice(at, at + step);
+      const part = await route(this.#parts.db.router, context, { bucket, calls, isWrite, isAtomic, needsMajority });
+      replies.push(...part);
+      heldBytes += sizeOf(part);
+    }
+    let next = 0;
+    return plans.map(({ calls, join }) => {
+      next += calls.length;
+      return join(replies.slice(next - calls.length, next));
+    });
+  }
+
+  /** Runs something by itself, and sends its reply or its error. */
+  async #afterBatch(run: () => Promise<Reply | undefined>): Promise<void> {
+    await this.flush();
+    const startedMs = this.#parts.env.clock.monotonicMs();
+    const reply = await run().catch((error: unknown) => {
+      if (this.#transaction) this.#transaction.hasFailed = true;
+      return errorReply(error, this.#parts.env);
+    });
+    if (reply !== undefined) this.#send(reply, false, startedMs);
+  }
+
+  /** Undefined if the connection has ended. */
+  async #runWithoutKeys(name: string, words: Words): Promise<Reply | undefined> {
+    const client = this.#client;
+    // A web page can make a browser send a request to this port, with commands in its body.
+    if (name === "quit" || name === "post" || name === "host:") {
+      if (name === "quit") this.#output.send(OK);
+      this.#output.close();
+      return undefined;
+    }
+    const command = CONNECTION_COMMANDS.get(name);
+    if (!command && !["multi", "exec", "discard", "reset"].includes(name)) throw unsupported(name, words);
+    checkArity(name, words, command?.arity ?? 1);
+    if (name === "reset") {
+      this.#transaction = null;
+      client.reset();
+      return { status: "RESET" };
+    }
+    if (!command?.isLogin) client.admit(words, null);
+    if (!command) return this.#controlTransaction(name);
+    if (this.#transaction && !command.isInert) fail(`${name.toUpperCase()} can't be in a transaction`);
+    const running = (async (): Promise<Reply> => command.run(words.slice(1), client, this.#parts.server))();
+    if (!this.#transaction) return running;
+    const reply = await running.catch((error: unknown) => errorReply(error, this.#parts.env));
+    return this.#queue({ calls: [], isWrite: false, isAtomic: false, join: () => reply }, words);
+  }
+
+  async #controlTransaction(name: string): Promise<Reply> {
+    const transaction = this.#transaction;
+    if (name === "multi") {
+      if (transaction) fail("Command 'multi' not allowed inside a transaction");
+      this.#transaction = { plans: [], calls: 0, bytes: 0, hasFailed: false };
+      return OK;
+    }
+    if (!transaction) fail(`${name.toUpperCase()} without MULTI`);
+    this.#transaction = null;
+    if (name === "discard") return OK;
+    if (transaction.hasFailed) throw new ReplyError("EXECABORT Transaction discarded because of previous errors.");
+    // Reads go through the writer, too, so that they see the transaction's writes and no others.
+    return this.#run(transaction.plans, { isWrite: true, isAtomic: true });
+  }
+
+  #queue(plan: Plan, words: Words): Reply {
+    const transaction = this.#transaction as Transaction;
+    const { bodyBytes } = this.#parts.config.limits;
+    if (transaction.calls + Math.max(1, plan.calls.length) > MAX_GROUP) throw tooManyKeys();
+    if (transaction.bytes + bytesOf(words) > bodyBytes)
+      fail(`a transaction has at most ${bodyBytes} bytes (limits.body_bytes)`);
+    transaction.plans.push(plan);
+    transaction.calls += Math.max(1, plan.calls.length);
+    transaction.bytes += bytesOf(words);
+    return { status: "QUEUED" };
+  }
+
+  #send(reply: Reply, isWrite: boolean, startedMs: number): void {
+    const { requests, env } = this.#parts;
+    requests.note("redis", isWrite ? "POST" : "GET", statusOf(reply), (env.clock.monotonicMs() - startedMs) / 1_000);
+    this.#output.send(reply);
+  }
+}
+
+function bytesOf(words: Words): number {
+  return words.reduce((sum, { length }) => sum + length + WORD_BYTES, 0);
+}
+
+function tooManyKeys(): ReplyError {
+  return new ReplyError(`ERR a transaction or an MSET has at most ${MAX_GROUP} commands or keys`);
+}
+
+/** Metrics count replies by the statuses of HTTP, so that the alarms about failed requests cover this port, too. */
+function statusOf(reply: Reply): number {
+  if (!isError(reply)) return 200;
+  return reply.error.startsWith("TRYAGAIN") ? 503 : reply.error.startsWith("ERR internal") ? 500 : 400;
+}
