@@ -8,7 +8,7 @@ import { openSqliteStore } from "../src/storage/sqlite/store.ts";
 import { commitOf } from "../src/storage/store.ts";
 import { type Figure, machineLine, median, type Report } from "./machine.ts";
 import { answers, cpuSecondsOf, sleep, until } from "./member.ts";
-import { type BenchNode, importStored, withNodes } from "./nodes.ts";
+import { type BenchNode, importStored, sumOf, withNodes } from "./nodes.ts";
 import { openLoop } from "./open-loop.ts";
 import { planOf, progress } from "./plan.ts";
 
@@ -140,13 +140,6 @@ async function secondsOfRequest(nodes: readonly BenchNode[]): Promise<number> {
 /** The bytes in both directions on the links that these nodes have opened, since their starts. */
 function linkBytes(nodes: readonly BenchNode[]): Promise<number> {
   return sumOf(nodes, "starling_peer_(?:sent|received)_bytes_total");
-}
-
-async function sumOf(nodes: readonly BenchNode[], metric: string): Promise<number> {
-  const texts = await Promise.all(nodes.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()));
-  const samples = [...texts.join("\n").matchAll(new RegExp(`^${metric}(?:\\{.*\\})? (\\S+)$`, "gm"))];
-  if (samples.length === 0) throw new Error(`the nodes have no metric ${metric}`);
-  return samples.reduce((sum, [, value]) => sum + Number(value), 0);
 }
 
 function recordsAt(node: BenchNode): Promise<number> {

@@ -16,26 +16,25 @@ const SWITCH = { type: "boolean" } as const;
 /** V8 compiles a node's code for about so many writes. A time would mean other counts on other machines. */
 const WARM_UP = [100_000, 2_000] as const;
 const CLUSTER_WARM_UP = [60_000, 1_000] as const;
+/** A node flushes a write after 10 s at the latest. */
+const SETTLE_SECONDS = [11, 1] as const;
 
 export const CATALOG = {
   import: { sizes: { rounds: [3, 1], recordsMax: [1_000_000, 10_000] } },
   http: {
     sizes: {
-      stored: [20_000, 2_000],
-      warmUp: WARM_UP,
-      clusterWarmUp: CLUSTER_WARM_UP,
-      shortWarmUp: [15_000, 500],
-      seconds: [30, 3],
-      shortSeconds: [8, 1],
-      turns: [4, 1],
-      turnSeconds: [2, 1],
-      settleSeconds: [5, 1],
+      stored: WARM_UP,
+      clusterStored: [40_000, 500],
+      requests: [48_000, 960],
+      turns: [8, 2],
+      settleSeconds: SETTLE_SECONDS,
+      restSeconds: [36, 1],
     },
   },
   secured: { sizes: { stored: [20_000, 1_000], warmUp: WARM_UP, turns: [10, 2], turnSeconds: [3, 1] } },
   flood: { sizes: { seconds: [60, 3], rounds: [3, 1], packetsPerSecond: [20_000, 20_000], warmUp: [1_000, 200] } },
   storage: { sizes: { rounds: [3, 1], rows: [60_000, 4_000] } },
-  visibility: { sizes: { writes: [400, 40] } },
+  visibility: { sizes: { writes: [2_000, 40], warmUp: [10_000, 200] } },
   swim: {
     sizes: {
       crashes: [4_000, 100],
@@ -59,7 +58,8 @@ export const CATALOG = {
   },
   quorum: { sizes: { seconds: [120, 6], warmUp: [3_000, 300] } },
   aging: { sizes: { runs: [26_000, 1_000], stored: [200_000, 2_000], starts: [3, 1], seconds: [20, 2] } },
-  join: { sizes: { mib: [2_048, 200] } },
+  join: { sizes: { records: [10_000_000, 10_000], warmUp: [10_000, 200] }, options: { data: TEXT } },
+  sizing: { sizes: { writes: [10_000, 200], shardsMax: [128, 16], settleSeconds: SETTLE_SECONDS } },
   quiet: { sizes: { seconds: [600, 20] } },
   editors: { sizes: { edits: [200, 20] } },
   killed: { sizes: { kills: [100, 3] } },
@@ -120,11 +120,11 @@ export const CATALOG = {
   },
   persons: {
     // A stream has one heartbeat in 15 s.
-    sizes: { persons: [1_000, 100], writes: [600, 100], idleSeconds: [15, 2] },
+    sizes: { persons: [1_000, 100], warmUp: [20_000, 200], writes: [3_000, 100], idleSeconds: [15, 2] },
     options: { changes: SWITCH, "live-query": SWITCH },
   },
   schemas: { sizes: { writes: [20_000, 2_000], rounds: [9, 3] } },
-  large: { sizes: { adds: [500, 50] } },
+  large: { sizes: { warmUp: [20_000, 200], adds: [2_000, 50], settleSeconds: SETTLE_SECONDS } },
   before: {
     sizes: {
       rounds: [5, 1],

@@ -1,28 +1,18 @@
-import type { Cost } from "./cost.ts";
-import { type HttpReport, rounded } from "./http-report.ts";
+import { type HttpReport, type Row, summaryOf } from "./http-report.ts";
+import { rounded } from "./machine.ts";
 
-// The cost of a write as bars: a row for each system, and a panel for each measure.
-
-interface Panel {
-  readonly title: string;
-  readonly hint: string;
-  of(cost: Cost): number;
-}
-
-const PANELS: readonly Panel[] = [
-  { title: "processor time, µs", hint: "less is better", of: ({ processorUs }) => processorUs },
-  { title: "writes a second", hint: "more is better", of: ({ perSecond }) => perSecond },
-  { title: "p99, ms", hint: "less is better", of: ({ p99Ms }) => p99Ms },
-  { title: "kB to disk", hint: "less is better", of: ({ diskBytes }) => diskBytes / 1_000 },
-];
+// The summary of the benchmark `http` as bars: a panel for each measure, with a bar for each system.
 
 const MARGIN = 20;
-const PANELS_LEFT = 160;
-const PANEL_WIDTH = 180;
+const PANELS_LEFT = 120;
+const PANELS_TOP = 70;
+const PANEL_WIDTH = 190;
+const PANELS_ACROSS = 4;
 /** The rest of a panel is for the bar's figure. */
 const BAR_WIDTH_MAX = 110;
-const ROWS_TOP = 100;
-const ROW_HEIGHT = 30;
+const HEAD_HEIGHT = 30;
+const BAR_HEIGHT = 26;
+const GAP = 34;
 
 /** The chart has its own background. A page may be dark while the system that picks these colours is light. */
 const STYLE = `
@@ -41,39 +31,45 @@ const STYLE = `
     .peer { fill: #656c76 }
   }`;
 
-export const CHART_TITLE = "A durable write of a new key at one node";
+const TITLE = "One node beside PostgreSQL and etcd, with the same records";
 
 const escaped = (text: string): string => text.replaceAll("&", "&amp;").replaceAll("<", "&lt;");
-const topOf = (row: number): number => ROWS_TOP + row * ROW_HEIGHT;
 
 function label(x: number, y: number, text: string, kind = ""): string {
   return `<text x="${x}" y="${y}"${kind && ` class="${kind}"`}>${escaped(text)}</text>`;
 }
 
-function panel({ title, hint, of }: Panel, left: number, costs: readonly Cost[]): string[] {
-  const most = Math.max(...costs.map(of));
-  const bars = costs.flatMap((cost, row) => {
-    const width = Math.max(1, Math.round((BAR_WIDTH_MAX * of(cost)) / most));
+function panel({ title, unit, values }: Row, left: number, top: number): string[] {
+  const most = Math.max(...values);
+  const bars = values.flatMap((value, i) => {
+    const [width, y] = [Math.round((BAR_WIDTH_MAX * value) / most) || 1, top + HEAD_HEIGHT + i * BAR_HEIGHT];
     return [
-      `<rect x="${left}" y="${topOf(row)}" width="${width}" height="20" rx="2" class="${row === 0 ? "ours" : "peer"}"/>`,
-      label(left + width + 6, topOf(row) + 15, rounded(of(cost)), row === 0 ? "strong" : ""),
+      `<rect x="${left}" y="${y}" width="${width}" height="20" rx="2" class="${i === 0 ? "ours" : "peer"}"/>`,
+      label(left + width + 6, y + 15, rounded(value), i === 0 ? "strong" : ""),
     ];
   });
-  return [label(left, ROWS_TOP - 30, title, "strong"), label(left, ROWS_TOP - 13, hint, "faint"), ...bars];
+  return [label(left, top, title, "strong"), label(left, top + 17, unit, "faint"), ...bars];
 }
 
 /** Returns an SVG. */
-export function chartOf({ machine, warning, results: { writes } }: HttpReport): string {
-  const [width, height] = [PANELS_LEFT + PANELS.length * PANEL_WIDTH, topOf(writes.length) + 34];
+export function chartOf({ machine, warning, results }: HttpReport): string {
+  const { names, rows } = summaryOf(results);
+  const topOf = (line: number): number => PANELS_TOP + line * (HEAD_HEIGHT + names.length * BAR_HEIGHT + GAP);
+  const lines = Math.ceil(rows.length / PANELS_ACROSS);
+  const [width, height] = [PANELS_LEFT + PANELS_ACROSS * PANEL_WIDTH, topOf(lines)];
+  const namesOf = (line: number): string[] =>
+    names.map((name, i) => label(MARGIN, topOf(line) + HEAD_HEIGHT + i * BAR_HEIGHT + 15, name, i ? "" : "strong"));
   return [
     `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" viewBox="0 0 ${width} ${height}" role="img">`,
-    `<title>${CHART_TITLE}</title>`,
+    `<title>${TITLE}</title>`,
     `<style>${STYLE}\n</style>`,
     `<rect x="0.5" y="0.5" width="${width - 1}" height="${height - 1}" rx="6" class="paper"/>`,
-    label(MARGIN, 34, warning ? `${CHART_TITLE} (${warning})` : CHART_TITLE, "title"),
-    ...writes.map(({ name }, row) => label(MARGIN, topOf(row) + 15, name, row === 0 ? "strong" : "")),
-    ...PANELS.flatMap((one, i) => panel(one, PANELS_LEFT + i * PANEL_WIDTH, writes)),
-    label(MARGIN, height - 16, machine, "faint"),
+    label(MARGIN, 34, warning ? `${TITLE} (${warning})` : TITLE, "title"),
+    ...Array.from({ length: lines }, (_, line) => namesOf(line)).flat(),
+    ...rows.flatMap((row, i) =>
+      panel(row, PANELS_LEFT + (i % PANELS_ACROSS) * PANEL_WIDTH, topOf(Math.floor(i / PANELS_ACROSS))),
+    ),
+    label(MARGIN, height - 16, `Shorter bars are better. ${machine}`, "faint"),
     "</svg>\n",
   ].join("\n");
 }

@@ -5,13 +5,14 @@ import { progress } from "./plan.ts";
 
 // What a request costs its server, by the accounts of Linux.
 
-export interface Server {
+export interface Processes {
   readonly name: string;
   /** Their threads and child processes count, too. */
   readonly processes: readonly { readonly pid: number }[];
+}
+
+export interface Server extends Processes {
   readonly load: Load;
-  /** Makes it do work that it would put off for minutes. */
-  flush?(): Promise<void>;
 }
 
 /** Time and bytes are those for each request. */
@@ -34,16 +35,11 @@ const LOOKS_MAX = 30;
 
 /** Loads all servers during the same seconds, so that each change of the machine's speed falls on all alike. The accounts are read
  *  while the servers are idle: work that follows an answer counts. */
-export async function costsOf(
-  servers: readonly Server[],
-  seconds: number,
-  settleSeconds: number,
-  run = atOnce,
-): Promise<Cost[]> {
+export async function costsOf(servers: readonly Server[], seconds: number, settleSeconds: number): Promise<Cost[]> {
   await settle(servers, settleSeconds);
   const started = servers.map((server) => ({ server, before: usageOf(server) }));
   const loads = servers.map(({ load }) => load);
-  const measured = await run(loads, seconds);
+  const measured = await atOnce(loads, seconds);
   await settle(servers, settleSeconds);
   return started.map(({ server, before }, i) => {
     const seen = measured[i] as Measured;
@@ -58,8 +54,8 @@ export async function costsOf(
 }
 
 /** Waits for the timers that start late work, and then for the end of that work. */
-async function settle(servers: readonly Server[], seconds: number): Promise<void> {
-  await Promise.all([...servers.map((server) => server.flush?.()), sleep(1_000 * seconds - LOOK_MS)]);
+export async function settle(servers: readonly Processes[], seconds: number): Promise<void> {
+  await sleep(Math.max(0, 1_000 * seconds - LOOK_MS));
   let busy: string[] = [];
   for (let look = 0; look < LOOKS_MAX; look++) {
     const before = servers.map((server) => ({ server, us: usageOf(server).processorUs }));
@@ -74,24 +70,51 @@ async function settle(servers: readonly Server[], seconds: number): Promise<void
   progress(`${busy.join(" and ")} did not become idle, so some work is counted in the wrong measurement`);
 }
 
-function usageOf({ processes }: Server): Usage {
+export function usageOf({ processes }: Processes): Usage {
   const pids = processes.flatMap(({ pid }) => familyOf(pid));
   const sum = (of: (pid: number) => number): number => pids.reduce((total, pid) => total + of(pid), 0);
-  return { processorUs: TICK_US * sum(ticksOf), diskBytes: sum(writtenBytesOf) };
+  return { processorUs: sum(processorUsOf), diskBytes: sum(writtenBytesOf) };
 }
 
+export interface Footprint {
+  readonly residentBytes: number;
+  /** With sockets. */
+  readonly openFiles: number;
+}
+
+/** Of a process and its children. Memory that they share counts once, and so does their program. */
+export function footprintOf({ pid }: { readonly pid: number }): Footprint {
+  const sum = (of: (pid: number) => number): number => familyOf(pid).reduce((total, one) => total + of(one), 0);
+  const ownBytes = sum((one) => bytesIn(one, "smaps_rollup", "Pss_Anon") + bytesIn(one, "smaps_rollup", "Pss_Shmem"));
+  return {
+    residentBytes: ownBytes + bytesIn(pid, "status", "RssFile"),
+    openFiles: sum((one) => unlessGone(() => readdirSync(`/proc/${one}/fd`).length, 0)),
+  };
+}
+
+/** The most resident memory since the process started. */
+export const peakBytesOf = ({ pid }: { readonly pid: number }): number => bytesIn(pid, "status", "VmHWM");
+
+function bytesIn(pid: number, file: string, field: string): number {
+  return 1_024 * Number(new RegExp(`^${field}:\\s*(\\d+) kB`, "m").exec(read(pid, file))?.[1] ?? 0);
+}
+
+const threadsOf = (pid: number): string[] => unlessGone(() => readdirSync(`/proc/${pid}/task`), []);
+
 function familyOf(pid: number): number[] {
-  const threads = unlessGone(() => readdirSync(`/proc/${pid}/task`), []);
-  const children = threads.flatMap((thread) => read(pid, `task/${thread}/children`).match(/\d+/g) ?? []);
+  const children = threadsOf(pid).flatMap((thread) => read(pid, `task/${thread}/children`).match(/\d+/g) ?? []);
   return [pid, ...children.map(Number).flatMap(familyOf)];
 }
 
-/** User and system time, with that of children that have ended. */
-function ticksOf(pid: number): number {
+/** With the time of children that have ended. A process's own ticks are rounded down, which hides much of the work of 64 processes.
+ *  The times of its threads are exact, but leave out threads that have ended. So the larger sum is the better one. */
+function processorUsOf(pid: number): number {
   const fields = read(pid, "stat")
     .replace(/^.*\) /, "")
     .split(" ");
-  return fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0);
+  const ticksUs = (at: number): number => TICK_US * (Number(fields[at] ?? 0) + Number(fields[at + 1] ?? 0));
+  const ofThreads = threadsOf(pid).map((thread) => Number(read(pid, `task/${thread}/schedstat`).split(" ")[0]));
+  return Math.max(ticksUs(11), ofThreads.reduce((sum, ns) => sum + ns, 0) / 1_000) + ticksUs(13);
 }
 
 /** Linux adds the bytes of a child that has ended to those of its parent. */

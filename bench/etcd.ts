@@ -1,7 +1,10 @@
 import { spawn } from "node:child_process";
 import { join } from "node:path";
+import { connectGrpc, field } from "./grpc.ts";
 import { versionOf } from "./machine.ts";
 import { answers, Member, somePort } from "./member.ts";
+import type { System } from "./system.ts";
+import { afterAll } from "./workloads.ts";
 
 /** Throws if etcd is missing. */
 export function etcdVersion(): string {
@@ -41,4 +44,39 @@ export async function withEtcd<T>(
   } finally {
     await Promise.all(members.map((member) => member.stop()));
   }
+}
+
+interface Status {
+  readonly header: { readonly member_id: string };
+  readonly leader: string;
+  readonly dbSizeInUse: string;
+}
+
+async function statusOf({ url }: Member): Promise<Status> {
+  return (await (await fetch(`${url}/v3/maintenance/status`, { method: "POST", body: "{}" })).json()) as Status;
+}
+
+/** etcd over gRPC, as its own clients use it. The leader takes all requests. */
+export async function etcdOf(members: readonly Member[]): Promise<System> {
+  const statuses = await Promise.all(members.map(statusOf));
+  const leader = members[statuses.findIndex(({ header, leader }) => header.member_id === leader)];
+  if (!leader) throw new Error("etcd has no leader");
+  return {
+    name: "etcd",
+    processes: members,
+    async connect() {
+      const { call, close } = await connectGrpc(leader.url);
+      const kv = (method: string, ...fields: Buffer[]) => call(`/etcdserverpb.KV/${method}`, Buffer.concat(fields));
+      return {
+        put: (key, value) => kv("Put", field(1, key), field(2, value)),
+        get: (key) => kv("Range", field(1, key)),
+        scan: (prefix, limit) => kv("Range", field(1, prefix), field(2, afterAll(prefix)), field(3, limit)),
+        close,
+      };
+    },
+    async storedBytes() {
+      const bytes = Number((await statusOf(leader)).dbSizeInUse);
+      return { firstDay: bytes, later: bytes };
+    },
+  };
 }

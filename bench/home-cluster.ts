@@ -26,10 +26,11 @@ export async function makeHome(nodes: readonly BenchNode[], home: string, shards
 }
 
 /** Waits until all copies of each shard, and of the data that lives everywhere, have one digest. */
-export async function settle(nodes: readonly BenchNode[]): Promise<void> {
+export async function settle(nodes: readonly Pick<BenchNode, "url">[]): Promise<void> {
   type Status = { digest: string; shards?: { shard: string; digest: string }[] };
   const isSettled = async (): Promise<boolean> => {
-    const ask = async ({ url }: BenchNode) => (await (await fetch(`${url}/cluster/sync/status`)).json()) as Status;
+    const ask = async ({ url }: Pick<BenchNode, "url">) =>
+      (await (await fetch(`${url}/cluster/sync/status`)).json()) as Status;
     const all = await Promise.all(nodes.map(ask));
     const copies = all.flatMap(({ digest, shards = [] }) => [{ shard: "everywhere", digest }, ...shards]);
     const digests = new Map(copies.map(({ shard, digest }) => [shard, digest]));

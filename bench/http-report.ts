@@ -1,106 +1,132 @@
-import type { Cost } from "./cost.ts";
-import type { Figure, Report } from "./machine.ts";
+import type { Footprint } from "./cost.ts";
+import { type Figure, markdownTable, type Report, rounded } from "./machine.ts";
 
-// What the benchmark `http` has found, as figures and as the manual's tables.
+// What the benchmark `http` has found, as figures and as tables. In each list of systems, Starling is the first.
 
-export type Pace = Pick<Cost, "name" | "perSecond" | "p50Ms" | "p99Ms">;
+export const LOADS = {
+  put: "PUT, one client",
+  get: "GET, one client",
+  scan: "scan of 100, one client",
+  puts: "PUT, 64 clients",
+  gets: "GET, 64 clients",
+  putOfThree: "PUT, one client, three nodes",
+  putsOfThree: "PUT, 64 clients, three nodes",
+} as const;
 
-/** Where a list compares systems, Starling is its first entry. */
+/** Of one system under one load. Time and bytes are those for each request. */
+export interface Outcome {
+  readonly name: string;
+  readonly processorUs: number;
+  readonly diskBytes: number;
+  readonly perSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+  /** The share of the time in which the load generator didn't wait for the server. */
+  readonly generatorBusy: number;
+}
+
+export interface Rest extends Footprint {
+  readonly name: string;
+  readonly processorMsPerSecond: number;
+  /** Of one record. */
+  readonly firstDayBytes: number;
+  readonly laterBytes: number;
+}
+
 export interface HttpResults {
+  /** The records of a single node before the loads, and after them. */
   readonly stored: number;
-  readonly writes: readonly Cost[];
-  readonly writesOfThree: readonly Cost[];
-  /** Starling under each workload. */
-  readonly loads: readonly Cost[];
-  readonly reads: readonly Pace[];
-  readonly loopDelayMs: number;
+  readonly records: number;
+  readonly loads: Readonly<Record<string, readonly Outcome[]>>;
+  readonly rest: readonly Rest[];
 }
 
 export interface HttpReport extends Report {
   readonly results: HttpResults;
 }
 
-/** The most processor time that a write at one node should take, beside each peer's. */
-const AIMS: Readonly<Record<string, number>> = { PostgreSQL: 1.2, etcd: 0.65 };
-
-const ratioTo = (peer: Cost, [starling]: readonly Cost[]): number => (starling?.processorUs ?? 0) / peer.processorUs;
-
-export function figuresOf({ writes, writesOfThree, loads, reads, loopDelayMs }: HttpResults): Figure[] {
-  const ofPace = (what: string, { name, perSecond, p99Ms }: Pace): Figure[] => [
-    { name: `${what}, ${name}: rate`, value: perSecond, unit: "req/s" },
-    { name: `${what}, ${name}: p99`, value: p99Ms, unit: "ms" },
-  ];
-  const ofCost = (what: string, cost: Cost): Figure[] => [
-    { name: `${what}, ${cost.name}: processor time`, value: cost.processorUs, unit: "µs" },
-    { name: `${what}, ${cost.name}: to disk`, value: cost.diskBytes / 1_000, unit: "kB" },
-    ...ofPace(what, cost),
-  ];
-  const compared = (what: string, costs: readonly Cost[], aims: typeof AIMS): Figure[] => [
-    ...costs.slice(1).map((peer): Figure => {
-      const atMost = aims[peer.name];
-      return {
-        name: `${what}: processor time, beside ${peer.name}`,
-        value: ratioTo(peer, costs),
-        unit: "×",
-        note: `of ${costs[0]?.requests} and ${peer.requests} writes`,
-        ...(atMost !== undefined && { aim: { atMost } }),
-      };
-    }),
-    ...costs.flatMap((cost) => ofCost(what, cost)),
-  ];
-  return [
-    ...compared("write", writes, AIMS),
-    ...compared("write at three", writesOfThree, {}),
-    ...loads.flatMap((cost) => ofCost("alone", cost)),
-    ...reads.flatMap((pace) => ofPace("read", pace)),
-    { name: "event-loop delay under these loads, p99", value: loopDelayMs, unit: "ms", aim: { atMost: 20 } },
-  ];
+/** One measure, with a value for each system. */
+export interface Row {
+  readonly title: string;
+  readonly unit: string;
+  readonly values: readonly number[];
 }
 
-export function rounded(value: number): string {
-  const digits = value < 10 ? 1 : 0;
-  return value.toLocaleString("en", { minimumFractionDigits: digits, maximumFractionDigits: digits });
-}
+/** A load generator that is busier than this limits the rate. */
+const GENERATOR_BUSY_MAX = 0.8;
+const isLimited = ({ generatorBusy }: Outcome): boolean => generatorBusy > GENERATOR_BUSY_MAX;
 
-function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const line = (cells: readonly string[]): string => `| ${cells.join(" | ")} |`;
-  return [line(head), `|${"---|".repeat(head.length)}`, ...rows.map(line)].join("\n");
-}
-
-const COLUMNS = ["µs of processor time", "a second", "p99 in ms", "kB to disk"];
-
-function cellsOf({ name, processorUs, perSecond, p99Ms, diskBytes }: Cost): string[] {
-  return [name, ...[processorUs, perSecond, p99Ms, diskBytes / 1_000].map(rounded)];
-}
-
-function comparison(title: string, costs: readonly Cost[], aims: typeof AIMS): string {
-  const beside = (peer: Cost): string => {
-    const [ratio, aim] = [ratioTo(peer, costs), aims[peer.name]];
-    return `${ratio.toFixed(2)} ×${aim === undefined ? "" : ` (aim ${aim}${ratio > aim ? ": **missed**" : ""})`}`;
+function restRows(rest: readonly Rest[]): Record<"time" | "memory" | "files" | "firstDay" | "later", Row> {
+  const row = (title: string, unit: string, of: (one: Rest) => number): Row => ({ title, unit, values: rest.map(of) });
+  return {
+    time: row("at rest", "CPU time, ms a second", (one) => one.processorMsPerSecond),
+    memory: row("at rest", "memory, MB", (one) => Math.round(one.residentBytes / 1e6)),
+    files: row("at rest", "open files", (one) => one.openFiles),
+    firstDay: row("a record, first day", "bytes on disk", (one) => one.firstDayBytes),
+    later: row("a record, later", "bytes on disk", (one) => one.laterBytes),
   };
-  const rows = costs.map((cost, i) => [...cellsOf(cost), i === 0 ? "" : beside(cost)]);
-  return table([title, ...COLUMNS, "Starling's processor time beside it"], rows);
+}
+
+/** For the README and the chart. Less is better in each row. */
+export function summaryOf({ loads, rest }: HttpResults): { names: string[]; rows: Row[] } {
+  const row = (title: string, unit: string, of: "p50Ms" | "processorUs"): Row => {
+    return { title, unit, values: (loads[title] ?? []).map((outcome) => outcome[of]) };
+  };
+  const { time, memory, firstDay, later } = restRows(rest);
+  const rows = [
+    ...[LOADS.put, LOADS.get, LOADS.scan].map((load) => row(load, "median latency, ms", "p50Ms")),
+    row(LOADS.puts, "CPU time, µs", "processorUs"),
+  ];
+  return { names: rest.map(({ name }) => name), rows: [...rows, time, memory, firstDay, later] };
+}
+
+export function figuresOf({ loads, rest }: HttpResults): Figure[] {
+  const ofOutcome = (load: string, outcome: Outcome): Figure[] => {
+    const { name, processorUs, p50Ms, p99Ms, perSecond, generatorBusy } = outcome;
+    const busy = `the load generator was busy for ${Math.round(100 * generatorBusy)} % of the time`;
+    const note = isLimited(outcome) ? `${busy}, and limits this rate` : busy;
+    return [
+      { name: `${load}, ${name}: CPU time`, value: processorUs, unit: "µs" },
+      { name: `${load}, ${name}: p50`, value: p50Ms, unit: "ms" },
+      { name: `${load}, ${name}: p99`, value: p99Ms, unit: "ms" },
+      { name: `${load}, ${name}: rate`, value: perSecond, unit: "req/s", note },
+    ];
+  };
+  return [
+    ...Object.entries(loads).flatMap(([load, outcomes]) => outcomes.flatMap((outcome) => ofOutcome(load, outcome))),
+    ...Object.values(restRows(rest)).flatMap(({ title, unit, values }) =>
+      values.map((value, i) => ({ name: `${title}, ${rest[i]?.name}`, value, unit })),
+    ),
+  ];
+}
+
+function tableOf(names: readonly string[], rows: readonly Row[]): string {
+  const cells = rows.map(({ title, unit, values }) => [`${title}: ${unit}`, ...values.map(rounded)]);
+  return markdownTable(["one node", ...names], cells);
+}
+
+export function readmeTable(results: HttpResults): string {
+  const { names, rows } = summaryOf(results);
+  return tableOf(names, rows);
 }
 
 /** For docs/reference/benchmarks.md. */
-export function manualTables({ stored, writes, writesOfThree, loads, reads, loopDelayMs }: HttpResults): string {
-  const readRows = reads.map(({ name, perSecond, p99Ms }) => [name, rounded(perSecond), rounded(p99Ms)]);
+export function manualTables({ stored, records, loads, rest }: HttpResults): string {
+  const cellsOf = (outcome: Outcome): string[] => [
+    outcome.name,
+    ...[outcome.processorUs, outcome.p50Ms, outcome.p99Ms].map(rounded),
+    `${isLimited(outcome) ? "at least " : ""}${rounded(outcome.perSecond)}`,
+    rounded(Math.round(outcome.diskBytes / 100) / 10),
+    `${Math.round(100 * outcome.generatorBusy)} %`,
+  ];
+  const head = ["load", "system", "CPU time, µs", "p50, ms", "p99, ms", "a second", "kB to disk", "generator busy"];
+  const rows = Object.values(LOADS).flatMap((load) =>
+    (loads[load] ?? []).map((outcome, i) => [i === 0 ? load : "", ...cellsOf(outcome)]),
+  );
+  const names = rest.map(({ name }) => name);
   return [
-    comparison("a write at one node", writes, AIMS),
-    comparison("a write at three nodes", writesOfThree, {}),
-    table(["a request at Starling alone", ...COLUMNS], loads.map(cellsOf)),
-    table(["a read at one node", "a second", "p99 in ms"], readRows),
-    `The single node began with ${rounded(stored)} records. Alone under load, its event loop's delay is ${rounded(loopDelayMs)} ms (p99).`,
+    markdownTable(head, rows),
+    tableOf(names, Object.values(restRows(rest))),
+    `Each single node had ${rounded(stored)} records before the loads, and ${rounded(records)} after them.`,
   ].join("\n\n");
-}
-
-export function readmeRows({ writes, reads }: HttpResults): string {
-  const rate = ([starling]: readonly Pace[]): string =>
-    `${rounded(Number(starling?.perSecond.toPrecision(3)))} a second`;
-  const times = writes.filter(({ name }, i) => i === 0 || name in AIMS);
-  return [
-    `| durable PUTs of new keys at one node, as the client library sends them | ${rate(writes)} |`,
-    `| processor time of such a write | ${times.map(({ name, processorUs }) => `${name} ${rounded(processorUs)} µs`).join(", ")} |`,
-    `| GETs at one node | ${rate(reads)} |`,
-  ].join("\n");
 }

@@ -1,59 +1,86 @@
-import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { NODE_FLAGS } from "../src/cli/demo/dev-cluster.ts";
-import { type Cost, costsOf, type Server } from "./cost.ts";
-import { etcdVersion, withEtcd } from "./etcd.ts";
-import { figuresOf, type HttpReport, type HttpResults, type Pace } from "./http-report.ts";
-import { inSlices, inTurns, type Measured, warmUp } from "./load.ts";
-import { machineLine, median } from "./machine.ts";
-import { answers, Member, somePort } from "./member.ts";
-import { importStored, withNodes } from "./nodes.ts";
+import { footprintOf, settle, usageOf } from "./cost.ts";
+import { etcdOf, etcdVersion, withEtcd } from "./etcd.ts";
+import { figuresOf, type HttpReport, type HttpResults, LOADS, type Outcome, type Rest } from "./http-report.ts";
+import { machineLine, percentile } from "./machine.ts";
+import { type Member, sleep } from "./member.ts";
+import { withNodes } from "./nodes.ts";
 import { planOf, progress, UsageError } from "./plan.ts";
 import { postgresVersion, withPostgres } from "./postgres.ts";
-import { ETCD_SCRIPTS, HOT_KEYS, scriptOf, VALUE_BYTES } from "./workloads.ts";
-import { CONNECTIONS, requireWrk, wrk } from "./wrk.ts";
+import { starlingOf } from "./starling.ts";
+import { type Client, type System, send, withClients } from "./system.ts";
+import { newKey, newValue, PADDING, spread, VALUE_BYTES } from "./workloads.ts";
 
-// Question: what does a durable write cost, as the client library sends it? And how many writes and reads does a node answer?
-// Peers: etcd through its JSON gateway, PostgreSQL with a prepared upsert, and the floor of our own stack: Hono with sqlite3 for
-// writes, and Hono without a store for reads.
-// A shared machine changes its speed within seconds. So processor time is measured for all servers during the same seconds, which
-// they share in short slices. Rates and latencies need a load without pauses, and come from turns of some seconds.
-// Run: npm run -s bench -- http [--stored 2000000]   (Linux; needs Debian's wrk, etcd-server and postgresql)
+// Question: what do requests, a node at rest and a stored record cost, beside PostgreSQL and etcd?
+// Each system gets the same requests in its own protocol, so all have the same number of records at each step. A shared machine
+// changes its speed within seconds, so the systems take short turns.
+// Run: npm run -s bench -- http   (Linux; needs Debian's etcd-server and postgresql)
 
 const SIZE = planOf("http").sizes;
-const BUCKET = "bench";
-const STORED = { stored: SIZE.stored };
-const NEW_KEYS = scriptOf("new", BUCKET);
-const GETS = scriptOf("get", BUCKET, STORED);
-const REGIONS = ["eu", "us", "ap"];
+const MANY = 64;
+const SCAN_RECORDS = 100;
+const THREE = ["eu1", "eu2", "eu3"];
 
-const OTHER_LOADS = {
-  "new keys": NEW_KEYS,
-  "new keys, without a session token": scriptOf("new", BUCKET, { hasSession: false }),
-  "hot keys": scriptOf("hot", BUCKET),
-  mixed: scriptOf("mixed", BUCKET, STORED),
-};
+/** The stored keys are in groups with a common prefix, and a scan reads one group. The keys of a group are written far apart. */
+const GROUPS = Math.floor(SIZE.stored / SCAN_RECORDS);
+const storedKey = (n: number): string => spread(n % GROUPS) + spread(n);
+const below = (count: number): number => Math.floor(Math.random() * count);
+
+interface Kind {
+  request(client: Client): Promise<Buffer>;
+  /** How many values a response has. */
+  readonly values: number;
+}
+
+const PUT: Kind = { request: (client) => client.put(newKey(), newValue()), values: 0 };
+const GET: Kind = { request: (client) => client.get(storedKey(below(SIZE.stored))), values: 1 };
+const SCAN: Kind = { request: (client) => client.scan(spread(below(GROUPS)), SCAN_RECORDS), values: SCAN_RECORDS };
+
+interface Load {
+  readonly name: string;
+  readonly kind: Kind;
+  readonly clients: number;
+  /** The requests of one turn. */
+  readonly each: number;
+}
+
+/** @param share of `--requests`. Slow loads get fewer, so that all take about as long */
+function loadOf(name: string, kind: Kind, clients: number, share: number): Load {
+  return { name, kind, clients, each: Math.ceil((share * SIZE.requests) / SIZE.turns) };
+}
+
+const READS = [loadOf(LOADS.get, GET, 1, 1 / 4), loadOf(LOADS.scan, SCAN, 1, 1 / 32), loadOf(LOADS.gets, GET, MANY, 1)];
+const WRITES = [loadOf(LOADS.put, PUT, 1, 1 / 6), loadOf(LOADS.puts, PUT, MANY, 1)];
+const WRITES_OF_THREE = [loadOf(LOADS.putOfThree, PUT, 1, 1 / 16), loadOf(LOADS.putsOfThree, PUT, MANY, 1 / 3)];
 
 export async function run(): Promise<HttpReport> {
-  requireWrk();
-  const peers = [etcdVersion(), postgresVersion(), "Hono with sqlite3 and group commit", "Hono without a store"];
+  if (GROUPS === 0) throw new UsageError(`--stored must be at least ${SCAN_RECORDS}, the records of a scan`);
+  const peers = [etcdVersion(), postgresVersion()];
   const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
   try {
-    const results: HttpResults = { ...(await ofOneNode(dir)), writesOfThree: await ofThreeNodes(dir), ...STORED };
+    progress("starting one node of each system");
+    const ofOne = await withNodes(["eu"], (nodes) =>
+      withEtcd(dir, ["eu"], (members) =>
+        withPostgres(async (postgres) => compareOne([starlingOf(nodes), postgres, await etcdOf(members)])),
+      ),
+    );
+    progress("starting three nodes, and three members of etcd");
+    const ofThree = await withNodes(
+      THREE,
+      (nodes) => withEtcd(dir, THREE, async (members) => compareThree([starlingOf(nodes), await etcdOf(members)])),
+      { region: "eu" },
+    );
+    const results: HttpResults = { ...ofOne, loads: { ...ofOne.loads, ...ofThree } };
     return {
       bench: "http",
-      question: "what does a durable write cost, as the client library sends it?",
+      question: "what do requests, a node at rest and a stored record cost?",
       machine: machineLine(),
       peers,
       method: [
-        `${CONNECTIONS} connections; new random keys, values of ${VALUE_BYTES} bytes, an Idempotency-Key and a session token`,
-        `one node has ${SIZE.stored} imported records and ${SIZE.warmUp} writes behind it; the other systems begin empty`,
-        `processor time and bytes: all loads share ${SIZE.seconds} s in slices of a quarter second, and until they are idle again`,
-        `rates and p99: one at a time, medians of ${SIZE.turns} turns of ${SIZE.turnSeconds} s`,
-        `Starling alone: ${SIZE.shortSeconds} s of each load, one after the other`,
+        `each system begins with ${SIZE.stored} records (three nodes: ${SIZE.clusterStored}); values have ${VALUE_BYTES} bytes`,
+        `all get the same number of requests, in ${SIZE.turns} turns; CPU time counts until they are idle again`,
       ],
       figures: figuresOf(results),
       results,
@@ -63,113 +90,97 @@ export async function run(): Promise<HttpReport> {
   }
 }
 
-function ofOneNode(dir: string): Promise<Omit<HttpResults, "writesOfThree" | "stored">> {
-  progress("starting the servers");
-  return withNodes(["eu"], (nodes) =>
-    withEtcd(dir, ["default"], async (members) => {
-      await importStored(nodes[0] as Member, BUCKET, SIZE.stored);
-      const writes = await withPostgres((postgres) =>
-        withHono("durable-hono.js", [join(dir, "floor.db")], (floor) => {
-          const etcd = serverOf("etcd", members, ETCD_SCRIPTS.new);
-          const peers = [postgres, etcd, serverOf("Hono and sqlite3", [floor], NEW_KEYS)];
-          return compareWrites("one node", serverOf("Starling", nodes, NEW_KEYS), peers, SIZE.warmUp, SIZE.seconds);
-        }),
-      );
-      const loads = await otherLoads(nodes);
-      const loopDelayMs = await loopDelayP99(nodes[0] as Member);
-      return { writes, loads, loopDelayMs, reads: await compareReads(nodes, members) };
-    }),
-  );
+async function compareOne(systems: readonly System[]): Promise<HttpResults> {
+  await fill(systems, SIZE.stored);
+  await warmUpReads(systems);
+  await settle(systems, SIZE.settleSeconds);
+  const loads = await measureAll(systems, [...READS, ...WRITES]);
+  const records = WRITES.reduce((sum, { each }) => sum + each * SIZE.turns, SIZE.stored);
+  return { stored: SIZE.stored, records, loads, rest: await atRest(systems, records) };
 }
 
-function ofThreeNodes(dir: string): Promise<Cost[]> {
-  progress("starting three nodes, and three members of etcd");
-  return withNodes(REGIONS, (nodes) =>
-    withEtcd(dir, REGIONS, (members) => {
-      const [starling, etcd] = [serverOf("Starling", nodes, NEW_KEYS), serverOf("etcd", members, ETCD_SCRIPTS.new)];
-      return compareWrites("three nodes", starling, [etcd], SIZE.clusterWarmUp, Math.ceil(SIZE.seconds / 2));
-    }),
-  );
+async function compareThree(systems: readonly System[]): Promise<HttpResults["loads"]> {
+  await fill(systems, SIZE.clusterStored);
+  await settle(systems, SIZE.settleSeconds);
+  return measureAll(systems, WRITES_OF_THREE);
 }
 
-/** The first member takes all requests. */
-function serverOf(name: string, members: readonly Member[], script: string): Server {
-  return { name, processes: members, load: wrk(members[0]?.url ?? "", script) };
-}
-
-async function compareWrites(
-  what: string,
-  starling: Server,
-  peers: readonly Server[],
-  warmUpWrites: number,
-  seconds: number,
-): Promise<Cost[]> {
-  progress(`${what}: warming up with ${warmUpWrites} writes`);
-  // The peers have little or no code to compile.
-  await Promise.all([warmUp(starling.load, warmUpWrites), ...peers.map(({ load }) => warmUp(load, SIZE.shortWarmUp))]);
-  const servers = [starling, ...peers];
-  progress(`${what}: processor time and bytes to disk`);
-  const costs = await costsOf(servers, seconds, SIZE.settleSeconds, inSlices);
-  const idle = costs.find(({ diskBytes }) => !(diskBytes > 0));
+/** This is also the warm-up of writes. */
+async function fill(systems: readonly System[], records: number): Promise<void> {
+  progress(`writing ${records} records to each system`);
+  const put = (client: Client, n: number): Promise<Buffer> => client.put(storedKey(n), newValue());
+  await Promise.all(systems.map((system) => withClients(system, MANY, (clients) => send(clients, records, put))));
+  const idle = systems.find((system) => usageOf(system).diskBytes === 0);
   if (idle) throw new UsageError(`${idle.name} wrote no byte to a disk: is TMPDIR (${tmpdir()}) in memory?`);
-  const turns = await turnsOf(`${what}: writes`, servers);
-  return costs.map((cost, i) => ({ ...cost, ...paceOf(turns[i] ?? []) }));
 }
 
-async function otherLoads(nodes: readonly Member[]): Promise<Cost[]> {
-  const costs: Cost[] = [];
-  for (const [name, script] of Object.entries(OTHER_LOADS)) {
-    progress(`Starling alone: ${name}`);
-    const server = serverOf(name, nodes, script);
-    if (script !== NEW_KEYS) await warmUp(server.load, SIZE.shortWarmUp);
-    costs.push(...(await costsOf([server], SIZE.shortSeconds, Math.ceil(SIZE.settleSeconds / 2))));
-  }
-  return costs;
+/** Also checks that the responses have their values. */
+async function warmUpReads(systems: readonly System[]): Promise<void> {
+  progress("warming up the reads");
+  const warmUp = async (system: System): Promise<void> => {
+    for (const { name, kind, clients, each } of READS) {
+      const read = async (client: Client): Promise<void> => {
+        const values = (await kind.request(client)).toString("latin1").split(PADDING).length - 1;
+        if (values !== kind.values) throw new Error(`${name}: ${system.name} sent ${values} values`);
+      };
+      await withClients(system, clients, (opened) => send(opened, (each * SIZE.turns) / 2, read));
+    }
+  };
+  await Promise.all(systems.map(warmUp));
 }
 
-function compareReads(nodes: readonly Member[], members: readonly Member[]): Promise<Pace[]> {
-  progress("reads: warming up");
-  return withHono("bare-hono.js", [], async (hono) => {
-    // So many random writes leave out hardly any of the keys.
-    await warmUp(serverOf("etcd", members, ETCD_SCRIPTS.hot).load, Math.min(SIZE.shortWarmUp, 5 * HOT_KEYS));
-    const servers = [
-      serverOf("Starling", nodes, GETS),
-      serverOf("etcd", members, ETCD_SCRIPTS.get),
-      serverOf("Hono, no store", [hono], GETS),
-    ];
-    for (const { load } of servers) await warmUp(load, SIZE.shortWarmUp);
-    const turns = await turnsOf("reads", servers);
-    return servers.map(({ name }, i) => ({ name, ...paceOf(turns[i] ?? []) }));
+async function measureAll(systems: readonly System[], loads: readonly Load[]): Promise<HttpResults["loads"]> {
+  const outcomes: Record<string, Outcome[]> = {};
+  for (const load of loads) outcomes[load.name] = await measure(systems, load);
+  return outcomes;
+}
+
+async function measure(systems: readonly System[], load: Load): Promise<Outcome[]> {
+  progress(load.name);
+  const runs = await Promise.all(
+    systems.map(async (system) => {
+      const clients = await Promise.all(Array.from({ length: load.clients }, () => system.connect()));
+      return { system, clients, before: usageOf(system), latenciesMs: [] as number[][], busyMs: 0, ms: 0 };
+    }),
+  );
+  for (let turn = 0; turn < SIZE.turns; turn++)
+    // Nobody is always the first.
+    for (const one of turn % 2 === 0 ? runs : runs.toReversed()) {
+      const began = performance.eventLoopUtilization();
+      one.latenciesMs.push(await send(one.clients, load.each, load.kind.request));
+      const { active, idle } = performance.eventLoopUtilization(began);
+      one.busyMs += active;
+      one.ms += active + idle;
+    }
+  await settle(systems, load.kind === PUT ? SIZE.settleSeconds : 0);
+  return runs.map(({ system, clients, before, latenciesMs, busyMs, ms }) => {
+    const [after, all] = [usageOf(system), latenciesMs.flat()];
+    for (const client of clients) client.close();
+    return {
+      name: system.name,
+      processorUs: (after.processorUs - before.processorUs) / all.length,
+      diskBytes: (after.diskBytes - before.diskBytes) / all.length,
+      perSecond: (1_000 * all.length) / ms,
+      p50Ms: percentile(all, 0.5),
+      p99Ms: percentile(all, 0.99),
+      generatorBusy: busyMs / ms,
+    };
   });
 }
 
-function turnsOf(what: string, servers: readonly Server[]): Promise<Measured[][]> {
-  const loads = servers.map(({ load }) => load);
-  return inTurns(what, loads, { turns: SIZE.turns, turnSeconds: SIZE.turnSeconds });
-}
-
-function paceOf(turns: readonly Measured[]): Omit<Pace, "name"> {
-  const middle = (of: keyof Measured): number => median(turns.map((turn) => turn[of]));
-  return { perSecond: middle("perSecond"), p50Ms: middle("p50Ms"), p99Ms: middle("p99Ms") };
-}
-
-/** Runs a server of this folder, with the same flags of the runtime as a node. */
-async function withHono<T>(script: string, args: string[], use: (server: Member) => Promise<T>): Promise<T> {
-  const port = somePort(16_000);
-  const file = fileURLToPath(new URL(script, import.meta.url));
-  const server = new Member(script, `http://127.0.0.1:${port}`, () =>
-    spawn(process.execPath, [...NODE_FLAGS, file, String(port), ...args], { stdio: ["ignore", "ignore", "inherit"] }),
+async function atRest(systems: readonly System[], records: number): Promise<Rest[]> {
+  progress("at rest");
+  // V8 gives the garbage of the loads back to the system within 80 s.
+  await sleep(1_000 * SIZE.restSeconds);
+  const began = systems.map((system) => ({ system, beforeUs: usageOf(system).processorUs }));
+  await sleep(1_000 * SIZE.restSeconds);
+  return Promise.all(
+    began.map(async ({ system, beforeUs }) => {
+      const processorMsPerSecond = (usageOf(system).processorUs - beforeUs) / 1_000 / SIZE.restSeconds;
+      const footprint = footprintOf(system.processes[0] as Member);
+      const { firstDay, later } = await system.storedBytes();
+      const ofRecord = { firstDayBytes: firstDay / records, laterBytes: later / records };
+      return { name: system.name, processorMsPerSecond, ...footprint, ...ofRecord };
+    }),
   );
-  try {
-    await answers(`${server.url}/v1/kv/${BUCKET}/k1`);
-    return await use(server);
-  } finally {
-    await server.stop();
-  }
-}
-
-/** The node's own measure of its event loop, over the last minute at most. */
-async function loopDelayP99({ url }: Member): Promise<number> {
-  const text = await (await fetch(`${url}/metrics`)).text();
-  return Number(/^starling_event_loop_delay_ms\{quantile="p99"\} (\S+)$/m.exec(text)?.[1]);
 }

@@ -1,4 +1,3 @@
-import type { ChildProcess } from "node:child_process";
 import { nth, progress } from "./plan.ts";
 
 // Ways to put servers under load, whichever program generates it.
@@ -10,9 +9,8 @@ export interface Measured {
   readonly p99Ms: number;
 }
 
-/** Sends requests for so long. Each connection waits for an answer before its next request. Throws if any request fails.
- *  `onSpawn` is told of the process that generates the load. */
-export type Load = (seconds: number, onSpawn?: (generator: ChildProcess) => void) => Promise<Measured>;
+/** Sends requests for so long. Each connection waits for an answer before its next request. Throws if any request fails. */
+export type Load = (seconds: number) => Promise<Measured>;
 
 const WARM_UP_STEP_SECONDS_MAX = 10;
 
@@ -58,27 +56,6 @@ export async function shares(of: Load, beside: Load, sizes: Turns & { readonly w
 
 export function atOnce(loads: readonly Load[], seconds: number): Promise<Measured[]> {
   return Promise.all(loads.map((load) => load(seconds)));
-}
-
-const SLICE_MS = 250;
-
-/** Runs all loads during the same seconds, but lets only one generator send at a time. Without that, a server of many processes
- *  takes nearly the whole machine. Only the numbers of requests mean anything: rates and latencies include the pauses. */
-export async function inSlices(loads: readonly Load[], seconds: number): Promise<Measured[]> {
-  const generators: ChildProcess[] = [];
-  let slice = 0;
-  const timer = setInterval(() => {
-    const running = generators.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
-    slice += 1;
-    for (const [i, generator] of running.entries())
-      generator.kill(i === slice % running.length ? "SIGCONT" : "SIGSTOP");
-  }, SLICE_MS);
-  try {
-    return await Promise.all(loads.map((load) => load(seconds, (generator) => generators.push(generator))));
-  } finally {
-    clearInterval(timer);
-    for (const generator of generators) generator.kill("SIGCONT");
-  }
 }
 
 /** Several loads at the same time, as one. Its latencies are those of the slowest. */

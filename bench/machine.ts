@@ -1,11 +1,18 @@
 import { spawnSync } from "node:child_process";
 import { cpus, totalmem } from "node:os";
+import { fileURLToPath } from "node:url";
 import { UsageError } from "./plan.ts";
 
 /** What figures depend on; printed with each. */
 export function machineLine(): string {
   const [cpu] = cpus();
   return `${cpus().length} × ${cpu?.model.trim() ?? "unknown CPU"}, ${Math.round(totalmem() / 2 ** 30)} GiB, Node ${process.version}, ${process.platform} ${process.arch}`;
+}
+
+export function commitOfCheckout(): string {
+  const args = ["describe", "--always", "--exclude=*", "--dirty= with changes"];
+  const cwd = fileURLToPath(new URL(".", import.meta.url));
+  return spawnSync("git", args, { cwd, encoding: "utf8" }).stdout?.trim() || "unknown";
 }
 
 /** The first line of a program's `--version`. Throws if the program is missing. */
@@ -42,12 +49,22 @@ export interface Report {
   readonly bench: string;
   readonly question: string;
   readonly machine: string;
+  readonly commit?: string;
   readonly peers: readonly string[];
   /** Why its figures must not be relied on. */
   readonly warning?: string;
   /** How it was measured, where the figures alone don't say it. */
   readonly method?: readonly string[];
   readonly figures: readonly Figure[];
+}
+
+export function rounded(value: number): string {
+  return value.toLocaleString("en", { maximumFractionDigits: value < 10 ? 2 : value < 100 ? 1 : 0 });
+}
+
+export function markdownTable(head: readonly string[], rows: readonly (readonly string[])[]): string {
+  const line = (cells: readonly string[]): string => `| ${cells.join(" | ")} |`;
+  return [line(head), `|${"---|".repeat(head.length)}`, ...rows.map(line)].join("\n");
 }
 
 function isLost({ value, aim }: Figure): boolean {
@@ -62,7 +79,7 @@ export function printReport(report: Report, asJson: boolean): void {
   }
   console.log(`${report.bench}: ${report.question}`);
   if (report.warning) console.log(`  ${report.warning}`);
-  console.log(`  on ${report.machine}`);
+  console.log(`  on ${report.machine}, at commit ${report.commit}`);
   for (const peer of report.peers) console.log(`  beside ${peer}`);
   for (const line of report.method ?? []) console.log(`  ${line}`);
   const nameLength = Math.max(52, ...report.figures.map(({ name }) => name.length));
@@ -71,8 +88,7 @@ export function printReport(report: Report, asJson: boolean): void {
     const aimed = aim
       ? `   aim ${aim.atLeast !== undefined ? `≥ ${aim.atLeast}` : `≤ ${aim.atMost}`}${isLost(figure) ? "  LOST" : "  met"}`
       : "";
-    const digits = { maximumFractionDigits: value < 10 ? 2 : value < 100 ? 1 : 0 };
-    console.log(`  ${name.padEnd(nameLength)} ${value.toLocaleString("en", digits).padStart(10)} ${unit}${aimed}`);
+    console.log(`  ${name.padEnd(nameLength)} ${rounded(value).padStart(10)} ${unit}${aimed}`);
     if (note) console.log(`      ${note}`);
   }
 }

@@ -1,15 +1,16 @@
 import { type BenchName, CATALOG } from "./catalog.ts";
-import { printReport, type Report, TOO_FEW_SAMPLES } from "./machine.ts";
+import { commitOfCheckout, printReport, type Report, TOO_FEW_SAMPLES } from "./machine.ts";
 import { planOf, UsageError } from "./plan.ts";
 import { publish } from "./publish.ts";
 
 const USAGE = `usage: npm run -s bench -- NAME [--json] [--quick], NAME one of: ${Object.keys(CATALOG).join(", ")}
-       npm run -s bench -- chart REPORT.json [CHART.svg]`;
+       npm run -s bench -- chart REPORT.json... [--root DIRECTORY]`;
 
 async function runBench(name: BenchName): Promise<void> {
   const plan = planOf(name);
   const bench: { run(): Promise<Report> } = await import(`./${name}.js`);
-  const report = await bench.run();
+  const commit = commitOfCheckout();
+  const report = { ...(await bench.run()), commit };
   printReport({ ...report, ...(plan.isSet("quick") && { warning: TOO_FEW_SAMPLES }) }, plan.isSet("json"));
 }
 

@@ -1,5 +1,5 @@
 import { spawn } from "node:child_process";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { closeSync, copyFileSync, fsyncSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -8,7 +8,7 @@ import { answers, Member, somePort } from "./member.ts";
 import { progress } from "./plan.ts";
 import { storedLines } from "./workloads.ts";
 
-const MAIN = fileURLToPath(new URL("../src/main.js", import.meta.url));
+export const MAIN = fileURLToPath(new URL("../src/main.js", import.meta.url));
 
 export interface BenchNode extends Member {
   readonly gossipPort: number;
@@ -26,6 +26,8 @@ export interface NodeOptions {
   readonly main?: string;
   /** The ports are among the 4,100 that follow this one. */
   readonly portsFrom?: number;
+  /** A `data.db`. Each node begins with a copy of it. */
+  readonly store?: string;
 }
 
 /** Writes these records, or fails. */
@@ -47,11 +49,29 @@ export async function importStored(node: Pick<BenchNode, "url">, bucket: string,
   }
 }
 
+function copyStore(store: string, dataDir: string): void {
+  const copy = join(dataDir, "data.db");
+  mkdirSync(dataDir, { mode: 0o700 });
+  copyFileSync(store, copy);
+  // Otherwise, the node's first syncs would wait for the whole copy.
+  const file = openSync(copy, "r+");
+  fsyncSync(file);
+  closeSync(file);
+}
+
+/** The sum of a metric's samples at these nodes. @param metric a regular expression */
+export async function sumOf(nodes: readonly Pick<BenchNode, "url">[], metric: string): Promise<number> {
+  const texts = await Promise.all(nodes.map(async ({ url }) => (await fetch(`${url}/metrics`)).text()));
+  const samples = [...texts.join("\n").matchAll(new RegExp(`^${metric}(?:\\{.*\\})? (\\S+)$`, "gm"))];
+  if (samples.length === 0) throw new Error(`the nodes have no metric ${metric}`);
+  return samples.reduce((sum, [, value]) => sum + Number(value), 0);
+}
+
 /** Starling nodes as processes of their own on loopback, with empty data, started as docs/operate/cluster.md says. */
 export async function withNodes<T>(
   names: readonly string[],
   run: (nodes: BenchNode[]) => Promise<T>,
-  { nodeFlags = [], settings = () => [], region, main = MAIN, portsFrom = 20_000 }: NodeOptions = {},
+  { nodeFlags = [], settings = () => [], region, main = MAIN, portsFrom = 20_000, store }: NodeOptions = {},
 ): Promise<T> {
   const dir = mkdtempSync(join(tmpdir(), "starling-bench-"));
   const base = somePort(portsFrom);
@@ -71,6 +91,7 @@ export async function withNodes<T>(
           `[cluster]\nid = "bench"\nname = "bench"\nsalt = "000102030405060708090a0b0c0d0e0f"\n` +
           `seeds = ["127.0.0.1:${port(0, 2)}"]\nowners = [${owners.join(", ")}]\n`,
       );
+      if (store) copyStore(store, join(dir, name));
       const start = () =>
         spawn(process.execPath, [...NODE_FLAGS, ...nodeFlags, main, "node", "--config", file, ...settings(name)], {
           stdio: ["ignore", "ignore", "inherit"],

@@ -19,6 +19,8 @@ const FEW = 10;
 const RECORDS_EACH = 10;
 const WRITE_EVERY_MS = 5;
 const AT_ONCE = 20;
+/** The writes of the warm-up that are sent at once: one for each record of the few. */
+const BURST = FEW * RECORDS_EACH;
 
 type Asked = readonly [method: string, path: string, body?: unknown];
 const WAYS: Readonly<Record<string, Asked>> = {
@@ -62,7 +64,9 @@ async function measure(shop: Shop, persons: number): Promise<Figure[]> {
   try {
     await shop.fill(persons);
     await shop.open(0, FEW);
-    await shop.writeTo(FEW, SIZE.writes); // warms up
+    progress(`warming up with ${SIZE.warmUp} writes`);
+    for (let left = SIZE.warmUp; left > 0; left -= BURST) await shop.writeTo(FEW, BURST, 0);
+    await shop.writeTo(FEW, SIZE.writes);
     const few = await shop.spentMs(() => shop.writeTo(FEW, SIZE.writes));
     const before = await shop.memory();
     const more = persons - FEW;
@@ -167,12 +171,12 @@ class Shop {
   }
 
   /** Lets the first persons write to their carts in turn. Resolves with the time that each write took to show in its list. */
-  async writeTo(persons: number, writes: number): Promise<number[]> {
+  async writeTo(persons: number, writes: number, everyMs = WRITE_EVERY_MS): Promise<number[]> {
     this.#delaysMs = [];
     const startMs = performance.now();
     const answers: Promise<string>[] = [];
     for (let i = 0; i < writes; i++) {
-      await sleep(startMs + i * WRITE_EVERY_MS - performance.now());
+      await sleep(startMs + i * everyMs - performance.now());
       const person = i % persons;
       const value = ++this.#lastValue;
       this.#unseen[person]?.push({ value, sentMs: performance.now() });

@@ -1,23 +1,28 @@
 import { execFile, spawn, spawnSync } from "node:child_process";
-import { chownSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import type { Server } from "./cost.ts";
-import type { Load, Measured } from "./load.ts";
-import { percentile, versionOf } from "./machine.ts";
+import { serialize } from "pg-protocol";
+import { versionOf } from "./machine.ts";
 import { Member, somePort, until } from "./member.ts";
 import { UsageError } from "./plan.ts";
-import { POSTGRES_TABLE, POSTGRES_UPSERT } from "./workloads.ts";
-import { CONNECTIONS } from "./wrk.ts";
+import { type Client, type Framing, openConnection, type System } from "./system.ts";
+import { afterAll } from "./workloads.ts";
 
-// PostgreSQL at its default settings, which make each commit durable, under the load of pgbench.
+// PostgreSQL at its default settings, which make each commit durable, with prepared statements in its own protocol.
+
+const TABLE = "CREATE TABLE records (key text PRIMARY KEY, value text NOT NULL)";
+const STATEMENTS = {
+  put: "INSERT INTO records VALUES ($1, $2) ON CONFLICT (key) DO UPDATE SET value = excluded.value",
+  get: "SELECT value FROM records WHERE key = $1",
+  scan: "SELECT key, value FROM records WHERE key >= $1 AND key < $2 ORDER BY key LIMIT $3",
+};
+const READY = "Z".charCodeAt(0);
+const ERROR = "E".charCodeAt(0);
 
 /** Debian keeps the server's programs out of PATH. */
 const DEBIAN = "/usr/lib/postgresql";
-/** Each run of pgbench connects anew, and a new connection fills its caches during its first transactions. */
-const COLD_TRANSACTIONS = 10;
-const CONNECT_SECONDS_MAX = 15;
 
 const run = promisify(execFile);
 
@@ -28,7 +33,7 @@ function programOf(name: string): string {
 
 /** Throws if a program or the user is missing. */
 export function postgresVersion(): string {
-  for (const name of ["initdb", "psql", "pgbench"]) versionOf(programOf(name), "postgresql");
+  for (const name of ["initdb", "psql"]) versionOf(programOf(name), "postgresql");
   owner();
   return versionOf(programOf("postgres"), "postgresql").replace("postgres (PostgreSQL)", "PostgreSQL");
 }
@@ -44,23 +49,24 @@ function owner(): { readonly uid: number; readonly gid: number } | undefined {
   return { uid: idOf("-u"), gid: idOf("-g") };
 }
 
-export async function withPostgres<T>(use: (server: Server) => Promise<T>): Promise<T> {
+export async function withPostgres<T>(use: (system: System) => Promise<T>): Promise<T> {
   const dir = mkdtempSync(join(tmpdir(), "starling-bench-postgres-"));
   const [data, port, user] = [join(dir, "data"), String(somePort(6_000)), owner()];
   const address = ["-h", "127.0.0.1", "-p", port];
-  const client = [...address, "-U", "postgres"];
-  const sql = async (text: string): Promise<void> => void (await run(programOf("psql"), [...client, "-X", "-c", text]));
+  const sql = async (text: string): Promise<string> =>
+    (await run(programOf("psql"), [...address, "-U", "postgres", "-XAt", "-c", text])).stdout;
   let server: Member | undefined;
   try {
     if (user) chownSync(dir, user.uid, user.gid);
     const asOwner = { ...user, cwd: dir };
     // Starling and etcd compare keys byte by byte, too.
     await run(programOf("initdb"), ["--no-sync", "--no-locale", "-A", "trust", "-U", "postgres", data], asOwner);
-    server = new Member("PostgreSQL", `postgres://127.0.0.1:${port}`, () =>
+    const url = `postgres://127.0.0.1:${port}`;
+    server = new Member("PostgreSQL", url, () =>
       spawn(programOf("postgres"), ["-D", data, ...address, "-k", ""], { ...asOwner, stdio: "ignore" }),
     );
     const hasTable = (): Promise<boolean> =>
-      sql(POSTGRES_TABLE).then(
+      sql(TABLE).then(
         () => true,
         () => false, // nobody listens yet
       );
@@ -68,8 +74,11 @@ export async function withPostgres<T>(use: (server: Server) => Promise<T>): Prom
     return await use({
       name: server.name,
       processes: [server],
-      load: (...args) => pgbench(dir, client, ...args),
-      flush: () => sql("CHECKPOINT"),
+      connect: () => connect(url),
+      async storedBytes() {
+        const bytes = Number(await sql("SELECT pg_total_relation_size('records')"));
+        return { firstDay: bytes, later: bytes };
+      },
     });
   } finally {
     await server?.stop();
@@ -77,41 +86,30 @@ export async function withPostgres<T>(use: (server: Server) => Promise<T>): Prom
   }
 }
 
-async function pgbench(
-  dir: string,
-  client: readonly string[],
-  ...[seconds, onSpawn]: Parameters<Load>
-): Promise<Measured> {
-  writeFileSync(join(dir, "upsert.sql"), POSTGRES_UPSERT);
-  const args = ["-n", "-M", "prepared", "-c", `${CONNECTIONS}`, "-T", `${seconds}`, "-f", "upsert.sql", "--log"];
-  const running = run(programOf("pgbench"), [...client, ...args, "postgres"], { cwd: dir });
-  onSpawn?.(running.child);
-  const { stdout } = await running;
-  const requests = Number(/actually processed: (\d+)/.exec(stdout)?.[1]);
-  const perSecond = Number(/^tps = ([\d.]+)/m.exec(stdout)?.[1]);
-  if (Number.isNaN(requests)) throw new Error(`pgbench printed no figures: ${stdout}`);
-  const log = join(dir, `pgbench_log.${running.child.pid}`);
-  const latenciesMs = readFileSync(log, "utf8")
-    .split("\n")
-    .flatMap((line) => {
-      const [, transaction, us] = line.split(" ");
-      return Number(transaction) > COLD_TRANSACTIONS ? [Number(us) / 1_000] : [];
-    });
-  rmSync(log);
-  if (latenciesMs.length === 0) {
-    // Connecting counts towards pgbench's seconds, and can take all of them on a busy machine.
-    if (seconds > CONNECT_SECONDS_MAX) throw new Error(`PostgreSQL answered too few writes: ${stdout}`);
-    const longer = await pgbench(dir, client, 2 * seconds, onSpawn);
-    return { ...longer, requests: requests + longer.requests };
-  }
-  const all = withOmitted(latenciesMs, (1_000 * CONNECTIONS) / perSecond);
-  return { requests, perSecond, p50Ms: percentile(all, 0.5), p99Ms: percentile(all, 0.99) };
-}
+const MESSAGES: Framing = {
+  lengthOf: (bytes) => (bytes.length < 5 ? Number.POSITIVE_INFINITY : 1 + bytes.readUInt32BE(1)),
+  isLast: ([type]) => type === READY,
+};
 
-/** Adds the requests that a connection would have sent while it waited for a slow answer. wrk corrects its latencies for this
- *  coordinated omission, and pgbench doesn't. */
-function withOmitted(latenciesMs: readonly number[], intervalMs: number): number[] {
-  const all = [...latenciesMs];
-  for (const ms of latenciesMs) for (let left = ms - intervalMs; left > intervalMs; left -= intervalMs) all.push(left);
-  return all;
+async function connect(url: string): Promise<Client> {
+  const { ask, close } = await openConnection(url, MESSAGES);
+  const exchange = async (...messages: Buffer[]): Promise<Buffer> => {
+    const frames = await ask(Buffer.concat(messages));
+    const refusal = frames.find((frame) => frame[0] === ERROR);
+    if (refusal) throw new Error(`PostgreSQL: ${refusal.toString("utf8", 5).replaceAll("\0", " ")}`);
+    return Buffer.concat(frames);
+  };
+  await exchange(serialize.startup({ user: "postgres" }));
+  await exchange(
+    ...Object.entries(STATEMENTS).map(([name, text]) => serialize.parse({ name, text })),
+    serialize.sync(),
+  );
+  const execute = (statement: keyof typeof STATEMENTS, ...values: string[]): Promise<Buffer> =>
+    exchange(serialize.bind({ statement, values }), serialize.execute(), serialize.sync());
+  return {
+    put: (key, value) => execute("put", key, value),
+    get: (key) => execute("get", key),
+    scan: (prefix, limit) => execute("scan", prefix, afterAll(prefix), String(limit)),
+    close,
+  };
 }

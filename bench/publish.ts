@@ -1,40 +1,76 @@
 import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { CHART_TITLE, chartOf } from "./chart.ts";
-import { type HttpReport, manualTables, readmeRows } from "./http-report.ts";
+import { parseArgs } from "node:util";
+import { chartOf } from "./chart.ts";
+import { type HttpReport, manualTables, readmeTable } from "./http-report.ts";
+import { type Figure, markdownTable, type Report, rounded } from "./machine.ts";
 import { progress, UsageError } from "./plan.ts";
 
-const CHART = "images/writes.svg";
+// `chart REPORT.json… [--root DIRECTORY]` writes reports into the manual. A report of `http` also gives the chart and the README's table.
+// The place of a benchmark in a page is between the comments <!-- NAME --> and <!-- end -->.
 
-/** `chart REPORT.json [CHART.svg]`: draws the chart of a report of `http`, and prints its Markdown for the manual and the README. */
-export function publish(args: readonly string[]): void {
-  const [file, chart] = args;
-  if (file === undefined || args.length > 2 || args.some((argument) => argument.startsWith("-")))
-    throw new UsageError("chart takes REPORT.json [CHART.svg], and no flags");
-  const report = read(file);
-  if (report.warning && chart === undefined)
-    throw new UsageError(`${file} is not for the manual (${report.warning}): name another file for its chart`);
-  const path = chart ?? fileURLToPath(new URL(`../../docs/${CHART}`, import.meta.url));
-  writeFileSync(path, chartOf(report));
-  progress(`the chart is in ${path}`);
-  const blocks = [
-    ...(report.warning ? [`**${report.warning}**`] : []),
-    `<!-- docs/reference/benchmarks.md; measured on ${report.machine} -->`,
-    `![${CHART_TITLE}](../${CHART})`,
-    manualTables(report.results),
-    "<!-- README.md -->",
-    readmeRows(report.results),
-    `![${CHART_TITLE}](docs/${CHART})`,
-  ];
-  console.log(blocks.join("\n\n"));
+const MANUAL = "docs/reference/benchmarks.md";
+const README = "README.md";
+const CHART = "docs/images/requests.svg";
+
+export function publish(args: string[]): void {
+  const { files, root } = parse(args);
+  const reports = files.map(read);
+  const quick = reports.find(({ warning }) => warning);
+  if (quick && root === undefined)
+    throw new UsageError(`the report of ${quick.bench} is not for the manual (${quick.warning}): name another --root`);
+  const pathOf = (page: string): string => join(root ?? fileURLToPath(new URL("../..", import.meta.url)), page);
+  const [manual = "", readme = ""] = [MANUAL, README].map((page) => readText(pathOf(page)));
+  const homeless = reports.find(({ bench }) => !placeOf(bench).test(manual));
+  if (homeless) throw new UsageError(`${MANUAL} has no comments <!-- ${homeless.bench} --> and <!-- end -->`);
+  const filled = reports.reduce((text, report) => text.replace(placeOf(report.bench), () => forManual(report)), manual);
+  writeFileSync(pathOf(MANUAL), filled);
+  const http = reports.find(isHttp);
+  if (http) {
+    writeFileSync(pathOf(CHART), chartOf(http));
+    writeFileSync(pathOf(README), readme.replace(placeOf("http"), `\n${readmeTable(http.results)}\n\n`));
+  }
+  progress(`the pages have the figures of ${reports.map(({ bench }) => bench).join(", ")}`);
 }
 
-function read(file: string): HttpReport {
+const isHttp = (report: Report): report is HttpReport => report.bench === "http";
+const placeOf = (bench: string): RegExp => new RegExp(`(?<=<!-- ${bench} -->).*?(?=<!-- end -->)`, "s");
+const withUnit = ({ value, unit }: Figure): string => `${rounded(value)} ${unit}`.trim();
+
+function forManual(report: Report): string {
+  const rows = report.figures.map((figure) => [figure.name, withUnit(figure)]);
+  const tables = isHttp(report) ? manualTables(report.results) : markdownTable(["what is measured", "result"], rows);
+  const peers = isHttp(report) ? `, beside ${report.peers.join(" and ")}` : "";
+  return `\n${tables}\n\nMeasured at commit ${report.commit} on ${report.machine}${peers}.\n`;
+}
+
+function parse(args: string[]): { files: string[]; root: string | undefined } {
   try {
-    const report: HttpReport = JSON.parse(readFileSync(file, "utf8"));
-    if (report.bench !== "http" || !report.results) throw new Error("it has no results of that benchmark");
+    const { values, positionals } = parseArgs({ args, options: { root: { type: "string" } }, allowPositionals: true });
+    if (positionals.length === 0) throw new Error("No report is named");
+    return { files: positionals, root: values.root };
+  } catch (error) {
+    const [cause] = (error as Error).message.split(/\.\s/);
+    throw new UsageError(`${cause}: chart takes REPORT.json... [--root DIRECTORY]`);
+  }
+}
+
+function readText(file: string): string {
+  try {
+    return readFileSync(file, "utf8");
+  } catch (error) {
+    throw new UsageError((error as Error).message);
+  }
+}
+
+function read(file: string): Report {
+  try {
+    const report: Report = JSON.parse(readFileSync(file, "utf8"));
+    if (!/^\w+$/.test(report.bench) || !report.commit || !report.figures?.length)
+      throw new Error("it lacks a name, a commit or figures");
     return report;
   } catch (error) {
-    throw new UsageError(`${file} is no report of \`http --json\`: ${(error as Error).message}`);
+    throw new UsageError(`${file} is no report of a benchmark with --json: ${(error as Error).message}`);
   }
 }

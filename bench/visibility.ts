@@ -1,8 +1,10 @@
+import { settle } from "./home-cluster.ts";
 import type { Report } from "./machine.ts";
 import { machineLine, percentile } from "./machine.ts";
 import type { BenchNode } from "./nodes.ts";
 import { withNodes } from "./nodes.ts";
 import { planOf, progress } from "./plan.ts";
+import { putNewKeys } from "./starling.ts";
 import { newKey, Session } from "./workloads.ts";
 
 // Question: how long after its acknowledgement is a write visible on the other two nodes?
@@ -17,6 +19,9 @@ export async function run(): Promise<Report> {
     const [from, ...others] = nodes as [BenchNode, ...BenchNode[]];
     const all: number[] = [];
     const session = new Session();
+    progress(`warming up with ${SIZE.warmUp} writes`);
+    await putNewKeys(from, SIZE.warmUp);
+    await settle(nodes);
     progress(`${SIZE.writes} writes`);
     for (let i = 0; i < SIZE.writes; i++) {
       const key = newKey();

@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { connect, createServer, type Server, type Socket } from "node:net";
 
-/** A way to somebody's port that counts what passes, may take its time, and whose connections can be reset. */
+/** A way to somebody's port that counts what passes, and may take its time. */
 export class Way {
   readonly port: number;
   /** What the other end sent to those who connected. */
@@ -10,7 +10,7 @@ export class Way {
   askedBytes = 0;
   connections = 0;
   readonly #server: Server;
-  readonly #open = new Map<Socket, { readonly to: Socket; answeredBytes: number }>();
+  readonly #open = new Map<Socket, Socket>();
 
   private constructor(server: Server, port: number, target: number, delayMs: number) {
     this.#server = server;
@@ -29,11 +29,9 @@ export class Way {
   #join(from: Socket, target: number, delayMs: number): void {
     this.connections += 1;
     const to = connect({ host: "127.0.0.1", port: target, noDelay: true });
-    const connection = { to, answeredBytes: 0 };
-    this.#open.set(from, connection);
+    this.#open.set(from, to);
     to.on("data", ({ length }) => {
       this.answeredBytes += length;
-      connection.answeredBytes += length;
     });
     from.on("data", ({ length }) => {
       this.askedBytes += length;
@@ -48,18 +46,9 @@ export class Way {
     for (const socket of [from, to]) socket.on("error", end).on("close", end);
   }
 
-  /** As when somebody in between forgets the connection: of all that are open the one on which most came back. */
-  resetBusiest(): void {
-    const [busiest] = [...this.#open].sort(([, a], [, b]) => b.answeredBytes - a.answeredBytes);
-    if (!busiest) throw new Error("nobody is connected");
-    const [from, { to }] = busiest;
-    from.resetAndDestroy();
-    to.resetAndDestroy();
-  }
-
   close(): void {
     this.#server.close();
-    for (const [from, { to }] of this.#open) {
+    for (const [from, to] of this.#open) {
       from.destroy();
       to.destroy();
     }

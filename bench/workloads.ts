@@ -1,18 +1,18 @@
-import { randomBytes } from "node:crypto";
+import { randomUUID } from "node:crypto";
 
 // What benchmarks send. Requests are those of the client library: a write has a JSON value and an `Idempotency-Key`, and each
 // request carries the session token of the answer before it. test/e2e/bench.test.ts compares them with the library's.
 
 export const VALUE_BYTES = 100;
-export const HOT_KEYS = 1_000;
+const HOT_KEYS = 1_000;
 /** Keys, and the part of a value that changes, are so many random hexadecimal digits. */
 const DIGITS = 16;
 /** A value is a JSON string, so two of its bytes are quotes. */
-const PADDING = "x".repeat(VALUE_BYTES - DIGITS - 2);
+export const PADDING = "x".repeat(VALUE_BYTES - DIGITS - 2);
 const SCAN_RECORDS = 20;
 
 /** Node's `fetch` adds these to the library's headers, and a node has to parse them. */
-const FETCH_HEADERS = {
+export const FETCH_HEADERS = {
   connection: "keep-alive",
   accept: "*/*",
   "accept-language": "*",
@@ -21,7 +21,12 @@ const FETCH_HEADERS = {
   "accept-encoding": "gzip, deflate",
 };
 
-export const newKey = (): string => randomBytes(DIGITS / 2).toString("hex");
+/** The first and the last digits of a UUID are all random. `randomUUID` keeps a pool, and so is much faster than `randomBytes`. */
+export function newKey(): string {
+  const uuid = randomUUID();
+  return uuid.slice(0, DIGITS / 2) + uuid.slice(-DIGITS / 2);
+}
+
 export const newValue = (): string => `"${newKey()}${PADDING}"`;
 
 // ---- records that are stored beforehand
@@ -29,11 +34,13 @@ export const newValue = (): string => `"${newKey()}${PADDING}"`;
 /** Spreads stored keys among the random ones. Lua computes the same keys, so it can read any of them. */
 const SPREAD = 506_952_113;
 const hex = (n: number): string => n.toString(16).padStart(DIGITS / 2, "0");
+/** Other digits for each number below 2 ** 32. */
+export const spread = (n: number): string => hex(Math.imul(n, SPREAD) >>> 0);
 
 /** Lines of an import, for the stored records `from` up to `to`. */
 export function storedLines(bucket: string, from: number, to: number): string[] {
   return Array.from({ length: to - from }, (_, i) => {
-    const key = hex(((from + i) * SPREAD) % 2 ** 32) + hex(from + i);
+    const key = spread(from + i) + hex(from + i);
     return `{"bucket":"${bucket}","key":"${key}","value":${newValue()}}`;
   });
 }
@@ -108,20 +115,18 @@ export interface WorkloadOptions {
   /** How many of `storedLines` the bucket has. `get` and `mixed` read them. */
   readonly stored?: number;
   readonly token?: string | null;
-  /** False makes each request the first of its client, which has no session token yet. */
-  readonly hasSession?: boolean;
 }
 
 /** A script for wrk. wrk doesn't say which connection an answer came on, so session tokens wait in a queue for the next request:
  *  there are as many sessions as connections. */
 export function scriptOf(workload: Workload, bucket: string, options: WorkloadOptions = {}): string {
-  const { stored = 0, token, hasSession = true } = options;
+  const { stored = 0, token } = options;
   const headers = Object.entries({ ...FETCH_HEADERS, ...(token && { authorization: `Bearer ${token}` }) });
   return String.raw`${RANDOM}
 local sessions = {}
 response = function(status, headers, body)
   if status >= 400 then io.write("refused ", status, " ", body or "", "\n") end
-  if ${hasSession} then sessions[#sessions + 1] = headers["starling-session"] end
+  sessions[#sessions + 1] = headers["starling-session"]
 end
 local function head(method, path, session)
   return method .. " /v1/kv/${bucket}" .. path .. " HTTP/1.1\r\nhost: " .. wrk.host .. ":" .. wrk.port .. "\r\n" ..
@@ -150,33 +155,5 @@ ${REQUESTS[workload]}`;
 
 export const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-/** etcd's JSON has keys and values in base64. Hexadecimal digits are valid base64: these 16 stand for 12 bytes. */
-const ETCD_DIGIT_BYTES = 12;
-const ETCD_KEY_END = base64("x".repeat(DIGITS - ETCD_DIGIT_BYTES));
-const ETCD_VALUE_END = base64("x".repeat(VALUE_BYTES - ETCD_DIGIT_BYTES));
-
-function etcdScript(call: string, body: string): string {
-  return `${RANDOM}
-local headers = {["Content-Type"] = "application/json"}
-request = function() return wrk.format("POST", "/v3/kv/${call}", headers, ${body}) end`;
-}
-
-const etcdPut = (key: string): string =>
-  etcdScript("put", `'{"key":"' .. ${key} .. '${ETCD_KEY_END}","value":"' .. random() .. '${ETCD_VALUE_END}"}'`);
-const ETCD_HOT_KEY = `string.format("%016x", math.random(${HOT_KEYS}))`;
-
-/** `get` reads the keys that `hot` has written. */
-export const ETCD_SCRIPTS = {
-  new: etcdPut("random()"),
-  hot: etcdPut(ETCD_HOT_KEY),
-  get: etcdScript("range", `'{"key":"' .. ${ETCD_HOT_KEY} .. '${ETCD_KEY_END}"}'`),
-};
-
-export const POSTGRES_TABLE = "CREATE TABLE records (key text PRIMARY KEY, value text NOT NULL)";
-
-/** The workload `new` for pgbench. Its random numbers have 16 decimal digits. */
-export const POSTGRES_UPSERT = String.raw`\set key random(1000000000000000, 9999999999999999)
-\set value random(1000000000000000, 9999999999999999)
-INSERT INTO records VALUES (:key, :value || '${"x".repeat(VALUE_BYTES - DIGITS)}')
-  ON CONFLICT (key) DO UPDATE SET value = excluded.value;
-`;
+/** The end of the range of all keys with this prefix. */
+export const afterAll = (prefix: string): string => `${prefix}~`;

@@ -23,15 +23,13 @@ export function requireWrk(): void {
 /** A load that wrk generates, in a process of its own. @param script Lua that sets `request` */
 export function wrk(url: string, script: string, connections = CONNECTIONS): Load {
   requireWrk();
-  return async (seconds, onSpawn) => {
+  return async (seconds) => {
     const dir = await mkdtemp(join(tmpdir(), "starling-bench-wrk-"));
     try {
       const file = join(dir, "load.lua");
       await writeFile(file, script + DONE);
       const args = ["-t1", `-c${connections}`, `-d${seconds}s`, "--timeout", "30s", "-s", file, url];
-      const running = promisify(execFile)("wrk", args, { maxBuffer: OUTPUT_BYTES_MAX });
-      onSpawn?.(running.child);
-      const { stdout, stderr } = await running;
+      const { stdout, stderr } = await promisify(execFile)("wrk", args, { maxBuffer: OUTPUT_BYTES_MAX });
       return figuresIn(stdout + stderr, url);
     } finally {
       await rm(dir, { recursive: true });

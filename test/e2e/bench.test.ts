@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type IncomingMessage } from "node:http";
 import type { AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
@@ -17,6 +17,7 @@ const { CATALOG } = (await built("catalog")) as { CATALOG: Record<string, { size
 const { planOf } = await built("plan");
 const { scriptOf } = await built("workloads");
 
+const KEY = "0123456789abcdef";
 const sources = readTree(join(ROOT, "bench")).filter(({ path }) => path.endsWith(".ts"));
 const dir = mkdtempSync(join(tmpdir(), "starling-bench-test-"));
 afterAll(() => rmSync(dir, { recursive: true }));
@@ -65,6 +66,8 @@ describe("the command", () => {
   it.each([
     [["http", "--quik"], /'--quik'.*http takes .*--quick.*--stored/],
     [["http", "--stored", "2M"], /--stored takes a whole number/],
+    [["http", "--stored", "99"], /--stored must be at least 100/],
+    [["join", "--data", "no-such"], /there is no no-such.data.db/],
     [["http", "homes"], /Unexpected argument 'homes'/],
     [["before", "--workload", "cold"], /--workload takes one of new, hot, mixed/],
     [["toString"], /usage: /],
@@ -74,101 +77,128 @@ describe("the command", () => {
   });
 
   it("names a peer that is missing", () => {
-    // Any program that answers `--version` stands in for wrk.
-    symlinkSync(process.execPath, join(dir, "wrk"));
     const stderr = expect.stringContaining("needs `etcd`");
     expect(bench(["http", "--quick"], { PATH: dir })).toMatchObject({ status: 2, stdout: "", stderr });
   });
 });
 
-describe("the chart", () => {
-  const cost = (name: string, processorUs: number) => ({
-    name,
-    processorUs,
-    perSecond: 1_234,
-    p99Ms: 5,
-    diskBytes: 2_500,
+describe("chart", () => {
+  const names = ["Starling", "PostgreSQL", "etcd"];
+  const outcomes = [1.5, 1, 3].map((p50Ms, i) => {
+    const generatorBusy = i === 1 ? 0.95 : 0.2;
+    return { name: names[i], processorUs: 100, diskBytes: 2_500, perSecond: 1_234, p50Ms, p99Ms: 5, generatorBusy };
   });
-  const writes = [cost("Starling", 150), cost("PostgreSQL", 100), cost("etcd", 300)];
-  const results = { stored: 10, writes, writesOfThree: [], loads: [], reads: writes, loopDelayMs: 1 };
-  const file = join(dir, "http.json");
+  const atRest = { processorMsPerSecond: 1, residentBytes: 2e6, openFiles: 3, firstDayBytes: 800, laterBytes: 300 };
+  const rest = names.map((name) => ({ name, ...atRest }));
+  const results = { stored: 10, records: 20, loads: { "PUT, one client": outcomes }, rest };
+  const report = { machine: "a & b", commit: "c0ffee", peers: [], figures: [{ name: "a", value: 12, unit: "ms" }] };
+  const MANUAL = "docs/reference/benchmarks.md";
+  const root = join(dir, "root");
+  const page = (path: string): string => readFileSync(join(root, path), "utf8");
 
-  it("has bars in proportion, and its tables say which aim was missed", () => {
-    writeFileSync(file, JSON.stringify({ bench: "http", machine: "a & b", results }));
-    const { stdout } = bench(["chart", file, join(dir, "chart.svg")]);
-    expect(stdout).toContain("| PostgreSQL | 100 | 1,234 | 5.0 | 2.5 | 1.50 × (aim 1.2: **missed**) |");
-    expect(stdout).toContain("| etcd | 300 | 1,234 | 5.0 | 2.5 | 0.50 × (aim 0.65) |");
-    const svg = readFileSync(join(dir, "chart.svg"), "utf8");
+  function fileOf(bench: string, more: object = {}): string {
+    const file = join(dir, `${bench}.json`);
+    writeFileSync(file, JSON.stringify({ bench, ...report, ...more }));
+    return file;
+  }
+
+  it("rewrites the pages, draws bars in proportion, and marks a rate that the load generator limits", () => {
+    mkdirSync(join(root, "docs/images"), { recursive: true });
+    for (const path of [MANUAL, "README.md"]) cpSync(join(ROOT, path), join(root, path));
+    expect(bench(["chart", fileOf("http", { results }), fileOf("large"), "--root", root]).status).toBe(0);
+    expect(page(MANUAL)).toContain("| PUT, one client | Starling | 100 | 1.5 | 5 | 1,234 | 2.5 | 20 % |");
+    expect(page(MANUAL)).toContain("| PostgreSQL | 100 | 1 | 5 | at least 1,234 | 2.5 | 95 % |");
+    expect(page(MANUAL)).toContain("| a | 12 ms |\n\nMeasured at commit c0ffee on a & b.\n<!-- end -->");
+    expect(page("README.md")).toContain("| PUT, one client: median latency, ms | 1.5 | 1 | 3 |");
+    const svg = page("docs/images/requests.svg");
     const widths = [...svg.matchAll(/width="(\d+)" height="20"/g)].map(([, width]) => Number(width));
     expect(widths.slice(0, 3)).toEqual([55, 37, 110]);
     expect(svg).toContain("a &amp; b");
   });
 
-  it("of a quick run is kept out of the manual", () => {
-    writeFileSync(file, JSON.stringify({ bench: "http", machine: "", warning: "too few samples", results }));
-    expect(bench(["chart", file])).toMatchObject({ status: 2, stderr: expect.stringContaining("too few samples") });
+  it.each([
+    ["a quick run", "large", { warning: "too few samples" }, "too few samples"],
+    ["a benchmark that has no place in the manual", "flood", {}, "has no comments <!-- flood -->"],
+  ])("refuses %s", (_, name, more, message) => {
+    expect(bench(["chart", fileOf(name, more)])).toMatchObject({ status: 2, stderr: expect.stringContaining(message) });
   });
+});
+
+interface Seen {
+  /** The request without what differs from one to the next. */
+  readonly shape: string;
+  readonly url: string;
+  readonly idempotencyKey: unknown;
+  readonly body: string;
+}
+
+async function seenOf(request: IncomingMessage): Promise<Seen> {
+  const { method, url = "", headers } = request;
+  const names = Object.keys(headers).filter((name) => name !== "content-length");
+  return {
+    shape: `${method} ${url.replace(/[\da-f]{16}/, "KEY").replace(/\?$/, "")} ${headers["content-type"]} ${names.sort()}`,
+    url,
+    idempotencyKey: headers["idempotency-key"],
+    body: (await request.toArray()).join(""),
+  };
+}
+
+/** Returns the requests that reach a server which answers like a node. */
+async function recorded(send: (url: string) => Promise<unknown>): Promise<Seen[]> {
+  const seen: Seen[] = [];
+  const server = createServer((request, response) => {
+    const answer = (one: Seen): void => {
+      seen.push(one);
+      const headers = { "starling-node": "a", "starling-session": "token", "content-type": "application/json" };
+      response.writeHead(request.method === "GET" ? 200 : 204, headers).end("1");
+    };
+    seenOf(request).then(answer, () => {}); // wrk ends in the middle of a request
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  await send(`http://127.0.0.1:${(server.address() as AddressInfo).port}`).finally(() => server.close());
+  server.closeAllConnections();
+  return seen;
+}
+
+/** The shapes of a first PUT, and of a PUT, a GET and a DELETE with a session. */
+async function shapesOfLibrary(): Promise<string[]> {
+  const seen = await recorded(async (url) => {
+    const record = connect({ nodes: [url] })
+      .bucket("bench")
+      .at(KEY);
+    await record.set("first");
+    await record.set("with a session");
+    await record.get();
+    await record.delete();
+  });
+  return seen.map(({ shape }) => shape);
+}
+
+it("the load generator of `http` sends what the client library sends", async () => {
+  const { connectStarling } = await built("starling");
+  const seen = await recorded(async (url) => {
+    const client = await connectStarling(url);
+    await client.put(KEY, "1");
+    await client.put(KEY, "2");
+    await client.get(KEY);
+  });
+  expect(seen.map(({ shape }) => shape)).toEqual((await shapesOfLibrary()).slice(0, 3));
 });
 
 const HAS_WRK = (process.env.PATH ?? "").split(":").some((folder) => existsSync(join(folder, "wrk")));
 
 describe.skipIf(!HAS_WRK)("the workloads (skipped without wrk)", () => {
-  interface Seen {
-    /** The request without what differs from one to the next. */
-    readonly shape: string;
-    readonly url: string;
-    readonly idempotencyKey: unknown;
-    readonly body: string;
-  }
-
-  async function seenOf(request: IncomingMessage): Promise<Seen> {
-    const { method, url = "", headers } = request;
-    const names = Object.keys(headers).filter((name) => name !== "content-length");
-    return {
-      shape: `${method} ${url.replace(/[\da-f]{16}/, "KEY").replace(/\?$/, "")} ${headers["content-type"]} ${names.sort()}`,
-      url,
-      idempotencyKey: headers["idempotency-key"],
-      body: (await request.toArray()).join(""),
-    };
-  }
-
-  /** Returns the requests that reach a server which answers like a node. */
-  async function recorded(send: (url: string) => Promise<unknown>): Promise<Seen[]> {
-    const seen: Seen[] = [];
-    const server = createServer((request, response) => {
-      const answer = (one: Seen): void => {
-        seen.push(one);
-        const headers = { "starling-node": "a", "starling-session": "token", "content-type": "application/json" };
-        response.writeHead(request.method === "GET" ? 200 : 204, headers).end("1");
-      };
-      seenOf(request).then(answer, () => {}); // wrk ends in the middle of a request
-    });
-    await once(server.listen(0, "127.0.0.1"), "listening");
-    await send(`http://127.0.0.1:${(server.address() as AddressInfo).port}`).finally(() => server.close());
-    server.closeAllConnections();
-    return seen;
-  }
-
   it("send what the client library sends, and repeat no key, value or Idempotency-Key in a second run", async () => {
-    const ofLibrary = await recorded(async (url) => {
-      const record = connect({ nodes: [url] })
-        .bucket("b")
-        .at("0123456789abcdef");
-      await record.set("first");
-      await record.set("with a session");
-      await record.get();
-      await record.delete();
-    });
     const { wrk } = await built("wrk");
     const ofWrk = await recorded(async (url) => {
-      const load = wrk(url, scriptOf("mixed", "b", { stored: 100 }), 4);
+      const load = wrk(url, scriptOf("mixed", "bench", { stored: 100 }), 4);
       for (let requests = 0, runs = 0; runs < 2 || requests < 1_000; runs++)
         requests = (await load(1 + (runs >> 1))).requests;
     });
     const shapes = new Set(ofWrk.map(({ shape }) => shape));
-    const [, ...withSession] = ofLibrary.map(({ shape }) => shape);
+    const [, ...withSession] = await shapesOfLibrary();
     expect(withSession.map((shape) => shapes.has(shape) || shape)).toEqual([true, true, true]);
-    expect(ofWrk.some(({ url }) => url.startsWith("/v1/kv/b?values&"))).toBe(true);
+    expect(ofWrk.some(({ url }) => url.startsWith("/v1/kv/bench?values&"))).toBe(true);
     const puts = ofWrk.filter(({ shape }) => shape.startsWith("PUT"));
     for (const part of ["url", "body", "idempotencyKey"] as const)
       expect(new Set(puts.map((put) => put[part])).size, part).toBe(puts.length);

@@ -2,7 +2,7 @@ import { describe, it } from "vitest";
 import { simulate } from "./simulate.ts";
 
 // A seed fails on the commit that it was found on: new kinds of faults change what a seed draws. One core runs 2,200 to 6,000
-// long seeds an hour, or 24,000 small ones (`npm run -s sim -- --small --seeds A..B` on the machine of docs/reference/benchmarks.md).
+// long seeds an hour, or 24,000 small ones (`npm run -s sim -- --small --seeds A..B` on two virtual cores).
 
 /** Those of `npm test` (first-seeds.test.ts). */
 export const FIRST_SEEDS = 1;

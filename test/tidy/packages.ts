@@ -14,7 +14,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "@automerge/automerge": { why: "Merges its clients' documents", where: ["src/replica/documents", "test"] },
   "@hono/node-server": {
     why: "Node's HTTP server as Request → Response",
-    where: ["src/runtime/env/real/http.ts", "bench"],
+    where: ["src/runtime/env/real/http.ts"],
   },
   "@hono/zod-openapi": {
     why: "One schema per route is check, type and OpenAPI",
@@ -54,7 +54,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   hono: {
     why: "A router that the simulator can run; peer of @hono/zod-openapi",
     insteadOf: "fastify (15 packages, own timers)",
-    where: ["bench"],
+    where: [],
   },
   jose: {
     why: "Checks the signatures of JWTs; no dependencies",
@@ -85,7 +85,7 @@ export const PACKAGES: Readonly<Record<string, Package>> = {
   "pg-protocol": {
     why: "Messages of Postgres' protocol, as its client reads them",
     insteadOf: "pg-gateway (no release since 2024, logs queries)",
-    where: ["src/api/postgres", "test/api/postgres"],
+    where: ["src/api/postgres", "test/api/postgres", "bench/postgres.ts"],
   },
   picocolors: { why: "Colours that respect NO_COLOR and pipes", where: ["src/cli/output/output.ts"] },
   pino: { why: "JSON log lines", insteadOf: "winston (11 packages)", where: ["src/runtime/logging/log.ts"] },
