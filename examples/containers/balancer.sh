@@ -9,8 +9,9 @@ server() {
   spare=
   for address in $addresses; do
     echo "  server $address:${2##*:} max_fails=1 fail_timeout=5s $spare;"
-    # A service belongs to the node and the region at which it registered, so these clients stay with the first node while it runs.
-    case $1 in consul | dns*) spare=backup ;; esac
+    # These clients stay with the first node while it runs. A service belongs to the node and the region at which it registered, and a
+    # Redis client expects each of its connections to see what the others have written.
+    case $1 in consul | dns* | redis) spare=backup ;; esac
   done
   echo "}"
   echo "server { listen ${2##*:} $4; proxy_pass $1; $3 }"
@@ -21,6 +22,7 @@ servers() {
   # These pass through as they are, so clients of TLS see the nodes' own certificates.
   server api 7001
   server postgres "$STARLING_POSTGRES_BIND"
+  server redis "$STARLING_REDIS_BIND"
   server dns "$STARLING_DNS_BIND"
   server dns_udp "$STARLING_DNS_BIND" "proxy_responses 1; proxy_timeout 5s;" udp
   # These take plain HTTP, and nginx speaks TLS to the nodes once ./start has written their authority. A new one causes a reload.

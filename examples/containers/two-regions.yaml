@@ -6,6 +6,7 @@ x-gateways: &gateways
   # STARLING_CONSUL_BIND: 0.0.0.0:8500
   # STARLING_DNS_BIND: 0.0.0.0:8600
   # STARLING_POSTGRES_BIND: 0.0.0.0:5432
+  # STARLING_REDIS_BIND: 0.0.0.0:6379
 # Keep the gateways on 127.0.0.1: the balancer takes plain HTTP there, DNS has no tokens, and anybody may read the key server.
 x-ports: &ports
   - 127.0.0.1:7001:7001
@@ -15,6 +16,7 @@ x-ports: &ports
   # - 127.0.0.1:8600:8600 # DNS
   # - 127.0.0.1:8600:8600/udp # DNS
   # - 127.0.0.1:5432:5432 # Postgres
+  # - 127.0.0.1:6379:6379 # Redis
 x-node: &node
   image: starling
   restart: on-failure

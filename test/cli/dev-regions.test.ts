@@ -14,10 +14,10 @@ test.each(["2", "51", "-4", "3.5", "1e1", "", "eu,us"])("--regions %j is refused
 
 test("fifty regions have fifty names, and ports that exist", () => {
   const data = join(folder, "fifty");
-  expect(() => ensurePlan(data, 65_044, 50)).toThrow("from 1024 to 65043");
-  const { nodes } = ensurePlan(data, 65_043, parseRegionCount("50"));
+  expect(() => ensurePlan(data, 65_043, 50)).toThrow("from 1024 to 65042");
+  const { nodes } = ensurePlan(data, 65_042, parseRegionCount("50"));
   expect(new Set(nodes.map(({ id }) => id)).size).toBe(50);
-  expect(nodes.at(-1)?.peerPort).toBe(65_535);
+  expect(nodes.at(-1)?.redisPort).toBe(65_535);
 });
 
 test("a directory remembers its regions, and refuses another number", () => {

@@ -188,6 +188,7 @@ describe("the plan of a dev cluster", () => {
     expect(configs.every((config) => config.dev)).toBe(true);
     expect(new Set(configs.map(({ cluster }) => JSON.stringify(cluster))).size).toBe(1);
     expect(configs[0]?.cluster.owners.map(({ peer }) => peer?.port)).toEqual([7003, 7013, 7023]);
+    expect(configs.map(({ settings }) => settings["redis.bind"]?.port)).toEqual([7004, 7014, 7024]);
     expect(configs[0]?.cluster.seeds).toEqual(["127.0.0.1:7002", "127.0.0.1:7012", "127.0.0.1:7022"]);
     expect(configs[1]?.node.dataDir).toBe(join(folder, "us"));
   });
@@ -206,7 +207,7 @@ describe("the plan of a dev cluster", () => {
     expect(() => ensurePlan(folder, null)).toThrow(/dev.json is damaged: .*--fresh/);
   });
 
-  test.each([0, 80, 65_514, Number.NaN, 7001.5])("base port %d is refused", (port) => {
+  test.each([0, 80, 65_513, Number.NaN, 7001.5])("base port %d is refused", (port) => {
     expect(() => ensurePlan(folder, port)).toThrow(/--ports needs the first port/);
   });
 });

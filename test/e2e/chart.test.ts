@@ -34,13 +34,17 @@ it.skipIf(!hasHelm)("the chart gives certificates all names of the service, and 
   ]);
 });
 
-const gateways = { s3: true, hkp: true, consul: true, dns: true, postgres: true };
+const gateways = { s3: true, hkp: true, consul: true, dns: true, postgres: true, redis: true };
 
 it.skipIf(!hasHelm)("the chart switches gateways on, and publishes only those that are named", () => {
   const loadBalancer = { publish: ["s3", "dns"], sourceRanges: ["192.0.2.0/24"] };
   const objects = render({ gateways, loadBalancer, settings: { STARLING_S3_BIND: "0.0.0.0:9443" } });
   const { env } = objects.find(({ kind }) => kind === "StatefulSet").spec.template.spec.containers[0];
-  expect(env.filter(({ name }: { name: string }) => name.endsWith("_BIND"))).toHaveLength(5);
+  expect(env.filter(({ name }: { name: string }) => name.endsWith("_BIND"))).toHaveLength(6);
+  expect(objects.find(({ kind, metadata }) => kind === "Service" && metadata.name === "birds").spec).toMatchObject({
+    sessionAffinity: "ClientIP",
+    ports: expect.arrayContaining([{ name: "redis", port: 6379, protocol: "TCP" }]),
+  });
   expect(env).toContainEqual({ name: "STARLING_SECURITY_CLIENTS", value: "tokens" });
   expect(objects.find(({ metadata }) => metadata.name === "birds-public").spec).toMatchObject({
     type: "LoadBalancer",

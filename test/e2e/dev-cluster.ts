@@ -9,7 +9,7 @@ const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 export async function freeBase(regions = 3): Promise<number> {
   for (let at = 20_000 + (process.pid % 300) * 30; at < 60_000; at += 30) {
     const wanted = Array.from({ length: regions }, (_, region) => 10 * region).flatMap((tens) =>
-      [0, 1, 2].map((one) => ({ host: "127.0.0.1", port: at + tens + one, udp: one === 1, what: "" })),
+      [0, 1, 2, 3].map((one) => ({ host: "127.0.0.1", port: at + tens + one, udp: one === 1, what: "" })),
     );
     const free = await checkPortsFree(wanted, "").then(
       () => true,
@@ -23,6 +23,7 @@ export async function freeBase(regions = 3): Promise<number> {
 export interface DevCluster {
   readonly child: ChildProcess;
   readonly urls: readonly string[];
+  readonly redisUrls: readonly string[];
   readonly ended: Promise<number | null>;
 }
 
@@ -45,6 +46,6 @@ export async function startDev(command: string, args: readonly string[], cwd: st
       if (child.exitCode !== null) throw new Error(`dev ended with ${child.exitCode}: ${output}`);
     },
   );
-  const { nodes } = JSON.parse(ready() ?? "") as { nodes: readonly { url: string }[] };
-  return { child, ended, urls: nodes.map(({ url }) => url) };
+  const { nodes } = JSON.parse(ready() ?? "") as { nodes: readonly { url: string; redisUrl: string }[] };
+  return { child, ended, urls: nodes.map(({ url }) => url), redisUrls: nodes.map(({ redisUrl }) => redisUrl) };
 }

@@ -1,5 +1,7 @@
 import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { connect } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -63,6 +65,13 @@ async function readAll(urls: readonly string[], path: string): Promise<string[]>
   return Promise.all(urls.map(async (url) => (await fetch(url + path)).text()));
 }
 
+async function pingRedis(url: string): Promise<string> {
+  const { hostname, port } = new URL(url);
+  const socket = connect(Number(port), hostname);
+  socket.write("*1\r\n$4\r\nPING\r\n");
+  return String(await once(socket, "data").finally(() => socket.destroy()));
+}
+
 async function expectNothingRuns(): Promise<void> {
   await until("no process is left", async () => ourProcesses().length === 0, 20_000);
 }
@@ -71,6 +80,7 @@ describe("a dev cluster", () => {
   test("three regions answer, Ctrl-C leaves no process, and the next start has the data, also under the rules of Windows", async () => {
     const first = await start(process.execPath, MAIN, "dev");
     expect(first.urls.length).toBe(3);
+    expect(await Promise.all(first.redisUrls.map(pingRedis))).toEqual(Array(3).fill("+PONG\r\n"));
     const [eu, us] = first.urls;
     await fetch(`${eu}/v1/kv/demo/greeting`, { method: "PUT", body: "hello from eu" });
     await until(

@@ -16,8 +16,8 @@ resources:
 # The name of a Secret whose key `secret` lets nodes into the cluster. Without a name, the chart makes a Secret, which stays when the
 # release is deleted.
 secretName: ""
-# Each gateway that is on gets its usual port in the pods and the services: 9000, 11371, 8500, 8600 and 5432.
-gateways: { s3: false, hkp: false, consul: false, dns: false, postgres: false }
+# Each gateway that is on gets its usual port in the pods and the services: 9000, 11371, 8500, 8600, 5432 and 6379.
+gateways: { s3: false, hkp: false, consul: false, dns: false, postgres: false, redis: false }
 # A service RELEASE-public of the type LoadBalancer.
 loadBalancer:
   # What it publishes: `client` for the HTTP API, and gateways that are on. Empty: there is no such service.

@@ -86,6 +86,7 @@ export async function startDevCluster(
       { host: DEV_HOST, port: node.clientPort, udp: false, what: `${node.id}'s client port` },
       { host: DEV_HOST, port: node.gossipPort, udp: true, what: `${node.id}'s gossip port` },
       { host: DEV_HOST, port: node.peerPort, udp: false, what: `${node.id}'s peer port` },
+      { host: DEV_HOST, port: node.redisPort, udp: false, what: `${node.id}'s Redis port` },
     ]),
     `Stop the program that uses it, or choose other ports: starling dev --ports ${otherBasePort(plan)}`,
   );

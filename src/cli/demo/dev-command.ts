@@ -12,7 +12,7 @@ import type { DevCluster, DevListener } from "./dev-cluster.ts";
 import { checkNotRunning, removeDevData, startDevCluster } from "./dev-cluster.ts";
 import { nameDevIssuer, startDevIssuer } from "./dev-issuer.ts";
 import { changeRules, type NetworkRules, withCuts } from "./dev-network.ts";
-import { checkBasePort, ensurePlan, readPlan } from "./dev-plan.ts";
+import { checkBasePort, DEV_HOST, ensurePlan, readPlan } from "./dev-plan.ts";
 import { devDelaysMs, parseRegionCount, REGIONS_MAX, REGIONS_MIN } from "./dev-regions.ts";
 
 // `starling dev`: a cluster of several regions on one machine, for trying things out.
@@ -171,7 +171,12 @@ async function allGone(cluster: DevCluster): Promise<void> {
 }
 
 function printReady(out: Output, { plan }: DevCluster, issuer: string | null, tookMs: number): void {
-  const nodes = plan.nodes.map(({ id, url }) => ({ id, region: id, url }));
+  const nodes = plan.nodes.map(({ id, url, redisPort }) => ({
+    id,
+    region: id,
+    url,
+    redisUrl: `redis://${DEV_HOST}:${redisPort}`,
+  }));
   out.result({ ready: true, tookMs, nodes, issuer }, () => {
     out.table(
       ["region", "address", "gossip", "peer", "log"],
@@ -186,11 +191,14 @@ function printReady(out: Output, { plan }: DevCluster, issuer: string | null, to
     const base = plan.nodes[0]?.url ?? "";
     const us = plan.nodes[1]?.url ?? "";
     const flag = base.endsWith(":7001") ? "" : ` --node ${base}`;
+    const redisUrls = nodes.slice(0, REGIONS_MIN).map(({ id, redisUrl }) => `${out.color.green(redisUrl)} (${id})`);
+    if (nodes.length > REGIONS_MIN) redisUrls.push("and so on");
     out.lines([
       `ready in ${formatSpan(tookMs)}.`,
       `To touch: ${out.color.green(`${base}/examples/`)}   a text and a shop in two regions that you can cut apart; a shop and a team that work offline`,
       `To operate: ${out.color.green(`${base}/console/`)}   nodes, conflicts, policies, records`,
       ...(issuer ? [`To sign in: ${issuer}/token?name=ada   for trials only: it takes any name`] : []),
+      `For Redis clients: ${redisUrls.join(", ")}`,
       "In another terminal:",
       nodes.length > REGIONS_MIN
         ? `  npx starling dev cut eu us${flag}   # the console shows the detour`

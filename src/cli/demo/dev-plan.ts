@@ -25,6 +25,7 @@ export interface DevNode {
   readonly clientPort: number;
   readonly gossipPort: number;
   readonly peerPort: number;
+  readonly redisPort: number;
   readonly url: string;
 }
 
@@ -90,7 +91,7 @@ export function otherBasePort({ nodes }: DevPlan): number {
 }
 
 export function checkBasePort(port: number, regionCount: number | null): number {
-  const portMax = 65_535 - 2 - PORTS_PER_REGION * (devSites(regionCount).length - 1);
+  const portMax = 65_535 - 3 - PORTS_PER_REGION * (devSites(regionCount).length - 1);
   if (Number.isInteger(port) && port >= 1024 && port <= portMax) return port;
   throw new CliError(
     EXIT.usage,
@@ -107,6 +108,7 @@ function makePlan(dataDir: string, parts: Omit<DevPlan, "dataDir" | "nodes">): D
       clientPort,
       gossipPort: clientPort + 1,
       peerPort: clientPort + 2,
+      redisPort: clientPort + 3,
       url: `http://${DEV_HOST}:${clientPort}`,
     };
   });
@@ -140,6 +142,9 @@ label = "dev-${plan.clusterId.slice(0, 8)}"
 
 [peer]
 bind = "${DEV_HOST}:${node.peerPort}"
+
+[redis]
+bind = "${DEV_HOST}:${node.redisPort}"
 
 [cluster]
 id = ${quoted(plan.clusterId)}

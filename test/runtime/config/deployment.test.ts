@@ -61,7 +61,7 @@ it.each(["compose.yaml", "two-regions.yaml"])(
       return Object.keys(binds);
     };
     expect(gatewaysIn(text)).toEqual(["STARLING_S3_BIND"]);
-    expect(gatewaysIn(text.replace(/# (?=STARLING_|- 127)/g, ""))).toHaveLength(5);
+    expect(gatewaysIn(text.replace(/# (?=STARLING_|- 127)/g, ""))).toHaveLength(6);
   },
 );
 

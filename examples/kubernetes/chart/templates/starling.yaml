@@ -20,10 +20,10 @@
 {{- $settings := default dict .Values.settings | deepCopy }}
 {{- /* If all pods start at once, none has the address that the others remember. */}}
 {{- $settings = merge $settings (dict "STARLING_CLUSTER_SEEDS" (printf "%s-nodes:7002" $name)) }}
-{{- $usualPorts := dict "s3" 9000 "hkp" 11371 "consul" 8500 "dns" 8600 "postgres" 5432 }}
+{{- $usualPorts := dict "s3" 9000 "hkp" 11371 "consul" 8500 "dns" 8600 "postgres" 5432 "redis" 6379 }}
 {{- range $gateway, $isOn := .Values.gateways }}
 {{- if not (and (hasKey $usualPorts $gateway) (kindIs "bool" $isOn)) }}
-{{- fail (printf "gateways.%s: the gateways are s3, hkp, consul, dns and postgres, and each is true or false" $gateway) }}
+{{- fail (printf "gateways.%s: the gateways are s3, hkp, consul, dns, postgres and redis, and each is true or false" $gateway) }}
 {{- end }}
 {{- if $isOn }}
 {{- $settings = merge $settings (dict (printf "STARLING_%s_BIND" (upper $gateway)) (printf "0.0.0.0:%d" (get $usualPorts $gateway))) }}
@@ -33,7 +33,7 @@
 {{- $names = append $names . }}
 {{- end }}
 {{- $gateways := list }}
-{{- range $gateway := list "s3" "consul" "dns" "postgres" "hkp" }}
+{{- range $gateway := list "s3" "consul" "dns" "postgres" "redis" "hkp" }}
 {{- with get $settings (printf "STARLING_%s_BIND" (upper $gateway)) | toString | regexFind ":[0-9]+$" | trimPrefix ":" }}
 {{- $gateways = append $gateways (dict "name" $gateway "port" . "protocol" "TCP") }}
 {{- if eq $gateway "dns" }}
@@ -84,6 +84,10 @@ metadata:
   labels: {{ $labels }}
 spec:
   selector: {{ $labels }}
+  {{- if get $settings "STARLING_REDIS_BIND" }}
+  # A Redis client expects each of its connections to see what the others have written.
+  sessionAffinity: ClientIP
+  {{- end }}
   ports:
     - { name: client, port: 7001, targetPort: client }
     {{- range $gateways }}
@@ -102,8 +106,8 @@ spec:
   type: LoadBalancer
   # Keeps the clients' addresses, by which dns.networks, limits and the audit log go.
   externalTrafficPolicy: Local
-  {{- if has "consul" $balancer.publish }}
-  # A service belongs to the node at which it registered.
+  {{- if or (has "consul" $balancer.publish) (has "redis" $balancer.publish) }}
+  # A service belongs to the node at which it registered, and the connections of a Redis client must see each other's writes.
   sessionAffinity: ClientIP
   {{- end }}
   {{- with $balancer.sourceRanges }}
