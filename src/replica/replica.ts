@@ -186,7 +186,7 @@ export class Replica implements ReplicaApi {
     this.#parts.gc.start();
     this.#parts.escrow.start();
     this.followerSync?.start();
-    this.#repairs.watchIndexes();
+    this.#repairs.watchIndexes(() => this.#buckets.forget());
   }
 
   /** Serves the links that the peer port accepts. Other parts of the node may serve traffic of their own there. */

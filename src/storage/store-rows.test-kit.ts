@@ -185,6 +185,21 @@ function orderClaims(subject: StoreSubject): void {
       await store.commit(commitOf({ rows: near }));
       expect(await store.buckets()).toContainEqual({ bucket: "a", rows: 4, marks: 1 });
     }));
+
+  it("are counted and listed as of the last commit before the call", () =>
+    withStore(subject, async (store) => {
+      const keys = Array.from({ length: 1_001 }, (_, i) => `k${1_000 + i}`);
+      await store.commit(commitOf({ rows: [rowOf("a", "k", ""), ...keys.map((key) => rowOf("$b", key, ""))] }));
+      const listed: string[] = [];
+      const counting = store.buckets({ bucket: "$b", onRows: (rows) => listed.push(...rows.map(({ key }) => key)) });
+      await store.commit(commitOf({ rows: [rowOf("a", "k", null), rowOf("$b", "later", "")] }));
+      await store.placeRows();
+      expect(await counting).toEqual([
+        { bucket: "$b", rows: keys.length },
+        { bucket: "a", rows: 1 },
+      ]);
+      expect(listed).toEqual(keys);
+    }));
 }
 
 function boundClaims(subject: StoreSubject): void {

@@ -25,8 +25,9 @@ export interface Store {
    *  there is any. All parts of a document share a slot, so a page may end within a slot. */
   pageSlots(slots: SlotRange, after: SlotPlace | null, maxBytes: number): Promise<SlotPage>;
   /** Returns each bucket that has rows, sorted, with the number of its rows, and how many of those are device marks, if any
-   *  (core/kernel/device-mark-keys.ts). This may count rows, so it is not for hot paths. */
-  buckets(): Promise<{ bucket: string; rows: number; marks?: number }[]>;
+   *  (core/kernel/device-mark-keys.ts). The counts and the listing are as of the last commit before this call, unless an index is
+   *  rebuilt meanwhile. This reads a whole index, so it is not for hot paths, but later commits don't wait for it. */
+  buckets(listing?: Listing): Promise<{ bucket: string; rows: number; marks?: number }[]>;
   /** Returns rows with a conflict mark after the row `after`, sorted by bucket and key. */
   scanConflicts(range: ConflictRange): Promise<RowRead[]>;
   countConflicts(): Promise<number>;
@@ -168,6 +169,12 @@ export interface KeyRange {
   readonly after?: string;
   readonly limit: number;
   readonly maxBytes: number;
+}
+
+/** Asks for all rows of a bucket, page by page. */
+export interface Listing {
+  readonly bucket: string;
+  readonly onRows: (rows: readonly RowRead[]) => void;
 }
 
 export interface ConflictRange {

@@ -21,6 +21,7 @@ import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
 import { ofTheShares } from "./of-the-shares.ts";
 import { ofTheStore } from "./of-the-store.ts";
 import { ofTheKernel, ofTheTypes } from "./of-the-types.ts";
+import { ofTheUpkeep } from "./of-the-upkeep.ts";
 import { ofTheVectors } from "./of-the-vectors.ts";
 import { ofTheWatermarks } from "./of-the-watermarks.ts";
 
@@ -31,6 +32,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheTypes,
   ...ofTheNode,
   ...ofTheStore,
+  ...ofTheUpkeep,
   ...ofTheVectors,
   ...ofTheWatermarks,
   ...ofTheDocuments,

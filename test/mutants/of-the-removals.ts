@@ -78,7 +78,7 @@ export const ofTheRemovals: readonly Mutant[] = [
   ]),
   checks("removal-may-miss-after-loss", written(/removal-may-miss-after-loss$/), ["edit.beforeLoss || ", ""]),
   inFile("src/replica/read/bucket-counts.ts")("hidden-rows-counted-after-restart", by("absence", /without a home/), [
-    "if (!isMarkKey(key)) addTo(this.#hidden, bucket, 1);",
+    "if (!isMarkKey(key)) addTo(tally.hidden, bucket, 1);",
     ";",
   ]),
   inFile("src/db/records/edits/names.ts")(

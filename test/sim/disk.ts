@@ -288,7 +288,12 @@ class SimStore implements Store {
   scanKeys: Store["scanKeys"] = (range) => this.#later("keys", () => this.#inner.scanKeys(range));
   pageSlots: Store["pageSlots"] = (...range) => this.#later("slots", () => this.#inner.pageSlots(...range));
   placeRows: Store["placeRows"] = () => this.#later("rows", () => this.#inner.placeRows());
-  buckets: Store["buckets"] = () => this.#later("buckets", () => this.#inner.buckets());
+  /** As of this call, like `openCopy`. */
+  buckets: Store["buckets"] = (listing) => {
+    const counting = this.#inner.buckets(listing);
+    counting.catch(() => {});
+    return this.#later("buckets", () => counting);
+  };
   scanConflicts: Store["scanConflicts"] = (range) => this.#later("conflicts", () => this.#inner.scanConflicts(range));
   countConflicts: Store["countConflicts"] = () => this.#later("conflicts", () => this.#inner.countConflicts());
   scanOpenings: Store["scanOpenings"] = (range) => this.#later("openings", () => this.#inner.scanOpenings(range));

@@ -90,8 +90,8 @@ export class EncryptedStore implements Store {
     return { rows: rows.map(this.#decrypted), last };
   }
 
-  buckets() {
-    return this.#inner.buckets();
+  buckets(...[listing]: Parameters<Store["buckets"]>) {
+    return this.#inner.buckets(listing && { ...listing, onRows: (rows) => listing.onRows(rows.map(this.#decrypted)) });
   }
 
   async scanConflicts(range: ConflictRange) {

@@ -1,6 +1,6 @@
 import { garbageIn, isPresent, keptUntilMs, type Row } from "../../../crdt/index.ts";
 import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
-import type { Commit, KeyRange, RowKey, Store } from "../../storage/store.ts";
+import type { Commit, KeyRange, RowKey, RowRead } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 
@@ -41,10 +41,7 @@ const NONE: readonly IndexRow[] = [];
 
 export const INDEX_PAGE: KeyRange = { bucket: tombstoneBucket, prefix: "", limit: 1_000, maxBytes: 2 ** 20 };
 
-/** The records that are deleted, and still have a row because of their tombstones. */
-export async function* deletedRecords(store: Pick<Store, "scanKeys">): AsyncGenerator<RowKey, void> {
-  for (let rows = await store.scanKeys(INDEX_PAGE); rows.length > 0; ) {
-    for (const row of rows) if (row.body?.[0] === DELETED) yield recordOfAuxRow(row).record;
-    rows = await store.scanKeys({ ...INDEX_PAGE, after: (rows.at(-1) as RowKey).key });
-  }
+/** The records of these index rows that are deleted, and still have a row because of their tombstones. */
+export function deletedRecords(rows: readonly RowRead[]): RowKey[] {
+  return rows.filter(({ body }) => body?.[0] === DELETED).map((row) => recordOfAuxRow(row).record);
 }

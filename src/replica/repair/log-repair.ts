@@ -162,7 +162,7 @@ function withLog(store: Store, { readLog, readLogOf }: LogReads): Store {
     readRows: (keys) => store.readRows(keys),
     scanKeys: (range) => store.scanKeys(range),
     pageSlots: (...range) => store.pageSlots(...range),
-    buckets: () => store.buckets(),
+    buckets: (listing) => store.buckets(listing),
     scanConflicts: (range) => store.scanConflicts(range),
     countConflicts: () => store.countConflicts(),
     scanOpenings: (range) => store.scanOpenings(range),

@@ -107,10 +107,11 @@ export class Repairs {
   }
 
   /** From now on, a repair follows each rebuild of an index. */
-  watchIndexes(): void {
+  watchIndexes(onRebuilt: () => void): void {
     const { store, env } = this.#options();
     store.checks.onReindexed((table) => {
       env.log.error("storage.index-rebuilt", { table });
+      onRebuilt();
       this.begin();
     });
   }

@@ -228,8 +228,8 @@ export class DeltaRowStore implements Store {
     );
   }
 
-  async buckets(): ReturnType<Store["buckets"]> {
-    return (await this.#inner.buckets()).filter(({ bucket }) => bucket !== changesBucket);
+  async buckets(...listing: Parameters<Store["buckets"]>): ReturnType<Store["buckets"]> {
+    return (await this.#inner.buckets(...listing)).filter(({ bucket }) => bucket !== changesBucket);
   }
 
   async placeRows(): Promise<void> {

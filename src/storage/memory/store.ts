@@ -10,6 +10,7 @@ import type {
   ConflictRange,
   JournalRecord,
   KeyRange,
+  Listing,
   LogRecord,
   OpenedRead,
   OpeningCount,
@@ -266,8 +267,10 @@ export class MemoryStore implements Store {
     return this.#bySlot.list().slice(start, end);
   }
 
-  async buckets(): ReturnType<Store["buckets"]> {
+  async buckets(listing?: Listing): ReturnType<Store["buckets"]> {
     this.#throwIfClosed();
+    const listed = this.#byKey.list().filter(({ bucket }) => bucket === listing?.bucket);
+    if (listed.length > 0) listing?.onRows(listed.map(readOf));
     const all = new Map<string, { bucket: string; rows: number; marks?: number }>();
     for (const { bucket, key } of this.#byKey.list()) {
       const counts = all.get(bucket) ?? { bucket, rows: 0 };

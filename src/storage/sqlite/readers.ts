@@ -42,6 +42,24 @@ export class Readers {
     }
   }
 
+  /** Runs a job in a read transaction. Resolves as soon as later writes to the file can't change what the job reads. */
+  begin<T>(job: (connection: Connection) => Promise<T>): Promise<{ readonly result: Promise<T> }> {
+    return new Promise((resolve, reject) => {
+      const result: Promise<T> = this.run(async (connection) => {
+        try {
+          // SQLite takes the snapshot at the first read.
+          await connection.exec("BEGIN; SELECT 1 FROM counters LIMIT 1");
+          resolve({ result });
+          return await job(connection);
+        } finally {
+          // After some errors, SQLite has already ended the transaction.
+          await connection.exec("ROLLBACK").catch(() => {});
+        }
+      });
+      result.catch(reject);
+    });
+  }
+
   readRows(keys: readonly SoughtKey[]): Promise<(RowRead | undefined)[]> {
     return new Promise((resolve, reject) => {
       if (this.#rowRequests.length >= WAITING_READS_MAX) throw tooManyReads();

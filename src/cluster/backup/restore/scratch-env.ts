@@ -45,6 +45,8 @@ function encrypting(store: Store, encrypt: Change, decrypt: Change): Store {
       const page = await store.pageSlots(...range);
       return { ...page, rows: page.rows.map(decrypted) };
     },
+    buckets: (listing) =>
+      store.buckets(listing && { ...listing, onRows: (rows) => listing.onRows(rows.map(decrypted)) }),
     scanConflicts: async (range) => (await store.scanConflicts(range)).map(decrypted),
     scanOpenings: async (range) => (await store.scanOpenings(range)).map(decrypted),
     readLog: async (...range) => (await store.readLog(...range)).map(decrypted),

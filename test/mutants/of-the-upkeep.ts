@@ -1,0 +1,27 @@
+// Plausible wrong forms of the work beside requests: counts, saved sums, checks of indexes and truncation of the log.
+
+import type { Finder, Mutant } from "./mutant.ts";
+import { inFile } from "./mutant.ts";
+
+const counts = inFile("src/replica/read/bucket-counts.ts");
+
+const by = (file: string, named: RegExp): Finder => ({ tests: `test/${file}.test.ts`, named });
+
+export const ofTheUpkeep: readonly Mutant[] = [
+  counts("count-misses-concurrent-commits", by("replica/bucket-counts", /writes continue/), [
+    "if (!tally) return;",
+    "if (!tally?.isComplete) return;",
+  ]),
+  counts("count-misses-concurrent-deletes", by("replica/bucket-counts", /writes continue/), [
+    "if (count !== 0) counts.set",
+    "if (count > 0) counts.set",
+  ]),
+  counts("count-outlives-damage", by("replica/bucket-counts", /begins the count again/), [
+    "    this.#tally = null;",
+    "    if (this.#tally?.isComplete) this.#tally = null;",
+  ]),
+  inFile("src/storage/sqlite/readers.ts")("count-sees-later-commits", by("storage/readers", /transaction/), [
+    '"BEGIN; SELECT 1 FROM counters LIMIT 1"',
+    '"SELECT 1 FROM counters LIMIT 1"',
+  ]),
+];
