@@ -291,7 +291,7 @@ export function makeParts(
   const expiryHorizon = new ExpiryHorizon({ ...clocks, replication });
   const expiryReaper = new ExpiryReaper({ ...clocks, store, pipeline, expiryHorizon, clocks, onOver: events.onOver });
   const ignoredCounts = new IgnoredCounts({ env, owners, pipeline, settings: saved.settings });
-  const collectors = { retention, expiryReaper, ignoredCounts };
+  const collectors = { retention, expiryReaper, ignoredCounts, saved };
   const gc = new GcScheduler({ ...repairOptions, ...clocks, ...collectors, peers, reader, replication, room });
   const times = { expiryHorizon, earliestNowMs };
   const seen = { ignoredCounts, escrow, reader, waiting, durability, expiryFilter, store, logRepair, lossAcceptance };

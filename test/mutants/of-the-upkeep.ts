@@ -4,6 +4,7 @@ import type { Finder, Mutant } from "./mutant.ts";
 import { inFile } from "./mutant.ts";
 
 const counts = inFile("src/replica/read/bucket-counts.ts");
+const checkpoint = inFile("src/replica/gc/checkpoint.ts");
 
 const by = (file: string, named: RegExp): Finder => ({ tests: `test/${file}.test.ts`, named });
 
@@ -23,5 +24,14 @@ export const ofTheUpkeep: readonly Mutant[] = [
   inFile("src/storage/sqlite/readers.ts")("count-sees-later-commits", by("storage/readers", /transaction/), [
     '"BEGIN; SELECT 1 FROM counters LIMIT 1"',
     '"SELECT 1 FROM counters LIMIT 1"',
+  ]),
+  checkpoint("unchanged-sums-never-saved", by("replica/checkpoint", /much of the log/), [
+    " || sums.savedPos < oldestPos",
+    " || oldestPos < -1e9",
+  ]),
+  checkpoint("changed-ack-not-saved", by("replica/checkpoint", /have changed/), ["equalBytes(saved, ack.vector)", "true"]),
+  inFile("src/replica/write/pipeline.ts")("refused-sums-count-as-saved", by("replica/checkpoint", /full disk/), [
+    "    await store.commit(commit);",
+    "    for (const { partition, pos } of commit.sums) this.partition(partition).sums.noteSaved(pos);\n    await store.commit(commit);",
   ]),
 ];

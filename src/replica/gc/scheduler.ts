@@ -7,10 +7,10 @@ import type { DiskSpaceMonitor } from "../limits/disk-space.ts";
 import type { Peers } from "../peers/peers.ts";
 import type { RowReader } from "../read/reader.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { encodeAck } from "../rows/stored-vectors.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Published } from "../write/pipeline.ts";
+import { Checkpoint, type CheckpointOptions } from "./checkpoint.ts";
 import { purgeShredded } from "./crypto-shredding.ts";
 import type { ExpiryReaper } from "./expiry-reaper.ts";
 import type { LogRetention } from "./log-retention.ts";
@@ -26,6 +26,7 @@ const FIRST_RUN_MS = 1_000;
 
 export interface GcSchedulerOptions
   extends ReceiptGcOptions,
+    Pick<CheckpointOptions, "saved">,
     Pick<TombstoneGcOptions, "earliestNowMs" | "folds" | "ignoredCounts"> {
   readonly env: Env;
   readonly partitions: readonly Partition[];
@@ -44,6 +45,7 @@ export class GcScheduler {
   readonly #receiptGc: ReceiptGc;
   readonly #stranded: StrandedEntries;
   readonly #tombstoneGc: TombstoneGc;
+  readonly #checkpoint: Checkpoint;
   readonly #task: PeriodicTask;
   /** Bytes appended to the log since it was last truncated because of low disk space. */
   #grownBytes = 0;
@@ -56,6 +58,7 @@ export class GcScheduler {
     this.#receiptGc = new ReceiptGc(options);
     this.#stranded = new StrandedEntries(options);
     this.#tombstoneGc = new TombstoneGc(options);
+    this.#checkpoint = new Checkpoint(options);
     this.#task = new PeriodicTask(options.env, () =>
       this.#runExclusive(() => this.#maintain()).then(() => this.#everyMs()),
     );
@@ -120,23 +123,8 @@ export class GcScheduler {
     }
   }
 
-  /** Saves the sums with the log position that they include, and the peers' acknowledgements, so that a start need not recompute them.
-   *  Must be called inside `pipeline.alone`. */
-  async save(): Promise<void> {
-    const { partitions, pipeline, peers, owners } = this.#options;
-    const writers = [...owners.regions.keys()];
-    // Saving the acks of all regions would grow with the square of the number of owners, and nothing needs them before their links are up.
-    const acks = partitions.flatMap((p) =>
-      [...p.acks].map(([peer, vector]) => ({
-        peer,
-        partition: p.id,
-        vector: peers.isRelayed(peer) ? null : encodeAck(p, vector, writers),
-      })),
-    );
-    // Include every damage mark: recomputed sums must never be loaded without these marks.
-    const damaged = partitions.flatMap(({ id, damaged: leaves }) =>
-      [...leaves].map(([leaf, { vector }]) => ({ partition: id, leaf, vector: vector.encode() })),
-    );
-    await pipeline.saveSums(partitions, { acks, damaged });
+  /** Must be called inside `pipeline.alone`. */
+  save(): Promise<void> {
+    return this.#checkpoint.save();
   }
 }

@@ -49,15 +49,21 @@ export class MerkleDigests {
     this.changedSinceSave += 1;
   }
 
+  /** To be called once these sums are durable, with all changes up to this log position. */
+  noteSaved(pos: number): void {
+    this.savedPos = pos;
+    this.changedSinceSave = 0;
+  }
+
   /** Returns a function that rolls back all later changes, for a commit that may run out of disk space. */
   snapshot(): () => void {
-    const { records, savedPos, changedSinceSave } = this;
+    const { records, changedSinceSave } = this;
     const pairs = [this.digests, this.inventories, this.#total].map((lanes) => [lanes, lanes.slice()] as const);
     const counts = this.recordCounts.slice();
     return () => {
       for (const [lanes, saved] of pairs) lanes.set(saved);
       this.recordCounts.set(counts);
-      Object.assign(this, { records, savedPos, changedSinceSave });
+      Object.assign(this, { records, changedSinceSave });
     };
   }
 

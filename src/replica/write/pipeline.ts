@@ -296,6 +296,7 @@ export class Pipeline {
     const startedMs = env.clock.monotonicMs();
     await store.commit(commit);
     this.commitSeconds.note((env.clock.monotonicMs() - startedMs) / 1_000);
+    for (const { partition, pos } of commit.sums) this.partition(partition).sums.noteSaved(pos);
   }
 
   /** Saves small settings for the next start. Returns false if the disk is full. */
@@ -308,13 +309,14 @@ export class Pipeline {
     return this.alone(() => this.#unlessDiskFull(() => this.#store(commit)));
   }
 
-  /** Saves the sums of these partitions, and `more` with the first of them. If the disk is full, the sums stay unsaved: they can be
-   *  recomputed. */
-  async saveSums(partitions: readonly Partition[], more: Partial<Commit>): Promise<void> {
+  /** Saves the sums of these partitions, and `more` with the first of them. Returns false if the disk is full. The sums then stay unsaved:
+   *  they can be recomputed. */
+  async saveSums(partitions: readonly Partition[], more: Partial<Commit>): Promise<boolean> {
     const save = (group: readonly Partition[], first: Partial<Commit>): Promise<boolean> =>
       this.#unlessDiskFull(() => this.#store(commitOf({ sums: this.sumsToSave(group), ...first })));
-    for (let i = 0; i < partitions.length; i += SUMS_TOGETHER)
-      if (!(await save(partitions.slice(i, i + SUMS_TOGETHER), i === 0 ? more : {}))) return;
+    for (let i = 0; i === 0 || i < partitions.length; i += SUMS_TOGETHER)
+      if (!(await save(partitions.slice(i, i + SUMS_TOGETHER), i === 0 ? more : {}))) return false;
+    return true;
   }
 
   /** Commits rows that did not arrive as entries. The caller has already changed their sums in memory. If the disk is full, `undo` rolls
@@ -374,10 +376,6 @@ export class Pipeline {
 
   /** The saved form of these partitions' sums, as of the last commit. */
   sumsToSave(partitions: readonly Partition[]): Commit["sums"] {
-    return partitions.map(({ id, sums }) => {
-      sums.changedSinceSave = 0;
-      sums.savedPos = this.tail.lastPos;
-      return { partition: id, pos: this.tail.lastPos, body: sums.encode() };
-    });
+    return partitions.map(({ id, sums }) => ({ partition: id, pos: this.tail.lastPos, body: sums.encode() }));
   }
 }
