@@ -5,6 +5,7 @@ import { inFile } from "./mutant.ts";
 
 const counts = inFile("src/replica/read/bucket-counts.ts");
 const checkpoint = inFile("src/replica/gc/checkpoint.ts");
+const indexes = inFile("src/storage/sqlite/index-checks.ts");
 
 const by = (file: string, named: RegExp): Finder => ({ tests: `test/${file}.test.ts`, named });
 
@@ -33,5 +34,10 @@ export const ofTheUpkeep: readonly Mutant[] = [
   inFile("src/replica/write/pipeline.ts")("refused-sums-count-as-saved", by("replica/checkpoint", /full disk/), [
     "    await store.commit(commit);",
     "    for (const { partition, pos } of commit.sums) this.partition(partition).sums.noteSaved(pos);\n    await store.commit(commit);",
+  ]),
+  indexes("index-check-pauses-without-bound", by("storage/index-checks", /pauses/), ["maxMs: 5_000", "maxMs: 5e9"]),
+  indexes("scan-skips-the-first-count", by("storage/index-checks", /first count/), [
+    "await this.#firstCount;",
+    "void this.#firstCount;",
   ]),
 ];

@@ -3,12 +3,13 @@ import { checkStep, countKeys, TABLES, type Table } from "./indexes.ts";
 
 // Scrubbing of indexes; indexes.ts has the checks and the rebuild.
 
-/** The pause after each background step, which checks 2,000 rows. */
-const STEP_PAUSE_MS = 200;
+/** The pause after each background step, which checks 2,000 rows: a multiple of the step's duration, within these bounds. So the check takes
+ *  about a hundredth of a core, and still ends on a busy machine. */
+const STEP_PAUSE = { factor: 100, minMs: 200, maxMs: 5_000 };
 /** The pause between two passes over all indexes. */
 const PASS_PAUSE_MS = 10 * 60_000;
 
-/** How long a scan waits for a count of the keys. In a larger store, the count continues in the background. */
+/** How long scans wait for the first count of the keys. In a larger store, the count continues in the background. */
 const COUNT_WAIT_MS = 250;
 /** A count stays valid for this many times as long as it took, and at least for COUNT_VALID_MS. */
 const COUNT_VALID_FACTOR = 200;
@@ -30,7 +31,8 @@ export class IndexChecks {
   #listener = (table: string): void => void this.#unreported.add(table);
   #running: Promise<unknown> | undefined;
   #checkedMs = Number.NEGATIVE_INFINITY;
-  #counting: Promise<unknown> | undefined;
+  #isCounting = false;
+  #firstCount: Promise<unknown> | undefined;
   #counted = { atMs: Number.NEGATIVE_INFINITY, holdsMs: COUNT_VALID_MS };
 
   constructor(options: IndexChecksOptions) {
@@ -47,21 +49,24 @@ export class IndexChecks {
     this.#checkedMs = this.#options.nowMs();
   }
 
-  /** A scan can't detect a missing index entry. So the entries are counted before a scan, unless a recent count is still valid. */
+  /** A scan can't detect a missing index entry. So a scan starts a count of the entries, unless a recent count is still valid. Scans wait
+   *  only for the first count, which covers damage from the time when the store was closed. */
   async beforeScan(): Promise<void> {
     const isCounted = Math.abs(this.#options.nowMs() - this.#counted.atMs) < this.#counted.holdsMs;
-    if (!isCounted && !this.#counting) {
-      const counted = this.#count().finally(() => {
-        this.#counting = undefined;
-      });
-      this.#counting = Promise.race([counted, this.#options.pause(COUNT_WAIT_MS)]);
+    if (!isCounted && !this.#isCounting) {
+      // A read that finds the file broken reports that itself. After any other error, the next scan counts again.
+      const counted = this.#count().catch(() => {});
+      this.#firstCount ??= Promise.race([counted, this.#options.pause(COUNT_WAIT_MS)]);
     }
-    await this.#counting;
+    await this.#firstCount;
   }
 
   async #count(): Promise<void> {
     const startMs = this.#options.nowMs();
-    await this.#options.readOn(countKeys);
+    this.#isCounting = true;
+    await this.#options.readOn(countKeys).finally(() => {
+      this.#isCounting = false;
+    });
     const atMs = this.#options.nowMs();
     this.#counted = { atMs, holdsMs: Math.max(COUNT_VALID_MS, (atMs - startMs) * COUNT_VALID_FACTOR) };
   }
@@ -73,15 +78,21 @@ export class IndexChecks {
   /** Checks all tables repeatedly, until the store closes. */
   async keepChecking(): Promise<void> {
     const { pause } = this.#options;
-    while (await this.#pass(TABLES, () => pause(STEP_PAUSE_MS))) if (!(await pause(PASS_PAUSE_MS))) return;
+    const { factor, minMs, maxMs } = STEP_PAUSE;
+    const rest = (stepMs: number): Promise<boolean> => pause(Math.min(maxMs, Math.max(minMs, factor * stepMs)));
+    while (await this.#pass(TABLES, rest)) if (!(await pause(PASS_PAUSE_MS))) return;
   }
 
-  async #pass(tables: readonly Table[], shouldContinue: () => Promise<boolean>): Promise<boolean> {
+  /** @param shouldContinue is called before each step, with the duration of the previous one */
+  async #pass(tables: readonly Table[], shouldContinue: (stepMs: number) => Promise<boolean>): Promise<boolean> {
+    const { readOn, nowMs } = this.#options;
+    let stepMs = 0;
     for (const table of tables)
       for (let afterId: number | null = 0; afterId !== null; ) {
-        if (!(await shouldContinue())) return false;
-        const after: number = afterId;
-        afterId = await this.#options.readOn((connection) => checkStep(connection, table, after));
+        if (!(await shouldContinue(stepMs))) return false;
+        const [after, startMs]: [number, number] = [afterId, nowMs()];
+        afterId = await readOn((connection) => checkStep(connection, table, after));
+        stepMs = nowMs() - startMs;
       }
     return true;
   }
