@@ -128,10 +128,7 @@ const ofReplication: readonly Mutant[] = [
     "atMs >= beforeMs || !mayCut(p.state, decodeEntry(body), acks);",
     "atMs >= beforeMs || (acks.length === 99 && !mayCut(p.state, decodeEntry(body), acks));",
   ]),
-  retention("cuts-without-a-floor", BY_DISKS, [
-    "floors: [...upTo.keys()].map(",
-    "floors: [...upTo.keys()].slice(0, 0).map(",
-  ]),
+  retention("cuts-without-a-floor", BY_DISKS, ["floors: cuts.map(", "floors: cuts.slice(0, 0).map("]),
   partitions("sums-not-brought-up-to-date", BY_SIM, ["  await replaySums(store, partitions, layout);\n", ""]),
   partitions("damage-forgotten-at-a-start", { tests: "test/sim/scenarios/damage.test.ts", named: /after a restart/ }, [
     "    at(partition).damaged.set(leaf, { vector: VersionVector.decode(vector, actors), lack: null });",

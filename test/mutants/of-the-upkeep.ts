@@ -6,6 +6,7 @@ import { inFile } from "./mutant.ts";
 const counts = inFile("src/replica/read/bucket-counts.ts");
 const checkpoint = inFile("src/replica/gc/checkpoint.ts");
 const indexes = inFile("src/storage/sqlite/index-checks.ts");
+const retention = inFile("src/replica/gc/log-retention.ts");
 
 const by = (file: string, named: RegExp): Finder => ({ tests: `test/${file}.test.ts`, named });
 
@@ -30,7 +31,10 @@ export const ofTheUpkeep: readonly Mutant[] = [
     " || sums.savedPos < oldestPos",
     " || oldestPos < -1e9",
   ]),
-  checkpoint("changed-ack-not-saved", by("replica/checkpoint", /have changed/), ["equalBytes(saved, ack.vector)", "true"]),
+  checkpoint("changed-ack-not-saved", by("replica/checkpoint", /have changed/), [
+    "equalBytes(saved, ack.vector)",
+    "true",
+  ]),
   inFile("src/replica/write/pipeline.ts")("refused-sums-count-as-saved", by("replica/checkpoint", /full disk/), [
     "    await store.commit(commit);",
     "    for (const { partition, pos } of commit.sums) this.partition(partition).sums.noteSaved(pos);\n    await store.commit(commit);",
@@ -39,5 +43,13 @@ export const ofTheUpkeep: readonly Mutant[] = [
   indexes("scan-skips-the-first-count", by("storage/index-checks", /first count/), [
     "await this.#firstCount;",
     "void this.#firstCount;",
+  ]),
+  retention("cuts-what-the-saved-sums-need", by("replica/retention", /saves only the sums/), [
+    "p.sums.savedPos < pos",
+    "p.sums.savedPos < pos - 1",
+  ]),
+  retention("check-of-rows-holds-for-ever", by("replica/retention", /an eighth of the history/), [
+    "checkedMs < replication.historyMs * FRACTION",
+    "checkedMs < replication.historyMs * 1e9",
   ]),
 ];

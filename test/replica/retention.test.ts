@@ -17,13 +17,16 @@ function makeNode(
 ) {
   const store = openMemoryStore();
   const partitions = Array.from({ length: partitionCount }, (_, id) => {
-    return { id, state: emptyPartition(), acks: new Map(), damaged: new Map() } as unknown as Partition;
+    return { id, state: emptyPartition(), acks: new Map(), damaged: new Map(), sums: { savedPos: 0 } } as unknown as Partition;
   });
-  const clock = { nowMs: 0, wallMs: () => clock.nowMs };
+  const clock = { nowMs: 0, wallMs: () => clock.nowMs, monotonicMs: () => clock.nowMs };
+  /** For each commit that cut the log: the partitions whose sums it saved. */
+  const cuts: number[][] = [];
   const pipeline = {
     alone: <T>(run: () => Promise<T>) => run(),
-    sumsToSave: () => [],
+    sumsToSave: (unsaved: readonly Partition[]) => unsaved.map(({ id }) => ({ partition: id, pos: 0, body: Uint8Array.of(0) })),
     cut: async (cut: Partial<Commit>) => {
+      cuts.push(commitOf(cut).sums.map(({ partition }) => partition));
       await store.commit(commitOf(cut));
       return true;
     },
@@ -49,7 +52,7 @@ function makeNode(
     options as unknown as LogRetentionOptions,
     repair as unknown as ConstructorParameters<typeof LogRetention>[1],
   );
-  return { store, partitions, clock, checks, repair, retention, logged, room };
+  return { store, partitions, clock, checks, repair, retention, logged, room, cuts };
 }
 
 function recordAt(atMs: number, partition: number, pos: number, seq: number, removes: readonly Dot[]): LogRecord {
@@ -96,20 +99,43 @@ it("cuts what is due and nothing above it, though the floor of an adopted copy i
   expect((await store.load()).floors).toEqual([{ partition: 0, actor: EU, seq: 3 }]);
 });
 
-it("keeps the log within the room of a short disk, and checks rows once between two regular runs", async () => {
+it("keeps the log within the room of a short disk, and checks rows once in an eighth of the history", async () => {
   const { store, partitions, clock, checks, retention, room } = makeNode(1, { historyMs: 1e9, logMaxBytes: 1e9 });
   room.logRoomBytes = 100;
   for (let seq = 1; seq <= 50; seq++) {
     await store.commit(commitOf({ log: [recordAt(seq, 0, seq, seq, [])] }));
     partitions[0]?.state.vector.rise(EU, seq);
     clock.nowMs = seq + 1;
-    await retention.keepLimit();
+    await (seq % 2 === 0 ? retention.keepLimit() : retention.run());
     expect((await store.logSize()).bytes).toBeLessThanOrEqual(100);
   }
   expect(checks).toEqual([1]);
   room.logRoomBytes = 1;
+  clock.nowMs += 1e9 / 8;
   await retention.run();
   expect(checks).toEqual([2]);
+});
+
+it("cuts many partitions in one commit, which saves only the sums that need the cut records", async () => {
+  const { store, partitions, clock, retention, cuts } = makeNode(20, { historyMs: 1e9, logMaxBytes: 1 });
+  await store.commit(commitOf({ log: partitions.map(({ id }) => recordAt(0, id, id + 1, 1, [])) }));
+  for (const { id, state, sums } of partitions) {
+    state.vector.rise(EU, 1);
+    sums.savedPos = id === 3 ? id : id + 1;
+  }
+  clock.nowMs = 100;
+  expect(await retention.run()).toBe(20);
+  expect(cuts).toEqual([[3], []]);
+});
+
+it("cuts a log that is far above its limit in one round, and no further than needed", async () => {
+  const log = Array.from({ length: 100 }, (_, at) => recordAt(at, 0, at + 1, at + 1, []));
+  const logMaxBytes = 16 * recordAt(0, 0, 1, 1, []).body.length;
+  const { store, partitions, clock, retention, cuts } = makeNode(1, { historyMs: 1e9, logMaxBytes });
+  await store.commit(commitOf({ log }));
+  partitions[0]?.state.vector.rise(EU, 100);
+  clock.nowMs = 100;
+  expect([await retention.run(), cuts.length]).toEqual([86, 1]);
 });
 
 it("cuts nothing beside rows that the check finds damaged", async () => {

@@ -11,17 +11,29 @@ import { JournalRetention } from "./journal-retention.ts";
 // Truncation of the replication log. A peer that is behind the truncation point catches up by a snapshot.
 
 /** The fraction of the history, and of the limit in bytes, that is truncated at once. All rows of a partition are read before its log is
- *  truncated. With this fraction, that happens about eight times per history period, however often this runs. */
+ *  truncated, and that check holds for this fraction of the history. So rows are read about eight times per history period, however
+ *  often the log is truncated. */
 const FRACTION = 1 / 8;
 /** How many records of one actor are read and cut at a time. More: longer pauses for writes; fewer: more commits. */
 const CUT_RECORDS = 500;
-const CUT_BYTES = 4 * 2 ** 20;
+const CUT_BYTES = 2 ** 20;
+/** How many partitions one commit cuts. Each such commit causes a flush. More: it needs more space on a disk that is nearly full. */
+const CUT_PARTITIONS = 16;
 
 export interface LogRetentionOptions extends MerkleRepairOptions {
   readonly replication: Pick<Config["replication"], "historyMs" | "logMaxBytes" | "journalMaxBytes">;
   /** The acknowledgements of all other owners count. */
   readonly owners: ReplicaSet;
   readonly room: Pick<DiskSpaceMonitor, "logRoomBytes">;
+}
+
+/** The old end of one actor's log in a partition. `seq` and `pos` are those of its last record. */
+interface Cut {
+  readonly p: Partition;
+  readonly actor: ActorId;
+  readonly seq: number;
+  readonly pos: number;
+  readonly records: number;
 }
 
 /** Multiplies a bucket's own history period: when checking whether truncation is due, when truncating, and when the log is too large. */
@@ -32,8 +44,8 @@ export class LogRetention {
   readonly #options: LogRetentionOptions;
   readonly #repair: MerkleRepair;
   readonly journal: JournalRetention;
-  /** The partitions whose rows were checked since the last regular run began. */
-  readonly #checked = new Set<Partition>();
+  /** When the last check of each partition's rows ended (monotonic ms). */
+  readonly #checkedMs = new Map<Partition, number>();
 
   constructor(options: LogRetentionOptions, repair: MerkleRepair) {
     this.#options = options;
@@ -49,12 +61,10 @@ export class LogRetention {
   /** Returns how many records of the log were cut. */
   async run(): Promise<number> {
     await this.journal.run();
-    this.#checked.clear();
     return (await this.#cutOld()) + (await this.keepLimit());
   }
 
-  /** Cuts the log to its limit in bytes. Between two regular runs this may be needed many times a second, so the rows of a partition are
-   *  checked only for the first of these cuts. */
+  /** Cuts the log to its limit in bytes. Between two regular runs this may be needed many times a second. */
   async keepLimit(): Promise<number> {
     const { bytes } = await this.#options.store.logSize();
     return bytes > this.logMaxBytes ? this.#shrink() : 0;
@@ -71,36 +81,49 @@ export class LogRetention {
     let total = 0;
     for (const [p, actors] of await this.#actorsInLog()) {
       if ((await this.#oldestOf(p, actors, STRETCH.due)) >= dueMs) continue;
-      await this.#repair.scrub(p.id);
+      await this.#checkRows(p);
       let cut: number;
       do {
-        cut = await this.#cutSome(p, actors, beforeMs, STRETCH.cut);
+        cut = await this.#cutSome([[p, actors]], beforeMs, STRETCH.cut);
         total += cut;
       } while (cut > 0);
     }
     return total;
   }
 
-  /** Frees FRACTION of the log's limit. Cuts the oldest records first, so that all partitions keep the same span of time. */
+  /** Frees FRACTION of the log's limit. Cuts the oldest records first, so that all partitions keep the same span of time. Each round takes
+   *  as much of that span as would be enough under a steady load. */
   async #shrink(): Promise<number> {
     const { store } = this.#options;
-    const checked = this.#checked;
     for (let total = 0; ; ) {
-      if ((await store.logSize()).bytes <= this.logMaxBytes * (1 - FRACTION)) return total;
+      const { bytes } = await store.logSize();
+      const excessBytes = bytes - this.logMaxBytes * (1 - FRACTION);
+      if (excessBytes <= 0) return total;
       const oldest = new Map<Partition, number>();
       const inLog = await this.#actorsInLog();
       for (const [p, actors] of inLog) oldest.set(p, await this.#oldestOf(p, actors, STRETCH.noRoom));
-      const beforeMs = this.#fractionAfter(Math.min(...oldest.values()));
+      const beforeMs = this.#fractionAfter(Math.min(...oldest.values()), Math.max(FRACTION, excessBytes / bytes));
+      const due = [...inLog].filter(([p]) => (oldest.get(p) as number) < beforeMs);
       let cut = 0;
-      for (const [p, atMs] of oldest) {
-        if (atMs >= beforeMs) continue;
-        if (!checked.has(p)) await this.#repair.scrub(p.id);
-        checked.add(p);
-        cut += await this.#cutSome(p, inLog.get(p) ?? [], beforeMs, STRETCH.noRoom);
+      for (let at = 0; at < due.length; at += CUT_PARTITIONS) {
+        const group = due.slice(at, at + CUT_PARTITIONS);
+        for (const [p] of group) if (!this.#isChecked(p)) await this.#checkRows(p);
+        cut += await this.#cutSome(group, beforeMs, STRETCH.noRoom);
       }
       if (cut === 0) return total;
       total += cut;
     }
+  }
+
+  async #checkRows(p: Partition): Promise<void> {
+    await this.#repair.scrub(p.id);
+    this.#checkedMs.set(p, this.#options.env.clock.monotonicMs());
+  }
+
+  #isChecked(p: Partition): boolean {
+    const { env, replication } = this.#options;
+    const checkedMs = this.#checkedMs.get(p) ?? Number.NEGATIVE_INFINITY;
+    return env.clock.monotonicMs() - checkedMs < replication.historyMs * FRACTION;
   }
 
   /** For each partition, the runs that have records in the log. In an old cluster these are few of the runs that its vector names. */
@@ -111,10 +134,10 @@ export class LogRetention {
     return new Map(partitions.map((p, at) => [p, actors[at]?.sort() ?? []]));
   }
 
-  /** The time FRACTION of the way from `atMs` to now. Records from the future mean that the clock was set back, so any may be cut. */
-  #fractionAfter(atMs: number): number {
+  /** The time this fraction of the way from `atMs` to now. Records from the future mean that the clock was set back, so any may be cut. */
+  #fractionAfter(atMs: number, fraction: number): number {
     const ageMs = this.#options.env.clock.wallMs() - atMs;
-    return ageMs > 0 ? atMs + Math.ceil(ageMs * FRACTION) : Number.POSITIVE_INFINITY;
+    return ageMs > 0 ? atMs + Math.ceil(ageMs * fraction) : Number.POSITIVE_INFINITY;
   }
 
   /** When the oldest record that may be cut was applied; Infinity if none may be cut. */
@@ -128,14 +151,21 @@ export class LogRetention {
     return oldestMs;
   }
 
-  async #cutSome(p: Partition, actors: readonly ActorId[], beforeMs: number, stretch: number): Promise<number> {
-    const obsolete: LogRecord[] = [];
-    for (const actor of actors) {
-      // While a peer is down, usually even the first record must stay. So read only that record first.
-      const [first] = await this.#cuttable(p, actor, beforeMs, stretch, 1);
-      if (first) obsolete.push(...(await this.#cuttable(p, actor, beforeMs, stretch, CUT_RECORDS)));
-    }
-    return obsolete.length === 0 ? 0 : this.#options.pipeline.alone(() => this.#cut(p, obsolete));
+  async #cutSome(
+    group: readonly (readonly [Partition, readonly ActorId[]])[],
+    beforeMs: number,
+    stretch: number,
+  ): Promise<number> {
+    const cuts: Cut[] = [];
+    for (const [p, actors] of group)
+      for (const actor of actors) {
+        // While a peer is down, usually even the first record must stay. So read only that record first.
+        const [first] = await this.#cuttable(p, actor, beforeMs, stretch, 1);
+        const obsolete = first ? await this.#cuttable(p, actor, beforeMs, stretch, CUT_RECORDS) : [];
+        const last = obsolete.at(-1);
+        if (last) cuts.push({ p, actor, seq: last.last, pos: last.pos, records: obsolete.length });
+      }
+    return cuts.length === 0 ? 0 : this.#options.pipeline.alone(() => this.#cut(cuts));
   }
 
   /** The records at the old end of an actor's log that may be cut. A record that must stay blocks all later records of its actor, but not
@@ -172,23 +202,23 @@ export class LogRetention {
     return Math.min(usualMs, Math.max(nowMs - longestHistoryMs, oldestAtMs ?? usualMs));
   }
 
-  async #cut(p: Partition, obsolete: readonly LogRecord[]): Promise<number> {
+  async #cut(wanted: readonly Cut[]): Promise<number> {
     const deletions = await this.#deletionsFromMs();
-    // Cut only if the rows are undamaged, because a peer behind the floor will need them. The check just before didn't block writers:
-    // damage since then has the same effect as damage right after the cut.
-    if (p.damaged.size > 0) return 0;
+    // Cut only if the rows are undamaged, because a peer behind the floor will need them. The check didn't block writers: damage since
+    // then has the same effect as damage right after the cut.
+    const cuts = wanted.filter(({ p }) => p.damaged.size === 0);
+    if (cuts.length === 0) return 0;
     const { pipeline } = this.#options;
-    const { floor } = p.state;
-    const upTo = new Map(obsolete.map(({ actor, last }) => [actor, last]));
-    for (const [actor, last] of upTo) if (floor.seq(actor) < last) floor.rise(actor, last);
+    for (const { p, actor, seq } of cuts) if (p.state.floor.seq(actor) < seq) p.state.floor.rise(actor, seq);
+    // The saved sums must not need what is cut here.
+    const unsaved = new Set(cuts.filter(({ p, pos }) => p.sums.savedPos < pos).map(({ p }) => p));
     const isCut = await pipeline.cut({
       // Not up to the floor: the floor of an adopted snapshot may be above records that no other node has yet.
-      cutLog: [...upTo].map(([actor, seq]) => ({ partition: p.id, actor, seq })),
-      floors: [...upTo.keys()].map((actor) => ({ partition: p.id, actor, seq: floor.seq(actor) })),
-      // The saved sums must not need what is cut here.
-      sums: pipeline.sumsToSave([p]),
+      cutLog: cuts.map(({ p, actor, seq }) => ({ partition: p.id, actor, seq })),
+      floors: cuts.map(({ p, actor }) => ({ partition: p.id, actor, seq: p.state.floor.seq(actor) })),
+      sums: pipeline.sumsToSave([...unsaved]),
       forgetBeforeMs: { deletions, journal: 0 },
     });
-    return isCut ? obsolete.length : 0;
+    return isCut ? cuts.reduce((sum, { records }) => sum + records, 0) : 0;
   }
 }
