@@ -37,13 +37,31 @@ it("saves only the sums and acknowledgements that have changed, and nothing at a
   });
 });
 
+it("lets writes continue between the steps of a regular save", () =>
+  withPipeline(async (pipeline, _, around) => {
+    const partitions = Array.from({ length: 64 }, (_, id) => pipeline.partition(id));
+    await pipeline.write(partitions.map(({ id }) => put(`k${id}`, "v")));
+    const saving = new Checkpoint({ ...around, partitions, pipeline, saved: { acks: [] } }).saveInSteps();
+    await pipeline.write([put("k", "v")]);
+    const savedBefore = around.image().sums.size;
+    await saving;
+    expect([savedBefore <= 16, around.image().sums.size > 32]).toEqual([true, true]);
+  }));
+
 /** Writes a record, and runs a test that gets the number of partitions whose sums are on disk after a save. */
-function afterWrite(test: (save: () => Promise<number>, ...rest: Parameters<Parameters<typeof withPipeline>[0]>) => Promise<void>) {
+function afterWrite(
+  test: (save: () => Promise<number>, ...rest: Parameters<Parameters<typeof withPipeline>[0]>) => Promise<void>,
+) {
   return withPipeline(async (pipeline, failures, around) => {
     const partitions = Array.from({ length: 64 }, (_, id) => pipeline.partition(id));
     const checkpoint = new Checkpoint({ ...around, partitions, pipeline, saved: { acks: [] } });
     await pipeline.write([put("k", "v")]);
-    await test(() => pipeline.alone(() => checkpoint.save()).then(() => around.image().sums.size), pipeline, failures, around);
+    await test(
+      () => pipeline.alone(() => checkpoint.save()).then(() => around.image().sums.size),
+      pipeline,
+      failures,
+      around,
+    );
   });
 }
 

@@ -4,7 +4,7 @@ import type { Peers } from "../peers/peers.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { encodeAck } from "../rows/stored-vectors.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
-import type { Pipeline } from "../write/pipeline.ts";
+import { type Pipeline, SUMS_TOGETHER } from "../write/pipeline.ts";
 
 // The checkpoint of a replica: state that the next start would otherwise have to recompute, or to ask its peers for.
 
@@ -31,12 +31,19 @@ export class Checkpoint {
     this.#savedAcks = new Map(options.saved.acks.map((ack) => [nameOf(ack), ack.vector]));
   }
 
-  /** Must be called inside `pipeline.alone`. */
-  async save(): Promise<void> {
+  /** Saves a few partitions at a time, and lets writes continue in between. */
+  async saveInSteps(): Promise<void> {
     const { partitions, pipeline } = this.#options;
+    for (let at = 0; at < partitions.length; at += SUMS_TOGETHER)
+      await pipeline.alone(() => this.save(partitions.slice(at, at + SUMS_TOGETHER)));
+  }
+
+  /** Must be called inside `pipeline.alone`. */
+  async save(partitions: readonly Partition[] = this.#options.partitions): Promise<void> {
+    const { pipeline } = this.#options;
     const oldestPos = pipeline.tail.lastPos - REPLAY_RECORDS_MAX;
     const due = partitions.filter(({ sums }) => sums.changedSinceSave > 0 || sums.savedPos < oldestPos);
-    const acks = this.#acks().filter((ack) => !this.#isSaved(ack));
+    const acks = this.#acksOf(partitions).filter((ack) => !this.#isSaved(ack));
     // Include every damage mark: recomputed sums must never be loaded without these marks.
     const damaged = partitions.flatMap(({ id, damaged: leaves }) =>
       [...leaves].map(([leaf, { vector }]) => ({ partition: id, leaf, vector: vector.encode() })),
@@ -46,8 +53,8 @@ export class Checkpoint {
       for (const ack of acks) this.#savedAcks.set(nameOf(ack), ack.vector);
   }
 
-  #acks(): Ack[] {
-    const { partitions, peers, owners } = this.#options;
+  #acksOf(partitions: readonly Partition[]): Ack[] {
+    const { peers, owners } = this.#options;
     const writers = [...owners.regions.keys()];
     // Saving the acks of all regions would grow with the square of the number of owners, and nothing needs them before their links are up.
     return partitions.flatMap((p) =>

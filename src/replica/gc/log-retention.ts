@@ -165,7 +165,10 @@ export class LogRetention {
         const last = obsolete.at(-1);
         if (last) cuts.push({ p, actor, seq: last.last, pos: last.pos, records: obsolete.length });
       }
-    return cuts.length === 0 ? 0 : this.#options.pipeline.alone(() => this.#cut(cuts));
+    if (cuts.length === 0) return 0;
+    // This may wait for the flush of the previous cut, so it must not hold the writer.
+    const deletions = await this.#deletionsFromMs();
+    return this.#options.pipeline.alone(() => this.#cut(cuts, deletions));
   }
 
   /** The records at the old end of an actor's log that may be cut. A record that must stay blocks all later records of its actor, but not
@@ -202,8 +205,7 @@ export class LogRetention {
     return Math.min(usualMs, Math.max(nowMs - longestHistoryMs, oldestAtMs ?? usualMs));
   }
 
-  async #cut(wanted: readonly Cut[]): Promise<number> {
-    const deletions = await this.#deletionsFromMs();
+  async #cut(wanted: readonly Cut[], deletions: number): Promise<number> {
     // Cut only if the rows are undamaged, because a peer behind the floor will need them. The check didn't block writers: damage since
     // then has the same effect as damage right after the cut.
     const cuts = wanted.filter(({ p }) => p.damaged.size === 0);

@@ -104,7 +104,7 @@ export class GcScheduler {
     await purgeShredded(this.#options);
     await this.#stranded.run();
     for (const p of partitions) if (p.damaged.size > 0) await this.#heal(p);
-    if (partitions.some(({ sums }) => sums.changedSinceSave > 0)) await pipeline.alone(() => this.save());
+    if (partitions.some(({ sums }) => sums.changedSinceSave > 0)) await this.#checkpoint.saveInSteps();
   }
 
   async #heal(p: Partition): Promise<void> {

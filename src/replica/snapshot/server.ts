@@ -65,6 +65,8 @@ export class SnapshotServer {
     this.#opening += 1;
     try {
       if (request.vector) await this.#receiptLeaves.refresh();
+      // Checking a whole partition takes too long to hold the writer.
+      if (!request.known && !request.leaves) await this.#repair.scrub(request.partition);
       // The snapshot is of the last commit, and no other commit may come between it and the vector. The slow copying is awaited outside.
       const begun = await this.#options.pipeline.alone(() => this.#begin(request));
       const copy = await begun.opening;
@@ -105,7 +107,7 @@ export class SnapshotServer {
     const leaves = request.leaves ?? differing;
     // A damaged leaf is never served: a node that is behind the log would mistake lost rows for deletions. A peer that sends its sums
     // verifies what it receives. For other peers, this node verifies the leaves.
-    if (!request.known) await this.#repair.scrubNow(p, request.leaves);
+    if (!request.known && request.leaves) await this.#repair.scrubNow(p, request.leaves);
     if (request.leaves ? request.leaves.some((leaf) => p.damaged.has(leaf)) : p.damaged.size > 0) throw damaged();
     const maxBytes = request.known && !request.whole ? this.#options.sizes.partBytes : undefined;
     const opening = store.openCopy(

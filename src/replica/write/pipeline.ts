@@ -59,7 +59,7 @@ export interface Published {
 
 const SUMS_SAVE_CHANGES = 20_000;
 /** How many partitions' sums one commit saves. All at once would hold up the event loop for 100 ms. */
-const SUMS_TOGETHER = 8;
+export const SUMS_TOGETHER = 8;
 /** The single writer of a node. It takes jobs in order (GroupCommit), reads the rows they touch, applies the jobs and commits everything
  *  in one transaction. Only then do the changes become visible (I1, I7). */
 export class Pipeline {
