@@ -26,3 +26,20 @@ it("a reader is told nothing of a log that was cut while it was read: it begins 
   expect(await changes.take()).toEqual({ keys: [], seen });
   expect(changes.reachesBack()).toBe(false);
 });
+
+it("a reader that resumes during a snapshot transfer begins anew, because the log lacks the rows that were copied", () => {
+  const actor = makeActorId(parseNodeId("us"), 1_000, 7);
+  const state = { ...emptyPartition(), ahead: new Map([[0, new VersionVector([[actor, 5]])]]) };
+  state.vector.rise(actor, 2);
+  const options = {
+    partitions: [{ state, shown: new Map(), stable: null }],
+    owners: { others: [] },
+    clock: { monotonicMs: () => 0 },
+    ends: { nowMs: () => 0, between: async function* () {} },
+    store: { readLogOf: async () => [] },
+  };
+  const changes = new ChangedKeys(options, () => true, [{ partition: 0, vector: state.vector.copy() }]);
+  expect(changes.reachesBack()).toBe(false);
+  changes.restart();
+  expect(changes.reachesBack()).toBe(true);
+});

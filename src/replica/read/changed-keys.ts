@@ -127,6 +127,14 @@ export class ChangedKeys {
     return this.#ahead.left.length > 0;
   }
 
+  /** The number of actors that wrote those entries. */
+  get writersAhead(): number {
+    const missing = this.#ahead.left.flatMap(({ partition, vector }) =>
+      vector.missingFrom(this.#options.partitions[partition]?.state.vector ?? vector),
+    );
+    return new Set(missing.map(({ actor }) => actor)).size;
+  }
+
   /** The entries that the reader has seen, and that the rows of this leaf may be missing. */
   lacking(partition: number, leaf: number): ReturnType<VersionVector["missingFrom"]> {
     const here = this.#options.partitions[partition]?.state;
@@ -152,8 +160,12 @@ export class ChangedKeys {
     return this.#waiting !== null || this.#isInLog();
   }
 
+  /** A snapshot transfer changes rows without log entries, and raises the floor only after its last leaf. */
   #isInLog(): boolean {
-    return this.#options.partitions.every(({ state }, i) => this.#reported[i]?.reaches(state.floor) ?? false);
+    return this.#options.partitions.every(({ state }, i) => {
+      const copied = [...new Set(state.ahead?.values())].map((vector) => vector.beyond(state.vector));
+      return [state.floor, ...copied].every((vector) => this.#reported[i]?.reaches(vector));
+    });
   }
 
   /** Returns which records changed since the last call, and what a reader has seen who knows these records as they are now. Returns no
