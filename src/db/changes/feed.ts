@@ -80,6 +80,7 @@ export class Feed {
   /** A fingerprint of the policies under which all records were sent; null if unknown. */
   #policies: number | null;
   #checkpointMs = 0;
+  #writersAhead = 0;
   /** True if the reader has a position to resume from. False while a snapshot is being sent. */
   #hasCheckpoint = false;
   #wake: (() => void) | null = null;
@@ -148,8 +149,12 @@ export class Feed {
       yield* this.#olderMark();
     }
     while (!this.#ended) {
-      // A snapshot transfer reports only the rows that it changes. The device also needs the rows that it believes to be missing a batch.
-      if (this.#missingBatches?.haveSomeArrived()) this.#changes.catchUpFromLog();
+      // A snapshot transfer reports only the rows that it changes, and may report a record before the mark. So once a writer's entries
+      // have arrived, a device needs all rows again that it believes to be missing a batch.
+      const before = this.#writersAhead;
+      this.#writersAhead = this.#changes.writersAhead;
+      if (this.#missingBatches && (this.#missingBatches.haveSomeArrived() || this.#writersAhead < before))
+        this.#changes.catchUpFromLog();
       if (!this.#changes.reachesBack()) yield* this.#laterSnapshot();
       else if (this.#isOutdated) yield* this.#resendConflicts();
       else if (this.#hasChanges) yield* this.#sendChanges();
@@ -205,6 +210,7 @@ export class Feed {
 
   #restart(before: FeedPosition | undefined, isLost: boolean = this.#changes.isLost): void {
     this.#changes.restart(before && this.#options.scope.marks && !isLost ? [...before.seen, ...before.ahead] : []);
+    this.#writersAhead = this.#changes.writersAhead;
     this.#hasCheckpoint = false;
     this.#policies = this.#policiesNow;
   }

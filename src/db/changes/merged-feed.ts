@@ -41,7 +41,7 @@ interface Part {
   deadlineMs: number | null;
   /** The position that the shard's holder last reported. Null until the shard's snapshot is complete. */
   reported: ReportedPosition | null;
-  /** The reader's position before that snapshot. */
+  /** The reader's position before that snapshot, or before this stream. */
   readonly beforeSnapshot: FullPlace | undefined;
   /** True once the reader has got a record of this shard. */
   hasSent: boolean;
@@ -81,7 +81,9 @@ export class MergedFeed implements Texts {
     if (isSnapshot) this.#text = this.#snapshot(from === ANEW ? ANEW : null);
     const startOf = (index: number): ResumePoint =>
       (typeof from === "object" ? from[index] : undefined) ?? { start: from === "now" ? "now" : "snapshot" };
-    this.#newParts(before.map(({ start }) => (typeof start === "object" && "vectors" in start ? start : undefined)));
+    // A holder may find that it can't resume from a position, and begin a snapshot.
+    const known = typeof from === "object" ? from : before;
+    this.#newParts(known.map(({ start }) => (typeof start === "object" && "vectors" in start ? start : undefined)));
     try {
       await Promise.all(this.#parts.map(async (part, at) => this.#follow(part, await this.#open(part, startOf(at)))));
     } catch (error) {

@@ -140,9 +140,7 @@ export class ShardFeeds {
     const { scope, isLines, start, pieceBytes } = request;
     const local = this.#router.localShard(held);
     const from = await this.#resolveStart(held, start);
-    const before =
-      from === "snapshot" && typeof start === "object" && "vectors" in start ? start : request.beforeSnapshot;
-    const beforeSnapshot = before && fromFull(before).reached;
+    const beforeSnapshot = request.beforeSnapshot && fromFull(request.beforeSnapshot).reached;
     const feed = new Feed(local, { scope, from, beforeSnapshot, pieceBytes, form: isLines ? LINES : EVENTS });
     const addOpen = (more: number): void => void this.#open.set(held, (this.#open.get(held) ?? 0) + more);
     let stop = (): void => {};
