@@ -64,7 +64,7 @@ export class HomeWatch {
         if (isShard) this.wall.opened(node, shard);
         inner.opened(node, image);
       },
-      committing: (node) => inner.committing(node),
+      committing: (node, durable) => inner.committing(node, durable),
       committed: (node, commit) => {
         this.wall.committed(node, shard, commit);
         inner.committed(node, commit);

@@ -10,12 +10,15 @@ import type { SimNode } from "./env.ts";
 export { DATA_DIR };
 export const SHARDS_DIR = `${DATA_DIR}/shards`;
 
+/** Returns a commit once its log records are on the disk. That is before its process is told, and reads see them from then on. */
+export type DurableCommit = () => Commit | undefined;
+
 /** Who watches the disks: sees what is durable, when, and nothing else of a node. */
 export interface DiskObserver {
   /** A process begins with what its disk holds. */
   opened(node: string, image: StoreImage): void;
   /** A commit was handed to the disk: from now on it may become durable. */
-  committing(node: string): void;
+  committing(node: string, durable?: DurableCommit): void;
   /** It is durable, and its process was told. */
   committed(node: string, commit: Commit): void;
   /** The node removes the store, which only a shard's may be. */
@@ -39,7 +42,7 @@ export function observedDisk(node: SimNode, observerOf: (folder: string) => Disk
       const observer = observerOf(folder);
       if (!observer) return store;
       observer.opened(node.name, present(node.disk.snapshot(folder), "an open store has an image"));
-      return observeCommits(store, observer, node.name);
+      return observeCommits(store, observer, node.name, () => node.disk.snapshot(folder)?.lastPos ?? 0);
     },
     removeStore: (folder) => {
       const image = node.alive ? node.disk.snapshot(folder) : undefined;
@@ -49,10 +52,10 @@ export function observedDisk(node: SimNode, observerOf: (folder: string) => Disk
   };
 }
 
-function observeCommits(store: Store, observer: DiskObserver, node: string): Store {
+function observeCommits(store: Store, observer: DiskObserver, node: string, lastPos: () => number): Store {
   const commit = store.commit.bind(store);
   store.commit = async (changes) => {
-    observer.committing(node);
+    observer.committing(node, () => (changes.log.some(({ pos }) => pos <= lastPos()) ? changes : undefined));
     await commit(changes);
     observer.committed(node, changes);
   };

@@ -2,7 +2,7 @@ import { WHOLE_NOTE } from "../../../src/cluster/placement/shards/folders.ts";
 import type { HeldShard } from "../../../src/cluster/placement/shards/held-shard.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
 import type { Commit } from "../../../src/storage/store.ts";
-import type { DiskObserver } from "../observed.ts";
+import type { DiskObserver, DurableCommit } from "../observed.ts";
 import { isCovered, type Written } from "./disk-state.ts";
 import type { Violations } from "./history.ts";
 import type { Ledger } from "./ledger.ts";
@@ -46,8 +46,8 @@ export class HoldersCheck implements DiskObserver {
     this.#starts.set(node, new Map(disks));
   }
 
-  committing(node: string): void {
-    this.#ledger.committing(node);
+  committing(node: string, durable?: DurableCommit): void {
+    this.#ledger.committing(node, durable);
   }
 
   committed(node: string, commit: Commit): void {

@@ -48,6 +48,26 @@ describe("the ledger", () => {
     expect([...scene.ledger.written.values()].some(({ lost }) => lost)).toBe(false);
   });
 
+  it.each([true, false])(
+    "lets an entry leave before its author is told only if it is on the disk (%s)",
+    async (isOnDisk) => {
+      const { scene, eu, us } = pair();
+      let held = commitOf({});
+      const entry = await eu.write([assign("1")], "1", {
+        commit: (commit) => {
+          held = commit;
+          return commitOf({});
+        },
+      });
+      scene.ledger.committing("eu", () => (isOnDisk ? held : undefined));
+      await us.receive(entry);
+      scene.ledger.committed("eu", held);
+      expect(scene.violations.list.map(({ invariant }) => invariant)).toEqual(
+        isOnDisk ? [] : ["durable before visible"],
+      );
+    },
+  );
+
   it("counts the lost writes that others may wait behind: all of a run but the first", async () => {
     const { scene, eu, us } = pair();
     await us.receive(await eu.write([assign("1")], "1"));

@@ -8,7 +8,7 @@ import { readSnapshotCheckpoint } from "../../../src/replica/rows/snapshot-check
 import { EMPTY_IMAGE } from "../../../src/storage/memory/image.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
 import type { Commit, LogRecord, VectorEntry } from "../../../src/storage/store.ts";
-import type { DiskObserver } from "../observed.ts";
+import type { DiskObserver, DurableCommit } from "../observed.ts";
 import { checkAcks } from "./acks.ts";
 import { AppliedSets, bitOf } from "./applied.ts";
 import { checkCut } from "./cuts.ts";
@@ -21,6 +21,7 @@ import { journalGap } from "./journal.ts";
 import { without } from "./naive.ts";
 import { countOrphans } from "./orphans.ts";
 import { checkRow, DecodedRows } from "./rows.ts";
+import { UnreportedCommits } from "./unreported.ts";
 
 /** All that ever became durable on any disk of one replica: every entry once, with what its node knew when it was made; and per disk
  *  which entries it has applied. Follows the invariants I1, I2, I5–I8 commit by commit: after each, rows must be exactly
@@ -37,6 +38,7 @@ export class Ledger implements DiskObserver {
   readonly disks: Disks = new Disks(this.written);
   /** What a disk was put back to, until it is opened. */
   readonly #restored = new Set<string>();
+  readonly #unreported = new UnreportedCommits(this.written);
   onCommitting: (node: string) => void = () => {};
   /** Says under which name `byTag` files a new entry. */
   tagOf: (entry: Entry) => string = ({ stamp }) => stamp.reason ?? "";
@@ -61,14 +63,19 @@ export class Ledger implements DiskObserver {
 
   // ---- what disks tell
 
-  committing(node: string): void {
+  committing(node: string, durable?: DurableCommit): void {
+    this.#unreported.set(node, durable);
     this.disk(node).isCommitting = true;
     this.onCommitting(node);
   }
 
   committed(node: string, commit: Commit): void {
+    this.disk(node).isCommitting = false;
+    for (const [author, one] of this.#unreported.upTo(node, commit)) this.#apply(author, one);
+  }
+
+  #apply(node: string, commit: Commit): void {
     const disk = this.disk(node);
-    disk.isCommitting = false;
     const changed = new Set<KeyId>();
     const writes: Written[] = [];
     const risen = new Map<string, VectorEntry>();
@@ -143,6 +150,7 @@ export class Ledger implements DiskObserver {
   #synchronize(node: string, from: StoreImage, isOld: boolean): void {
     const disk = this.disk(node);
     disk.isCommitting = false;
+    this.#unreported.set(node, undefined);
     const vectors = vectorsOf(from, "vector");
     for (const record of from.log) if (record.pos > disk.lastPos && !isOld) this.#applyRecord(node, disk, record);
     if (!isOld)
