@@ -13,7 +13,7 @@ import type { Step } from "./key-commands/step.ts";
 import { KEY_COMMANDS } from "./key-commands/table.ts";
 import type { Call, ShardCalls } from "./plans.ts";
 import { errorReply } from "./refusals.ts";
-import { type Reply, sizeOf } from "./replies.ts";
+import { isError, type Reply, sizeOf } from "./replies.ts";
 
 // Runs calls at a replica of their shard. An error of one call is that call's reply, as in Redis.
 
@@ -56,8 +56,9 @@ export async function runWrites(local: LocalShard, context: Context, request: Sh
   const { results, unmet } = await applyUpdates(local, context, { bucket, updates, isAtomic });
   if (results.every((result) => result instanceof Unavailable)) throw results[0];
   return results.map((result, at) => {
-    const error = result instanceof Error ? result : unmet;
-    return error ? errorReply(error, local.env) : (replies[at] ?? null);
+    const reply = replies[at] ?? null;
+    if (result instanceof Error) return errorReply(result, local.env);
+    return unmet && updates[at]?.ops && !isError(reply) ? errorReply(unmet, local.env) : reply;
   });
 }
 
@@ -91,5 +92,6 @@ function updateOf(
       return null;
     }
   };
-  return { key, ops: step.ops, setsTtl: step.setsTtl ?? false, creates: step.creates ?? false, decide };
+  const { ops, showsValue = false, setsTtl = false, creates = false } = step;
+  return { key, ops, isRead: ops === null || showsValue, setsTtl, creates, decide };
 }

@@ -1,5 +1,6 @@
-import { compareHlc, dotKey } from "../../../crdt/index.ts";
+import { compareDots, compareHlc, dotKey } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
+import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { Unavailable, type WriteResult } from "../../replica/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -8,6 +9,7 @@ import { writeLevel } from "../consistency/levels.ts";
 import { meetSession } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { problemOf } from "../problems.ts";
 import { wroteOf } from "../shard/write-position.ts";
 import { placeOf } from "./read.ts";
 import { applyUpdates, type Update } from "./update.ts";
@@ -21,7 +23,8 @@ const ATTEMPTS = 4;
 const CHECKS = 8;
 const PAUSE_MS = 25;
 
-/** Applies an update that assigns a value only if the record is absent. Rejects, and leaves no value, if no majority responds. */
+/** Applies an update that assigns a value only if the record is absent. Rejects with `outcome-unknown` if it has written a value, and
+ *  neither that value nor its withdrawal is confirmed by a majority. After any other error, it has left no value. */
 export async function createByMajority(
   local: LocalShard,
   request: Context,
@@ -32,19 +35,19 @@ export async function createByMajority(
   const key = { bucket, key: update.key };
   context.caller.mustRecord("write", bucket, update.key);
   for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
-    await meetSession(local, context, placeOf(local, key)).catch(noMajority);
-    const { results, unmet } = await applyUpdates(local, context, { bucket, updates: [update], isAtomic: false });
+    await meetSession(local, context, placeOf(local, key)).catch(refuseWithoutMajority);
+    const updates = [{ ...update, isRead: false }];
+    const { results, unmet } = await applyUpdates(local, context, { bucket, updates, isAtomic: false });
     const written = present(results[0], "the update has a result");
     if (written instanceof Error) throw written;
     if (!ownValueIn(written)) return;
-    const isAlone = unmet ? null : await hasNoRival(local, context, key, written).catch(() => null);
-    if (isAlone) return;
-    const seen = { dots: written.dots };
-    const ops = [{ path: [], removeAll: true } as const];
-    const withdrawn = await local.replica.write({ ...key, ops, seen, author: context.caller.name });
-    if (isAlone === null) noMajority();
-    // If both writers withdraw, the later one must find the key absent. Otherwise neither would create the record.
-    await waitsFor(local, writeLevel(local, context, bucket), [wroteOf(withdrawn)], true);
+    if (!unmet && (await hasNoRival(local, context, key, written).catch(falseIfRefused))) return;
+    if (!(await withdraw(local, context, key, written).catch(falseIfRefused)))
+      throw new ProblemError(
+        "outcome-unknown",
+        "a majority of the nodes has stopped responding: the key is not yours, but may have your value for a while",
+        { status: 504 },
+      );
   }
   throw new Unavailable("contended", "other nodes keep creating this key at the same time: try again");
 }
@@ -60,18 +63,33 @@ async function hasNoRival(
   { dots, stamp }: WriteResult,
 ): Promise<boolean> {
   const own = new Set(dots.map(dotKey));
-  const { hlc } = present(stamp, "a value was written");
+  const [{ hlc }, ownDot] = [present(stamp, "a value was written"), present(dots[0], "a value has a dot")];
   for (let check = 0; check < CHECKS; check++) {
     await meetSession(local, context, placeOf(local, key));
     const { row } = await local.replica.read(key);
     const rivals = [...row.cells].filter(([dot, { content }]) => content.kind === "register" && !own.has(dot));
     if (rivals.length === 0) return true;
-    if (rivals.some(([, rival]) => compareHlc(rival.stamp.hlc, hlc) < 0)) return false;
+    if (rivals.some(([, rival]) => (compareHlc(rival.stamp.hlc, hlc) || compareDots(rival.dot, ownDot)) < 0))
+      return false;
     await sleep(local.env.timers, PAUSE_MS + local.env.rng.below(PAUSE_MS));
   }
   return false;
 }
 
-function noMajority(): never {
+/** Resolves with true once a majority has the withdrawal. If two writers withdraw, the later one then finds the key absent. */
+async function withdraw(local: LocalShard, context: Context, key: RowKey, { dots }: WriteResult): Promise<boolean> {
+  const ops = [{ path: [], removeAll: true } as const];
+  const { caller, requestId } = context;
+  const withdrawn = await local.replica.write({ ...key, ops, seen: { dots }, author: caller.name, requestId });
+  return (await waitsFor(local, writeLevel(local, context, key.bucket), [wroteOf(withdrawn)], true)) ?? true;
+}
+
+function falseIfRefused(error: unknown): false {
+  if (!problemOf(error)) throw error;
+  return false;
+}
+
+function refuseWithoutMajority(error: unknown): never {
+  if (problemOf(error)?.problem.type !== "level-not-met") throw error;
   throw new Unavailable("level-not-met", "a majority of the nodes can't be reached, so the key was not created");
 }

@@ -16,6 +16,7 @@ import { wroteOf } from "../shard/write-position.ts";
 import { joinSeen } from "../tokens/tokens.ts";
 import { lifeOf } from "../values/ttl.ts";
 import { placeOf } from "./read.ts";
+import { mustBeNoHold } from "./write-terms.ts";
 
 // Atomic read-modify-write at one replica, for requests whose effect and response depend on the record, such as "add these elements, and
 // say how many were new". The decision runs inside the write's transaction, so it needs no retry, however often the record changes.
@@ -41,6 +42,8 @@ export interface Update {
   readonly key: string;
   /** The operations that the update usually writes, by which limits are checked. Null if it only reads. */
   readonly ops: readonly Op[] | null;
+  /** True if the response shows the record's value. The bucket's read level then applies, too. */
+  readonly isRead: boolean;
   /** True if the update may set a TTL, which needs a checked clock. */
   readonly setsTtl: boolean;
   /** Returns what to write, or null. It may run more than once, and only the last call counts. */
@@ -75,7 +78,8 @@ export async function readState(local: LocalShard, context: Context, key: RowKey
   };
 }
 
-/** Applies the updates in their order, in one commit, and waits for the consistency level. Rejects if an atomic update is refused. */
+/** Applies the updates in their order, in one commit, and waits for the consistency level. Rejects, before it writes, if a read level is
+ *  not met or an atomic update is refused. */
 export async function applyUpdates(
   local: LocalShard,
   context: Context,
@@ -85,11 +89,18 @@ export async function applyUpdates(
   const awaited = writeLevel(local, context, bucket);
   const requests = updates.map((update) => requestOf(local, context, bucket, update));
   if (!isReadable(local)) await mustBeReadable(local);
+  if (!isPlain(local, context, bucket)) {
+    const reads = updates.filter(({ isRead }) => isRead);
+    await Promise.all(reads.map(({ key }) => meetSession(local, context, placeOf(local, { bucket, key }))));
+  }
   const results = await writeAllWithFiles(local, context, requests, isAtomic);
   const first = present(results[0], "there are updates");
   if (isAtomic && first instanceof Error) throw first instanceof RefusedItem ? first.refusal : first;
   if (awaited.level === "auto" && !local.replica.durability.secondCopy.isPossible) return { results, unmet: undefined };
-  const positions = results.flatMap((result) => (result instanceof Error ? [] : [wroteOf(result)]));
+  const positions = results.flatMap((result, at) =>
+    result instanceof Error || !updates[at]?.ops ? [] : [wroteOf(result)],
+  );
+  if (positions.length === 0) return { results, unmet: undefined };
   const [wrote, isNew] = [joinSeen(positions), positions.some((position) => position.isNew)];
   const isMet = (await waitsFor(local, awaited, wrote, isNew)) ?? true;
   return { results, unmet: isMet ? undefined : notMet(local, awaited, wrote, "a retry would apply it again") };
@@ -101,6 +112,7 @@ function requestOf(local: LocalShard, { caller, requestId }: Context, bucket: st
   const revise = ({ row, expiresMs, nowMs }: CurrentRecord): Pick<WriteRequest, "ops" | "life"> | null => {
     const change = update.decide({ row, expiresMs, nowMs, policy: local.policies.of(bucket, key) });
     if (!change) return null;
+    if (change.ops.length === 0) mustBeNoHold(row);
     const { ttlMs } = change;
     return { ops: change.ops, life: ttlMs === undefined || ttlMs === "kept" ? ttlMs : lifeOf(local, ttlMs) };
   };

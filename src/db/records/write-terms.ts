@@ -117,10 +117,14 @@ export function ttlOnlyGuard({ bucket, key }: RowKey, conditions: WriteRequest["
   return (row, ...rest) => {
     conditions?.(row, ...rest);
     if (row.cells.size === 0) throw new InputError("unknown", `there is no record ${bucket}/${key} at this node`);
-    // Without its expiry time, a hold could keep its amount for ever.
-    if (holdsIn(row).length > 0 || isKept(row))
-      throw new InputError("holds-places", "the TTL of a hold can't be changed: give it back, and take a new hold");
+    mustBeNoHold(row);
   };
+}
+
+/** For a write that changes only the TTL. Without its expiry time, a hold could keep its amount for ever. */
+export function mustBeNoHold(row: Row): void {
+  if (holdsIn(row).length > 0 || isKept(row))
+    throw new InputError("holds-places", "the TTL of a hold can't be changed: give it back, and take a new hold");
 }
 
 /** Checks `If-Match` and `If-None-Match` against this node's row, inside the write's transaction. */

@@ -15,7 +15,7 @@ export interface Step {
   /** The operations that the command usually writes, by which limits are checked. Null if it only reads. */
   readonly ops: readonly Op[] | null;
   readonly setsTtl?: boolean;
-  /** True for a write that replies with the old value, and so needs the right to read. */
+  /** True for a write that replies with the old value, and so needs the right to read and the bucket's read level. */
   readonly showsValue?: boolean;
   /** True if the command assigns a string only to an absent key. */
   readonly creates?: boolean;
