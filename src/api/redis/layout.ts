@@ -10,7 +10,7 @@ import type { Policy } from "../../core/conflicts/policy.ts";
 import { placeOf, projectSlot, typeAt, typeShown } from "../../core/conflicts/projection.ts";
 import { leading, showRegister } from "../../core/conflicts/resolution-rules.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
-import { BYTES_TYPE, forReaders, type RecordState, shownView, toJson } from "../../db/api.ts";
+import { BYTES_TYPE, COUNT_PREFIX, forReaders, type RecordState, shownView, toJson } from "../../db/api.ts";
 import { integerIn } from "./arguments.ts";
 import { binaryOf, binaryOfText, bytesOf, ReplyError, textOf } from "./replies.ts";
 
@@ -26,8 +26,7 @@ import { binaryOf, binaryOfText, bytesOf, ReplyError, textOf } from "./replies.t
 
 export const VALUE_FIELD = "$value";
 export const COUNT_FIELD = "$count";
-/** Comes before a field's name in the name of the field's counter. */
-export const COUNT_PREFIX: string = `${COUNT_FIELD}:`;
+export { COUNT_PREFIX };
 
 export type Kind = "none" | "string" | "hash" | "set" | "document";
 

@@ -9,6 +9,13 @@ import { type ReadMembers, valuesAt } from "./field-values.ts";
 // value is gone once the write's own values win. In a map, writing an equal value is also a change: the new value would outlast a
 // concurrent removal, and win against a concurrent change.
 
+/** Comes before a field's name in the name of a counter that Redis clients read as a part of that field (api/redis/layout.ts). */
+export const COUNT_PREFIX = "$count:";
+
+function guardedPaths(rule: FilledField): { readonly rule: FilledField; readonly path: readonly string[] }[] {
+  return [rule.field, COUNT_PREFIX + rule.field].map((field) => ({ rule, path: field.split(".") }));
+}
+
 /** Null if the conditions allow a write that creates or updates a record.
  *  @param outcomes the record if the write's values win */
 export function whyNotChanged(
@@ -17,10 +24,9 @@ export function whyNotChanged(
   outcomes: () => readonly Row[],
   read: ReadMembers,
 ): ProblemError | null {
-  for (const rule of fields) {
+  for (const { rule, path } of fields.flatMap(guardedPaths)) {
     // Under `write`, such a field is set once, when its record is created. Under `create`, it stays as it was: absent.
     if (rule.is === UNCHANGED && verb === "write" && before.cells.size === 0) continue;
-    const path = rule.field.split(".");
     const old = valuesAt(before, path, read);
     for (const row of outcomes()) {
       const now = valuesAt(row, path, read);
