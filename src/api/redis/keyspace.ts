@@ -63,15 +63,8 @@ export class Keyspace {
     fail(`KEYS looks at no more than ${KEYS_MAX} keys: use SCAN`);
   }
 
-  async size({ context, bucket }: Scope): Promise<Reply> {
-    context.caller.mustAnyRecord("read", bucket);
-    const { records, missing, leftOut } = await this.#db.ranges.countRecords(context);
-    const { router } = this.#db;
-    const shard = router.shardOf({ bucket, key: "any" });
-    if (leftOut.length > 0) router.mustBeAllowed(shard, context);
-    const [refusal] = shard.number === router.everywhere.shard.number ? [] : missing.values();
-    if (refusal) throw refusal;
-    return records.get(bucket) ?? 0;
+  size({ context, bucket }: Scope): Promise<Reply> {
+    return this.#db.ranges.countBucket(context, bucket);
   }
 
   /** Replies when the keys are gone, also with ASYNC: a later read must not find them. */

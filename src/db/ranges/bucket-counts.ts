@@ -167,9 +167,18 @@ export const RULED_COUNT: ShardOp<string, number> = {
   async run(local, { caller }, bucket) {
     await mustBeReadable(local);
     if (local.replica.owners.destroyed.has(bucket)) return 0;
-    return countWithin(local.replica, caller.keyRanges("read", bucket), bucket);
+    const ranges = caller.keyRanges("read", bucket);
+    if (ranges === null) return new Map(await countsIn(local.replica)).get(bucket) ?? 0;
+    return countWithin(local.replica, ranges, bucket);
   },
 };
+
+export async function countBucket(router: Router, context: Context, bucket: string): Promise<number> {
+  context.caller.mustAnyRecord("read", bucket);
+  const countShard = (shard: Shard): Promise<number> => router.one(shard, RULED_COUNT, context, bucket);
+  const counts = await readUnmoved(router, () => Promise.all(shardsOfPrefix(router, bucket, "").map(countShard)));
+  return counts.reduce((sum, count) => sum + count, 0);
+}
 
 /** Like `countWholeBuckets`, plus the buckets that the caller may read in part by key rules. Only readable records are counted. */
 export async function countRecords(router: Router, context: Context): Promise<BucketCounts> {

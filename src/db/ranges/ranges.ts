@@ -2,7 +2,7 @@ import { homeOf } from "../../core/metadata/homes.ts";
 import type { Context } from "../context.ts";
 import type { Router } from "../router/router.ts";
 import type { Deletion, DeletionScope } from "../shard/deletions.ts";
-import { type BucketCounts, countRecords, RULED_COUNT, serveBucketCounts } from "./bucket-counts.ts";
+import { type BucketCounts, countBucket, countRecords, RULED_COUNT, serveBucketCounts } from "./bucket-counts.ts";
 import { type BucketList, type BucketListRequest, listBuckets } from "./bucket-list.ts";
 import { EXPORT_PAGE, type Export, type ExportRequest, exportRecords } from "./export.ts";
 import { type ImportRequest, importRecords } from "./import.ts";
@@ -46,6 +46,11 @@ export class Ranges {
   /** The number of records that the caller may read, for each bucket that has some. */
   countRecords(context: Context): Promise<BucketCounts> {
     return countRecords(this.#router, context);
+  }
+
+  /** The number of records of one bucket that the caller may read. Rejects if one of the bucket's shards doesn't respond. */
+  countBucket(context: Context, bucket: string): Promise<number> {
+    return countBucket(this.#router, context, bucket);
   }
 
   /** The buckets that the caller may read as a whole, with their settings and figures. */
