@@ -1,15 +1,18 @@
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { type Context, checkKey, problemOf } from "../../db/api.ts";
+import { type Context, checkKey } from "../../db/api.ts";
 import type { Connection } from "../../runtime/env/env.ts";
 import { type Principal, UNAUTHENTICATED } from "../../security/auth/principal.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import type { Words } from "./command-reader.ts";
 import type { Plan } from "./plans.ts";
-import { ReplyError } from "./replies.ts";
+import { problemTypeOf, statusOf } from "./refusals.ts";
+import { binaryOfText, ReplyError } from "./replies.ts";
 
 // Who is connected, what that client has chosen, and whether it may send a command.
 
 export type ClientParts = Pick<GatewayParts, "access" | "audit" | "config" | "env">;
+
+type Request = Parameters<ClientParts["access"]["admit"]>[0];
 
 export class Client {
   /** The version of RESP. */
@@ -23,6 +26,7 @@ export class Client {
   #requests = 0;
   #token: string | null = null;
   #caller: Principal = UNAUTHENTICATED;
+  #mustClose = false;
 
   /** @param idPrefix makes the ids of requests unique in the cluster */
   constructor(parts: ClientParts, connection: Connection, number: number, idPrefix: string) {
@@ -52,13 +56,13 @@ export class Client {
   }
 
   reset(): void {
-    [this.version, this.database, this.name, this.#token] = [2, 0, null, null];
+    [this.version, this.database, this.name, this.#token, this.#caller] = [2, 0, null, null, UNAUTHENTICATED];
   }
 
   /** A wrong token leaves the client as it was. */
   async login(token: string): Promise<void> {
     await this.#parts.access.check(token);
-    this.#admitAs(token, ["auth"], null, "WRONGPASS");
+    this.#admitAs(token, this.#requestOf(["auth"], null), "WRONGPASS");
     this.#token = token;
   }
 
@@ -70,33 +74,47 @@ export class Client {
   /** Checks the token, the rate limits, and each key with the right to it. The token is checked for each command, because it may have
    *  expired or been revoked. */
   admit(words: Words, plan: Plan | null): void {
-    if (this.needsLogin) throw new ReplyError("NOAUTH Authentication required.");
-    this.#caller = this.#admitAs(this.#token, words, plan, "NOAUTH");
+    const { access, config, env } = this.#parts;
+    const request = this.#requestOf(words, plan);
+    if (this.needsLogin) {
+      access.admitUnauthenticated(request);
+      throw new ReplyError("NOAUTH Authentication required.");
+    }
+    const caller = this.#admitAs(this.#token, request, "NOAUTH");
+    for (const { key } of plan?.calls ?? []) {
+      checkKey(key, config.limits.keyBytes);
+      caller.mustRecord(plan?.isWrite ? "write" : "read", this.bucket, key);
+    }
+    if (plan && plan.calls.length > 1) caller.meter?.countMore(request, plan.calls.length - 1, env.clock.monotonicMs());
   }
 
-  /** @param code of the error for a token that isn't valid */
-  #admitAs(token: string | null, words: Words, plan: Plan | null, code: string): Principal {
-    const { access, config, audit, env } = this.#parts;
+  /** Writes a refusal to the audit log, whichever node has made it. Returns false if the connection must be closed: it is over its caller's
+   *  limit, or its token is no longer valid. Libraries log in again only on a new connection. */
+  staysAfter(error: string, method: string): boolean {
+    if (![401, 403, 429].includes(statusOf(error))) return true;
+    const why = problemTypeOf(error);
+    const by = why === "unauthorized" || this.#caller === UNAUTHENTICATED ? null : this.#caller.name;
+    this.#parts.audit.refused({ request: this.#id, by, from: this.#connection.from, method, path: "redis", why });
+    return !this.#mustClose;
+  }
+
+  #requestOf(words: Words, plan: Plan | null): Request {
     const connection = this.#connection;
     const body = { length: words.reduce((sum, { length }) => sum + length, 0) };
     const method = plan?.isWrite ? "POST" : "GET";
-    const request = { method, body, connection, from: connection.from, id: this.#id, caller: UNAUTHENTICATED };
+    return { method, body, connection, from: connection.from, id: this.#id, caller: this.#caller };
+  }
+
+  /** @param code of the error for a token that isn't valid */
+  #admitAs(token: string | null, request: Request, code: "NOAUTH" | "WRONGPASS"): Principal {
     try {
-      const caller = access.admit(request, token);
-      for (const { key } of plan?.calls ?? []) {
-        checkKey(key, config.limits.keyBytes);
-        caller.mustRecord(plan?.isWrite ? "write" : "read", this.bucket, key);
-      }
-      if (plan && plan.calls.length > 1)
-        caller.meter?.countMore(request, plan.calls.length - 1, env.clock.monotonicMs());
-      return caller;
+      this.#caller = this.#parts.access.admit(request, token);
+      return this.#caller;
     } catch (error) {
-      const { status = 0, type = "" } = problemOf(error)?.problem ?? {};
-      if ([401, 403, 429].includes(status)) {
-        const by = request.caller === UNAUTHENTICATED ? null : request.caller.name;
-        audit.refused({ request: this.#id, by, from: connection.from, method, path: "redis", why: type });
-      }
-      throw error instanceof ProblemError && status === 401 ? new ReplyError(`${code} ${error.message}`) : error;
+      if (!(error instanceof ProblemError)) throw error;
+      const isInvalid = error.slug === "unauthorized";
+      this.#mustClose ||= error.headers.connection === "close" || (isInvalid && code === "NOAUTH");
+      throw isInvalid ? new ReplyError(binaryOfText(`${code} ${error.message}`)) : error;
     }
   }
 }

@@ -54,6 +54,8 @@ const CODES: Readonly<Record<string, string>> = {
   "quota-exceeded": "OOM",
   "disk-full": "OOM",
   apart: "CROSSSLOT",
+  // The write may be stored.
+  "storage-failed": "ERR",
 };
 
 /** The reply for an error. It names the problem's type, as the HTTP API does. An internal error is logged, and the client gets no details. */
@@ -65,7 +67,32 @@ export function errorReply(error: unknown, { log }: Pick<Env, "log">): { readonl
       path: "redis",
       failure: error instanceof Error ? (error.stack ?? error.message) : String(error),
     });
-  // Only TRYAGAIN promises that nothing was written.
+  // TRYAGAIN promises that nothing was written.
   const code = CODES[problem.type] ?? (problem.status === 503 ? "TRYAGAIN" : "ERR");
   return { error: binaryOfText(`${code} ${problem.type}: ${problem.detail}`) };
+}
+
+/** The type of the problem in an error reply. Empty if it is one of Redis' own errors. */
+export function problemTypeOf(error: string): string {
+  return /^(?:NOAUTH|WRONGPASS) /.test(error) ? "unauthorized" : (/^[A-Z]+ ([a-z-]+): /.exec(error)?.[1] ?? "");
+}
+
+const STATUSES: ReadonlyMap<string, number> = new Map(
+  Object.entries({
+    unauthorized: 401,
+    forbidden: 403,
+    "too-many-logins": 429,
+    "too-many-requests": 429,
+    internal: 500,
+    "disk-full": 503,
+    "storage-failed": 503,
+    "level-not-met": 504,
+    "outcome-unknown": 504,
+    "quota-exceeded": 507,
+  }),
+);
+
+/** The status of the same error over HTTP, so that alarms and the audit log cover this port, too. Other errors of clients count as 400. */
+export function statusOf(error: string): number {
+  return error.startsWith("TRYAGAIN") ? 503 : (STATUSES.get(problemTypeOf(error)) ?? 400);
 }

@@ -5,7 +5,7 @@ import type { Client } from "./client.ts";
 import { WORD_BYTES, type Words } from "./command-reader.ts";
 import { CONNECTION_COMMANDS, type Server } from "./connection-commands.ts";
 import { type Call, checkArity, type Plan, planOf } from "./plans.ts";
-import { errorReply, unsupported } from "./refusals.ts";
+import { errorReply, statusOf, unsupported } from "./refusals.ts";
 import { isError, OK, type Reply, ReplyError, sizeOf } from "./replies.ts";
 import { route } from "./routing.ts";
 
@@ -58,14 +58,14 @@ export class Session {
   /** Takes the next command. If it returns a promise, the caller must wait for it. The command may run only at the next `flush`. */
   take(words: Words): Promise<void> | null {
     const name = keywordOf(words[0] ?? "");
-    let plan: Plan | null;
+    let plan: Plan | null = null;
     try {
       plan = planOf(name, words);
       if (plan) this.#client.admit(words, plan);
     } catch (error) {
-      return this.#afterBatch(() => Promise.reject(error));
+      return this.#afterBatch(() => Promise.reject(error), plan?.isWrite);
     }
-    if (!plan) return this.#afterBatch(() => this.#runWithoutKeys(name, words));
+    if (!plan) return this.#afterBatch(() => this.#runWithoutKeys(name, words), /^(?:exec|flushdb)$/.test(name));
     const admitted = plan;
     if (this.#transaction) return this.#afterBatch(async () => this.#queue(admitted, words));
     if (this.#batch.length > 0 && !this.#fitsBatch(plan)) return this.flush().then(() => this.#add(admitted, words));
@@ -134,14 +134,14 @@ export class Session {
   }
 
   /** Runs something by itself, and sends its reply or its error. */
-  async #afterBatch(run: () => Promise<Reply | undefined>): Promise<void> {
+  async #afterBatch(run: () => Promise<Reply | undefined>, isWrite = false): Promise<void> {
     await this.flush();
     const startedMs = this.#parts.env.clock.monotonicMs();
     const reply = await run().catch((error: unknown) => {
       if (this.#transaction) this.#transaction.hasFailed = true;
       return errorReply(error, this.#parts.env);
     });
-    if (reply !== undefined) this.#send(reply, false, startedMs);
+    if (reply !== undefined) this.#send(reply, isWrite, startedMs);
   }
 
   /** Undefined if the connection has ended. */
@@ -199,8 +199,10 @@ export class Session {
 
   #send(reply: Reply, isWrite: boolean, startedMs: number): void {
     const { requests, env } = this.#parts;
-    requests.note("redis", isWrite ? "POST" : "GET", statusOf(reply), (env.clock.monotonicMs() - startedMs) / 1_000);
+    const [method, status] = [isWrite ? "POST" : "GET", isError(reply) ? statusOf(reply.error) : 200];
+    requests.note("redis", method, status, (env.clock.monotonicMs() - startedMs) / 1_000);
     this.#output.send(reply);
+    if (isError(reply) && !this.#client.staysAfter(reply.error, method)) this.#output.close();
   }
 }
 
@@ -210,10 +212,4 @@ function bytesOf(words: Words): number {
 
 function tooManyKeys(): ReplyError {
   return new ReplyError(`ERR a transaction or an MSET has at most ${MAX_GROUP} commands or keys`);
-}
-
-/** Metrics count replies by the statuses of HTTP, so that the alarms about failed requests cover this port, too. */
-function statusOf(reply: Reply): number {
-  if (!isError(reply)) return 200;
-  return reply.error.startsWith("TRYAGAIN") ? 503 : reply.error.startsWith("ERR internal") ? 500 : 400;
 }
