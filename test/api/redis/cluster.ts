@@ -11,13 +11,13 @@ const PORT = 6379;
 export function withRedis(
   run: (c: SimCluster) => Promise<void>,
   settings: Settings = {},
-  options: Omit<SimClusterOptions, "seed"> = {},
+  { seed = 1, ...options }: Partial<SimClusterOptions> = {},
 ): Promise<void> {
   const atLastLevel = async (c: SimCluster): Promise<void> => {
     await c.until(() => c.names.every((name) => c.replica(name).owners.featureLevel >= IDS_LEVEL), 60_000, "level 5");
     await run(c);
   };
-  return withPorts(1, { "redis.bind": `HOST:${PORT}`, ...settings }, atLastLevel, options);
+  return withPorts(seed, { "redis.bind": `HOST:${PORT}`, ...settings }, atLastLevel, options);
 }
 
 let clients = 0;

@@ -96,6 +96,25 @@ export const GATEWAYS: readonly Kind[] = [
     planted: { status: 200, byId: 200 },
   },
   {
+    name: "strings, numbers, hashes and sets of Redis clients",
+    cells: KEPT,
+    bucket: "redis",
+    isUnreleased: true,
+    plant: (site) =>
+      site.redis("SET bytes \xff", "SET n 5 EX 9000", "INCRBY n 2", "HSET h age 5", "HINCRBY h age 1", "SADD s a \xff"),
+    observe: async (site) => ({
+      values: await site.redis("MGET bytes n", "HGETALL h", "SMEMBERS s"),
+      expiry: await site.redis("PEXPIRETIME n"),
+    }),
+    planted: {
+      values: [
+        ["\xff", "7"],
+        ["age", "6"],
+        ["a", "\xff"],
+      ],
+    },
+  },
+  {
     name: "instances of services",
     cells: KEPT,
     bucket: "services",

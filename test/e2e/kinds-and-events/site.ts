@@ -1,11 +1,13 @@
 import { writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { ANSWER_MS, freePorts, until } from "../cluster.ts";
+import { Conversation, type Value } from "../../api/redis/resp.ts";
+import { ANSWER_MS, freePorts, MAIN, until } from "../cluster.ts";
 import type { LifeCluster, LifeNode } from "../life.ts";
 import { restoreInProcess } from "../restore-command.ts";
 
-const GATEWAYS = ["s3", "consul", "hkp"] as const;
+const GATEWAYS = ["s3", "consul", "hkp", "redis"] as const;
 type Port = "client" | (typeof GATEWAYS)[number];
 
 export const ENCRYPTED_BUCKET = "secret";
@@ -34,7 +36,9 @@ export class Site {
 
   static async add(cluster: LifeCluster, id: string): Promise<Site> {
     const ports = await freePorts(GATEWAYS.length);
-    const binds = GATEWAYS.map((name, i) => [name, `127.0.0.1:${ports[i]}`] as const);
+    // The last release has no Redis port.
+    const known = GATEWAYS.filter((name) => name !== "redis" || cluster.main === MAIN);
+    const binds = known.map((name, i) => [name, `127.0.0.1:${ports[i]}`] as const);
     const keyFile = join(cluster.dir, "keys");
     writeFileSync(keyFile, `${ENCRYPTED_BUCKET} ${Buffer.alloc(32, 7).toString("base64")}\n`, { mode: 0o600 });
     const node = await cluster.add(id, [
@@ -71,6 +75,15 @@ export class Site {
     });
     const text = Buffer.from(await response.arrayBuffer()).toString("latin1");
     return { status: response.status, headers: response.headers, text };
+  }
+
+  /** Sends commands to the Redis port, and resolves with their replies. */
+  async redis(...commands: string[]): Promise<Value[]> {
+    const { hostname, port } = new URL(this.#urls.redis ?? "");
+    const socket = connect(Number(port), hostname);
+    const conversation = new Conversation((bytes) => socket.write(bytes));
+    socket.on("data", (bytes: Buffer) => conversation.onData(bytes)).on("error", () => conversation.onClose());
+    return conversation.pipeline(...commands).finally(() => socket.destroy());
   }
 
   /** Like `ask`, for a request that must succeed. */

@@ -1,8 +1,10 @@
+import { once } from "node:events";
 import { copyFileSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { Agent, request } from "node:https";
-import { connect } from "node:net";
+import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { connect as connectTls } from "node:tls";
 import { afterAll, afterEach, beforeAll, describe, expect, test } from "vitest";
 import { fromUtf8 } from "../../../src/core/kernel/bytes.ts";
 import type { CertificateFiles, Env, Listener, Log, Stream } from "../../../src/runtime/env/env.ts";
@@ -151,6 +153,35 @@ test("files that change are used from the next connection on; those that don't f
   copyFileSync(renewed.key, own.key);
   await poll(env, () => events.includes("tls.renewed"));
   expect(await names("n6")).toBe(true);
+  await listener.close();
+}, 30_000);
+
+test("the Redis port serves only TLS, says so to a plain client, and takes a renewed certificate", async () => {
+  const own = await writeFiles("r1", ours);
+  const events: string[] = [];
+  const { network } = makeRealEnv({ log: { ...silentLog, info: (event) => void events.push(event) }, tls: own });
+  const echo = (stream: Stream): void => stream.open({ onData: (bytes) => stream.write(bytes), onClose() {} });
+  const listener = await network.listen(here, echo, "redis");
+  const ask = async (socket: Socket): Promise<string> => {
+    socket.write("PING\r\n");
+    const [reply] = await once(socket, "data");
+    socket.destroy();
+    return String(reply);
+  };
+  const nodeServing = async (): Promise<string[]> => {
+    const socket = connectTls({ ...listener.local, ca: ours.certificate });
+    await once(socket, "secureConnect");
+    const names = nodesIn(socket.getPeerCertificate().subjectaltname ?? "");
+    expect(await ask(socket)).toBe("PING\r\n");
+    return names;
+  };
+  expect(await ask(connect(listener.local))).toMatch(/^-ERR .*rediss:\/\//);
+  expect(await nodeServing()).toEqual(["r1"]);
+  const renewed = await writeFiles("r2", ours);
+  copyFileSync(renewed.cert, own.cert);
+  copyFileSync(renewed.key, own.key);
+  await poll(env, () => events.includes("tls.renewed"));
+  expect(await nodeServing()).toEqual(["r2"]);
   await listener.close();
 }, 30_000);
 
