@@ -2,6 +2,9 @@
 
 /** The most values in a block. Higher: each change copies more values. Lower: each change visits more blocks. */
 const BLOCK_MAX = 512;
+/** A change reads all values of one block, and the summaries of all others. Both costs stay level if blocks grow with the square root of
+ *  the list: with this factor, they have 128 values in a list of 1,024, and reach BLOCK_MAX in one of 16,384. */
+const BLOCK_FACTOR = 4;
 
 /** Computes a summary of a block from the block's values alone. */
 export type Summarizer<V, T> = (values: readonly V[]) => T;
@@ -30,7 +33,13 @@ export class Blocks<K, V extends K> {
     this.#compare = compare;
     this.#blockMax = blockMax;
     this.#size = values.length;
-    for (let at = 0; at < values.length; at += blockMax) this.#blocks.push(this.#make(values.slice(at, at + blockMax)));
+    const length = this.#fullLength;
+    for (let at = 0; at < values.length; at += length) this.#blocks.push(this.#make(values.slice(at, at + length)));
+  }
+
+  /** A block of this length takes no more values. */
+  get #fullLength(): number {
+    return Math.min(this.#blockMax, Math.ceil(BLOCK_FACTOR * Math.sqrt(this.#size)));
   }
 
   copy(): Blocks<K, V> {
@@ -112,8 +121,8 @@ export class Blocks<K, V extends K> {
   #insert(at: number, i: number, value: V): void {
     const before = this.#blocks[at - 1];
     const block = this.#blocks[at];
-    if (i === 0 && before && before.values.length < this.#blockMax) this.#mutableBlock(at - 1).values.push(value);
-    else if (block && block.values.length < this.#blockMax) this.#mutableBlock(at).values.splice(i, 0, value);
+    if (i === 0 && before && before.values.length < this.#fullLength) this.#mutableBlock(at - 1).values.push(value);
+    else if (block && block.values.length < this.#fullLength) this.#mutableBlock(at).values.splice(i, 0, value);
     else if (i === 0 || !block) this.#blocks.splice(at, 0, this.#make([value]));
     else {
       const { values } = block;
@@ -135,7 +144,7 @@ export class Blocks<K, V extends K> {
     for (const first of [at, at - 1]) {
       const [values, next] = [this.#blocks[first]?.values, this.#blocks[first + 1]?.values];
       if (values?.length === 0) this.#blocks.splice(first, 1);
-      else if (values && next && values.length + next.length <= this.#blockMax / 2)
+      else if (values && next && values.length + next.length <= this.#fullLength / 2)
         this.#blocks.splice(first, 2, this.#make([...values, ...next]));
     }
     return true;

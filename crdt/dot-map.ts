@@ -8,7 +8,7 @@ interface Dotted {
   readonly dot: Dot;
 }
 
-/** A map by dots, in the order of the dots, for very many values. */
+/** A map by dots, in the order of the dots, for many values. */
 export class DotMap<V extends Dotted> implements ReadonlyMap<DotKey, V> {
   readonly blocks: Blocks<Dotted, V>;
 

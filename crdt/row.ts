@@ -40,7 +40,7 @@ export function idOf({ dot, path, content }: Pick<Cell, "dot" | "path" | "conten
 /** What is stored at one key: a dot store (Almeida et al. 2018) of live values, and stubs, which are dots that were removed before they
  *  arrived. A key with neither has no row (docs/internals/data.md, Rows). */
 export interface Row {
-  /** A DotMap in rows with very many cells. */
+  /** A DotMap in large rows. */
   readonly cells: ReadonlyMap<DotKey, Cell>;
   readonly stubs: ReadonlyMap<DotKey, Dot>;
   /** Present only if several nodes accepted the same request. */
@@ -99,7 +99,7 @@ export type CopiedChange = readonly (readonly ShareChange[])[];
 export const EMPTY_ROW: Row = { cells: new Map(), stubs: new Map() };
 
 /** Rows with more cells than this are large: a write to them must not go through all cells. For smaller rows, a Map is faster. */
-const LARGE_CELLS = 1_024;
+const LARGE_CELLS = 64;
 
 /** The cells of a large row, sorted by dot. */
 export type LargeCells = Blocks<Pick<Cell, "dot">, Cell>;
@@ -129,7 +129,7 @@ export function findCells(row: Pick<Row, "cells">, ...kinds: readonly Content["k
 /** Returns the row with only the cells that stay, and without its record of copies. */
 export function filterRow(row: Row, stays: (cell: Cell) => boolean): Row {
   const { cells, stubs } = row;
-  // Making a key for each of very many cells would take longer than all else here.
+  // Making a key for each cell of a large row would take longer than all else here.
   const kept = largeCells(row)
     ? new DotMap([...cells.values()].filter(stays))
     : new Map([...cells].filter(([, cell]) => stays(cell)));

@@ -8,6 +8,7 @@ import { ofTheDriver } from "./of-the-driver.ts";
 import { ofTheFolds } from "./of-the-folds.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
 import { ofTheHomes } from "./of-the-homes.ts";
+import { ofTheLargeRows } from "./of-the-large-rows.ts";
 import { ofTheLifetime } from "./of-the-lifetime.ts";
 import { ofTheLines } from "./of-the-lines.ts";
 import { ofTheMoves } from "./of-the-moves.ts";
@@ -33,6 +34,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheNode,
   ...ofTheStore,
   ...ofTheUpkeep,
+  ...ofTheLargeRows,
   ...ofTheVectors,
   ...ofTheWatermarks,
   ...ofTheDocuments,

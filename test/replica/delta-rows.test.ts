@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { DotMap } from "../../crdt/dot-map.ts";
 import type { Cell, Row } from "../../crdt/index.ts";
 import { decodeRow, dotKey, encodeElement, encodeRow, openRow } from "../../crdt/index.ts";
@@ -11,7 +11,7 @@ import { LargeRow } from "../../src/replica/rows/large-row.ts";
 import type { MemoryStore } from "../../src/storage/memory/store.ts";
 import { damageLog, damageRow, damageSums, openMemoryStore, type StoreImage } from "../../src/storage/memory/store.ts";
 import { describeStore } from "../../src/storage/store.test-kit.ts";
-import { type Commit, commitOf, type RowRead } from "../../src/storage/store.ts";
+import { type Commit, commitOf, DiskFullError, type RowRead } from "../../src/storage/store.ts";
 import { ALL, rowOf, rowsInSlots } from "../../src/storage/store-subject.test-kit.ts";
 
 const LEVEL = { featureLevel: 3 };
@@ -195,6 +195,46 @@ describe("rows that are late", () => {
     }
     isDone = true;
     await Promise.all(readers);
+  });
+
+  it("are not visited by the commit of another row, and repeat no read of another row", async () => {
+    const inner = openMemoryStore({ beforeDurable: () => pause() });
+    const store = new DeltaRowStore(inner, LEVEL);
+    const [idle, busy] = [rowOf("b", "idle", null), rowOf("b", "busy", null)];
+    const row = rowOfSeqs(seqsTo(50));
+    const next = changed(row, [60], []);
+    let visits = 0;
+    const watched: Row = {
+      stubs: next.stubs,
+      get cells() {
+        visits += 1;
+        return next.cells;
+      },
+    };
+    await store.commit(commitOf({ rows: [idle, busy].map((place) => ({ ...place, body: encodeRow(row) })) }));
+    await store.commit(commitOf({ rows: [new LargeRow(idle, row, watched)] }));
+    visits = 0;
+    await store.commit(commitOf({ rows: [new LargeRow(busy, row, next)] }));
+    expect(visits).toBe(0);
+
+    const readRows = inner.readRows.bind(inner);
+    const reads = vi.spyOn(inner, "readRows").mockImplementationOnce(async (keys) => {
+      await store.commit(commitOf({ rows: [new LargeRow(busy, next, changed(next, [61], []))] }));
+      return readRows(keys);
+    });
+    expect((await store.readRows([idle]))[0]?.body).toEqual(encodeRow(next));
+    expect(reads).toHaveBeenCalledTimes(1);
+  });
+
+  it("stay as they were if a commit fails", async () => {
+    const inner = openMemoryStore();
+    const store = new DeltaRowStore(inner, LEVEL);
+    const [place, row] = [rowOf("b", "k", null), rowOfSeqs(seqsTo(50))];
+    await store.commit(commitOf({ rows: [{ ...place, body: encodeRow(row) }] }));
+    vi.spyOn(inner, "commit").mockRejectedValueOnce(new DiskFullError());
+    const commit = commitOf({ rows: [new LargeRow(place, row, changed(row, [60], []))] });
+    await expect(store.commit(commit)).rejects.toThrow(DiskFullError);
+    expect((await store.readRows([place]))[0]?.body).toEqual(encodeRow(row));
   });
 
   it("of which one part is damaged are damaged, until they are written anew", async () => {

@@ -125,7 +125,7 @@ describe("a fold", () => {
     expect([expiring.seal(40).adds, bounded.seal(40).adds]).toEqual([[], []]);
   });
 
-  it.each([0, 1_100])("ignores a late sum, also beside %i other fields", (fields) => {
+  it.each([0, 70, 1_100])("ignores a late sum, also beside %i other fields", (fields) => {
     const record = counted(["n"]);
     const late = record.copy();
     const changes = [late.write(B, increment(5n, ["n"])), late.write(run("b", 50), increment(1n, ["n"]))];

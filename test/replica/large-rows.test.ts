@@ -52,3 +52,21 @@ it("an element more costs as many looks at a set's values in a large set as in o
   expect(Math.max(...small)).toBeGreaterThan(0);
   expect(Math.max(...large)).toBeLessThan(2 * Math.max(...small));
 });
+
+it("an element more costs looks at few values of a set of 500", async () => {
+  const [, ...looks] = await looksOf(500);
+  // Each of about ten summaries reads the one block that has changed.
+  expect(Math.max(...looks)).toBeLessThan(1_000);
+});
+
+it("stores only the changes of a set of more than 64 elements", async () => {
+  await withPipeline(async (pipeline, _, { owners, image }) => {
+    owners.featureLevel = 3;
+    const buckets = (): string[] => [...image().rows.values()].map(({ bucket }) => bucket);
+    await write(pipeline, add(0, 64));
+    await write(pipeline, add(64, 1));
+    expect(buckets()).toEqual(["b"]);
+    await write(pipeline, add(65, 1));
+    expect(buckets()).toEqual(["b", "$changes"]);
+  });
+});

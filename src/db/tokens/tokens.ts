@@ -4,7 +4,6 @@ import {
   hashKey,
   IDS_LEVEL,
   idOfDot,
-  largeCells,
   lastDots,
   type Names,
   NO_NAMES,
@@ -41,6 +40,9 @@ import {
 /** The longest context or session token, in characters of base64url. A higher limit would fit more conflicts and partitions, but
  *  proxies drop requests with large headers. */
 export const MAX_TOKEN_CHARS = 700;
+
+/** The context of a row with more cells has no names. They would seldom fit, and collecting them reads every cell. */
+const NAMED_CELLS_MAX = 1_024;
 
 /** An entry of a vector takes at least two bytes. */
 export const MAX_TOKEN_ENTRIES: number = (MAX_TOKEN_CHARS * 3) / 8;
@@ -158,8 +160,7 @@ export class Tokens {
       writeDots(out, dots);
       writeNames(out, row, dots);
     };
-    // The names of a large row never fit.
-    const token = isPlain || largeCells(row) ? null : this.#listed(key, named, NAMED);
+    const token = isPlain || row.cells.size > NAMED_CELLS_MAX ? null : this.#listed(key, named, NAMED);
     return token ?? this.#listed(key, (out) => writeLiveDots(out, row), isPlain ? DOTS : DOTS_OF_HOME);
   }
 

@@ -1,4 +1,3 @@
-import type { Row } from "../../../crdt/index.ts";
 import { changesBetween, decodeRow, encodeRow, rowBytesMax, withChanges } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { Mutex } from "../../storage/mutex.ts";
@@ -9,6 +8,7 @@ import type {
   OpeningRange,
   RowKey,
   RowRead,
+  SlotPage,
   SlotPlace,
   SlotRange,
   Store,
@@ -17,6 +17,7 @@ import type {
 } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
 import { auxPrefix, isAuxRow, recordOfAuxRow } from "./aux-rows.ts";
+import { type DeferredDraft, type DeferredRow, DeferredRows } from "./deferred-rows.ts";
 import { LargeRow } from "./large-row.ts";
 import { rowId } from "./row-ids.ts";
 import { rowPages } from "./row-pages.ts";
@@ -30,37 +31,23 @@ const changesBucket = "$changes";
 /** Rows may be deferred from this feature level on. Earlier releases can't read delta rows. */
 const DEFERRED_ROWS_LEVEL = 3;
 
-/** A row of which the store has an earlier version, and the changes since. */
-interface DeferredRow {
-  readonly place: RowKey & { readonly slot: number };
-  /** `stored` and `now` are both null if the base row or its delta row is damaged. */
-  readonly stored: Row | null;
-  readonly now: Row | null;
-  /** How many changes were written since the row was stored. Each commit writes all of them again. */
-  readonly written: number;
-  /** The size of both versions. They may share few of their values. */
-  readonly sizeBytes: number;
-  /** Keys of this row's damaged delta rows. They are removed when the row is written again. */
-  readonly garbled?: readonly string[];
+/** A commit that changes deferred rows. These commits form a list, so that a read can tell which of them it has overlapped. */
+interface DeferringCommit {
+  /** The rows whose deferred state it changes. */
+  readonly ids: ReadonlySet<string>;
+  next?: DeferringCommit;
 }
 
-/** The most values in all deferred rows together; a single row may exceed it. Higher: more memory, some 300 bytes a value. Lower: a client
- *  that writes to several rows in turn waits for full row writes. */
-const DEFERRED_VALUES_MAX = 500_000;
-/** The same limit in bytes, for rows whose values are large. */
-const DEFERRED_BYTES_MAX = 128 * 2 ** 20;
-
-/** How often a read is tried concurrently with commits that change deferred rows. After that it takes their mutex. */
+/** How often a read is tried concurrently with commits that change its rows. After that it takes their mutex. */
 const READS_MAX = 3;
 
 /** A store that writes a large row in full only occasionally, and deltas in between. Callers always see complete rows. */
 export class DeltaRowStore implements Store {
   readonly #inner: Store;
   readonly #owners: { readonly featureLevel: number };
-  /** The row that changed last comes last. */
-  #deferred: ReadonlyMap<string, DeferredRow> = new Map();
-  /** Incremented at the start and end of each commit that changes deferred rows, so it is odd while one is in progress. */
-  #commitEpoch = 0;
+  #deferred = new DeferredRows();
+  /** The last commit that has ended. Its `next` is the commit in progress. */
+  #lastEnded: DeferringCommit = { ids: new Set() };
   readonly #mutex = new Mutex();
 
   constructor(inner: Store, owners: { readonly featureLevel: number }) {
@@ -90,14 +77,17 @@ export class DeltaRowStore implements Store {
     });
     const intact = changes.filter(({ body }) => body !== null);
     const rows = await this.#inner.readRows(intact.map((read) => recordOfAuxRow(read).record));
-    const deferred = new Map(intact.map((read, i) => decodeDeferred(read, rows[i])));
+    const loaded = new DeferredRows();
+    const deferred = loaded.draft();
+    for (const [i, read] of intact.entries()) deferred.set(...decodeDeferred(read, rows[i]));
     for (const read of changes.filter(({ body }) => body === null))
       for (const { bucket, key, slot } of await this.#recordsOfDamaged(read)) {
         const place = { bucket, key, slot };
         const garbled = [...(deferred.get(rowId(place))?.garbled ?? []), read.key];
         deferred.set(rowId(place), { place, stored: null, now: null, written: 0, sizeBytes: 0, garbled });
       }
-    this.#deferred = deferred;
+    loaded.apply(deferred);
+    this.#deferred = loaded;
     return state;
   }
 
@@ -117,7 +107,7 @@ export class DeltaRowStore implements Store {
   commit(commit: Commit): Promise<void> {
     // Fast path: most nodes have no large rows.
     if (this.#deferred.size === 0 && !commit.rows.some(isLarge)) return this.#inner.commit(commit);
-    const isAffected = (row: RowKey): boolean => isLarge(row) || this.#deferred.has(rowId(row));
+    const isAffected = (row: RowKey): boolean => isLarge(row) || this.#deferred.get(rowId(row)) !== undefined;
     return this.#mutex.run(() => {
       const isPlain = commit.sums.length === 0 && !commit.rows.some(isAffected);
       return isPlain ? this.#inner.commit(commit) : this.#commit(commit);
@@ -125,37 +115,32 @@ export class DeltaRowStore implements Store {
   }
 
   async #commit(commit: Commit): Promise<void> {
-    const deferred = new Map(this.#deferred);
+    const deferred = this.#deferred.draft();
     const rows = commit.rows.flatMap((row) => this.#rowsToWrite(row, deferred));
-    let values = [...deferred.values()].reduce((sum, { now }) => sum + (now?.cells.size ?? 0), 0);
-    let sizeBytes = [...deferred.values()].reduce((sum, entry) => sum + entry.sizeBytes, 0);
-    for (const [id, oldest] of deferred) {
-      // A node saves its sums regularly, which flushes deferred rows, so an idle row doesn't stay deferred or in memory.
-      // Log truncation saves sums too, but it frees space on a full disk, so its commit must stay small.
-      const isSaving = commit.sums.length > 0 && commit.cutLog.length === 0;
-      const isDue = isSaving || (deferred.size > 1 && (values > DEFERRED_VALUES_MAX || sizeBytes > DEFERRED_BYTES_MAX));
-      if (!isDue || !oldest.now) continue;
-      rows.push(...fullRowWrites(oldest));
-      deferred.delete(id);
-      values -= oldest.now.cells.size;
-      sizeBytes -= oldest.sizeBytes;
+    // A node saves its sums regularly, which flushes deferred rows, so an idle row doesn't stay deferred or in memory.
+    // Log truncation saves sums too, but it frees space on a full disk, so its commit must stay small.
+    const isSaving = commit.sums.length > 0 && commit.cutLog.length === 0;
+    for (const [id, oldest] of deferred.oldestFirst()) {
+      if (!isSaving && !deferred.isOverLimit) break;
+      rows.push(...writeInFull(id, oldest, deferred));
     }
-    await this.#commitAndSwap({ ...commit, rows }, deferred);
+    await this.#commitAndApply({ ...commit, rows }, deferred);
   }
 
   /** @param deferred the deferred rows after this commit */
-  async #commitAndSwap(commit: Commit, deferred: ReadonlyMap<string, DeferredRow>): Promise<void> {
-    this.#commitEpoch += 1;
+  async #commitAndApply(commit: Commit, deferred: DeferredDraft): Promise<void> {
+    const current = { ids: new Set(deferred.changes.keys()) };
+    this.#lastEnded.next = current;
     try {
       await this.#inner.commit(commit);
-      this.#deferred = deferred;
+      this.#deferred.apply(deferred);
     } finally {
-      this.#commitEpoch += 1;
+      this.#lastEnded = current;
     }
   }
 
   /** What to write for this row: the full row, or its delta row. */
-  #rowsToWrite(row: Commit["rows"][number], deferred: Map<string, DeferredRow>): Commit["rows"] {
+  #rowsToWrite(row: Commit["rows"][number], deferred: DeferredDraft): Commit["rows"] {
     const id = rowId(row);
     const known = deferred.get(id);
     deferred.delete(id);
@@ -177,24 +162,31 @@ export class DeltaRowStore implements Store {
 
   /** Writes the matching deferred rows in full. The caller must hold the mutex. */
   async #flush(matches: (deferred: DeferredRow) => boolean): Promise<void> {
-    const left = new Map([...this.#deferred].filter(([, deferred]) => deferred.now === null || !matches(deferred)));
-    const rows = [...this.#deferred].flatMap(([id, deferred]) => (left.has(id) ? [] : fullRowWrites(deferred)));
-    if (rows.length > 0) await this.#commitAndSwap(commitOf({ rows }), left);
+    const deferred = this.#deferred.draft();
+    const rows = [...deferred.oldestFirst()].flatMap(([id, row]) =>
+      matches(row) ? writeInFull(id, row, deferred) : [],
+    );
+    if (rows.length > 0) await this.#commitAndApply(commitOf({ rows }), deferred);
   }
 
   // ---- reading
 
   /** True if no row is deferred, and no commit in progress can defer one. */
   get #isIdle(): boolean {
-    return this.#deferred.size === 0 && this.#commitEpoch % 2 === 0;
+    return this.#deferred.size === 0 && !this.#lastEnded.next;
   }
 
-  /** Reads rows, and substitutes the current version of deferred rows. The stored and the deferred rows are from the same commit. */
-  async #read<T>(read: () => Promise<T>, overlay: (result: T) => T): Promise<T> {
+  /** Reads rows, and substitutes the current version of deferred rows. The stored and the deferred version of a row must be from the same
+   *  commit, so the read is repeated if a commit has changed the deferred state of one of its rows meanwhile. */
+  async #read<T>(
+    read: () => Promise<T>,
+    rowsOf: (result: T) => readonly (RowKey | undefined)[],
+    overlay: (result: T) => T,
+  ): Promise<T> {
     for (let tried = 0; tried < READS_MAX; tried++) {
-      const epoch = this.#commitEpoch;
+      const before = this.#lastEnded;
       const result = await read();
-      if (epoch === this.#commitEpoch && epoch % 2 === 0) return this.#deferred.size === 0 ? result : overlay(result);
+      if (!areChangedAfter(before, rowsOf(result))) return this.#deferred.size === 0 ? result : overlay(result);
     }
     return this.#mutex.run(async () => overlay(await read()));
   }
@@ -207,6 +199,7 @@ export class DeltaRowStore implements Store {
   readRows(keys: readonly RowKey[]): Promise<(RowRead | undefined)[]> {
     return this.#read(
       () => this.#inner.readRows(keys),
+      (reads) => reads,
       (reads) => reads.map((read) => read && this.#withCurrentBody(read)),
     );
   }
@@ -214,17 +207,20 @@ export class DeltaRowStore implements Store {
   scanKeys(range: KeyRange): Promise<RowRead[]> {
     return this.#read(
       () => this.#inner.scanKeys(range),
+      (reads) => reads,
       (reads) => reads.map(this.#withCurrentBody),
     );
   }
 
   pageSlots(slots: SlotRange, after: SlotPlace | null, maxBytes: number): ReturnType<Store["pageSlots"]> {
+    const read = async (): Promise<SlotPage> => {
+      const { rows, last } = await this.#inner.pageSlots(slots, after, maxBytes);
+      return { rows: rows.filter((row) => row.bucket !== changesBucket), last };
+    };
     return this.#read(
-      () => this.#inner.pageSlots(slots, after, maxBytes),
-      ({ rows, last }) => ({
-        rows: rows.filter((row) => row.bucket !== changesBucket).map(this.#withCurrentBody),
-        last,
-      }),
+      read,
+      ({ rows }) => rows,
+      ({ rows, last }) => ({ rows: rows.map(this.#withCurrentBody), last }),
     );
   }
 
@@ -317,8 +313,16 @@ function changesOf(row: RowKey & { readonly slot: number }): Omit<StoredRow, "bo
 
 /** True if damage has given another row's delta the key that this row's delta needs. This row must not be deferred then, because repairing
  *  the other row removes that key. */
-function isKeyGarbled(row: RowKey, deferred: ReadonlyMap<string, DeferredRow>): boolean {
-  return [...deferred.values()].some(({ garbled }) => garbled?.includes(auxPrefix(row)));
+function isKeyGarbled(row: RowKey, deferred: DeferredDraft): boolean {
+  return deferred.isGarbled(auxPrefix(row));
+}
+
+function areChangedAfter(commit: DeferringCommit, rows: readonly (RowKey | undefined)[]): boolean {
+  for (let later = commit.next; later; later = later.next) {
+    const { ids } = later;
+    if (rows.some((row) => row && ids.has(rowId(row)))) return true;
+  }
+  return false;
 }
 
 /** Null if the key is too garbled to name a record. */
@@ -331,14 +335,14 @@ function recordNamedBy(changes: RowKey): RowKey | null {
   }
 }
 
-/** The writes that store a deferred row in full and remove its delta row. */
-function fullRowWrites({ place, now }: DeferredRow): Commit["rows"] {
-  return now
-    ? [
-        { ...place, body: encodeRow(now), conflict: false },
-        { ...changesOf(place), body: null },
-      ]
-    : [];
+/** Returns the writes that store a deferred row in full and remove its delta row. A damaged row stays deferred. */
+function writeInFull(id: string, { place, now }: DeferredRow, deferred: DeferredDraft): Commit["rows"] {
+  if (!now) return [];
+  deferred.delete(id);
+  return [
+    { ...place, body: encodeRow(now), conflict: false },
+    { ...changesOf(place), body: null },
+  ];
 }
 
 function decodeDeferred(read: RowRead, row: RowRead | undefined): [string, DeferredRow] {

@@ -1,7 +1,19 @@
 import { createHash } from "node:crypto";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { type Dot, dotKey, hashKey, type Row, rowDigest, VersionVector, writeDots } from "../../../crdt/index.ts";
+import {
+  closeRow,
+  type Dot,
+  dotKey,
+  EMPTY_ROW,
+  hashKey,
+  IDS_LEVEL,
+  openRow,
+  type Row,
+  rowDigest,
+  VersionVector,
+  writeDots,
+} from "../../../crdt/index.ts";
 import { toBase64Url, Writer } from "../../../src/core/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
 import { equalMacs, Mac } from "../../../src/core/kernel/mac.ts";
@@ -55,6 +67,20 @@ describe("tokens", () => {
         ),
       ),
     );
+
+  test.each([2, 65, 1_024])("the context of a map of %i fields has the subtotal of its counter", (fields) => {
+    const tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c", featureLevel: () => IDS_LEVEL });
+    const stamp = { hlc: { ms: 1, counter: 0 }, author: "a", suspect: false };
+    const counter = { kind: "counter", base: 0, plus: 2n, minus: 0n, cancelled: { plus: 0n, minus: 0n } } as const;
+    const row = openRow(EMPTY_ROW);
+    for (let seq = 1; seq <= fields; seq++) {
+      const dot = { actor: actor(1), seq };
+      row.cells.set(dotKey(dot), { dot, path: [`${seq}`], content: seq === 1 ? counter : { kind: "flag" }, stamp });
+    }
+    const key = { bucket: "b", key: "k" };
+    const context = tokens.openContext(key, tokens.context(key, closeRow(row)) ?? "");
+    expect(context).toMatchObject({ names: { ranges: [{ actor: actor(1), to: 2n }] } });
+  });
 
   test("a session says again what it was made of", () => {
     const tokens = tokensOf(1, "c");
