@@ -3,8 +3,8 @@ import { closeSync, copyFileSync, fsyncSync, mkdirSync, mkdtempSync, openSync, r
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { NODE_FLAGS } from "../src/cli/demo/dev-cluster.ts";
 import { answers, Member, somePort } from "./member.ts";
+import { NODE_FLAGS } from "./node-flags.ts";
 import { progress } from "./plan.ts";
 import { storedLines } from "./workloads.ts";
 

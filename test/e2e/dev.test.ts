@@ -81,6 +81,10 @@ describe("a dev cluster", () => {
     const first = await start(process.execPath, MAIN, "dev");
     expect(first.urls.length).toBe(3);
     expect(await Promise.all(first.redisUrls.map(pingRedis))).toEqual(Array(3).fill("+PONG\r\n"));
+    expect(
+      ourProcesses().filter(({ args }) => args.includes("semi-space")),
+      "nodes with a larger heap",
+    ).toEqual([]);
     const [eu, us] = first.urls;
     await fetch(`${eu}/v1/kv/demo/greeting`, { method: "PUT", body: "hello from eu" });
     await until(

@@ -114,12 +114,6 @@ export async function startDevCluster(
   return { plan, gone: Promise.all(children.map(({ exited }) => exited)).then(() => undefined), stop };
 }
 
-/** Node.js flags for each node process (docs/operate/configuration.md). They enlarge the young generation: a node allocates about 20 KB for
- *  each write, and with the default of 16 MiB, the collector copies much of that while it is still in use. These gained nothing: 32 and
- *  128 MiB, other sizes of the old generation and of `Buffer.poolSize`, other numbers of the collector's and the C library's threads,
- *  large pages, Node 22 and 24 (26: 7 %). */
-export const NODE_FLAGS: readonly string[] = ["--max-semi-space-size=64"];
-
 function startChild(plan: DevPlan, node: DevNode, main: string): Child {
   mkdirSync(node.dataDir, { recursive: true });
   const configPath = join(node.dataDir, "node.toml");
@@ -127,7 +121,7 @@ function startChild(plan: DevPlan, node: DevNode, main: string): Child {
   const { log, logStart } = openLog(node);
   // A process group of its own, so that Ctrl-C reaches only the supervisor, which then stops all in order. The IPC
   // channel closes when the supervisor dies in any way, and a node whose channel closes stops (main.ts).
-  const running = spawn(process.execPath, [...NODE_FLAGS, main, "node", "--config", configPath], {
+  const running = spawn(process.execPath, [main, "node", "--config", configPath], {
     stdio: ["ignore", log, log, "ipc"],
     detached: true,
     ...HIDDEN_CHILD,
