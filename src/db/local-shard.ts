@@ -27,7 +27,7 @@ export interface LocalShard extends DatabaseDeps {
   readonly policies: Policies;
   /** The view of a row that was read. */
   readonly recordViewOf: ViewOf;
-  /** The view of a row that was just written. */
+  /** The same without a cache, for a row that was just written or scanned. */
   readonly writtenViewOf: ViewOf;
   readonly loadDocuments: LoadDocuments;
 }

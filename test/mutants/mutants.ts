@@ -14,6 +14,7 @@ import { ofTheLines } from "./of-the-lines.ts";
 import { ofTheMoves } from "./of-the-moves.ts";
 import { ofTheNode } from "./of-the-node.ts";
 import { ofTheObjects } from "./of-the-objects.ts";
+import { ofThePages } from "./of-the-pages.ts";
 import { ofThePlane } from "./of-the-plane.ts";
 import { ofThePromises } from "./of-the-promises.ts";
 import { ofTheRaft } from "./of-the-raft.ts";
@@ -35,6 +36,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheStore,
   ...ofTheUpkeep,
   ...ofTheLargeRows,
+  ...ofThePages,
   ...ofTheVectors,
   ...ofTheWatermarks,
   ...ofTheDocuments,

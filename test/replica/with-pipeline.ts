@@ -1,6 +1,7 @@
 import { Policies } from "../../src/core/conflicts/policy.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import type { Peers } from "../../src/replica/peers/peers.ts";
+import type { RowReader } from "../../src/replica/read/reader.ts";
 import type { MerkleRepair } from "../../src/replica/repair/merkle-repair.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
 import { DeltaRowStore } from "../../src/replica/rows/delta-rows.ts";
@@ -17,6 +18,7 @@ import { SimKernel } from "../sim/env.ts";
 import { configOf } from "./cluster.ts";
 
 interface Around {
+  readonly reader: RowReader;
   readonly repair: MerkleRepair;
   readonly catchUp: CatchUp;
   readonly peers: Peers;
@@ -65,8 +67,8 @@ export async function withPipeline(
       onHint: nothing,
       onOver: nothing,
     };
-    const { pipeline, repair, catchUp, peers } = makeParts(options, LAYOUT, partitions, saved, events);
+    const { pipeline, reader, repair, catchUp, peers } = makeParts(options, LAYOUT, partitions, saved, events);
     const imageNow = (): StoreImage => present(disk.snapshot("/data"), "an open store has an image");
-    await run(pipeline, failures, { repair, catchUp, peers, store, owners, env, disk, image: imageNow });
+    await run(pipeline, failures, { reader, repair, catchUp, peers, store, owners, env, disk, image: imageNow });
   });
 }

@@ -19,7 +19,8 @@ export interface ViewPage {
 /** The views of a page's records, built from their rows alone, without the content of documents. */
 export function viewPage(local: LocalShard, { rows, next }: Page): ViewPage {
   const views = rows.flatMap((row) => {
-    const recordView = local.recordViewOf(row, row);
+    // A scan decodes its rows anew, so a cached view would never be found again.
+    const recordView = local.writtenViewOf(row, row);
     return recordView ? [{ row, recordView }] : [];
   });
   return { rows: views, next };

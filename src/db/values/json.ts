@@ -152,9 +152,33 @@ export function toJson(view: View): string {
   if (view instanceof RawJson) return view.text;
   if (isList(view)) return `[${view.map(toJson).join(",")}]`;
   let out = "";
-  for (const [name, inside] of view instanceof Map ? view : Object.entries(view))
-    if (inside !== undefined) out += `${out === "" ? "" : ","}${JSON.stringify(name)}:${toJson(inside)}`;
+  if (isMap(view)) {
+    for (const [name, inside] of view)
+      if (inside !== undefined) out += `${out && ","}${JSON.stringify(name)}:${toJson(inside)}`;
+  } else
+    for (const name of Object.keys(view)) {
+      const inside = view[name];
+      if (inside !== undefined) out += (out && ",") + labelOf(name) + toJson(inside);
+    }
   return `{${out}}`;
+}
+
+/** The names of plain objects as JSON, with their colons. Each item of a listing repeats the same few names. */
+const labels = new Map<string, string>();
+const LABELS_MAX = 1_024;
+
+function labelOf(name: string): string {
+  let label = labels.get(name);
+  if (label === undefined) {
+    label = `${JSON.stringify(name)}:`;
+    if (labels.size >= LABELS_MAX) labels.clear();
+    labels.set(name, label);
+  }
+  return label;
+}
+
+function isMap(view: View): view is ReadonlyMap<string, View> {
+  return view instanceof Map;
 }
 
 function isList(view: View): view is readonly View[] {

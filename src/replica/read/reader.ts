@@ -17,7 +17,7 @@ import type { KeyRange, OpenedRead, OpeningPlace, OpeningRange, RowKey, RowRead,
 import { OVER, withEnd } from "../expiry/expiry-filter.ts";
 import { checkKey } from "../limits/admission.ts";
 import type { MerkleRepair } from "../repair/merkle-repair.ts";
-import { rowId } from "../rows/row-ids.ts";
+import { type KeyLocation, locate, rowId } from "../rows/row-ids.ts";
 import { rowPages } from "../rows/row-pages.ts";
 import type { BulkSource } from "../sync/host.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
@@ -48,6 +48,8 @@ const HEAL_RETRY_MS = 100;
 const SCAN_BYTES = 2 ** 20;
 /** How many stored rows are scanned for one page. More: fewer empty pages; fewer: a faster response. */
 const SCANNED_MAX = 5_000;
+/** The context vector of a scanned row, for which no vector from before the read is known. */
+const NO_CONTEXT = new VersionVector();
 
 /** Reads rows as of the last commit, with the vectors that belong to them. A damaged row is healed first. */
 export class RowReader {
@@ -207,18 +209,20 @@ export class RowReader {
     const isFull = (): boolean => rows.length >= limit || (rows.length > 0 && bytes >= maxBytes);
     for (let scanned = 0; !isFull() && scanned < SCANNED_MAX; ) {
       const { markChanges } = this.#options.repair;
-      // After many rows without a visible value, more are likely to follow, so take larger steps.
-      const left = { limit: Math.max(limit - rows.length, scanned), maxBytes: Math.min(maxBytes - bytes, SCAN_BYTES) };
-      const reads = await readAfter(after, left);
+      // One more row tells whether the page is the last. After many rows without a visible value, more are likely to follow, so take
+      // larger steps.
+      const step = Math.max(limit - rows.length + 1, scanned);
+      const reads = await readAfter(after, { limit: step, maxBytes: Math.min(maxBytes - bytes, SCAN_BYTES) });
       if (reads.length === 0) return { rows, next: null };
       scanned += reads.length;
       for (const read of reads) {
-        if (isFull()) break;
+        if (isFull()) return { rows, next: after ?? null };
         after = placeOf(read);
         if (this.#options.owners.destroyed.has(read.bucket) || !this.#options.owners.isListed(read)) continue;
-        const result = await this.#resolve(read, markChanges);
+        const resolving = this.#resolve(read, markChanges);
+        const result = resolving instanceof Promise ? await resolving : resolving;
         if (result.row.cells.size === 0) continue;
-        rows.push({ ...result, ...placeOf(read) });
+        rows.push(Object.assign(result, after));
         bytes += read.body?.length ?? 0;
       }
     }
@@ -226,15 +230,26 @@ export class RowReader {
     return { rows, next: isLast ? null : (after ?? null) };
   }
 
-  /** @param markChanges its value before the row was read */
-  async #resolve(read: RowRead, markChanges: number): Promise<RowKey & ReadResult> {
-    const { bucket, key } = read;
-    const { partition, keyHash, leaf } = this.#options.pipeline.place(read);
-    if (read.body === null || this.#isDamaged(partition, leaf) || markChanges !== this.#options.repair.markChanges)
-      return { bucket, key, ...(await this.read({ bucket, key })) };
-    await this.#options.pipeline.rows.settled(read);
-    const vector = this.#options.pipeline.vectorOf({ partition, leaf });
-    const shown = this.#options.expiryFilter.show(decodeRow(read.body));
+  /** Returns a promise only if the row must wait for a repair or a commit: waiting for each row would slow down scans.
+   *  @param markChanges its value before the row was read */
+  #resolve(read: RowRead, markChanges: number): (RowKey & ReadResult) | Promise<RowKey & ReadResult> {
+    const { bucket, key, body } = read;
+    const place = locate(this.#options, read);
+    if (
+      body === null ||
+      this.#isDamaged(place.partition, place.leaf) ||
+      markChanges !== this.#options.repair.markChanges
+    )
+      return this.read({ bucket, key }).then((result) => ({ bucket, key, ...result }));
+    return (
+      this.#options.pipeline.rows.settled(read)?.then(() => this.#resultOf(place, body)) ?? this.#resultOf(place, body)
+    );
+  }
+
+  #resultOf(place: KeyLocation, body: Uint8Array): RowKey & ReadResult {
+    const { bucket, key, keyHash, partition } = place;
+    const vector = this.#options.pipeline.vectorOf(place);
+    const shown = this.#options.expiryFilter.show(decodeRow(body));
     const result = {
       bucket,
       key,
@@ -242,7 +257,7 @@ export class RowReader {
       keyHash,
       digest: undefined,
       partition,
-      contextVector: new VersionVector(),
+      contextVector: NO_CONTEXT,
       sessionVector: vector,
     };
     return withEnd(result, shown);

@@ -25,7 +25,7 @@ import type { RowKey, Store } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
-import { rowId } from "../rows/row-ids.ts";
+import { type KeyLocation, locate, rowId } from "../rows/row-ids.ts";
 import { rowPages, slotRanges } from "../rows/row-pages.ts";
 import type { BulkSource } from "../sync/host.ts";
 import { ROWS, type RowsRequest, type RowsResponse, type WireRow } from "../sync/messages.ts";
@@ -133,8 +133,8 @@ export class MerkleRepair {
   }
 
   inventoryOf(key: RowKey, row: Row): Digest {
-    const { sha256, salt, pipeline } = this.#options;
-    return rowInventory(sha256, salt, pipeline.place(key).keyHash, row);
+    const { sha256, salt } = this.#options;
+    return rowInventory(sha256, salt, locate(this.#options, key).keyHash, row);
   }
 
   /** Marks a leaf as damaged. It serves no snapshot from now on, and heals as a whole (docs/internals/storage.md, Damaged leaves). The next
@@ -215,15 +215,16 @@ export class MerkleRepair {
   }
 
   /** @param beside receives the auxiliary rows */
-  decodeRows(
-    rows: readonly WireRow[],
-    partition: number,
-    beside: WireRow[] = [],
-  ): Map<string, { key: RowKey; row: Row }> {
-    const decoded = new Map<string, { key: RowKey; row: Row }>();
+  decodeRows(rows: readonly WireRow[], partition: number, beside: WireRow[] = []): Map<string, PeerRow> {
+    const located = rows.map((row) => ({ place: locate(this.#options, row), body: row.body }));
+    return this.decodeLocated(located, partition, beside);
+  }
+
+  decodeLocated(rows: readonly LocatedRow[], partition: number, beside: WireRow[] = []): Map<string, PeerRow> {
+    const decoded = new Map<string, PeerRow>();
     let stubsLeft = STUBS_AT_ONCE;
-    for (const { bucket, key, body } of rows) {
-      const place = this.#options.pipeline.place({ bucket, key });
+    for (const { place, body } of rows) {
+      const { bucket, key } = place;
       if (place.partition !== partition) throw new InputError("bad-frame", "a row of another partition");
       if (isAuxRow({ bucket })) {
         beside.push({ bucket, key, body });
@@ -231,7 +232,7 @@ export class MerkleRepair {
       }
       const row = decodeNamed({ bucket, key, body }, stubsLeft);
       stubsLeft -= row.stubs.size;
-      decoded.set(rowId(place), { key: { bucket, key }, row });
+      decoded.set(rowId(place), { key: place, row });
     }
     return decoded;
   }
@@ -266,7 +267,7 @@ export class MerkleRepair {
       const held = local.get(id);
       // A row whose key is garbled lies in another slot than its key says. It would damage its leaf for ever.
       if (held && held.slot !== place.slot && heals.includes(leafOf(held.slot, this.#options.layout)))
-        batch.forget({ ...key, slot: held.slot });
+        batch.forget({ ...held.key, slot: held.slot });
       if (!leaves.includes(place.leaf)) continue;
       const working = batch.addRow(id, place, held?.row ?? EMPTY_ROW, held?.bytes ?? 0);
       const incoming = { row: remote.rows.get(id)?.row ?? EMPTY_ROW, vector: remote.vector };
@@ -338,6 +339,18 @@ function decodeNamed({ bucket, key, body }: WireRow, maxStubs: number): Row {
     if (!(error instanceof InputError)) throw error;
     throw new InputError(error.slug, `record ${bucket}/${key} can't be read: ${error.message}`);
   }
+}
+
+/** A peer's encoded row, with the location of its key. */
+export interface LocatedRow {
+  readonly place: KeyLocation;
+  readonly body: Uint8Array;
+}
+
+/** A peer's row. It keeps its location, because each lookup costs a hash. */
+export interface PeerRow {
+  readonly key: KeyLocation;
+  readonly row: Row;
 }
 
 /** A row as it is stored here. */

@@ -20,14 +20,29 @@ export function rowId({ bucket, key }: RowKey): string {
   return `${bucket}\0${key}`;
 }
 
+export interface Hashing {
+  readonly sha256: Sha256;
+  readonly salt: Uint8Array;
+  readonly layout: Layout;
+}
+
+/** Computes a key's location. Scans and snapshots call this directly: they meet each key once, so a cache would only cost them time. */
+export function locate({ sha256, salt, layout }: Hashing, { bucket, key }: RowKey): KeyLocation {
+  // An auxiliary row has the location of its record.
+  const hashed = isAuxRow({ bucket }) ? recordOfAuxRow({ key }).record : { bucket, key };
+  const keyHash = hashKey(sha256, salt, hashed.bucket, hashed.key);
+  const slot = slotOf(keyHash);
+  return { bucket, key, keyHash, slot, partition: partitionOf(slot, layout), leaf: leafOf(slot, layout) };
+}
+
 /** More keys than two batches touch: a batch looks up each entry's location three times, and each miss costs a hash. */
 const CACHE_SIZE = 1_024;
 
 export class KeyLocator {
-  readonly #options: { readonly sha256: Sha256; readonly salt: Uint8Array; readonly layout: Layout };
+  readonly #options: Hashing;
   readonly #cache = new LruMap<string, KeyLocation>(CACHE_SIZE);
 
-  constructor(options: { readonly sha256: Sha256; readonly salt: Uint8Array; readonly layout: Layout }) {
+  constructor(options: Hashing) {
     this.#options = options;
   }
 
@@ -35,18 +50,9 @@ export class KeyLocator {
     const id = rowId(key);
     let location = this.#cache.get(id);
     if (!location) {
-      location = this.#locate(key);
+      location = locate(this.#options, key);
       this.#cache.set(id, location, 1);
     }
     return location;
-  }
-
-  #locate({ bucket, key }: RowKey): KeyLocation {
-    const { sha256, salt, layout } = this.#options;
-    // An auxiliary row has the location of its record.
-    const hashed = isAuxRow({ bucket }) ? recordOfAuxRow({ key }).record : { bucket, key };
-    const keyHash = hashKey(sha256, salt, hashed.bucket, hashed.key);
-    const slot = slotOf(keyHash);
-    return { bucket, key, keyHash, slot, partition: partitionOf(slot, layout), leaf: leafOf(slot, layout) };
   }
 }

@@ -1,12 +1,13 @@
-import { addDigest, readSum, type VersionVector, wantsCopy } from "../../../crdt/index.ts";
+import { addDigest, readSum, rowInventory, type VersionVector, wantsCopy } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES, equalBytes } from "../../core/kernel/bytes.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import type { StagedLeaf } from "../../storage/store.ts";
-import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
+import type { LocatedRow, MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
+import { locate } from "../rows/row-ids.ts";
 import type { BulkSource } from "../sync/host.ts";
-import { ROWS, type WireRow } from "../sync/messages.ts";
+import { ROWS } from "../sync/messages.ts";
 import { SnapshotReader } from "../sync/snapshot-reader.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { SUM_BYTES, sumAt, UNKNOWN_SUM } from "./server.ts";
@@ -123,7 +124,7 @@ export class SnapshotFetcher {
   async #stage(copy: SnapshotReader, leaves: readonly number[], more: number): Promise<void> {
     const expected = new Map(leaves.map((leaf, i) => [leaf, copy.opened.sums && sumAt(copy.opened.sums, i)]));
     const remaining = [...leaves];
-    let rows: WireRow[] = [];
+    let rows: LocatedRow[] = [];
     let waiting: StagedLeaf[] = [];
     let bytes = 0;
     const endLeaf = async (leaf: number): Promise<void> => {
@@ -142,24 +143,27 @@ export class SnapshotFetcher {
     for await (const page of copy.rows()) {
       this.#progress.received(page.reduce((sum, { body }) => sum + body.length, 0));
       for (const row of page) {
-        const { partition, leaf } = this.#options.pipeline.place(row);
+        const place = locate(this.#options, row);
+        const { partition, leaf } = place;
         if (partition !== this.#partition.id || !expected.has(leaf) || leaf < (remaining[0] ?? 0))
           throw new InputError("bad-copy", `record ${row.bucket}/${row.key} does not belong in this snapshot`);
         while (remaining[0] !== leaf) await endLeaf(remaining.shift() as number);
-        rows.push(row);
+        rows.push({ place, body: row.body });
       }
     }
     for (let leaf = remaining.shift(); leaf !== undefined; leaf = remaining.shift()) await endLeaf(leaf);
   }
 
   /** Encodes a leaf for staging. An unreadable record must not block the others, so its leaf is staged without a body. */
-  #encodeLeaf(leaf: number, rows: readonly WireRow[], expected = UNKNOWN_SUM): StagedLeaf {
+  #encodeLeaf(leaf: number, rows: readonly LocatedRow[], expected = UNKNOWN_SUM): StagedLeaf {
     const { id: partition } = this.#partition;
+    const { sha256, salt } = this.#options;
     try {
       const sum = new Uint32Array(4);
-      for (const { key, row } of this.#repair.decodeRows(rows, partition).values())
-        addDigest(sum, 0, this.#repair.inventoryOf(key, row));
-      return { leaf, sum: readSum(sum, 0), body: encodeRows(rows) };
+      for (const { key, row } of this.#repair.decodeLocated(rows, partition).values())
+        addDigest(sum, 0, rowInventory(sha256, salt, key.keyHash, row));
+      const named = rows.map(({ place: { bucket, key }, body }) => ({ bucket, key, body }));
+      return { leaf, sum: readSum(sum, 0), body: encodeRows(named) };
     } catch (error) {
       if (!(error instanceof InputError)) throw error;
       this.#options.env.log.error("copy.leaf-skipped", {

@@ -40,6 +40,8 @@ export class IdempotentLeaves {
     this.#index ??= this.#build();
     const index = await this.#index;
     await this.#follow(index);
+    // Building may take longer than KEPT_MS. The second call holds the writer, and must not build the index again.
+    this.#usedMs = this.#options.env.clock.monotonicMs();
     return index;
   }
 

@@ -1,4 +1,4 @@
-import type { Row, VersionVector } from "../../../crdt/index.ts";
+import type { VersionVector } from "../../../crdt/index.ts";
 import {
   adoptLeaves,
   adoptRow,
@@ -14,11 +14,11 @@ import {
   wantsCopy,
 } from "../../../crdt/index.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";
-import type { RowKey } from "../../storage/store.ts";
 import { type GarbledRow, syncAuxRows } from "../repair/aux-row-sync.ts";
-import type { MerkleRepair, MerkleRepairOptions, StoredState } from "../repair/merkle-repair.ts";
+import type { MerkleRepair, MerkleRepairOptions, PeerRow, StoredState } from "../repair/merkle-repair.ts";
 import { resum } from "../repair/merkle-repair.ts";
 import type { Partition } from "../rows/partitions.ts";
+import { type Hashing, locate } from "../rows/row-ids.ts";
 import { snapshotCheckpoint } from "../rows/snapshot-checkpoint.ts";
 import type { WireRow } from "../sync/messages.ts";
 import { Removals } from "../write/removals.ts";
@@ -28,7 +28,7 @@ import { decodeRows } from "./staged-rows.ts";
 // Installs a staged snapshot of a partition by merging it, without stopping the replica.
 
 /** A leaf of the snapshot: its rows by id, "alike" if it equals the local leaf, or "lost" if its staged data is gone. */
-type Copied = ReadonlyMap<string, { readonly key: RowKey; readonly row: Row }> | "alike" | "lost";
+type Copied = ReadonlyMap<string, PeerRow> | "alike" | "lost";
 
 interface Plan {
   readonly vector: VersionVector;
@@ -105,7 +105,12 @@ export class SnapshotInstaller {
       const localRows = await this.#repair.readLeaves(p, [leaf]);
       chosen.set(
         leaf,
-        new Map([...localRows].map(([id, { key, row }]) => [id, { key, row: unsentRow(row, askedAt) }])),
+        new Map(
+          [...localRows].map(([id, { key, row }]) => [
+            id,
+            { key: locate(this.#options, key), row: unsentRow(row, askedAt) },
+          ]),
+        ),
       );
     }
     return chosen;
@@ -145,9 +150,9 @@ export class SnapshotInstaller {
       const damage = p.damaged.get(leaf);
       return damage && copyHeals(state, damage.vector, vector);
     });
-    const opened = [...rowsOf(localRows, chosen)].map(([id, { key, row: snapshotRow }]) => {
+    const opened = [...rowsOf(this.#options, localRows, chosen)].map(([id, { key, row: snapshotRow }]) => {
       const localRow = localRows.get(id);
-      const working = batch.addRow(id, pipeline.place(key), localRow?.row ?? EMPTY_ROW, localRow?.bytes ?? 0);
+      const working = batch.addRow(id, key, localRow?.row ?? EMPTY_ROW, localRow?.bytes ?? 0);
       const row = openRow(working.row);
       adoptRow(state, row, { row: snapshotRow, vector }, removedAbove);
       return { working, row };
@@ -186,10 +191,11 @@ export class SnapshotInstaller {
 
 /** The snapshot's version of every row that this node or the snapshot has. */
 function rowsOf(
+  hashing: Hashing,
   localRows: ReadonlyMap<string, StoredState>,
   chosen: ReadonlyMap<number, Copied>,
-): Map<string, { readonly key: RowKey; readonly row: Row }> {
-  const rows = new Map([...localRows].map(([id, { key }]) => [id, { key, row: EMPTY_ROW }]));
+): Map<string, PeerRow> {
+  const rows = new Map([...localRows].map(([id, { key }]) => [id, { key: locate(hashing, key), row: EMPTY_ROW }]));
   for (const copied of chosen.values())
     if (typeof copied !== "string") for (const [id, incoming] of copied) rows.set(id, incoming);
   return rows;

@@ -62,8 +62,8 @@ export class CommittedRowCache {
     return row;
   }
 
-  /** Resolves when no commit in flight changes this row. */
-  settled(key: RowKey): Promise<void> {
+  /** The end of the commit in flight, if that commit changes this row. */
+  settled(key: RowKey): Promise<void> | undefined {
     return this.#publishing.settled(rowId(key));
   }
 
@@ -166,8 +166,8 @@ class Publishing {
     this.#current = null;
   }
 
-  /** Resolves when no commit in flight may change this row. */
-  async settled(row: string): Promise<void> {
-    if (this.#current?.rows.has(row)) await this.#current.done;
+  /** The end of the commit in flight, if that commit may change this row. */
+  settled(row: string): Promise<void> | undefined {
+    return this.#current?.rows.has(row) ? this.#current.done : undefined;
   }
 }

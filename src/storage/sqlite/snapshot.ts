@@ -4,7 +4,7 @@ import { Mutex } from "../mutex.ts";
 import type { SlotRange, StoreCopy, StoredRow } from "../store.ts";
 import { damagedCopy } from "../store-errors.ts";
 import { Connection } from "./connection.ts";
-import { decodeRow, type RowColumns } from "./row-codec.ts";
+import { decodePage, pageSql } from "./row-page.ts";
 
 // Snapshots of rows in separate database files, which a slow peer can read without holding a transaction open in the store.
 
@@ -12,14 +12,19 @@ import { decodeRow, type RowColumns } from "./row-codec.ts";
 const READ_ROWS_MAX = 1024;
 const CHECK_BYTES = 1 << 20;
 
-const READ_COPY = `SELECT r.n, r.bucket, r.key, r.slot, r.conflict, r.sealed FROM (
-    SELECT n, sum(size) OVER (ORDER BY n ROWS UNBOUNDED PRECEDING) AS total FROM (
-      SELECT n, length(key) + length(sealed) - ${CHECKSUM_BYTES} AS size FROM copy.rows
-        WHERE n > ?1 ORDER BY n LIMIT ${READ_ROWS_MAX})
-  ) b CROSS JOIN copy.rows r ON r.n = b.n WHERE b.total <= ?2 OR b.n = ?1 + 1`;
+const READ_COPY = pageSql({ from: "FROM copy.rows r WHERE n > ?3", order: "n" });
 
-const SIZE_OF_RANGE = `SELECT total(length(key) + length(sealed) - ${CHECKSUM_BYTES}) AS size FROM main.rows
-  WHERE slot >= ?1 AND slot < ?2`;
+/** The most rows that are measured for a snapshot with a size limit. The snapshot ends before the range in which this count is reached. */
+const MEASURED_ROWS_MAX = 2 ** 19;
+
+/** The rows of the slot ranges in the JSON array ?1. */
+const IN_RANGES = `FROM json_each(?1) m CROSS JOIN main.rows r INDEXED BY rows_by_slot
+  ON r.slot >= m.value ->> 0 AND r.slot < m.value ->> 1`;
+// The rows of a slot range are scattered over the table. This statement visits them in the order of the file, so a store that is not in
+// the kernel's cache is read ahead sequentially, and the copy finds its pages there.
+const SIZES_OF_RANGES = `SELECT i.ordinal, count(*) AS rows, total(length(key) + length(sealed) - ${CHECKSUM_BYTES}) AS size
+  FROM (SELECT * FROM (SELECT m.key AS ordinal, r.id ${IN_RANGES} LIMIT ?2) ORDER BY id LIMIT ?2) i
+  CROSS JOIN main.rows USING (id) GROUP BY i.ordinal ORDER BY i.ordinal`;
 const COPY_RANGE = `INSERT INTO copy.rows (bucket, key, slot, conflict, sealed)
   SELECT bucket, key, slot, conflict, sealed FROM main.rows WHERE slot >= ?1 AND slot < ?2 ORDER BY slot, bucket, key`;
 
@@ -55,14 +60,34 @@ interface Copied {
 }
 
 async function copyRanges(connection: Connection, slots: readonly SlotRange[], maxBytes: number): Promise<Copied> {
+  const ranges = Number.isFinite(maxBytes) ? await countFitting(connection, slots, maxBytes) : slots.length;
   let rows = 0;
-  let bytes = 0;
-  for (const [ranges, { from, to }] of slots.entries()) {
-    bytes += (await connection.one<{ size: number }>(SIZE_OF_RANGE, from, to)).size;
-    if (ranges > 0 && bytes > maxBytes) return { rows, ranges };
-    rows += await connection.run(COPY_RANGE, from, to);
+  for (const { from, to } of joined(slots.slice(0, ranges))) rows += await connection.run(COPY_RANGE, from, to);
+  return { rows, ranges };
+}
+
+/** How many of the first ranges fit in `maxBytes`; the first range always does. */
+async function countFitting(connection: Connection, slots: readonly SlotRange[], maxBytes: number): Promise<number> {
+  const json = JSON.stringify(slots.map(({ from, to }) => [from, to]));
+  type Size = { readonly ordinal: number; readonly rows: number; readonly size: number };
+  let [rows, bytes] = [0, 0];
+  for (const measured of await connection.all<Size>(SIZES_OF_RANGES, json, MEASURED_ROWS_MAX)) {
+    rows += measured.rows;
+    bytes += measured.size;
+    if (bytes > maxBytes || rows >= MEASURED_ROWS_MAX) return Math.max(1, measured.ordinal);
   }
-  return { rows, ranges: slots.length };
+  return slots.length;
+}
+
+/** Joins adjacent ranges, so that a whole partition takes one statement. */
+function joined(slots: readonly SlotRange[]): SlotRange[] {
+  const ranges: { from: number; to: number }[] = [];
+  for (const { from, to } of slots) {
+    const previous = ranges.at(-1);
+    if (previous?.to === from) previous.to = to;
+    else ranges.push({ from, to });
+  }
+  return ranges;
 }
 
 /** A connection in a transaction that sees the last commit. */
@@ -72,7 +97,7 @@ async function beginCopy(dataFile: string, copyFile: string): Promise<Connection
   try {
     await connection.run("ATTACH ?1 AS copy", copyFile);
     // A file that a crash leaves behind is removed at the next start: it needs neither journal nor fsync.
-    await connection.exec(`PRAGMA copy.journal_mode = OFF; PRAGMA copy.synchronous = OFF;
+    await connection.exec(`PRAGMA copy.journal_mode = OFF; PRAGMA copy.synchronous = OFF; PRAGMA temp_store = MEMORY;
       CREATE TABLE copy.rows (n INTEGER PRIMARY KEY, bucket TEXT, key BLOB, slot INTEGER, conflict INTEGER, sealed BLOB);
       BEGIN; SELECT 1 FROM main.rows LIMIT 1`);
     return connection;
@@ -102,12 +127,8 @@ async function checkRows(connection: Connection, rows: number): Promise<void> {
 
 async function readCopied(connection: Connection, offset: number, maxBytes: number): Promise<StoredRow[]> {
   const bound = Math.min(maxBytes, Number.MAX_SAFE_INTEGER);
-  const results = await connection.all<RowColumns & { n: number }>(READ_COPY, offset, bound);
-  results.sort((a, b) => a.n - b.n);
-  return results.map((columns) => {
-    const row = decodeRow(columns);
-    const { body } = row;
-    if (body === null) throw damagedCopy(row.bucket, row.key);
-    return { ...row, body };
-  });
+  const rows = decodePage(await connection.one(READ_COPY, READ_ROWS_MAX, bound, offset));
+  const damaged = rows.find(({ body }) => body === null);
+  if (damaged) throw damagedCopy(damaged.bucket, damaged.key);
+  return rows as StoredRow[];
 }
