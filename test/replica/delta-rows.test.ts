@@ -284,6 +284,18 @@ describe("rows that are late", () => {
     expect([...inner.image().rows.values()].filter(({ isSound }) => !isSound)).toEqual([]);
   });
 
+  it("are at most 1,024, and the oldest is written in full first", async () => {
+    const row = rowOfSeqs(seqsTo(3));
+    const inner = openMemoryStore();
+    const store = new DeltaRowStore(inner, LEVEL);
+    const places = seqsTo(1_025).map((n) => rowOf("b", `k${n}`, encodeRow(row)));
+    const next = changed(row, [4], []);
+    await store.commit(commitOf({ rows: places }));
+    await store.commit(commitOf({ rows: places.map((place) => new LargeRow(place, row, next)) }));
+    expect(await inner.buckets()).toContainEqual({ bucket: "$changes", rows: 1_024 });
+    expect((await inner.readRows(places.slice(0, 2))).map((read) => read?.body)).toEqual([next, row].map(encodeRow));
+  });
+
   it("are few if their values are large", async () => {
     const element = encodeElement("x".repeat(2 ** 12));
     const cells = seqsTo(1_024).map((seq): Cell => ({ ...cellOf(seq), content: { kind: "element", element } }));

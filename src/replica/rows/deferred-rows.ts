@@ -22,6 +22,8 @@ export interface DeferredRow {
 const DEFERRED_VALUES_MAX = 500_000;
 /** The same limit in bytes, for rows whose values are large. */
 const DEFERRED_BYTES_MAX = 128 * 2 ** 20;
+/** The same limit in rows. A save of the sums writes all deferred rows in one commit, and other writes wait for it. */
+const DEFERRED_ROWS_MAX = 1_024;
 
 interface Totals {
   rows: number;
@@ -97,7 +99,7 @@ export class DeferredDraft {
 
   get isOverLimit(): boolean {
     const { rows, values, sizeBytes } = this.totals;
-    return rows > 1 && (values > DEFERRED_VALUES_MAX || sizeBytes > DEFERRED_BYTES_MAX);
+    return rows > 1 && (rows > DEFERRED_ROWS_MAX || values > DEFERRED_VALUES_MAX || sizeBytes > DEFERRED_BYTES_MAX);
   }
 
   /** Yields the rows, beginning with the one that has been unchanged for longest. The caller may delete rows meanwhile. */
