@@ -9,6 +9,7 @@ const RECORDS = "dist/clients";
 const INTRO = `# Clients of other systems
 
 This page lists the clients of other systems that are tested against Starling. The node needs no special settings except the gateway's port.
+Each library for Redis runs the same script at Starling and at Valkey, and both must give the expected results.
 
 The tables are generated from the test results, and CI fails if they are out of date. To update them, run
 \`npx vitest run test/e2e test/runtime/env\`, then \`node .ci/clients.mjs --write\`.
