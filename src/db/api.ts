@@ -14,7 +14,7 @@
 export { clientAddressOf, isSecure, urlOf } from "./addresses.ts";
 export type { WatchRequest } from "./changes/changes.ts";
 export { idsHeaders } from "./changes/edit-events.ts";
-export { EVENTS, LINES, type Texts } from "./changes/feed-forms.ts";
+export { EVENTS, type FeedKind, LINES, type Texts } from "./changes/feed-forms.ts";
 export type { Outcome } from "./conflicts/open-conflict.ts";
 export { shardOfConflict } from "./conflicts/scope.ts";
 export { queryFrom } from "./conflicts/shard-ops.ts";

@@ -4,7 +4,8 @@ import { JSON_TYPE, PROBLEM_TYPE } from "../../db/api.ts";
 import { CALLS } from "../../runtime/config/aliases.ts";
 import type { Api } from "./handler/api.ts";
 import type { Route } from "./handler/route.ts";
-import { problemSchema } from "./handler/schemas.ts";
+import { nameForms, type Schema } from "./named-forms.ts";
+import { problem } from "./problem-schemas.ts";
 import * as data from "./records/schemas.ts";
 import { parametersOf, QUERY, REQUEST_HEADERS, RESPONSE_HEADERS, type ResponseHeader } from "./request/parameters.ts";
 import { schemaNamed } from "./response-schemas.ts";
@@ -30,6 +31,10 @@ export function openApiDocument(api: Api, routes: readonly Route[]): string {
     security: [{}, { token: [] }],
     servers: [{ url: "/", description: "Any node: all nodes serve the same API." }],
   });
+  const schemas = document.components?.schemas as Record<string, Schema>;
+  nameForms(schemas);
+  // The generator lists a member that may be any value as optional.
+  schemas.PutBatchItem?.required?.push("value");
   return JSON.stringify(document);
 }
 
@@ -84,7 +89,7 @@ function requestHeadersOf({ method, headers = [], responseHeaders, body }: Route
   ];
 }
 
-const PROBLEM = { [PROBLEM_TYPE]: { schema: problemSchema } };
+const PROBLEM = { [PROBLEM_TYPE]: { schema: problem } };
 
 function responsesOf(route: Route): Responses {
   const { answers, types, responseHeaders = [] } = route;
@@ -99,7 +104,7 @@ function responsesOf(route: Route): Responses {
       responses[text] = {
         description,
         headers: own,
-        content: Object.fromEntries(types.map((type) => [type, bodyOf(type, json)])),
+        content: Object.fromEntries(types.map((type) => [type, bodyOf(route, type, json)])),
       };
     else responses[text] = { description, headers: own, ...(json && { content: { [JSON_TYPE]: { schema: json } } }) };
   }
@@ -115,7 +120,9 @@ export function jsonOf(route: Route | undefined, status: number): z.ZodType | nu
   return name ? schemaNamed(name) : null;
 }
 
-function bodyOf(type: string, json: z.ZodType | null): { readonly schema: z.ZodType } {
+/** OpenAPI 3.1 can't describe a stream, so a stream has the schema of one of its events. */
+function bodyOf({ events }: Route, type: string, json: z.ZodType | null): { readonly schema: z.ZodType } {
+  if (events?.[type]) return { schema: schemaNamed(events[type]) };
   if (type === JSON_TYPE && json) return { schema: json };
   if (type === SIBLINGS_TYPE) return { schema: data.siblings };
   return { schema: type === "*/*" ? z.string().openapi({ format: "binary" }) : z.string() };

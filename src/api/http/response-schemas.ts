@@ -10,6 +10,7 @@ import * as documents from "./documents/schemas.ts";
 import * as files from "./files/schemas.ts";
 import * as placement from "./placement/schemas.ts";
 import * as recordSchemas from "./record-schemas/schemas.ts";
+import * as feed from "./records/feed-schemas.ts";
 import * as records from "./records/schemas.ts";
 import { issuersView, issuerView } from "./security/issuers.ts";
 import { roleTried } from "./security/rule-tests.ts";
@@ -28,6 +29,7 @@ const SCHEMAS = {
   conflicts,
   consensus,
   documents,
+  feed,
   files,
   load,
   placement,

@@ -170,7 +170,8 @@ function keyRoutes(api: Api, handle: Route["handle"]): Route[] {
       right: "write key",
       responseHeaders: HEADERS.written,
       summary: "Replaces a record by a value",
-      body: { "*/*": bytes },
+      // Some generators skip a route that has only `*/*`.
+      body: { "*/*": bytes, [JSON_BODY]: anything },
       isBodyOptional: true,
       answers: { 204: "the write is as durable as `w` requires", 504: NOT_MET },
     },
@@ -342,6 +343,7 @@ function changeRoutes(api: Api): Route[] {
       headers: ["Last-Event-ID", "Starling-Session", "Prefer"],
       answers: { 200: "an endless stream of events" },
       types: ["text/event-stream", "application/x-ndjson"],
+      events: { "text/event-stream": "feed.event", "application/x-ndjson": "feed.line" },
       handle: (call) => watchChanges(api, call),
     },
   ];

@@ -5,7 +5,7 @@
  *  moment, and another stream can resume from there. `edits`, and `mark` below feature level 5: which of the reader's own edits were applied.
  *  `lost`: dots of
  *  batches that no node has any more. */
-type Kind = "snapshot" | "record" | "deleted" | "token" | "edits" | "mark" | "lost";
+export type FeedKind = "snapshot" | "record" | "deleted" | "token" | "edits" | "mark" | "lost";
 
 export interface Form {
   /** Writes one event.
@@ -13,7 +13,7 @@ export interface Form {
    *  @param id identifies a change, whichever node sends it and however often. SSE has no field for it, because an SSE event's id is
    *  the token
    *  @param session covers the values of a record that some owner may be missing */
-  readonly event: (kind: Kind, json: string, token: string | null, id?: string, session?: string | null) => string;
+  readonly event: (kind: FeedKind, json: string, token: string | null, id?: string, session?: string | null) => string;
   /** False if events have no field for a session token, so that none needs to be created. */
   readonly hasSessions: boolean;
   /** Shows the reader that the node is still alive. */

@@ -7,9 +7,9 @@ import { body } from "./life.ts";
 let operations: readonly { readonly op: string; readonly members: readonly string[] }[];
 beforeAll(async () => {
   const { components } = await makeNode().json("GET", "/openapi.json");
-  operations = components.schemas.Op.oneOf.flatMap(({ properties }: Json) => {
-    const { op, ...members } = properties;
-    return op.enum.map((name: string) => ({ op: name, members: Object.keys(members) }));
+  operations = components.schemas.Op.oneOf.map(({ $ref }: Json) => {
+    const { op, ...members } = components.schemas[$ref.split("/").at(-1)].properties;
+    return { op: op.enum[0], members: Object.keys(members) };
   });
 });
 

@@ -5,6 +5,7 @@ import "../../../src/replica/documents/automerge.ts";
 import "../../../src/replica/documents/yjs.ts";
 import { PROFILES } from "../../../gossip/index.ts";
 import type { HttpDeps, MemberChange, MemberView, SeedSourceState } from "../../../src/api/http/deps.ts";
+import { ERROR_TYPES } from "../../../src/api/http/error-types.ts";
 import { Histogram } from "../../../src/core/kernel/histogram.ts";
 import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
 import type { ReceivedHealthReport } from "../../../src/replica/api.ts";
@@ -344,5 +345,7 @@ export async function slugOf(response: Response): Promise<string> {
     problem.instance !== response.headers.get("starling-request-id")
   )
     throw new Error(`a problem without what it must have: ${JSON.stringify(problem)}`);
+  if (!ERROR_TYPES.includes(problem.type))
+    throw new Error(`/openapi.json lacks ${problem.type}: give it a status in docs/reference/errors.md`);
   return problem.type;
 }

@@ -27,6 +27,9 @@ describe("the API describes itself", () => {
       const { status, headers } = await node.call(method.toUpperCase(), real);
       const type = status === 404 ? await slugOf(await node.call(method.toUpperCase(), real)) : "";
       expect([route, status === 405, headers.get("allow")]).toEqual([route, false, null]);
+      // This request has no body. An invitation is refused without a reason.
+      const isRequired = document.paths[path][method].requestBody?.required ?? false;
+      if (route !== "post /cluster/invite") expect([route, isRequired]).toEqual([route, status === 415]);
       expect([
         "",
         "unknown",

@@ -7,7 +7,7 @@ import { problemOf } from "../../../src/db/problems.ts";
 import { Unavailable } from "../../../src/replica/api.ts";
 import { ROOT, readTree } from "../tree.ts";
 
-// Compares docs/reference/errors.md, which is not generated, with the error types in the source.
+// Compares docs/reference/errors.md, which is not generated, with the error types in the source, and writes its list for /openapi.json.
 
 const SLUG = "[a-z][a-z\\d-]*";
 const UNAVAILABLE = new RegExp(`\\bnew Unavailable\\(\\s*"(${SLUG})",`, "g");
@@ -30,7 +30,7 @@ const INDIRECT = ["http", "needs-barrier", "shard-not-open", "stranger"];
 
 const source = ["src", "crdt"]
   .flatMap((folder) => readTree(join(ROOT, folder)))
-  .filter(({ path }) => path.endsWith(".ts") && !/\.test(?:-kit)?\.ts$/.test(path))
+  .filter(({ path }) => path.endsWith(".ts") && !/(?:\.test(?:-kit)?|error-types)\.ts$/.test(path))
   .map(({ text }) => text)
   .join("\n");
 
@@ -39,6 +39,8 @@ const captured = (text: string, pattern: RegExp): string[] => [...text.matchAll(
 const inSource = new Set([
   ...PATTERNS.flatMap((pattern) => captured(source, pattern)),
   ...Object.keys(REFUSALS),
+  // The type for an invalid token is made from the token's purpose.
+  ...captured(/^type Purpose = "context".*/m.exec(source)?.[0] ?? "", /"(\w+)"/g).map((purpose) => `bad-${purpose}`),
   ...INDIRECT.filter((slug) => source.includes(`"${slug}"`)),
 ]);
 
@@ -75,4 +77,16 @@ describe("docs/reference/errors.md", () => {
     });
     expect(missing).toEqual([]);
   });
+});
+
+it("src/api/http/error-types.ts has the page's types that nodes send over HTTP (`npm run reference` writes it)", async () => {
+  const [ofNodes = ""] = tables.split("\n## Client library\n");
+  const slugs = [...ofNodes.matchAll(ROW)].flatMap(([, slug, cell]) => (cell === "–" ? [] : slug)).sort();
+  const text = `// Generated from docs/reference/errors.md by \`npm run reference\`: don't edit it. A test compares that page with the source.
+
+/** The types of the errors that a node sends over HTTP. */
+export const ERROR_TYPES: readonly string[] = [
+${slugs.map((slug) => `  "${slug}",\n`).join("")}];
+`;
+  await expect(text).toMatchFileSnapshot("../../../src/api/http/error-types.ts");
 });

@@ -42,6 +42,7 @@ const check = z
     detail: z.string(),
   })
   .openapi("Check");
+// `lag.nullable()` would make the named schema itself nullable, which breaks some generators of clients. A union with null doesn't.
 const lag = z
   .object({ link: z.string(), to: known, from: known, stalenessMs: known.optional(), via: z.string().optional() })
   .openapi("Lag", {
@@ -101,7 +102,7 @@ export const node = z
     gray: z.array(z.enum(["silent", "slow", "lossy"])).optional(),
     accusers: z.array(z.string()),
     version: z.string().nullable(),
-    lag: lag.nullable().optional(),
+    lag: z.union([lag, z.null()]).optional(),
     detours: z
       .array(z.object({ from: z.string(), via: z.string() }))
       .nullable()
@@ -110,7 +111,7 @@ export const node = z
         description:
           "Up to 64 writers to which this member has no working link, each with the node from which it receives their writes. Null if the responding node has no contact with this member.",
       }),
-    condition: condition.nullable().optional(),
+    condition: z.union([condition, z.null()]).optional(),
   })
   .openapi("Node");
 export const nodes = z.object({ nodes: z.array(node) }).openapi("Nodes");
@@ -126,7 +127,7 @@ const follower = z
         "Whether the follower has a link to this node. A follower reports for itself whether it has an upstream, and null for other followers.",
     }),
     labels,
-    condition: condition.nullable(),
+    condition: z.union([condition, z.null()]),
   })
   .openapi("Follower");
 
@@ -229,7 +230,7 @@ export const sync = z
         lastSync: time.nullable(),
         differences: known,
         sumDifferences: known,
-        lag: lag.nullable(),
+        lag: z.union([lag, z.null()]),
         sentBytes: count,
         receivedBytes: count,
         rttMs: ms,
@@ -390,7 +391,10 @@ const mayBeLost = z.object({
   sentence: z.string(),
 });
 export const removal = z
-  .union([z.object({ removed: z.string(), mayBeLost, version: count }), z.object({ ...trial, mayBeLost })])
+  .union([
+    z.object({ removed: z.string(), mayBeLost, version: count }).openapi("Removed"),
+    z.object({ ...trial, mayBeLost }).openapi("RemovalTrial"),
+  ])
   .openapi("Removal");
 export const joined = z
   .object({

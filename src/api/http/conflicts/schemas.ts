@@ -96,7 +96,7 @@ export const oneConflict = conflict
           .enum(["nothing-before", "log-cut", "several", "too-far"])
           .optional()
           .openapi({ description: "Why there is no `base`." }),
-        proposal: proposal.nullable(),
+        proposal: z.union([proposal, z.null()]),
       }),
     ),
     outdated: z

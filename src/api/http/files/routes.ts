@@ -56,7 +56,7 @@ export function fileRoutes(api: Api): Route[] {
         "Idempotency-Key",
       ],
       responseHeaders: HEADERS.written,
-      body: { "*/*": bytes },
+      body: { "*/*": bytes, "application/octet-stream": bytes },
       isBodyOptional: true,
       answers: { 204: "attached", 413: "`file-too-large`", 507: "`quota-exceeded`" },
       handle: (call) => putFile(api, call),

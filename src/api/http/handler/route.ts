@@ -41,6 +41,8 @@ export interface Route {
   readonly responseHeaders?: readonly ResponseHeader[];
   /** Content types of a 200's body; JSON if absent. */
   readonly types?: readonly string[];
+  /** The schema of one event or line, for those of `types` that are streams. */
+  readonly events?: Readonly<Record<string, SchemaName>>;
   /** The route serves a file for browsers that is the same for everybody. */
   readonly isPage?: true;
   /** @param id the value of the path's `{id}` or `{bucket}` */

@@ -293,16 +293,4 @@ export const networkSchema = z
     description: "Network partitions that aren't in the request are healed; {} heals all of them.",
   });
 
-export const problemSchema = z
-  .looseObject({
-    type: z.string(),
-    title: z.string(),
-    status: z.int(),
-    detail: z.string(),
-    instance: z.string().optional(),
-  })
-  .openapi("Problem", {
-    description: "An error as in RFC 9457. `type` is a short name that stays the same, `detail` says what to do.",
-  });
-
 export const setPolicySchema = placeSchema.extend({ policy: policySchema });

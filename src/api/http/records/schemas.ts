@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { TYPE_NAMES } from "../../../../crdt/index.ts";
+import { errorType, problem } from "../problem-schemas.ts";
 
 // Schemas of the responses about records. /openapi.json publishes them, and a test compares them with real responses.
 
@@ -139,7 +140,6 @@ export const hold = z
       .openapi({ description: "Distinguishes the counter from another one that is created later with the same key." }),
   })
   .openapi("HoldRecord", { description: "The header Starling-Expires says when the hold expires." });
-export const itemProblem = z.looseObject({ type: z.string(), title: z.string(), status: z.int(), detail: z.string() });
 export const batchResults = z
   .object({
     results: z.array(
@@ -155,7 +155,7 @@ export const batchResults = z
         revision: z.string().optional().openapi({ description: "For `offline` in the next edit of this record." }),
         sawMore: z.literal(true).optional().openapi({ description: "For `offline`, too." }),
         expires,
-        problem: itemProblem.optional(),
+        problem: problem.optional(),
       }),
     ),
     after: z.string().optional().openapi({ description: "For `mark.after` in the device's next batch." }),
@@ -180,7 +180,7 @@ export const imported = z
     written: count,
     refused: count,
     empty: count.openapi({ description: "Lines that are empty, or whose records have expired." }),
-    errors: z.array(z.object({ line: z.int(), slug: z.string(), detail: z.string() })),
+    errors: z.array(z.object({ line: z.int(), slug: errorType, detail: z.string() })),
     dryRun: z.boolean().optional(),
   })
   .openapi("Imported");

@@ -37,6 +37,7 @@ export function queryRoutes(api: Api): Route[] {
         504: "`staleness-not-met`: `late` names the members",
       },
       types: [JSON_BODY, "application/x-ndjson", "text/event-stream"],
+      events: { "text/event-stream": "sql.event" },
       handle: (call) => postQuery(api, call),
     },
     {

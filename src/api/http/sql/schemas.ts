@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { columnSchema, tableSchema } from "../../../core/metadata/tables.ts";
+import { errorType } from "../problem-schemas.ts";
 
 // Schemas of the responses about SQL tables and queries.
 
@@ -36,11 +37,29 @@ export const table = z
   });
 export const tables = z.object({ tables: z.array(table) }).openapi("Tables");
 
+const columns = z.array(z.object({ name: z.string(), type: columnSchema.shape.type.nullable() }));
 export const result = z
   .object({
-    columns: z.array(z.object({ name: z.string(), type: columnSchema.shape.type.nullable() })),
+    columns,
     rows: z.array(z.array(z.unknown())),
   })
   .openapi("QueryResult", {
     description: "A boolean is 0 or 1. JSON is text, and so is an integer beyond 2^53. A computed column has no type.",
   });
+
+const row = z.object({ id: z.string(), values: z.array(z.unknown()) });
+const change = z
+  .object({
+    change: z.enum(["insert", "update", "delete"]),
+    id: z.string(),
+    at: count.optional(),
+    values: row.shape.values.optional(),
+  })
+  .openapi("RowChange", { description: "A delete has no `at` and no `values`." });
+export const event = z
+  .union([
+    z.object({ event: z.literal("snapshot"), data: z.object({ columns, rows: z.array(row) }) }),
+    z.object({ event: z.literal("changes"), data: z.object({ changes: z.array(change) }) }),
+    z.object({ event: z.literal("problem"), data: z.object({ type: errorType, detail: z.string() }) }),
+  ])
+  .openapi("QueryEvent", { description: "One server-sent event of a live query, with its `data` parsed as JSON." });

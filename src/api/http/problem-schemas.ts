@@ -1,0 +1,22 @@
+import { z } from "@hono/zod-openapi";
+import { ERROR_TYPES } from "./error-types.ts";
+
+// The schemas of errors, for /openapi.json.
+
+const knownType = z.enum(ERROR_TYPES).openapi("ErrorType", { description: "The types of errors in this release." });
+/** With the list alone, a generated client would fail to parse an error that a later release adds. */
+export const errorType = z
+  .union([knownType, z.string()])
+  .openapi({ description: "Later releases add types. Handle a type that you don't know by its status." });
+
+export const problem = z
+  .looseObject({
+    type: errorType,
+    title: z.string(),
+    status: z.int(),
+    detail: z.string(),
+    instance: z.string().optional(),
+  })
+  .openapi("Problem", {
+    description: "An error as in RFC 9457. `type` is a short name that stays the same, `detail` says what to do.",
+  });
