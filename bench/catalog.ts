@@ -31,6 +31,16 @@ export const CATALOG = {
       restSeconds: [36, 1],
     },
   },
+  redis: {
+    sizes: {
+      keys: [4_000, 100],
+      warmUp: [80_000, 2_000],
+      requests: [20_000, 2_000],
+      turnSeconds: [2, 1],
+      turns: [4, 1],
+      settleSeconds: SETTLE_SECONDS,
+    },
+  },
   secured: { sizes: { stored: [20_000, 1_000], warmUp: WARM_UP, turns: [10, 2], turnSeconds: [3, 1] } },
   flood: { sizes: { seconds: [60, 3], rounds: [3, 1], packetsPerSecond: [20_000, 20_000], warmUp: [1_000, 200] } },
   storage: { sizes: { rounds: [3, 1], rows: [60_000, 4_000] } },
