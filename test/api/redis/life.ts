@@ -1,3 +1,4 @@
+import { POLICY_AUTHOR } from "../../../src/core/conflicts/settled.ts";
 import { assert } from "../../../src/core/kernel/assert.ts";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { clientAt } from "../../cluster/placement/records-kit.ts";
@@ -152,10 +153,10 @@ class Life {
       assert(winners <= 1, `two winners: ${text}`);
       assert(winners === 0 || holder !== null, `the winner's key is gone: ${text}`);
       const reply = replies.get(String(holder));
-      assert(
-        reply === undefined || reply === "+OK" || outcomeOf(reply) === "unknown",
-        `a loser's value stays: ${text}`,
-      );
+      if (reply === undefined || reply === "+OK" || outcomeOf(reply) === "unknown") continue;
+      // A policy that resolves the conflict writes a new value, which no withdrawal removes.
+      const history = await clientAt(this.#c, this.#c.names[0] as string)(`GET /v1/history/redis/lock${at}`);
+      assert(history.text.includes(`"author":"${POLICY_AUTHOR}`), `a loser's value stays: ${text}`);
     }
   }
 }
