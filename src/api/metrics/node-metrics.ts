@@ -51,7 +51,9 @@ export const NODE_METRICS: Metrics = {
   ]),
 
   // ---- requests
-  starling_http_requests_total: counter("Requests served. Redis commands have the route redis.", ({ requests }) => requests.counts()),
+  starling_http_requests_total: counter("Requests served. Redis commands have the route redis.", ({ requests }) =>
+    requests.counts(),
+  ),
   starling_http_request_seconds: histogram("Time from a request's arrival to its response headers.", ({ requests }) =>
     requests.times(),
   ),
