@@ -8,7 +8,7 @@ async function afterPromises(): Promise<string> {
 }
 
 it("pauses for a hundred times a step's duration, but at least 0.2 s and at most 5 s", async () => {
-  const stepsMs = [0, 30, 900];
+  const stepsMs = [0, 0, 30, 900];
   const pausesMs: number[] = [];
   let nowMs = 0;
   const checks = new IndexChecks({
@@ -25,6 +25,20 @@ it("pauses for a hundred times a step's duration, but at least 0.2 s and at most
   });
   await checks.keepChecking();
   expect(pausesMs).toEqual([200, 200, 3_000, 5_000]);
+});
+
+it("begins the first pass of a run at a row that depends on the time", async () => {
+  const firstIdAt = async (nowMs: number): Promise<unknown> => {
+    let firstId: unknown;
+    const one = async (_sql: string, afterId?: number) => {
+      firstId ??= afterId;
+      return { id: 1_000_000, lastId: null, n: 0 };
+    };
+    const pause = async () => firstId === undefined;
+    await new IndexChecks({ nowMs: () => nowMs, readOn: (read) => read({ one } as never), pause }).keepChecking();
+    return firstId;
+  };
+  expect([await firstIdAt(500), await firstIdAt(501), await firstIdAt(999)]).toEqual([0, 2_000, 998_000]);
 });
 
 it("lets scans wait for the first count only, and counts again after an error", async () => {

@@ -1,5 +1,5 @@
 import type { Connection } from "./connection.ts";
-import { checkStep, countKeys, TABLES, type Table } from "./indexes.ts";
+import { checkStep, countKeys, lastRowId, someStepStart, TABLES, type Table } from "./indexes.ts";
 
 // Scrubbing of indexes; indexes.ts has the checks and the rebuild.
 
@@ -77,18 +77,25 @@ export class IndexChecks {
 
   /** Checks all tables repeatedly, until the store closes. */
   async keepChecking(): Promise<void> {
-    const { pause } = this.#options;
+    const { pause, readOn, nowMs } = this.#options;
     const { factor, minMs, maxMs } = STEP_PAUSE;
     const rest = (stepMs: number): Promise<boolean> => pause(Math.min(maxMs, Math.max(minMs, factor * stepMs)));
+    // A pass over a large store takes hours. If each run began at the first row, a node that restarts often would never check the last.
+    const startId = someStepStart(await readOn(lastRowId), nowMs());
+    if (startId > 0 && !(await this.#pass(["rows"], rest, startId))) return;
     while (await this.#pass(TABLES, rest)) if (!(await pause(PASS_PAUSE_MS))) return;
   }
 
   /** @param shouldContinue is called before each step, with the duration of the previous one */
-  async #pass(tables: readonly Table[], shouldContinue: (stepMs: number) => Promise<boolean>): Promise<boolean> {
+  async #pass(
+    tables: readonly Table[],
+    shouldContinue: (stepMs: number) => Promise<boolean>,
+    startId = 0,
+  ): Promise<boolean> {
     const { readOn, nowMs } = this.#options;
     let stepMs = 0;
     for (const table of tables)
-      for (let afterId: number | null = 0; afterId !== null; ) {
+      for (let afterId: number | null = startId; afterId !== null; ) {
         if (!(await shouldContinue(stepMs))) return false;
         const [after, startMs]: [number, number] = [afterId, nowMs()];
         afterId = await readOn((connection) => checkStep(connection, table, after));

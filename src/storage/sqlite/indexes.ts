@@ -62,6 +62,15 @@ export function suggestsDamagedIndex(error: unknown): boolean {
   return error instanceof IndexDamagedError || sqliteCode(error) === "SQLITE_CORRUPT";
 }
 
+export async function lastRowId(connection: Connection): Promise<number> {
+  return (await connection.one<{ id: number | null }>("SELECT max(rowid) AS id FROM rows")).id ?? 0;
+}
+
+/** The id after which one of a table's steps begins. `choice` is any number, and selects the step. */
+export function someStepStart(lastId: number, choice: number): number {
+  return (Math.floor(choice) % Math.max(1, Math.ceil(lastId / STEP_ROWS))) * STEP_ROWS;
+}
+
 /** Looks up the next rows of a table in each of its indexes. Returns the id of the last row; null if there were none. Rejects with
  *  IndexDamagedError if an index is missing a row or is corrupt. A corrupt table only ends the check: until a read needs the corrupt page,
  *  the node can still serve its other data. */
