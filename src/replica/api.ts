@@ -112,6 +112,7 @@ export interface ReplicaApi {
   countConflicts(): Promise<number>;
   /** The number of conflicts, by bucket and by the regions in which their values were written. */
   conflictCounts(): Promise<readonly OpeningCount[]>;
+  hashOf(key: RowKey): Uint8Array;
   /** The row whose key has this hash (the id of a conflict begins with it). */
   findByHash(keyHash: Uint8Array): Promise<(RowKey & ReadResult) | undefined>;
   journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]>;

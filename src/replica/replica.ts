@@ -306,6 +306,10 @@ export class Replica implements ReplicaApi {
     return (await this.#options.store.countOpenings()).filter(this.owners.isListed);
   }
 
+  hashOf(key: RowKey): Uint8Array {
+    return this.#parts.pipeline.place(key).keyHash;
+  }
+
   findByHash(keyHash: Uint8Array): Promise<(RowKey & ReadResult) | undefined> {
     return this.#parts.reader.findByHash(keyHash);
   }

@@ -242,7 +242,7 @@ export class Feed {
       yield { text: rows.map((row) => this.#mark(row, row, this.#changes.seen[row.partition])).join("") };
   }
 
-  #mark({ key }: RowKey, { row }: ReadResult, seen?: PartitionSeen): string {
+  #mark({ key }: RowKey, { row }: Pick<ReadResult, "row">, seen?: PartitionSeen): string {
     const { scope, form } = this.#options;
     if (key.startsWith(editMarksOf(scope.marks ?? "")))
       return form.event("edits", editsEvent(this.#local, { bucket: scope.bucket, key }, row), null);

@@ -2,7 +2,7 @@ import { TYPE_NAMES } from "../../../crdt/index.ts";
 import { tagOf } from "../../core/conflicts/index-entry.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { compareText } from "../../core/kernel/bytes.ts";
-import type { ReadResult } from "../../replica/api.ts";
+import type { ScanResult } from "../../replica/api.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { OpeningCount, OpeningPlace, OpeningRange, RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
@@ -42,7 +42,7 @@ const AGE_MS_MAX = 1e14;
 
 export interface ConflictsPage {
   readonly rows: readonly {
-    readonly row: RowKey & ReadResult;
+    readonly row: RowKey & ScanResult;
     readonly recordView: RecordView;
     readonly openedMs: number;
   }[];

@@ -1,6 +1,6 @@
 import { ENGINES } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Page, ReadResult } from "../../replica/api.ts";
+import type { Page, ScanResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { LocalShard } from "../local-shard.ts";
 import type { RecordView } from "../values/record-view.ts";
@@ -12,7 +12,7 @@ const DOCUMENTS_BYTES = 2 ** 20;
 const DOCUMENTS_MS = 500;
 
 export interface ViewPage {
-  readonly rows: readonly { readonly row: RowKey & ReadResult; readonly recordView: RecordView }[];
+  readonly rows: readonly { readonly row: RowKey & ScanResult; readonly recordView: RecordView }[];
   readonly next: RowKey | null;
 }
 
@@ -51,11 +51,11 @@ export async function loadPage(local: LocalShard, page: Page): Promise<ViewPage>
 
 async function loadRow(
   local: LocalShard,
-  row: RowKey & ReadResult,
+  row: RowKey & ScanResult,
   recordView: RecordView,
-): Promise<{ readonly read: ReadResult; readonly recordView: RecordView | null }> {
+): Promise<{ readonly read: ScanResult; readonly recordView: RecordView | null }> {
   try {
-    return await local.loadDocuments(row, { read: row, recordView });
+    return await local.loadDocuments(row, { read: { ...row, keyHash: local.replica.hashOf(row) }, recordView });
   } catch (error) {
     // A document that can't be written as JSON must not hide all others.
     if (!(error instanceof InputError && error.slug === "too-deep")) throw error;

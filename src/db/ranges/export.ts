@@ -1,7 +1,7 @@
 import type { z } from "zod";
 import type { Shard } from "../../cluster/placement/shard-map.ts";
 import { utf8 } from "../../core/kernel/bytes.ts";
-import type { ReadResult } from "../../replica/api.ts";
+import type { ScanResult } from "../../replica/api.ts";
 import { scanning } from "../../security/auth/covered-keys.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { noteAct } from "../audit.ts";
@@ -135,7 +135,7 @@ export const EXPORT_PAGE: ShardOp<z.infer<typeof rangeSchema>, ScanPage> = {
 };
 
 /** The line of a row, without the line break; null if the row has no visible value. Returns a promise only for a document. */
-function lineOf(local: LocalShard, row: RowKey & ReadResult, form: ValueForm): string | null | Promise<string | null> {
+function lineOf(local: LocalShard, row: RowKey & ScanResult, form: ValueForm): string | null | Promise<string | null> {
   const view = local.recordViewOf(row, row);
   if (!view) return null;
   const expiry = expiryOf(view, local.plane.state?.buckets.get(row.bucket)?.ttlMs !== undefined);

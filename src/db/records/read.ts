@@ -16,7 +16,7 @@ export interface Read extends SessionState, Freshness {
   readonly key: RowKey;
   readonly shard: Shard;
   /** The row, which is empty if the key is absent. */
-  readonly found: Found;
+  readonly found: Found & { readonly keyHash: Uint8Array };
   /** Null if the key is absent. */
   readonly view: RecordView | null;
   /** Null if the record exists. */

@@ -1,5 +1,5 @@
 import type { Digest, DocumentContent, Row, VersionVector } from "../../../crdt/index.ts";
-import { rowDigest } from "../../../crdt/index.ts";
+import { hashKey, rowDigest } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown, typeShown } from "../../core/conflicts/projection.ts";
@@ -28,7 +28,8 @@ interface RecordViewParts {
 
 export interface Found {
   readonly row: Row;
-  readonly keyHash: Uint8Array;
+  /** If absent, it is computed when it is needed. */
+  readonly keyHash?: Uint8Array | undefined;
   /** The row's digest, if it is known. */
   readonly digest: Digest | undefined;
   /** When the record expires, in wall ms. */
@@ -115,7 +116,7 @@ export class RecordView {
   /** The tag from which each `ETag` is made. */
   get revisedTag(): string {
     const { sha256, salt } = this.#parts;
-    this.#revisedTag ??= withRevision(this.tag, { sha256, salt, keyHash: this.#found.keyHash }, this.#found.row);
+    this.#revisedTag ??= withRevision(this.tag, { sha256, salt, keyHash: this.#keyHash }, this.#found.row);
     return this.#revisedTag;
   }
 
@@ -146,8 +147,13 @@ export class RecordView {
 
   #makeMark(): string {
     const { sha256, salt } = this.#parts;
-    const { digest, keyHash, row } = this.#found;
-    return rowMark(digest ?? rowDigest(sha256, salt, keyHash, row));
+    const { digest, row } = this.#found;
+    return rowMark(digest ?? rowDigest(sha256, salt, this.#keyHash, row));
+  }
+
+  get #keyHash(): Uint8Array {
+    const { sha256, salt } = this.#parts;
+    return this.#found.keyHash ?? hashKey(sha256, salt, this.#key.bucket, this.#key.key);
   }
 
   /** The `Starling-Context` header; null if it would be too large. */
@@ -172,7 +178,7 @@ export class RecordView {
 
   #makeConflictId(): string {
     const { shard, sha256 } = this.#parts;
-    return idIn(shard, conflictId(sha256, this.#found.keyHash, this.conflicts));
+    return idIn(shard, conflictId(sha256, this.#keyHash, this.conflicts));
   }
 }
 

@@ -4,6 +4,8 @@ import {
   decodeRow,
   type Entry,
   hashKey,
+  leafOf,
+  partitionOf,
   type Row,
   slotOf,
   VersionVector,
@@ -17,11 +19,11 @@ import type { KeyRange, OpenedRead, OpeningPlace, OpeningRange, RowKey, RowRead,
 import { OVER, withEnd } from "../expiry/expiry-filter.ts";
 import { checkKey } from "../limits/admission.ts";
 import type { MerkleRepair } from "../repair/merkle-repair.ts";
-import { type KeyLocation, locate, rowId } from "../rows/row-ids.ts";
+import { type KeyLocation, rowId } from "../rows/row-ids.ts";
 import { rowPages } from "../rows/row-pages.ts";
 import type { BulkSource } from "../sync/host.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
-import type { Deletion, Page, ReadResult } from "../types/records.ts";
+import type { Deletion, Page, ReadResult, ScanResult } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { CacheReads } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -203,7 +205,7 @@ export class RowReader {
     readAfter: (after: P | undefined, bounds: Bounds) => Promise<R[]>,
   ): Promise<Page<P>> {
     this.#options.owners.mustServe();
-    const rows: (P & ReadResult)[] = [];
+    const rows: (P & ScanResult)[] = [];
     let bytes = 0;
     let after = from;
     const isFull = (): boolean => rows.length >= limit || (rows.length > 0 && bytes >= maxBytes);
@@ -232,9 +234,11 @@ export class RowReader {
 
   /** Returns a promise only if the row must wait for a repair or a commit: waiting for each row would slow down scans.
    *  @param markChanges its value before the row was read */
-  #resolve(read: RowRead, markChanges: number): (RowKey & ReadResult) | Promise<RowKey & ReadResult> {
-    const { bucket, key, body } = read;
-    const place = locate(this.#options, read);
+  #resolve(read: RowRead, markChanges: number): (RowKey & ScanResult) | Promise<RowKey & ScanResult> {
+    const { bucket, key, slot, body } = read;
+    const { layout } = this.#options;
+    // The checksum of an intact row covers its slot.
+    const place = { bucket, key, partition: partitionOf(slot, layout), leaf: leafOf(slot, layout) };
     if (
       body === null ||
       this.#isDamaged(place.partition, place.leaf) ||
@@ -246,15 +250,14 @@ export class RowReader {
     );
   }
 
-  #resultOf(place: KeyLocation, body: Uint8Array): RowKey & ReadResult {
-    const { bucket, key, keyHash, partition } = place;
+  #resultOf(place: RowKey & Pick<KeyLocation, "partition" | "leaf">, body: Uint8Array): RowKey & ScanResult {
+    const { bucket, key, partition } = place;
     const vector = this.#options.pipeline.vectorOf(place);
     const shown = this.#options.expiryFilter.show(decodeRow(body));
     const result = {
       bucket,
       key,
       row: shown.row,
-      keyHash,
       digest: undefined,
       partition,
       contextVector: NO_CONTEXT,
@@ -283,7 +286,8 @@ export class RowReader {
       equalBytes(hashKey(this.#options.env.sha256, salt, bucket, key), keyHash);
     for await (const rows of rowPages(this.#options.store, { from: slot, to: slot + 1 })) {
       const read = rows.find(matches);
-      if (read) return this.#options.owners.destroyed.has(read.bucket) ? undefined : this.#resolve(read, markChanges);
+      if (read && this.#options.owners.destroyed.has(read.bucket)) return undefined;
+      if (read) return { ...(await this.#resolve(read, markChanges)), keyHash };
     }
     return undefined;
   }

@@ -11,13 +11,16 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
-import { type ReadResult, type ReplicaApi, StoreFailedError, Unavailable, type WriteRequest } from "../api.ts";
+import { type ReplicaApi, type ScanResult, StoreFailedError, Unavailable, type WriteRequest } from "../api.ts";
 import type { ConflictChange } from "../write/conflict-tracker.ts";
 
 // Automatic conflict resolution. A policy only chooses the winner among siblings, so removing the others takes a write.
 
 export interface ConflictResolverOptions {
-  readonly replica: Pick<ReplicaApi, "node" | "owners" | "readiness" | "conflicts" | "read" | "writeAll" | "subscribe">;
+  readonly replica: Pick<
+    ReplicaApi,
+    "node" | "owners" | "readiness" | "conflicts" | "read" | "writeAll" | "subscribe" | "hashOf"
+  >;
   readonly policies: Policies;
   readonly env: Pick<Env, "clock" | "timers" | "log">;
 }
@@ -198,7 +201,7 @@ export class ConflictResolver {
     return inOrder.slice(0, Math.max(0, inOrder.indexOf(node)));
   }
 
-  #resolutionOf({ bucket, key, keyHash, row }: RowKey & ReadResult): Resolution | null {
+  #resolutionOf({ bucket, key, row }: RowKey & ScanResult): Resolution | null {
     const policy = this.#options.policies.of(bucket, key);
     if (!policy.settles) return null;
     const places = conflictsOf(row, policy).filter(({ kind, contested }) => kind === "siblings" && !contested);
@@ -216,7 +219,7 @@ export class ConflictResolver {
         if (!dots.every((dot) => now.cells.has(dotKey(dot)))) throw new InputError("settled", "somebody was faster");
       },
     };
-    return { keyHash, write };
+    return { keyHash: this.#options.replica.hashOf({ bucket, key }), write };
   }
 }
 

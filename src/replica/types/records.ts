@@ -191,10 +191,13 @@ export class RefusedItem extends Error {
 
 /** Rows up to the one that reaches a bound of the range. Rows without live dots are left out. */
 export interface Page<Place extends RowKey = RowKey> {
-  readonly rows: readonly (Place & ReadResult)[];
+  readonly rows: readonly (Place & ScanResult)[];
   /** The place after which the next page begins; null at the end. */
   readonly next: Place | null;
 }
+
+/** A scan hashes no keys: that would take a tenth of its time, and few of its callers need the hashes. */
+export type ScanResult = Omit<ReadResult, "keyHash">;
 
 export interface ReadResult {
   /** Empty when the key is absent. */

@@ -223,7 +223,7 @@ export class MemoryReplica implements ReplicaApi {
   #at({ bucket, key }: RowKey): Stored {
     const known = this.#rows.get(`${bucket}\0${key}`);
     if (known) return known;
-    const keyHash = hashKey(this.#test.env.sha256, this.#config.cluster.salt, bucket, key);
+    const keyHash = this.hashOf({ bucket, key });
     return { bucket, key, keyHash, partition: partitionOf(slotOf(keyHash), this.layout), row: EMPTY_ROW };
   }
 
@@ -363,6 +363,10 @@ export class MemoryReplica implements ReplicaApi {
     const wrote = ({ actor, seq }: Dot, entry: Entry): boolean =>
       entry.actor === actor && entry.first <= seq && seq <= lastSeq(entry) && this.#at(entry).partition === partition;
     return dots.map((dot) => this.log.find((entry) => wrote(dot, entry)) ?? null);
+  }
+
+  hashOf({ bucket, key }: RowKey): Uint8Array {
+    return hashKey(this.#test.env.sha256, this.#config.cluster.salt, bucket, key);
   }
 
   async findByHash(keyHash: Uint8Array): Promise<(RowKey & ReadResult) | undefined> {

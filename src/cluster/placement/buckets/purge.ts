@@ -2,7 +2,7 @@ import type { VersionVector } from "../../../../crdt/index.ts";
 import { UPLOAD_KEYS } from "../../../core/kernel/device-mark-keys.ts";
 import { type Drop, dropOf } from "../../../core/metadata/drops.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
-import { type ReadResult, Unavailable, type WriteRequest } from "../../../replica/api.ts";
+import { type ScanResult, Unavailable, type WriteRequest } from "../../../replica/api.ts";
 import { ending, holdsIn } from "../../../replica/escrow/hold.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
@@ -30,7 +30,7 @@ export interface BucketPurgeOptions {
   readonly applyRules: () => void;
 }
 
-type ScannedRow = RowKey & ReadResult;
+type ScannedRow = RowKey & ScanResult;
 
 /** What this node does for the drop of a bucket. */
 export class BucketPurge {
