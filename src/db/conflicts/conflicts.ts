@@ -98,7 +98,11 @@ export class Conflicts {
       const local = this.#router.everywhere;
       await mustBeReadable(local);
       const { rows, cursor } = await conflictsPage(local, context, query);
-      const open = rows.map(({ row, recordView }) => ({ row, recordView, id: recordView.conflict ?? "" }));
+      const open = rows.map(({ row, recordView }) => ({
+        row: { ...row, keyHash: local.replica.hashOf(row) },
+        recordView,
+        id: recordView.conflict ?? "",
+      }));
       return { dryRun, ...(await settleByRule(local, context, open, rule)), cursor };
     }
     this.#mustBeAllowed(context, scope);

@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../core/conflicts/conflict.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { ScanResult, WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { ReadResult, WriteRequest, WriteResult } from "../../replica/api.ts";
 import type { AuditEvent } from "../../security/audit/line.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
@@ -15,7 +15,7 @@ import type { RecordView } from "../values/record-view.ts";
 // transaction that the set is still the same.
 
 export interface OpenConflict {
-  readonly row: RowKey & ScanResult;
+  readonly row: RowKey & ReadResult;
   readonly recordView: RecordView;
   /** The conflict's current id. */
   readonly id: string;
@@ -61,7 +61,7 @@ export function settlingRequest(
   { ops, dots }: Settling,
   reason: string | undefined,
 ): WriteRequest {
-  const { bucket, key } = row;
+  const { bucket, key, keyHash } = row;
   return {
     bucket,
     key,
@@ -72,7 +72,7 @@ export function settlingRequest(
     requestId,
     ...(reason !== undefined && { reason }),
     ...judgedBy(judgeOf(local, caller, row, "resolve")),
-    guard: (now) => mustStillBe(local, id, local.replica.hashOf(row), now),
+    guard: (now) => mustStillBe(local, id, keyHash, now),
   };
 }
 
