@@ -51,6 +51,18 @@ export class Blocks<K, V extends K> {
     return copy;
   }
 
+  /** The values that stay. The result shares each block that loses no value, and so the summaries of that block. */
+  filter(stays: (value: V) => boolean): Blocks<K, V> {
+    const kept = new Blocks<K, V>(this.#compare, [], this.#blockMax);
+    for (const block of this.#blocks) {
+      const values = block.values.filter(stays);
+      if (values.length > 0) kept.#blocks.push(values.length === block.values.length ? block : kept.#make(values));
+      kept.#size += values.length;
+    }
+    this.#own = new Set();
+    return kept;
+  }
+
   get size(): number {
     return this.#size;
   }

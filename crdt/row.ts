@@ -129,10 +129,8 @@ export function findCells(row: Pick<Row, "cells">, ...kinds: readonly Content["k
 /** Returns the row with only the cells that stay, and without its record of copies. */
 export function filterRow(row: Row, stays: (cell: Cell) => boolean): Row {
   const { cells, stubs } = row;
-  // Making a key for each cell of a large row would take longer than all else here.
-  const kept = largeCells(row)
-    ? new DotMap([...cells.values()].filter(stays))
-    : new Map([...cells].filter(([, cell]) => stays(cell)));
+  const large = largeCells(row);
+  const kept = large ? new DotMap(large.filter(stays)) : new Map([...cells].filter(([, cell]) => stays(cell)));
   return kept.size === 0 && stubs.size === 0 ? EMPTY_ROW : { cells: kept, stubs };
 }
 

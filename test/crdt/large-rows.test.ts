@@ -19,6 +19,7 @@ import {
   rowDigest,
   VersionVector,
 } from "../../crdt/index.ts";
+import { filterRow, largeCells } from "../../crdt/row.ts";
 import { changesBetween, withChanges } from "../../crdt/row-delta.ts";
 import { conflictsOf } from "../../src/core/conflicts/conflict.ts";
 import { staysConflictFree } from "../../src/core/conflicts/conflict-free-cache.ts";
@@ -237,6 +238,23 @@ const laws = [
 
 describe("large rows", () => {
   for (const { claim, check } of laws) it(claim, { timeout: 900_000 }, () => check(RUNS));
+
+  it("a filtered row shares the summaries of its whole blocks, and is independent of later changes", () => {
+    const at = (seq: number): Cell => {
+      const dot = { actor: ACTORS[0] as (typeof ACTORS)[number], seq };
+      return { dot, stamp: fc.sample(stamp, 1)[0] as Cell["stamp"], path: [], content: { kind: "flag" } };
+    };
+    const open = openRow(large([1, 2, 3, 4, 5, 6, 7, 8].map(at)));
+    open.cells.set(dotKey(at(9).dot), at(9));
+    const summarized: number[][] = [];
+    const summarize = (block: readonly Cell[]): number => summarized.push(block.map(({ dot }) => dot.seq));
+    largeCells(open)?.each(summarize);
+    const kept = filterRow(open, ({ dot }) => dot.seq > 4);
+    largeCells(kept)?.each(summarize);
+    expect(summarized.slice(3)).toEqual([[5, 6]]);
+    open.cells.delete(dotKey(at(9).dot));
+    expect([kept.cells.size, [...kept.cells.values()].map(({ dot }) => dot.seq)]).toEqual([5, [5, 6, 7, 8, 9]]);
+  });
 
   it("a write to many fields reads each dot of its context once", () => {
     let reads = 0;
