@@ -18,6 +18,7 @@ import { ofThePages } from "./of-the-pages.ts";
 import { ofThePlane } from "./of-the-plane.ts";
 import { ofThePromises } from "./of-the-promises.ts";
 import { ofTheRaft } from "./of-the-raft.ts";
+import { ofTheRedis } from "./of-the-redis.ts";
 import { ofTheRemovals } from "./of-the-removals.ts";
 import { NOT_EXPRESSIBLE, ofTheModel, ofTheRules } from "./of-the-rules.ts";
 import { ofTheShares } from "./of-the-shares.ts";
@@ -55,6 +56,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...ofTheFolds,
   ...ofTheShares,
   ...ofTheLines,
+  ...ofTheRedis,
 ];
 
 /** Every mutant of the model, by name: those here and those that can't be. */

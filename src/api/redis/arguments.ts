@@ -26,8 +26,12 @@ export function syntaxError(): never {
   fail("syntax error");
 }
 
+export function arityProblem(command: string): string {
+  return `wrong number of arguments for '${command}' command`;
+}
+
 export function wrongArity(command: string): never {
-  fail(`wrong number of arguments for '${command}' command`);
+  fail(arityProblem(command));
 }
 
 /** @param what such as "a key" */

@@ -10,35 +10,46 @@ const LINE_BYTES_MAX = 65_536;
 /** The longest line with a length, such as `$1048576`. */
 const HEAD_BYTES_MAX = 24;
 /** What a word takes in memory besides its bytes. It counts towards the limit, so that empty words are not free. */
-export const WORD_BYTES = 16;
+const WORD_BYTES = 16;
+const GROWTH = 1.5;
 
 const [STAR, DOLLAR, CR, LF] = [42, 36, 13, 10];
 const EMPTY = Buffer.alloc(0);
 
+export function sizeOfWords(words: Words): number {
+  return words.reduce((sum, { length }) => sum + length + WORD_BYTES, 0);
+}
+
 export class CommandReader {
+  /** The input, and the position of its first unread byte. */
   #buffer: Buffer = EMPTY;
   #at = 0;
-  /** Chunks after the buffer. They are joined to it only when they can complete a word, so a large value is copied once. */
-  #chunks: Buffer[] = [];
-  #chunkBytes = 0;
+  /** The buffer and the room behind it. It grows by a factor, so time and memory don't depend on how the input is cut into chunks. */
+  #memory: Buffer = EMPTY;
   /** The state of an incomplete command: its words so far and their size, the number of missing words, and the length of the next. */
   #words: string[] = [];
   #wordBytes = 0;
   #missing = 0;
   #length: number | null = null;
 
-  /** The bytes that wait here. */
+  /** The memory of the input that waits here. */
   get bytes(): number {
-    return this.#unread + this.#wordBytes;
-  }
-
-  get #unread(): number {
-    return this.#buffer.length - this.#at + this.#chunkBytes;
+    return this.#memory.length + this.#wordBytes;
   }
 
   push(bytes: Uint8Array): void {
-    this.#chunks.push(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
-    this.#chunkBytes += bytes.length;
+    if (this.#buffer.length === 0) {
+      this.#buffer = this.#memory = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+      return;
+    }
+    let end = this.#buffer.length;
+    if (end + bytes.length > this.#memory.length) {
+      this.#memory = Buffer.allocUnsafeSlow(Math.ceil(GROWTH * (end - this.#at + bytes.length)));
+      end = this.#buffer.copy(this.#memory, 0, this.#at);
+      this.#at = 0;
+    }
+    this.#memory.set(bytes, end);
+    this.#buffer = this.#memory.subarray(0, end + bytes.length);
   }
 
   /** The next command; null until it is complete. Throws ReplyError as soon as the input is malformed, or announces more than `bytesMax`.
@@ -86,27 +97,18 @@ export class CommandReader {
     return true;
   }
 
-  /** Makes this many bytes available in the buffer. False if they haven't arrived. */
   #has(bytes: number): boolean {
-    if (this.#buffer.length - this.#at >= bytes) return true;
-    if (this.#unread < bytes) return false;
-    const parts = this.#at < this.#buffer.length ? [this.#buffer.subarray(this.#at), ...this.#chunks] : this.#chunks;
-    this.#buffer = parts.length === 1 ? (parts[0] as Buffer) : Buffer.concat(parts);
-    this.#at = 0;
-    this.#chunks = [];
-    this.#chunkBytes = 0;
-    return true;
+    return this.#buffer.length - this.#at >= bytes;
   }
 
   #advanceTo(at: number): void {
     const isUsedUp = at === this.#buffer.length;
-    if (isUsedUp) this.#buffer = EMPTY;
+    if (isUsedUp) this.#buffer = this.#memory = EMPTY;
     this.#at = isUsedUp ? 0 : at;
   }
 
   #line(bytesMax: number, problem: string): string | null {
-    let end = this.#buffer.indexOf(LF, this.#at);
-    if (end < 0 && this.#has(this.#unread)) end = this.#buffer.indexOf(LF, this.#at);
+    const end = this.#buffer.indexOf(LF, this.#at);
     if ((end < 0 ? this.#buffer.length : end) - this.#at > bytesMax) throw malformed(problem);
     if (end < 0) return null;
     const line = this.#buffer.toString("latin1", this.#at, end);
@@ -133,17 +135,24 @@ function tooLarge(bytesMax: number): ReplyError {
 
 const ESCAPES: Readonly<Record<string, string>> = { n: "\n", r: "\r", t: "\t", b: "\b", a: "\x07" };
 
-/** Splits a line at spaces. A word may end with a part in double quotes, which knows escapes, or in single quotes. */
+/** Spaces, bare bytes, bytes in double quotes, bytes in single quotes, or a quote that is never closed. */
+const INLINE_PART = /[ \t\r]+|([^ \t\r"']+)|"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)'|(.)/gs;
+
+/** Splits a line at the spaces outside quotes. */
 function inlineWords(line: string): string[] {
-  const word = /[ \t\r]*(?![ \t\r])(?:$|([^ \t\r"']*)(?:"((?:\\.|[^"\\])*)"|'((?:\\'|[^'])*)')?(?=[ \t\r]|$))/sy;
   const words: string[] = [];
-  for (;;) {
-    const [all, bare, double = "", single = ""] = word.exec(line) ?? [];
-    if (all === undefined) throw malformed("unbalanced quotes in request");
-    if (bare === undefined) return words;
-    const unescaped = double.replaceAll(/\\(?:x([\da-fA-F]{2})|(.))/gs, (_, hex: string | undefined, char: string) =>
-      hex ? String.fromCharCode(Number.parseInt(hex, 16)) : (ESCAPES[char] ?? char),
-    );
-    words.push(bare + unescaped + single.replaceAll("\\'", "'"));
+  let word: string | null = null;
+  for (const [, bare, double, single, stray] of `${line} `.matchAll(INLINE_PART)) {
+    if (stray) throw malformed("unbalanced quotes in request");
+    const part = bare ?? single?.replaceAll("\\'", "'") ?? (double && unescaped(double));
+    if (part === undefined && word !== null) words.push(word);
+    word = part === undefined ? null : `${word ?? ""}${part}`;
   }
+  return words;
+}
+
+function unescaped(quoted: string): string {
+  return quoted.replaceAll(/\\(?:x([\da-fA-F]{2})|(.))/gs, (_, hex: string | undefined, char: string) =>
+    hex ? String.fromCharCode(Number.parseInt(hex, 16)) : (ESCAPES[char] ?? char),
+  );
 }

@@ -2,7 +2,7 @@ import { fail, integerOf, keywordOf, syntaxError, wrongArity } from "./arguments
 import type { Client } from "./client.ts";
 import type { Words } from "./command-reader.ts";
 import type { Keyspace, Scope } from "./keyspace.ts";
-import { OK, type Reply, ReplyError } from "./replies.ts";
+import { type Hold, OK, type Reply, ReplyError } from "./replies.ts";
 
 // The commands that name no key: those that clients send when they connect, and those about a whole database.
 
@@ -25,7 +25,7 @@ export interface ConnectionCommand {
   readonly isLogin?: boolean;
   /** True if the command may be in a transaction, because it neither reads nor changes anything. */
   readonly isInert?: boolean;
-  run(args: Words, client: Client, server: Server): Reply | Promise<Reply>;
+  run(args: Words, client: Client, server: Server, hold: Hold): Reply | Promise<Reply>;
 }
 
 const scopeOf = (client: Client): Scope => ({ context: client.newContext(), bucket: client.bucket });
@@ -50,7 +50,10 @@ export const CONNECTION_COMMANDS: ReadonlyMap<string, ConnectionCommand> = new M
     select: { arity: 2, run: select },
     client: { arity: -2, run: aboutClient },
     scan: { arity: -2, run: (args, client, { keyspace }) => keyspace.scan(scopeOf(client), args) },
-    keys: { arity: 2, run: ([pattern = ""], client, { keyspace }) => keyspace.keys(scopeOf(client), pattern) },
+    keys: {
+      arity: 2,
+      run: ([pattern = ""], client, { keyspace }, hold) => keyspace.keys(scopeOf(client), pattern, hold),
+    },
     dbsize: { arity: 1, run: (_, client, { keyspace }) => keyspace.size(scopeOf(client)) },
     flushdb: { arity: -1, run: (args, client, { keyspace }) => keyspace.flush(scopeOf(client), args) },
   } satisfies Record<string, ConnectionCommand>),
@@ -68,7 +71,7 @@ async function hello([requested, ...options]: Words, client: Client): Promise<Re
       at += 2;
       token = options[at];
     } else if (option === "setname" && at + 1 < options.length) name = clientNameOf(options[++at] ?? "");
-    else fail(`Syntax error in HELLO option '${option}'`);
+    else fail(`Syntax error in HELLO option '${options[at]?.slice(0, 128)}'`);
   }
   if (token !== undefined) await client.login(token);
   if (client.needsLogin) throw new ReplyError("NOAUTH HELLO needs the option AUTH with a token, or an AUTH before it");
@@ -86,6 +89,7 @@ async function hello([requested, ...options]: Words, client: Client): Promise<Re
 
 function select([index = ""]: Words, client: Client): Reply {
   const database = Number(integerOf(index));
+  if (database !== (database | 0)) fail("value is out of range, value must between -2147483648 and 2147483647");
   if (database < 0 || database >= DATABASES) fail("DB index is out of range");
   client.database = database;
   return OK;
@@ -100,7 +104,13 @@ function aboutClient([first = "", ...args]: Words, client: Client): Reply {
   if (subcommand === "id") return client.number;
   if (subcommand === "getname") return client.name;
   if (subcommand === "setname") client.name = clientNameOf(args[0] ?? "");
+  else checkLibrary(args);
   return OK;
+}
+
+function checkLibrary([attribute = "", value = ""]: Words): void {
+  if (!/^lib-(?:name|ver)$/.test(keywordOf(attribute))) fail(`Unrecognized option '${attribute.slice(0, 128)}'`);
+  if (/[^!-~]/.test(value)) fail(`${attribute} cannot contain spaces, newlines or special characters.`);
 }
 
 function clientNameOf(name: string): string | null {

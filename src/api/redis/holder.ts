@@ -4,6 +4,7 @@ import {
   type Context,
   createByMajority,
   type LocalShard,
+  type RecordState,
   readState,
   Unavailable,
   type Update,
@@ -13,30 +14,30 @@ import type { Step } from "./key-commands/step.ts";
 import { KEY_COMMANDS } from "./key-commands/table.ts";
 import type { Call, ShardCalls } from "./plans.ts";
 import { errorReply } from "./refusals.ts";
-import { isError, type Reply, sizeOf } from "./replies.ts";
+import { isError, REPLY_BYTES_MAX, type Reply, sizeOf } from "./replies.ts";
 
 // Runs calls at a replica of their shard. An error of one call is that call's reply, as in Redis.
 
-/** The most bytes of values in the replies to writes that share a commit. */
-const VALUE_BYTES_MAX = 16 * 2 ** 20;
-/** Smaller replies don't count towards that limit. */
-const SMALL_BYTES = 1_024;
+/** Once the replies to reads have this size, the other reads are left to another request. */
+const READ_BYTES = 2 ** 20;
 
 function stepOf({ name, args }: Call): Step {
   return (KEY_COMMANDS.get(name) ?? fail(`the node that has this key doesn't know ${name}`)).parse(args, name);
 }
 
-/** Rejects if this replica can't serve the calls, so that another holder is tried. */
-export function runReads(local: LocalShard, context: Context, { bucket, calls }: ShardCalls): Promise<Reply[]> {
-  const read = async (call: Call): Promise<Reply> => {
-    const record = await readState(local, context, { bucket, key: call.key });
+/** Replies at least to the first call. Rejects if this replica can't serve the calls, so that another holder is tried. */
+export async function runReads(local: LocalShard, context: Context, { bucket, calls }: ShardCalls): Promise<Reply[]> {
+  const records = await Promise.all(calls.map(({ key }) => readState(local, context, { bucket, key })));
+  const replies: Reply[] = [];
+  for (let [at, bytes] = [0, 0]; at < calls.length && bytes < READ_BYTES; at++) {
     try {
-      return stepOf(call).decide(record).reply;
+      replies.push(stepOf(calls[at] as Call).decide(records[at] as RecordState).reply);
     } catch (error) {
-      return errorReply(error, local.env);
+      replies.push(errorReply(error, local.env));
     }
-  };
-  return Promise.all(calls.map(read));
+    bytes += sizeOf(replies[at] ?? null);
+  }
+  return replies;
 }
 
 /** Rejects if nothing was written because this replica is unavailable, or because an atomic call was refused. */
@@ -82,9 +83,9 @@ function updateOf(
   }
   const decide: Update["decide"] = (record) => {
     try {
+      if ((step.showsValue || !step.ops) && sizeOf(replies.slice(0, at)) > REPLY_BYTES_MAX)
+        fail(`the replies of this transaction already have ${REPLY_BYTES_MAX} bytes: send this command by itself`);
       const { reply, change = null } = step.decide(record);
-      if (sizeOf(reply) > SMALL_BYTES && sizeOf([...replies.slice(0, at), reply]) > VALUE_BYTES_MAX)
-        fail(`the replies of one transaction have at most ${VALUE_BYTES_MAX} bytes: send this command by itself`);
       replies[at] = reply;
       return change;
     } catch (error) {

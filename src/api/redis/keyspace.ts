@@ -4,7 +4,7 @@ import { sleep } from "../../runtime/async/sleep.ts";
 import { fail, keywordOf, syntaxError } from "./arguments.ts";
 import type { Words } from "./command-reader.ts";
 import { type Glob, globOf } from "./glob.ts";
-import { binaryOfText, isError, OK, type Reply, ReplyError, textOf } from "./replies.ts";
+import { binaryOfText, type Hold, isError, OK, type Reply, ReplyError, sizeOf, textOf } from "./replies.ts";
 import { route } from "./routing.ts";
 import { cursorOf, scanOptionsOf } from "./scan-options.ts";
 
@@ -50,15 +50,17 @@ export class Keyspace {
     return [String(this.#numberOf(page.cursor)), keys.map(binaryOfText)];
   }
 
-  async keys(scope: Scope, pattern: string): Promise<Reply> {
+  async keys(scope: Scope, pattern: string, hold: Hold): Promise<Reply> {
     const glob = globOf(pattern);
     const keys: string[] = [];
     let cursor: string | undefined;
-    for (let looked = 0; looked < KEYS_MAX; looked += PAGE_MAX) {
+    for (let [looked, bytes] = [0, 0]; looked < KEYS_MAX; looked += PAGE_MAX) {
       const page = await this.#page(scope, glob, PAGE_MAX, cursor);
       keys.push(...page.keys.map(binaryOfText));
       if (page.cursor === null) return keys;
       cursor = page.cursor;
+      bytes += sizeOf(page.keys.map(binaryOfText));
+      if (!(await hold(bytes))) return null;
     }
     fail(`KEYS looks at no more than ${KEYS_MAX} keys: use SCAN`);
   }

@@ -1,11 +1,11 @@
-import { fail, nameOf, wrongArity } from "./arguments.ts";
+import { arityProblem, fail, nameOf, wrongArity } from "./arguments.ts";
 import type { Words } from "./command-reader.ts";
 import { KEY_COMMANDS } from "./key-commands/table.ts";
 import { isError, OK, type Reply } from "./replies.ts";
 
 // Splits a command into calls on one key each, because its keys may be in different shards. For example, MGET is several GETs.
 
-/** The most keys in one command. */
+/** The most keys in one command, or arguments after its only key. */
 const KEYS_MAX = 10_000;
 
 /** A command of KEY_COMMANDS, as it is sent to a node that has the key. */
@@ -29,6 +29,8 @@ export interface Plan {
   readonly isWrite: boolean;
   /** All calls take effect, or none. */
   readonly isAtomic: boolean;
+  /** True for a write whose reply is a stored value, and so may be large. */
+  readonly showsValue?: boolean;
   /** Makes the command's reply from those of its calls. */
   join(replies: readonly Reply[]): Reply;
 }
@@ -49,9 +51,15 @@ const OF_MANY_KEYS: ReadonlyMap<string, Splitting> = new Map(
     unlink: { each: "del", join: sum },
     exists: { each: "exists", join: sum },
     touch: { each: "exists", join: sum },
-    sunion: ofSets((sets) => sets.flatMap((set) => [...set])),
-    sinter: ofSets(([first = [], ...others]) => [...first].filter((member) => others.every((set) => set.has(member)))),
-    sdiff: ofSets(([first = [], ...others]) => [...first].filter((member) => !others.some((set) => set.has(member)))),
+    sunion: ofSets((kept, members) => {
+      for (const member of members) kept.add(member);
+      return kept;
+    }),
+    sinter: ofSets((kept, members) => new Set(members.filter((member) => kept.has(member)))),
+    sdiff: ofSets((kept, members) => {
+      for (const member of members) kept.delete(member);
+      return kept;
+    }),
   } satisfies Record<string, Splitting>),
 );
 
@@ -63,10 +71,16 @@ export function planOf(name: string, words: Words): Plan | null {
   const { arity, isWrite } = command;
   if (!splitting) {
     checkArity(name, words, arity);
-    return { calls: [callOf(name, words, 1, words.length)], isWrite, isAtomic: false, join: onlyReply };
+    if (words.length - 2 > KEYS_MAX) fail(`a command has at most ${KEYS_MAX} arguments after its key`);
+    const call = callOf(name, words, 1, words.length);
+    const showsValue = isWrite && (name.startsWith("get") || call.args.some((arg) => /^get$/i.test(arg)));
+    return { calls: [call], isWrite, isAtomic: false, showsValue, join: onlyReply };
   }
   const width = Math.abs(arity) - 1;
-  if (words.length === 1 || (words.length - 1) % width !== 0) wrongArity(name);
+  if (words.length <= width) wrongArity(name);
+  // Redis finds this error only when the command runs, so it doesn't abort a transaction.
+  if ((words.length - 1) % width !== 0)
+    return { calls: [], isWrite, isAtomic: false, join: () => ({ error: `ERR ${arityProblem(name)}` }) };
   if (words.length - 1 > KEYS_MAX * width) fail(`a command has at most ${KEYS_MAX} keys`);
   const calls: Call[] = [];
   for (let at = 1; at < words.length; at += width) calls.push(callOf(splitting.each, words, at, at + width));
@@ -93,11 +107,10 @@ function withoutWrongType(reply: Reply): Reply {
   return isError(reply) && reply.error.startsWith("WRONGTYPE") ? null : reply;
 }
 
-function ofSets(combine: (sets: readonly ReadonlySet<string>[]) => string[]): Splitting {
-  const setsOf = (replies: readonly Reply[]): Set<string>[] =>
-    replies.map((reply) => new Set((reply as { readonly set: readonly string[] }).set));
-  return {
-    each: "smembers",
-    join: orFirstError((replies) => ({ set: [...new Set(combine(setsOf(replies)))].sort() })),
+function ofSets(combine: (kept: Set<string>, members: readonly string[]) => Set<string>): Splitting {
+  const join = (replies: readonly Reply[]): Reply => {
+    const [first, ...others] = replies.map((reply) => (reply as { readonly set: readonly string[] }).set);
+    return { set: [...others.reduce(combine, new Set(first))] };
   };
+  return { each: "smembers", join: orFirstError(join) };
 }

@@ -6,9 +6,10 @@ import { binaryOfText, ReplyError } from "./replies.ts";
 // The errors for commands that Starling doesn't serve, and for the database's refusals.
 
 const REFUSED: readonly (readonly [names: RegExp, reason: string])[] = [
-  [/^(?:b[lrz]\w*(?:pop|move)\w*|wait(?:aof)?)$/, "blocking calls need one node that orders all clients"],
+  [/^b[lrz]\w*(?:pop|move)\w*$/, "blocking calls need one node that orders all clients"],
+  [/^wait(?:aof)?$/, "the bucket's consistency level says how many nodes have a write before its reply"],
   [
-    /^(?:[lr](?:push|pop)x?|rpoplpush|l(?:index|insert|len|move|mpop|pos|range|rem|set|trim)|sort(?:_ro)?)$/,
+    /^(?:[lr](?:push|pop)x?|rpoplpush|l(?:index|insert|len|move|mpop|pos|range|rem|set|trim))$/,
     "lists have one order, and concurrent pops in two regions would take the same item",
   ],
   [
@@ -20,20 +21,22 @@ const REFUSED: readonly (readonly [names: RegExp, reason: string])[] = [
     "streams have one order, which regions that write concurrently can't agree on; see the change feed",
   ],
   [/^(?:eval(?:sha)?(?:_ro)?|script|fcall(?:_ro)?|function)$/, "scripts would not be atomic across regions"],
-  [/^(?:un)?watch$/, "a node can't watch for writes that other regions have already accepted"],
+  [/^(?:(?:un)?watch|delifeq)$/, "a node can't check for writes that other regions have already accepted"],
   [/^(?:[ps]?(?:un)?subscribe|s?publish|pubsub|monitor)$/, "there is no pub/sub; see the change feed"],
   [/^(?:getdel|hgetdel|spop|smove)$/, "two regions could take the same value"],
-  [/^(?:append|setrange|[gs]etbit|bit\w+|pf\w+)$/, "concurrent changes inside a string can't be merged"],
+  [/^(?:append|setrange)$/, "concurrent changes inside a string can't be merged"],
+  [/^(?:[gs]etbit|bit\w+|pf\w+)$/, "bitmaps and HyperLogLogs have no data type here"],
   [/^h?incrbyfloat$/, "counters hold only integers"],
   [/^(?:rename(?:nx)?|copy|move|swapdb|msetnx|s(?:inter|union|diff)store)$/, "a write can't depend on another key"],
   [/^h(?:p?expire(?:at|time)?|p?ttl|persist|[gs]etex)$/, "a TTL belongs to a whole key, not to a field"],
   [
-    /^(?:randomkey|srandmember|hrandfield|sintercard|lcs|object|memory|dump|restore|migrate)$/,
+    /^(?:randomkey|srandmember|hrandfield|sintercard|lcs|object|memory|dump|restore|migrate|sort(?:_ro)?|command|lolwut)$/,
     "it has no counterpart here",
   ],
+  [/^msetex$/, "use a SET for each key, between MULTI and EXEC"],
   [/^flushall$/, "each database is a bucket of its own: use FLUSHDB in each"],
   [
-    /^(?:acl|bgrewriteaof|bgsave|cluster|command|config|debug|failover|lastsave|latency|module|p?sync|readonly|readwrite|replicaof|role|save|sentinel|shutdown|slaveof|slowlog)$/,
+    /^(?:acl|(?:restore-)?asking|bgrewriteaof|bgsave|cluster(?:scan)?|commandlog|config|debug|failover|lastsave|latency|module|p?sync|readonly|readwrite|replconf|replicaof|role|save|sentinel|shutdown|slaveof|slowlog)$/,
     "a cluster is operated with the command starling, and clients connect as to a single server",
   ],
 ];

@@ -77,8 +77,13 @@ function itemsOf(reply: Aggregate): readonly Reply[] {
   return "set" in reply ? reply.set : isMap(reply) ? reply.map : reply;
 }
 
-/** What a reply takes in memory besides its strings. */
-const ITEM_BYTES = 24;
+/** What a reply takes in memory besides its strings, while it is put together and encoded. */
+const ITEM_BYTES = 96;
+/** The most bytes that a holder gathers for one HMGET or one commit. */
+export const REPLY_BYTES_MAX: number = 16 * 2 ** 20;
+
+/** Reports the memory of an incomplete reply, and resolves when its command may go on. False if the connection was dropped instead. */
+export type Hold = (bytes: number) => Promise<boolean>;
 
 /** About how much memory a reply takes. */
 export function sizeOf(reply: Reply): number {

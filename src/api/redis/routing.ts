@@ -17,7 +17,7 @@ export interface Calls extends ShardCalls {
   readonly isWrite: boolean;
 }
 
-/** Resolves with a reply for each call. Rejects if the calls are atomic and none was applied, or if that is unknown. */
+/** Resolves with a reply for each call; if reads have large replies, only for the first ones. Rejects if the calls are atomic and none was applied, or if that is unknown. */
 export function route(router: Router, context: Context, request: Calls): Promise<Reply[]> {
   if (request.isAtomic) return retrying(router, () => sendToOneShard(router, context, request));
   return perShard(router, request, (part) =>
@@ -38,12 +38,13 @@ function perShard(router: Router, request: Calls, send: (part: Calls) => Promise
     const { number } = router.shardOf({ bucket, key });
     parts.set(number, [...(parts.get(number) ?? []), at]);
   }
-  const replies: Reply[] = calls.map(() => null);
+  const replies: (Reply | undefined)[] = calls.map(() => undefined);
   const sendPart = async (places: readonly number[]): Promise<void> => {
     const received = await send({ ...request, calls: places.map((at) => calls[at] as Call) });
-    for (const [i, at] of places.entries()) replies[at] = received[i] ?? null;
+    for (const [i, at] of places.entries()) replies[at] = received[i];
   };
-  return Promise.all([...parts.values()].map(sendPart)).then(() => replies);
+  const untilGap = (): Reply[] => replies.slice(0, [...replies, undefined].indexOf(undefined)) as Reply[];
+  return Promise.all([...parts.values()].map(sendPart)).then(untilGap);
 }
 
 function sendToOneShard(router: Router, context: Context, request: Calls): Promise<Reply[]> {

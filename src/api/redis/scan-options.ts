@@ -14,7 +14,7 @@ export interface ScanOptions {
 }
 
 export function cursorOf(binary: string): number {
-  return /^\d{1,20}$/.test(binary) ? Number(binary) : fail("invalid cursor");
+  return /^\d{1,20}$/.test(binary) && BigInt(binary) < 2n ** 64n ? Number(binary) : fail("invalid cursor");
 }
 
 export function scanOptionsOf(words: Words, command: "scan" | "hscan" | "sscan"): ScanOptions {

@@ -1,12 +1,12 @@
 import { MAX_GROUP } from "../../../crdt/index.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import { fail, keywordOf } from "./arguments.ts";
+import { arityProblem, fail, keywordOf } from "./arguments.ts";
 import type { Client } from "./client.ts";
-import { WORD_BYTES, type Words } from "./command-reader.ts";
+import { sizeOfWords, type Words } from "./command-reader.ts";
 import { CONNECTION_COMMANDS, type Server } from "./connection-commands.ts";
 import { type Call, checkArity, type Plan, planOf } from "./plans.ts";
 import { errorReply, statusOf, unsupported } from "./refusals.ts";
-import { isError, OK, type Reply, ReplyError, sizeOf } from "./replies.ts";
+import { type Hold, isError, OK, type Reply, ReplyError, sizeOf } from "./replies.ts";
 import { route } from "./routing.ts";
 
 // Runs one client's commands in their order. Consecutive writes of a pipeline share one commit, and consecutive reads run together.
@@ -22,9 +22,11 @@ export interface SessionParts extends Pick<GatewayParts, "db" | "config" | "env"
 
 export interface Output {
   send(reply: Reply): void;
-  /** Reports the memory of replies that can't be sent yet. False if the connection was closed for it. */
-  hold(bytes: number): boolean;
+  readonly hold: Hold;
+  /** Ends the connection after the replies so far. */
   close(): void;
+  /** True once this side has ended the connection. No command begins after that. */
+  isDropped(): boolean;
 }
 
 /** The commands between MULTI and EXEC. */
@@ -75,12 +77,13 @@ export class Session {
 
   #add(plan: Plan, words: Words): void {
     this.#batch.push(plan);
-    this.#batchBytes += bytesOf(words);
+    this.#batchBytes += sizeOfWords(words);
   }
 
   #fitsBatch(plan: Plan): boolean {
     const [first] = this.#batch;
     if (first?.isWrite !== plan.isWrite || first.isAtomic || plan.isAtomic) return false;
+    if (plan.showsValue && this.#batch.length >= READS_AT_ONCE) return false;
     return this.#batch.length < this.#callsAtOnce(plan.isWrite) && this.#batchBytes < BATCH_BYTES;
   }
 
@@ -97,45 +100,53 @@ export class Session {
   async flush(): Promise<void> {
     const plans = this.#batch;
     const [first] = plans;
-    if (!first) return;
+    if (!first || this.#output.isDropped()) return;
     this.#batch = [];
     const startedMs = this.#parts.env.clock.monotonicMs();
-    let replies: readonly Reply[];
+    let sent = 0;
+    const send = (reply: Reply): void => {
+      sent += 1;
+      this.#send(reply, first.isWrite, startedMs);
+    };
     try {
-      replies = await this.#run(plans, first);
+      await this.#run(plans, first, send);
     } catch (error) {
       const reply = errorReply(error, this.#parts.env);
-      replies = plans.map(() => reply);
+      while (sent < plans.length) send(reply);
     }
     this.#batchBytes = 0;
-    for (const reply of replies) this.#send(reply, first.isWrite, startedMs);
   }
 
-  /** Resolves with a reply for each plan. */
-  async #run(plans: readonly Plan[], { isWrite, isAtomic }: Pick<Plan, "isWrite" | "isAtomic">): Promise<Reply[]> {
+  /** Passes on the reply of each plan as soon as it is complete. */
+  async #run(
+    plans: readonly Plan[],
+    { isWrite, isAtomic }: Pick<Plan, "isWrite" | "isAtomic">,
+    onReply: (reply: Reply) => void,
+  ): Promise<void> {
     const [context, { bucket }, needsMajority] = [this.#client.newContext(), this.#client, this.#needsMajority];
     const all: Call[] = [];
     for (const plan of plans) for (const call of plan.calls) all.push(call);
     if (isAtomic && all.length > MAX_GROUP) throw tooManyKeys();
-    const step = isAtomic ? all.length : this.#callsAtOnce(isWrite);
+    let [at, step, heldBytes] = [0, isAtomic ? all.length : this.#callsAtOnce(isWrite), 0];
     const replies: Reply[] = [];
-    for (let [at, heldBytes] = [0, 0]; at < all.length; at += step) {
-      if (heldBytes > 0 && !this.#output.hold(heldBytes)) return [];
-      const calls = all.slice(at, at + step);
-      const part = await route(this.#parts.db.router, context, { bucket, calls, isWrite, isAtomic, needsMajority });
-      replies.push(...part);
-      heldBytes += sizeOf(part);
+    for (const plan of plans) {
+      while (replies.length < plan.calls.length) {
+        heldBytes ||= sizeOf(replies);
+        if (at > 0 && !(await this.#output.hold(heldBytes))) return;
+        const calls = all.slice(at, at + step);
+        const part = await route(this.#parts.db.router, context, { bucket, calls, isWrite, isAtomic, needsMajority });
+        replies.push(...part);
+        [at, step, heldBytes] = [at + part.length, part.length, heldBytes + sizeOf(part)];
+      }
+      onReply(plan.join(replies.splice(0, plan.calls.length)));
+      heldBytes = 0;
     }
-    let next = 0;
-    return plans.map(({ calls, join }) => {
-      next += calls.length;
-      return join(replies.slice(next - calls.length, next));
-    });
   }
 
   /** Runs something by itself, and sends its reply or its error. */
   async #afterBatch(run: () => Promise<Reply | undefined>, isWrite = false): Promise<void> {
     await this.flush();
+    if (this.#output.isDropped()) return;
     const startedMs = this.#parts.env.clock.monotonicMs();
     const reply = await run().catch((error: unknown) => {
       if (this.#transaction) this.#transaction.hasFailed = true;
@@ -155,45 +166,59 @@ export class Session {
     }
     const command = CONNECTION_COMMANDS.get(name);
     if (!command && !["multi", "exec", "discard", "reset"].includes(name)) throw unsupported(name, words);
+    if (name === "exec") return this.#execute(words);
     checkArity(name, words, command?.arity ?? 1);
     if (name === "reset") {
       this.#transaction = null;
       client.reset();
       return { status: "RESET" };
     }
-    if (!command?.isLogin) client.admit(words, null);
+    // If a rate limit refused MULTI, the commands after it would run one by one.
+    if (command ? !command.isLogin : client.needsLogin) client.admit(words, null);
     if (!command) return this.#controlTransaction(name);
     if (this.#transaction && !command.isInert) fail(`${name.toUpperCase()} can't be in a transaction`);
-    const running = (async (): Promise<Reply> => command.run(words.slice(1), client, this.#parts.server))();
+    const running = (async (): Promise<Reply> =>
+      command.run(words.slice(1), client, this.#parts.server, this.#output.hold))();
     if (!this.#transaction) return running;
     const reply = await running.catch((error: unknown) => errorReply(error, this.#parts.env));
     return this.#queue({ calls: [], isWrite: false, isAtomic: false, join: () => reply }, words);
   }
 
-  async #controlTransaction(name: string): Promise<Reply> {
+  #controlTransaction(name: string): Reply {
+    if (name === "multi" && this.#transaction) fail("Command 'multi' not allowed inside a transaction");
+    if (name === "discard" && !this.#transaction) fail("DISCARD without MULTI");
+    this.#transaction = name === "multi" ? { plans: [], calls: 0, bytes: 0, hasFailed: false } : null;
+    return OK;
+  }
+
+  /** EXEC ends the transaction even if it is refused: clients don't send DISCARD after it. */
+  async #execute(words: Words): Promise<Reply> {
     const transaction = this.#transaction;
-    if (name === "multi") {
-      if (transaction) fail("Command 'multi' not allowed inside a transaction");
-      this.#transaction = { plans: [], calls: 0, bytes: 0, hasFailed: false };
-      return OK;
-    }
-    if (!transaction) fail(`${name.toUpperCase()} without MULTI`);
     this.#transaction = null;
-    if (name === "discard") return OK;
+    if (words.length > 1) throw new ReplyError(`EXECABORT Transaction discarded because of: ${arityProblem("exec")}`);
+    this.#client.admit(words, null);
+    if (!transaction) fail("EXEC without MULTI");
     if (transaction.hasFailed) throw new ReplyError("EXECABORT Transaction discarded because of previous errors.");
+    const replies: Reply[] = [];
+    this.#batchBytes = transaction.bytes;
     // Reads go through the writer, too, so that they see the transaction's writes and no others.
-    return this.#run(transaction.plans, { isWrite: true, isAtomic: true });
+    await this.#run(transaction.plans, { isWrite: true, isAtomic: true }, (reply) => replies.push(reply)).finally(
+      () => {
+        this.#batchBytes = 0;
+      },
+    );
+    return replies;
   }
 
   #queue(plan: Plan, words: Words): Reply {
     const transaction = this.#transaction as Transaction;
     const { bodyBytes } = this.#parts.config.limits;
     if (transaction.calls + Math.max(1, plan.calls.length) > MAX_GROUP) throw tooManyKeys();
-    if (transaction.bytes + bytesOf(words) > bodyBytes)
+    if (transaction.bytes + sizeOfWords(words) > bodyBytes)
       fail(`a transaction has at most ${bodyBytes} bytes (limits.body_bytes)`);
     transaction.plans.push(plan);
     transaction.calls += Math.max(1, plan.calls.length);
-    transaction.bytes += bytesOf(words);
+    transaction.bytes += sizeOfWords(words);
     return { status: "QUEUED" };
   }
 
@@ -204,10 +229,6 @@ export class Session {
     this.#output.send(reply);
     if (isError(reply) && !this.#client.staysAfter(reply.error, method)) this.#output.close();
   }
-}
-
-function bytesOf(words: Words): number {
-  return words.reduce((sum, { length }) => sum + length + WORD_BYTES, 0);
 }
 
 function tooManyKeys(): ReplyError {

@@ -5,17 +5,34 @@ import type { Reply } from "./replies.ts";
 
 // The operations by which a node sends calls to a holder of their shard. Every member serves them, whether or not its own port is open.
 
-const calls = z.array(z.object({ name: z.string(), key: z.string(), args: z.array(z.string()) })).min(1);
+// Binary strings travel in base64. As JSON they could grow sixfold, and exceed the largest message between nodes.
+const binary = z.string().transform((base64) => Buffer.from(base64, "base64").toString("latin1"));
+const calls = z.array(z.object({ name: z.string(), key: z.string(), args: z.array(binary) })).min(1);
 const input = z.object({ bucket: z.string(), calls, isAtomic: z.boolean(), needsMajority: z.boolean() });
 const reply: z.ZodType<Reply> = z.lazy(() =>
   z.union([
-    z.union([z.null(), z.string(), z.number(), z.array(reply)]),
-    z.object({ integer: z.string() }),
-    z.object({ status: z.string() }),
-    z.object({ error: z.string() }),
-    z.object({ set: z.array(z.string()) }),
+    z.union([z.null(), binary, z.number(), z.array(reply)]),
+    z.object({ integer: binary }),
+    z.object({ status: binary }),
+    z.object({ error: binary }),
+    z.object({ set: z.array(binary) }),
     z.object({ map: z.array(reply) }),
   ]),
+);
+
+function inBase64(value: unknown): unknown {
+  if (typeof value === "string") return Buffer.from(value, "latin1").toString("base64");
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(inBase64);
+  return Object.fromEntries(Object.entries(value).map(([name, member]) => [name, inBase64(member)]));
+}
+
+const CODEC = jsonCodec<ShardCalls, Reply[]>(
+  {
+    ...asIs<ShardCalls>(input),
+    encode: (request) => ({ ...request, calls: request.calls.map((call) => ({ ...call, args: inBase64(call.args) })) }),
+  },
+  { ...asIs(z.array(reply).min(1)), encode: inBase64 },
 );
 
 /** A node loads the commands when it first needs them. */
@@ -25,7 +42,7 @@ function opOf(name: string, run: "runReads" | "runWrites"): ShardOp<ShardCalls, 
   return {
     name,
     isRead: run === "runReads",
-    codec: jsonCodec(asIs<ShardCalls>(input), asIs(z.array(reply))),
+    codec: CODEC,
     run: (local, context, request) =>
       holder?.[run](local, context, request) ?? loadCommands().then((loaded) => loaded[run](local, context, request)),
   };

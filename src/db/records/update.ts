@@ -3,6 +3,7 @@ import type { Policy } from "../../core/conflicts/policy.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { needsLevel } from "../../core/metadata/state.ts";
 import { type CurrentRecord, RefusedItem, type WriteRequest, type WriteResult } from "../../replica/api.ts";
+import { Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
 import { writeLevel } from "../consistency/levels.ts";
@@ -64,12 +65,24 @@ export interface UpdateResults {
   readonly unmet: Error | undefined;
 }
 
+/** How many records of a shard `readState` loads at once. Each may have megabytes, and pipelines of many clients ask for thousands. */
+const LOADS_MAX = 32;
+const loads = new WeakMap<LocalShard["replica"], Semaphore>();
+
+function loadsOf({ replica }: LocalShard): Semaphore {
+  const known = loads.get(replica);
+  if (known) return known;
+  const semaphore = new Semaphore(LOADS_MAX);
+  loads.set(replica, semaphore);
+  return semaphore;
+}
+
 /** Reads a record at the bucket's consistency level, without the tokens and tags of a full read. */
 export async function readState(local: LocalShard, context: Context, key: RowKey): Promise<RecordState> {
   context.caller.mustRecord("read", key.bucket, key.key);
   if (!isReadable(local)) await mustBeReadable(local);
   if (!isPlain(local, context, key.bucket)) await meetSession(local, context, placeOf(local, key));
-  const { row, expiresMs } = await local.replica.read(key);
+  const { row, expiresMs } = await loadsOf(local).run(() => local.replica.read(key));
   return {
     row,
     expiresMs,

@@ -171,6 +171,8 @@ export interface StreamHandlers {
   onData(bytes: Uint8Array): void;
   /** Called when `queuedBytes` is back at zero. */
   onDrain?(): void;
+  /** Called if a client of the Redis port has ended only its own side. The stream then stays open for writes until `close`. */
+  onEnd?(): void;
   onClose(reason: string): void;
 }
 

@@ -63,6 +63,7 @@ export class ShapedStream implements Stream {
       onDrain: () => {
         if (this.#reason === undefined && this.queuedBytes === 0) handlers.onDrain?.();
       },
+      ...(handlers.onEnd && { onEnd: () => handlers.onEnd?.() }),
       onClose: (reason) => {
         this.#outgoing = [];
         this.#outgoingBytes = 0;

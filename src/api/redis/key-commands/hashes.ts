@@ -15,7 +15,7 @@ import {
   removal,
   VALUE_FIELD,
 } from "../layout.ts";
-import { binaryOfText, OK, type Reply } from "../replies.ts";
+import { binaryOfText, OK, REPLY_BYTES_MAX, type Reply, sizeOf } from "../replies.ts";
 import { cursorOf, scanOptionsOf } from "../scan-options.ts";
 import { type KeyCommands, reading, type Step, writing } from "./step.ts";
 import { sumOf } from "./strings.ts";
@@ -24,13 +24,13 @@ import { sumOf } from "./strings.ts";
 
 export const HASH_COMMANDS: KeyCommands = {
   hget: reading(3, (record, [field = ""]) => valueAt(record, fieldOf(field))),
-  hmget: reading(-3, (record, fields) => fields.map((field) => valueAt(record, fieldOf(field)))),
+  hmget: reading(-3, valuesAt),
   hexists: reading(3, (record, [field = ""]) => Number(valueAt(record, fieldOf(field)) !== null)),
   hstrlen: reading(3, (record, [field = ""]) => valueAt(record, fieldOf(field))?.length ?? 0),
   hgetall: reading(2, (record) => ({ map: entriesOf(record).flat() })),
-  hkeys: reading(2, (record) => entriesOf(record).map(([field]) => field)),
+  hkeys: reading(2, (record) => [...fieldsIn(record)].sort().map(binaryOfText)),
   hvals: reading(2, (record) => entriesOf(record).map(([, value]) => value)),
-  hlen: reading(2, (record) => entriesOf(record).length),
+  hlen: reading(2, (record) => fieldsIn(record).size),
   hscan: reading(-3, scan),
   hset: writing(-4, (pairs, name) => setFields(pairs, name, (added) => added)),
   hmset: writing(-4, (pairs, name) => setFields(pairs, name, () => OK)),
@@ -77,14 +77,31 @@ function valueAt(record: RecordState, field: string): string | null {
   return fieldValueOf(cellsAt(record, field), cellsAt(record, COUNT_PREFIX + field), record.policy);
 }
 
+/** A short command can ask for a large value many times. */
+function valuesAt(record: RecordState, fields: Words): Reply {
+  let bytes = 0;
+  return fields.map((field) => {
+    const value = valueAt(record, fieldOf(field));
+    bytes += sizeOf(value);
+    return bytes > REPLY_BYTES_MAX ? fail(`the reply to HMGET has at most ${REPLY_BYTES_MAX} bytes`) : value;
+  });
+}
+
+/** Throws WRONGTYPE. */
+function fieldsIn(record: RecordState): Set<string> {
+  const fields = new Set<string>();
+  for (const { path } of exists(record, "hash") ? record.row.cells.values() : []) {
+    const [name] = path;
+    if (name !== undefined) fields.add(name.startsWith(COUNT_PREFIX) ? name.slice(COUNT_PREFIX.length) : name);
+  }
+  return fields;
+}
+
 function entriesOf(record: RecordState): [field: string, value: string][] {
-  if (!exists(record, "hash")) return [];
+  const fields = fieldsIn(record);
   const inFields = [...record.row.cells.values()].filter(({ path }) => path.length > 0);
   const cells = new Map(fieldsOf(inFields, 0));
-  const fields = new Set(
-    [...cells.keys()].map((name) => (name.startsWith(COUNT_PREFIX) ? name.slice(COUNT_PREFIX.length) : name)),
-  );
-  return [...fields].map((field) => {
+  return [...fields].sort().map((field) => {
     const value = fieldValueOf(cells.get(field) ?? [], cells.get(COUNT_PREFIX + field) ?? [], record.policy);
     return [binaryOfText(field), value ?? ""];
   });

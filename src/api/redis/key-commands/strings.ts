@@ -34,6 +34,7 @@ export const STRING_COMMANDS: KeyCommands = {
   get: reading(2, stringOf),
   strlen: reading(2, (record) => stringOf(record)?.length ?? 0),
   getrange: reading(4, rangeOf),
+  substr: reading(4, rangeOf),
   set: writing(-3, ([value = "", ...options], name) => set(value, optionsOf(options, SET_OPTIONS, name))),
   setnx: writing(3, ([value = ""]) => set(value, { flags: new Set(["nx"]) }, [1, 0])),
   getset: writing(3, ([value = ""]) => set(value, { flags: new Set(["get"]) })),
@@ -102,8 +103,9 @@ function getAndExpire({ flags, expiry }: Options): Step {
     setsTtl: expiry !== undefined,
     showsValue: true,
     decide(record) {
+      const ttlMs = expiry && ttlMsOf(expiry, record.nowMs);
       const reply = stringOf(record);
-      if (reply !== null && expiry) return { reply, change: expiring(ttlMsOf(expiry, record.nowMs)) };
+      if (reply !== null && ttlMs !== undefined) return { reply, change: expiring(ttlMs) };
       return flags.has("persist") && record.expiresMs !== undefined ? { reply, change: expiring(null) } : { reply };
     },
   };

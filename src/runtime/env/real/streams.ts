@@ -151,6 +151,7 @@ export class RealStream implements Stream {
     );
     socket.on("end", () => {
       if (this.#reason !== undefined) return; // our own FIN was first: let it be delivered
+      if (this.#handlers?.onEnd) return this.#handlers.onEnd();
       this.#end("closed by the other side");
       socket.destroy(); // the peer won't read what is still queued
     });

@@ -1,0 +1,317 @@
+import { describe, expect, it } from "vitest";
+import { CommandReader } from "../../../src/api/redis/command-reader.ts";
+import { globOf } from "../../../src/api/redis/glob.ts";
+import { Keyspace, type Scope } from "../../../src/api/redis/keyspace.ts";
+import { seededRng } from "../../../src/core/kernel/rng.ts";
+import type { Config } from "../../../src/runtime/config/types.ts";
+import { settingsOf } from "../../runtime/config/settings-of.ts";
+import { DISK_TOKEN, type SimCluster, type SimClusterOptions } from "../../sim/cluster.ts";
+import { nodesIn, setHome } from "../../sim/homes.ts";
+import { connect, ONE_NODE, withRedis } from "./cluster.ts";
+import { encodeCommand } from "./resp.ts";
+
+const MIB = 2 ** 20;
+const LARGE = "v".repeat(MIB);
+const raw = (text: string): Buffer => Buffer.from(text, "latin1");
+const times = <T>(length: number, item: T): T[] => Array.from({ length }, () => item);
+const numbers = (length: number): string[] => Array.from({ length }, (_, n) => `${n}`);
+
+/** @param run also gets the reasons for which the node has closed connections */
+function withNode(
+  run: (c: SimCluster, closed: readonly string[]) => Promise<void>,
+  limits: Partial<Config["limits"]> = {},
+  options: Partial<SimClusterOptions> = {},
+): Promise<void> {
+  const closed: string[] = [];
+  const config = (base: Config): Config => ({
+    ...base,
+    settings: settingsOf({ "redis.bind": `${base.client.bind.host}:6379` }),
+    limits: {
+      ...base.limits,
+      valueBytes: MIB,
+      rowBytes: 4 * MIB,
+      bodyBytes: 16 * MIB,
+      opsPerRequest: 1_000,
+      ...limits,
+    },
+  });
+  const onLog = (line: object): void =>
+    void (JSON.stringify(line).includes("redis.closed") && closed.push(JSON.stringify(line)));
+  return withRedis((c) => run(c, closed), {}, { ...ONE_NODE, config, onLog, ...options });
+}
+
+async function closes(c: SimCluster, client: { readonly isClosed: boolean }): Promise<void> {
+  await c.until(() => client.isClosed, 1_000, "the node closes the connection");
+}
+
+describe("input", () => {
+  it("that is too large is refused before it has arrived, after the commands before it", () =>
+    withNode(async (c) => {
+      const inputs: [string, RegExp][] = [
+        [`*2\r\n$4\r\nECHO\r\n$${16 * MIB}\r\n`, /a command has at most 16777216 bytes/],
+        [`*${MIB + 1}\r\n`, /a command has at most 16777216 bytes/],
+        [`*${"1".repeat(24)}`, /invalid multibulk length/],
+        [`*1\r\n$${"1".repeat(24)}`, /invalid bulk length/],
+        ["x".repeat(65_537), /too big inline request/],
+      ];
+      for (const [at, [input, error]] of inputs.entries()) {
+        const client = await connect(c, "eu");
+        const replies = await Promise.all([client.send("INCR n"), client.sendBytes(raw(input))]);
+        expect(replies).toEqual([at + 1, expect.stringMatching(error)]);
+        await closes(c, client);
+      }
+      expect(await (await connect(c, "eu")).sendBytes(raw(`ECHO ${"x".repeat(65_531)}\n`))).toHaveLength(65_531);
+    }));
+
+  it("before a login has at most 32 KiB, and 10 s", () =>
+    withNode(
+      async (c) => {
+        const [eager, idle, member] = [await connect(c, "eu"), await connect(c, "eu"), await connect(c, "eu")];
+        expect(await eager.sendBytes(raw("*2\r\n$4\r\nAUTH\r\n$32768\r\n"))).toMatch(/at most 32768 bytes/);
+        expect(await member.pipeline(["AUTH", DISK_TOKEN], ["SET", "k", LARGE])).toEqual(["+OK", "+OK"]);
+        await c.kernel.sleep(9_000);
+        expect(idle.isClosed).toBe(false);
+        await c.kernel.sleep(1_100);
+        expect([eager.isClosed, idle.isClosed, member.isClosed]).toEqual([true, true, false]);
+      },
+      {},
+      { secured: true },
+    ));
+
+  it("byte by byte takes about as much memory as it has bytes", () => {
+    const reader = new CommandReader();
+    const input = encodeCommand(["SET", "k", "v".repeat(200_000)]);
+    const sizes = new Set<number>();
+    for (const byte of input.subarray(0, -1)) {
+      reader.push(Uint8Array.of(byte));
+      if (reader.next(MIB)) throw new Error("the command is not complete");
+      sizes.add(reader.bytes);
+    }
+    // Each new size is a copy of the buffer.
+    expect(sizes.size).toBeLessThan(100);
+    expect(reader.bytes).toBeLessThan(2 * input.length);
+    reader.push(input.subarray(-1));
+    expect(reader.next(MIB)?.[2]).toHaveLength(200_000);
+    expect(reader.bytes).toBe(0);
+  });
+
+  it("with many stars in a pattern is matched without backtracking", () => {
+    const { matches } = globOf(`${"*a".repeat(127)}*b`);
+    expect([matches("a".repeat(1_024)), matches(`${"a".repeat(1_023)}b`)]).toEqual([false, true]);
+  });
+});
+
+it("a command is served at each limit, and refused above it", () =>
+  withNode(async (c) => {
+    const client = await connect(c, "eu");
+    await client.pipeline(["HSET", "large", "f", LARGE], ["HSET", "hash", "f", "v"]);
+    const limits: [limit: number, commandOf: (size: number) => string[], error: RegExp][] = [
+      [10_000, (n) => ["EXISTS", ...times(n, "k")], /at most 10000 keys/],
+      [10_000, (n) => ["HMGET", "hash", ...numbers(n)], /at most 10000 arguments/],
+      [10_000, (n) => ["SADD", "set", ...numbers(n)], /at most 10000 arguments/],
+      [1_000, (n) => ["HSET", "hash", ...numbers(2 * n)], /too-many-ops/],
+      [256, (n) => ["MSET", ...numbers(2 * n)], /at most 256 commands or keys/],
+      [256, (n) => ["KEYS", "*".repeat(n)], /at most 256 bytes from its first wildcard/],
+      [4_096, (n) => ["HSCAN", "hash", "0", "MATCH", "x".repeat(n)], /a pattern has at most 4096 bytes/],
+      [1_024, (n) => ["CLIENT", "SETNAME", "x".repeat(n)], /at most 1024 bytes/],
+      [15, (n) => ["SELECT", `${n}`], /DB index is out of range/],
+    ];
+    expect(await client.send(["HMGET", "large", ...times(10_000, "f")])).toMatch(/HMGET has at most 16777216 bytes/);
+    for (const [limit, commandOf, error] of limits) {
+      expect(await client.send(commandOf(limit + 1))).toMatch(error);
+      expect(String(await client.send(commandOf(limit)))).not.toMatch(/^-/);
+    }
+  }));
+
+describe("in a database without an end", () => {
+  /** Each page has one key. */
+  function endless(): { keyspace: Keyspace; scope: Scope; limits: number[] } {
+    const limits: number[] = [];
+    const scan = async (_: unknown, { limit }: { limit: number }) => {
+      limits.push(limit);
+      return { items: [{ text: '{"key":"k"}' }], cursor: "more" };
+    };
+    const db = { ranges: { scan }, router: { everywhere: { env: { rng: seededRng(1) } } } };
+    return { keyspace: new Keyspace(db as never), scope: { bucket: "redis" } as Scope, limits };
+  }
+
+  it("SCAN looks at 1,000 keys at a time, and a node remembers 10,000 cursors", async () => {
+    const { keyspace, scope, limits } = endless();
+    const cursors: string[] = [];
+    while (cursors.length < 10_001) cursors.push(((await keyspace.scan(scope, ["0", "COUNT", "5000"])) as [string])[0]);
+    expect(new Set(limits)).toEqual(new Set([1_000]));
+    await expect(keyspace.scan(scope, cursors.slice(0, 1))).rejects.toThrow(/invalid cursor/);
+    await expect(keyspace.scan(scope, cursors.slice(1, 2))).resolves.toHaveLength(2);
+  });
+
+  it("KEYS looks at 100,000 keys, and stops when its connection is closed for its memory", async () => {
+    const { keyspace, scope, limits } = endless();
+    await expect(keyspace.keys(scope, "*", async () => true)).rejects.toThrow(/no more than 100000 keys/);
+    expect(limits.splice(0)).toEqual(times(100, 1_000));
+    await keyspace.keys(scope, "*", async (bytes) => bytes < 1_000);
+    expect(limits.length).toBeLessThan(10);
+  });
+});
+
+describe("a transaction", () => {
+  it("that never ends is refused by its commands and by its bytes, and writes nothing", () =>
+    withNode(
+      async (c) => {
+        const client = await connect(c, "eu");
+        const endless: [command: string, queued: number, error: RegExp][] = [
+          ["INCR n", 256, /at most 256 commands/],
+          ["PING", 256, /at most 256 commands/],
+          [`SET n ${"v".repeat(30_000)}`, 3, /a transaction has at most 100000 bytes/],
+        ];
+        for (const [command, queued, error] of endless) {
+          const replies = await client.pipeline("MULTI", ...times(queued + 9, command), "EXEC", "EXISTS n");
+          const refused = times(9, expect.stringMatching(error));
+          expect(replies).toEqual([
+            "+OK",
+            ...times(queued, "+QUEUED"),
+            ...refused,
+            expect.stringMatching(/^-EXECABORT/),
+            0,
+          ]);
+        }
+      },
+      { bodyBytes: 100_000 },
+    ));
+
+  it("stops reading at 16 MiB of replies, but a pipeline doesn't", () =>
+    withNode(async (c) => {
+      const client = await connect(c, "eu");
+      await client.send(["SET", "k", LARGE]);
+      expect((await client.pipeline(...times(17, "GETEX k EX 900"))).filter((value) => value !== LARGE)).toEqual([]);
+      // Small items take more memory than bytes, so this reply is short.
+      const fields = ["HMGET", "h", ...times(10_000, "f")];
+      const replies = await client.pipeline("MULTI", ...times(19, fields), "INCR n", "EXEC");
+      const last = (replies.at(-1) as unknown[]).slice(-3);
+      expect(last).toEqual([times(10_000, null), expect.stringMatching(/already have 16777216 bytes/), 1]);
+    }));
+});
+
+describe("memory", () => {
+  it("commands wait for a slow reader, who then gets all replies, also after QUIT", () =>
+    withNode(async (c, closed) => {
+      const [slow, other] = [await connect(c, "eu"), await connect(c, "eu")];
+      await other.send(["SET", "k", LARGE]);
+      slow.stream.pause(true);
+      const replies = slow.pipeline(...times(70, "GET k"), "INCR n", "QUIT", "INCR n");
+      await c.kernel.sleep(5_000);
+      expect(await other.send("GET n")).toBeNull();
+      slow.stream.pause(false);
+      expect((await replies).map((reply) => reply === LARGE || reply)).toEqual([
+        ...times(70, true),
+        1,
+        "+OK",
+        "closed",
+      ]);
+      expect([await other.send("GET n"), closed]).toEqual(["1", []]);
+    }));
+
+  it("a client may send a large pipeline before it reads", () =>
+    withNode(async (c) => {
+      const client = await connect(c, "eu");
+      client.stream.pause(true);
+      const replies = client.pipeline(...times(24, ["ECHO", LARGE]));
+      await c.until(() => client.stream.queuedBytes === 0, 60_000, "the node has accepted the pipeline");
+      client.stream.pause(false);
+      expect((await replies).filter((reply) => reply === LARGE)).toHaveLength(24);
+    }));
+
+  it("a client that never reads is closed at 64 MiB, and its other commands don't run", () =>
+    withNode(async (c, closed) => {
+      const [deaf, other] = [await connect(c, "eu"), await connect(c, "eu")];
+      await other.send(["SET", "k", LARGE]);
+      deaf.stream.pause(true);
+      void deaf.pipeline(...times(79, "GET k"), "INCR n", ...times(18, ["ECHO", LARGE]));
+      await c.until(() => closed.length > 0, 60_000, "the node closes the connection");
+      await c.kernel.sleep(1_000);
+      expect([await other.send("GET n"), closed]).toEqual([null, [expect.stringMatching(/at most 67108864 bytes/)]]);
+    }));
+
+  it("a reply of more than 64 MiB ends its connection with an error", () =>
+    withNode(async (c) => {
+      const client = await connect(c, "eu");
+      await client.pipeline(["SET", "k", LARGE], ["SADD", "s", ...numbers(1_000).map((n) => n.padEnd(1_000))]);
+      for (const [name, key] of [
+        ["MGET", "k"],
+        ["SUNION", "s"],
+      ] as const) {
+        const greedy = await connect(c, "eu");
+        const replies = await greedy.pipeline("PING", [name, ...times(10_000, key)], "INCR n");
+        expect(replies).toEqual([
+          "+PONG",
+          expect.stringMatching(/^-ERR connection closed: .* 67108864 bytes/),
+          "closed",
+        ]);
+      }
+      expect(await client.send("GET n")).toBeNull();
+    }));
+
+  it("a shard loads 32 records at once, however many clients ask", () =>
+    withNode(async (c) => {
+      const replica = c.replica("eu");
+      const read = replica.read.bind(replica);
+      let [loading, most] = [0, 0];
+      replica.read = async (key) => {
+        most = Math.max(most, ++loading);
+        await c.kernel.sleep(100);
+        loading -= 1;
+        return read(key);
+      };
+      const clients = await Promise.all(times(5, "eu").map((node) => connect(c, node)));
+      const replies = await Promise.all(clients.map((client) => client.send(["EXISTS", ...numbers(16)])));
+      expect([replies, most]).toEqual([times(5, 0), 32]);
+    }));
+
+  it("of all connections is at most 256 MiB, and the largest are closed first", () =>
+    withNode(async (c, closed) => {
+      const small = await connect(c, "eu");
+      await small.send(["SET", "k", LARGE]);
+      for (const values of [60, 50, 50, 50, 50]) {
+        expect(closed).toEqual([]);
+        const deaf = await connect(c, "eu");
+        deaf.stream.pause(true);
+        void deaf.send(["MGET", ...times(values, "k")]);
+        await c.kernel.sleep(1_000);
+      }
+      expect(closed).toEqual([expect.stringMatching(/all connections have at most 268435456 bytes/)]);
+      expect(await small.send("STRLEN k")).toBe(MIB);
+    }));
+});
+
+it("a connection counts towards limits.connections until its last command has run", () =>
+  withNode(
+    async (c) => {
+      const [staying, leaving] = [await connect(c, "eu"), await connect(c, "eu")];
+      const greeting = async () => (await connect(c, "eu")).send("PING");
+      expect(await greeting()).toBe("-ERR max number of clients reached");
+      await staying.pipeline("SET 0 v", "SET 999 v");
+      void leaving.pipeline(...times(500, ["INCR n", "GET n"]).flat(), ["DEL", ...numbers(1_000)]);
+      leaving.stream.close();
+      await c.kernel.sleep(10);
+      expect(await greeting()).toBe("-ERR max number of clients reached");
+      await c.kernel.sleep(30_000);
+      expect(await staying.pipeline("GET n", "EXISTS 0 999")).toEqual(["500", 0]);
+      expect(await greeting()).toBe("+PONG");
+    },
+    { connections: 2 },
+  ));
+
+it("large binary values travel to the holders of several shards and back", () =>
+  withNode(
+    async (c) => {
+      await setHome(c, "eu", { buckets: ["redis"], regions: { eu: 1 }, shards: 2, together: ":" });
+      const client = await connect(c, "us1");
+      const entries = numbers(12).map((n) => [`one:${n}`, n.padEnd(MIB, "\0")]);
+      expect(await client.send(["MSET", ...entries.flat()])).toBe("+OK");
+      await client.pipeline(...numbers(6).map((n) => `SET ${n} ${n}`));
+      const reads = numbers(6).flatMap((n) => [`GET one:${n}`, `GET ${n}`]);
+      const replies = (await client.pipeline(...reads)).map((value) => [String(value)[0], String(value).length]);
+      expect(replies.flat()).toEqual(numbers(6).flatMap((n) => [n, MIB, n, 1]));
+    },
+    {},
+    { nodes: nodesIn({ eu: 1, us: 1 }) },
+  ));
