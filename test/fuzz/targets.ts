@@ -18,6 +18,7 @@ import { PIECE_TARGETS } from "./targets-pieces.ts";
 import { PLANE_TARGETS } from "./targets-plane.ts";
 import { POSTGRES_TARGETS } from "./targets-postgres.ts";
 import { RAFT_TARGETS } from "./targets-raft.ts";
+import { REDIS_TARGETS } from "./targets-redis.ts";
 import { STORAGE_TARGETS } from "./targets-storage.ts";
 import { USER_TARGETS } from "./targets-users.ts";
 
@@ -39,6 +40,7 @@ export const TARGETS: readonly Target[] = [
   ...HTTP_TARGETS,
   ...JOINING_TARGETS,
   ...POSTGRES_TARGETS,
+  ...REDIS_TARGETS,
   ...BACKUP_TARGETS,
   ...GATEWAY_TARGETS,
   ...USER_TARGETS,
