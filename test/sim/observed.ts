@@ -9,6 +9,8 @@ import type { SimNode } from "./env.ts";
 
 export { DATA_DIR };
 export const SHARDS_DIR = `${DATA_DIR}/shards`;
+/** A shard has at most this many bits for its leaves. */
+export const SHARD_LEAF_BITS = 8;
 
 /** Returns a commit once its log records are on the disk. That is before its process is told, and reads see them from then on. */
 export type DurableCommit = () => Commit | undefined;

@@ -11,12 +11,9 @@ import type { SimCluster } from "./cluster.ts";
 import { HOME, type HomePlan } from "./home-plan.ts";
 import { heldAt, newestState } from "./homes.ts";
 import { type MovePlan, SUCCESSOR, WIDE } from "./move-plan.ts";
-import { DATA_DIR, SHARDS_DIR } from "./observed.ts";
+import { DATA_DIR, SHARD_LEAF_BITS, SHARDS_DIR } from "./observed.ts";
 import type { Plan } from "./plan.ts";
 import { BUCKET } from "./workload.ts";
-
-/** A shard has at most this many bits for its leaves. */
-const SHARD_LEAF_BITS = 8;
 
 /** One replica of a run, at all its nodes: a shard, or the data that every node holds. */
 export class SimReplica {

@@ -4,6 +4,7 @@ import type { ActorId } from "../../../src/core/kernel/ids.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
 import type { RowKey } from "../../../src/storage/store.ts";
 import type { KeyId } from "./history.ts";
+import { StoredRows } from "./stored-rows.ts";
 
 /** A write that was durable somewhere. */
 export interface Written {
@@ -57,6 +58,7 @@ export interface DiskState {
   /** Writes that it never had. */
   readonly missing: Set<Written>;
   readonly rows: Map<KeyId, Row>;
+  readonly stored: StoredRows;
   /** Keys in damaged leaves, known to the node or not: until they are healed, only what it answers is judged. */
   readonly damaged: Set<KeyId>;
   /** Leaves that it calls damaged ("partition leaf"): it may do so again. */
@@ -88,6 +90,7 @@ export function newDisk(): DiskState {
     appliedBits: new Map(),
     missing: new Set(),
     rows: new Map(),
+    stored: new StoredRows(),
     damaged: new Set(),
     marked: new Set(),
     doubted: new Set(),

@@ -3,7 +3,6 @@ import { ActorIndex, addedCells, decodeEntry, dotKey, EMPTY_ROW, lastSeq, leafOf
 import { equalBytes } from "../../../src/core/kernel/bytes.ts";
 import { nodeOfActor } from "../../../src/core/kernel/ids.ts";
 import { LAYOUT } from "../../../src/replica/replica.ts";
-import { isAuxRow } from "../../../src/replica/rows/aux-rows.ts";
 import { readSnapshotCheckpoint } from "../../../src/replica/rows/snapshot-checkpoint.ts";
 import { EMPTY_IMAGE } from "../../../src/storage/memory/image.ts";
 import type { StoreImage } from "../../../src/storage/memory/store.ts";
@@ -91,15 +90,13 @@ export class Ledger implements DiskObserver {
     const copied = this.#raise(node, disk, commit, risen);
     for (const partition of this.#noteCopies(disk, commit.settings)) copied.add(partition);
     for (const { partition, actor, seq } of commit.floors) setSeq(disk.floors, partition, actor, seq);
-    for (const row of commit.rows) {
-      if (isAuxRow(row)) continue;
-      const id = keyId(row);
+    for (const [id, row] of disk.stored.write(commit.rows, this.#rows)) {
       changed.add(id);
-      const after = row.body === null ? EMPTY_ROW : this.#rows.of(row.body);
+      const after = row ?? EMPTY_ROW;
       const gap = journalGap(disk, id, after, { ...commit, writes });
       if (gap.length > 0)
         this.#violations.add("journal is complete", `${id} at ${node}: ${gap} lost a conflict unrecorded`);
-      if (row.body === null) disk.rows.delete(id);
+      if (row === null) disk.rows.delete(id);
       else disk.rows.set(id, after);
     }
     for (const id of this.#noteDamage(node, disk, commit.damaged)) changed.add(id);
@@ -178,10 +175,9 @@ export class Ledger implements DiskObserver {
     disk.doubted.clear();
     disk.marked.clear();
     for (const partition of from.lostSums) disk.doubted.add(partition);
-    for (const row of from.rows.values()) {
-      if (!row.isSound) disk.damaged.add(recordId(row));
-      if (!isAuxRow(row)) disk.rows.set(keyId(row), this.#rows.of(row.body));
-    }
+    for (const row of from.rows.values()) if (!row.isSound) disk.damaged.add(recordId(row));
+    disk.stored.clear();
+    for (const [id, row] of disk.stored.write(from.rows.values(), this.#rows)) disk.rows.set(id, row ?? EMPTY_ROW);
     for (const { partition, leaf } of from.damaged.values()) {
       disk.marked.add(`${partition} ${leaf}`);
       for (const id of this.#keysIn(partition, leaf)) disk.damaged.add(id);

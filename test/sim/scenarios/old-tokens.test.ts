@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { present } from "../../../src/core/kernel/assert.ts";
 import type { ActorId } from "../../../src/core/kernel/ids.ts";
+import { LAYOUT } from "../../../src/replica/replica.ts";
 import { SimCluster } from "../cluster.ts";
 import { foldersAt, founded, sendJson, setHome } from "../homes.ts";
 import { lateEntries } from "../old-records.ts";
@@ -14,7 +15,7 @@ withRealLayout();
 
 const UP = ["eu", "us"];
 const RUNS = pastRuns(UP, 2_200, 1_200);
-const PAST = { runs: RUNS, partitions: 64 };
+const PAST = { runs: RUNS, layout: LAYOUT };
 const OLD_RUN = RUNS[1_500] as ActorId;
 
 function whileAway(run: (c: SimCluster) => Promise<void>, before?: (c: SimCluster) => Promise<void>): Promise<void> {
@@ -26,7 +27,7 @@ function whileAway(run: (c: SimCluster) => Promise<void>, before?: (c: SimCluste
     for (const name of c.names) await c.stop(name);
     for (const name of UP) {
       for (const folder of ["/data", ...foldersAt(c, name).map((shard) => `/data/shards/${shard}`)])
-        c.restoreImage(name, withPackedPast(present(c.image(name, folder), "it ran"), PAST), folder);
+        c.restoreImage(name, withPackedPast(present(c.image(name, folder), "it ran"), PAST, folder), folder);
       c.start(name);
     }
     await ready(c, UP);
