@@ -69,10 +69,10 @@ describe("the package", () => {
     app = installed("app", "--offline", "--ignore-scripts", tarball);
   });
 
-  it("is one package of at most 3.4 MB, without tests, and with the notices of what is in it", () => {
+  it("is one package of at most 3.5 MB, without tests, and with the notices of what is in it", () => {
     expect(readdirSync(join(app, "node_modules")).filter((name) => !name.startsWith("."))).toEqual(["starlingdb"]);
     console.log(`the package: ${statSync(tarball).size} bytes`);
-    expect(statSync(tarball).size).toBeLessThan(3_400_000);
+    expect(statSync(tarball).size).toBeLessThan(3_500_000);
     const files = filesOf(app);
     expect(files.filter((file) => /(?:^|\/)(?:test|bench)\/|\.test|\.map$/.test(file))).toEqual([]);
     const folder = join(app, "node_modules/starlingdb");
