@@ -1,4 +1,5 @@
 import { writeFileSync } from "node:fs";
+import { format } from "node:util";
 
 /** Writes what a run of vitest came to into the file that CI_COUNTS names, for summary.mjs: what ran and what was skipped, the
  *  wall time and CPU time of each file, and what failed with its first reason. What failed outside of tests counts too: a file or a hook
@@ -39,7 +40,7 @@ function timeOf({ collectDuration, duration }) {
 function line(entity, [error]) {
   const file = entity.module?.relativeModuleId ?? entity.relativeModuleId;
   // A message shortens what was found, as to `[ Array(1) ]`, and the end of the output may be all that a reader has of a run.
-  const found = error?.actual === undefined ? "" : `; found ${String(error.actual).replaceAll(/\s+/g, " ")}`;
+  const found = error?.actual === undefined ? "" : `; found ${format("%s", error.actual).replaceAll(/\s+/g, " ")}`;
   const place = error?.stacks?.find((frame) => frame.file.endsWith(file));
   return `${file}${place ? `:${place.line}` : ""} ${entity.fullName ?? ""}: ${error?.message}${found}`;
 }

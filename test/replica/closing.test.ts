@@ -32,6 +32,7 @@ describe("a node that stops", () => {
       await expect(expectAllFree(node.env)).rejects.toThrow("in use");
       // What it knows of its cluster is kept by then: the last save is the next commit.
       await kernel.sleep(10_000);
+      await running.replica.write(put("k", "v"));
       node.disk.failNextCommit("data");
       await expect(running.stop()).rejects.toThrow("this node's storage failed");
       expect(failed).toMatch(/unknown state after a failed commit .*fsync failed.*so this node stops/);
@@ -41,12 +42,17 @@ describe("a node that stops", () => {
 
   it("closes everything when it never came up, and says why it did not", async () => {
     const { kernel, node, config } = aNode(2);
+    const openStore = async (dir: string) => {
+      const store = await node.env.disk.openStore(dir);
+      const close = store.close.bind(store);
+      return Object.assign(store, { close: () => close().then(() => Promise.reject(new Error("the store failed"))) });
+    };
     await kernel.run(async () => {
       await node.env.network.bindDatagrams(config.gossip.bind, () => {});
-      node.disk.failNextCommit("data");
-      const problems: unknown = await startNode(config, node.env).catch((error: unknown) => error);
+      const env = { ...node.env, disk: { ...node.env.disk, openStore } };
+      const problems: unknown = await startNode(config, env).catch((error: unknown) => error);
       expect(problems).toBeInstanceOf(AggregateError);
-      expect(String(problems)).toMatch(/in use.*; then: this node's storage failed/);
+      expect(String(problems)).toMatch(/in use.*; then: the store failed/);
       await (await node.env.disk.openStore("/data")).close();
     });
   });
