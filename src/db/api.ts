@@ -100,7 +100,6 @@ export {
   type WriteResult,
   type Writer,
 } from "./rows/rows.ts";
-export { COUNT_PREFIX } from "./rules/fields.ts";
 export { vetSchema } from "./schemas/compile.ts";
 export { parseExact, textAt } from "./schemas/exact-values.ts";
 export { newerFeatureIn } from "./schemas/newer-features.ts";

@@ -70,6 +70,7 @@ describe("an import that writes nothing", () => {
     ["--format consul", "[]", "no record"],
     ["--format firebase", "{}", "no record"],
     ["--format redis", '{"db":0,"key":"k","type":"string","value":"v","ttl":-2}', "have expired"],
+    ["--format redis", '{"db":0,"key":"k","type":"hash","value":{"$value":"5"}}', "are reserved for numbers"],
     ["--format couchdb", '[{"_id":"a","_rev":"2-a","_deleted":true}]', "no record"],
     ["--records data", '{"data":{},"other":1}', "no record"],
   ])("fails with %s for %s, also in a dry run", async (options, content, reason) => {

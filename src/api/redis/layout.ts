@@ -10,7 +10,8 @@ import type { Policy } from "../../core/conflicts/policy.ts";
 import { placeOf, projectSlot, typeAt, typeShown } from "../../core/conflicts/projection.ts";
 import { leading, showRegister } from "../../core/conflicts/resolution-rules.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
-import { BYTES_TYPE, COUNT_PREFIX, forReaders, type RecordState, shownView, toJson } from "../../db/api.ts";
+import { COUNT_FIELD, VALUE_FIELD } from "../../core/kernel/redis-fields.ts";
+import { BYTES_TYPE, forReaders, type RecordState, shownView, toJson } from "../../db/api.ts";
 import { integerIn } from "./arguments.ts";
 import { binaryOf, binaryOfText, bytesOf, ReplyError, textOf } from "./replies.ts";
 
@@ -23,10 +24,6 @@ import { binaryOf, binaryOfText, bytesOf, ReplyError, textOf } from "./replies.t
 //   a hash's field   {"age": "5", "$count:age": 2}
 //
 // A number that was only ever incremented is a plain counter.
-
-export const VALUE_FIELD = "$value";
-export const COUNT_FIELD = "$count";
-export { COUNT_PREFIX };
 
 export type Kind = "none" | "string" | "hash" | "set" | "document";
 

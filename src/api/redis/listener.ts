@@ -4,7 +4,6 @@ import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
 import { type ConnectionParts, RedisConnection } from "./connection.ts";
 import { Keyspace } from "./keyspace.ts";
-import { loadCommands } from "./shard-ops.ts";
 
 // Accepts connections, and limits their number and their memory together.
 
@@ -15,7 +14,6 @@ const ALL_BYTES_MAX = 256 * 2 ** 20;
 /** Opens the port, and returns what closes it. */
 export async function listen(parts: GatewayParts, bind: Address): Promise<Closer> {
   const { env, config, db, version } = parts;
-  await loadCommands();
   const connections = new Set<RedisConnection>();
   const bytesMax = Math.min(ALL_BYTES_MAX, Math.floor((env.heapBytes ?? Number.POSITIVE_INFINITY) * HEAP_SHARE));
   let [bytes, accepted, isEvicting] = [0, 0, false];

@@ -1,6 +1,6 @@
 import type { Closer } from "../../storage/close-all.ts";
 import type { GatewayParts } from "../gateway/gateway.ts";
-import { READS, WRITES } from "./shard-ops.ts";
+import { loadCommands, READS, WRITES } from "./shard-ops.ts";
 
 // The Redis protocol, for sessions, caches and counters. A command takes this path:
 //
@@ -8,12 +8,21 @@ import { READS, WRITES } from "./shard-ops.ts";
 //
 // layout.ts says how Redis' values are stored as records.
 
+let listener: typeof import("./listener.ts") | undefined;
+
+/** Only a node with a Redis port loads the listener. A simulation calls this first, because its virtual time doesn't wait for files. */
+export async function loadListener(): Promise<NonNullable<typeof listener>> {
+  await loadCommands();
+  listener ??= await import("./listener.ts");
+  return listener;
+}
+
 /** Serves the calls of other nodes, and returns the function that opens this node's port, if `redis.bind` is set. */
 export function serveRedis(parts: GatewayParts): (closers: Closer[]) => Promise<void> {
   parts.db.router.serve(READS);
   parts.db.router.serve(WRITES);
   return async (closers) => {
     const bind = parts.config.settings["redis.bind"];
-    if (bind) closers.push(await (await import("./listener.ts")).listen(parts, bind));
+    if (bind) closers.push(await (await loadListener()).listen(parts, bind));
   };
 }

@@ -1,5 +1,6 @@
 import { type Cell, type Row, startsWith } from "../../../crdt/index.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
+import { COUNT_PREFIX } from "../../core/kernel/redis-fields.ts";
 import { UNCHANGED } from "../../core/metadata/field-rules.ts";
 import type { FilledField } from "../../security/auth/key-rules.ts";
 import type { WriteRule } from "../../security/auth/principal.ts";
@@ -9,9 +10,7 @@ import { type ReadMembers, valuesAt } from "./field-values.ts";
 // value is gone once the write's own values win. In a map, writing an equal value is also a change: the new value would outlast a
 // concurrent removal, and win against a concurrent change.
 
-/** Comes before a field's name in the name of a counter that Redis clients read as a part of that field (api/redis/layout.ts). */
-export const COUNT_PREFIX = "$count:";
-
+/** A rule on a field also guards the counter that Redis clients read as a part of the field. */
 function guardedPaths(rule: FilledField): { readonly rule: FilledField; readonly path: readonly string[] }[] {
   return [rule.field, COUNT_PREFIX + rule.field].map((field) => ({ rule, path: field.split(".") }));
 }

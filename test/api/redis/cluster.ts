@@ -1,10 +1,13 @@
 import { IDS_LEVEL } from "../../../crdt/index.ts";
+import { loadListener } from "../../../src/api/redis/redis.ts";
 import type { Stream } from "../../../src/runtime/env/env.ts";
 import type { SimCluster, SimClusterOptions } from "../../sim/cluster.ts";
 import { type Settings, withPorts } from "../gateway/ports.ts";
 import { Conversation } from "./resp.ts";
 
 // Simulated clusters with a Redis port at each node.
+
+await loadListener();
 
 const PORT = 6379;
 

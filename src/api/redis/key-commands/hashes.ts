@@ -1,20 +1,10 @@
 import type { Op } from "../../../../crdt/index.ts";
 import { fieldsOf } from "../../../core/conflicts/projection.ts";
+import { COUNT_PREFIX, isReservedField, RESERVED_FIELDS } from "../../../core/kernel/redis-fields.ts";
 import type { RecordState } from "../../../db/api.ts";
 import { fail, integerOf, nameOf, wrongArity } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
-import {
-  assignment,
-  COUNT_FIELD,
-  COUNT_PREFIX,
-  cellsAt,
-  exists,
-  fieldValueOf,
-  increment,
-  isRegister,
-  removal,
-  VALUE_FIELD,
-} from "../layout.ts";
+import { assignment, cellsAt, exists, fieldValueOf, increment, isRegister, removal } from "../layout.ts";
 import { binaryOfText, OK, REPLY_BYTES_MAX, type Reply, sizeOf } from "../replies.ts";
 import { cursorOf, scanOptionsOf } from "../scan-options.ts";
 import { type KeyCommands, reading, type Step, writing } from "./step.ts";
@@ -65,10 +55,7 @@ export const HASH_COMMANDS: KeyCommands = {
 
 function fieldOf(binary: string): string {
   const field = nameOf(binary, "the name of a field");
-  const isReserved = field === VALUE_FIELD || field === COUNT_FIELD || field.startsWith(COUNT_PREFIX);
-  return isReserved
-    ? fail(`the fields ${VALUE_FIELD}, ${COUNT_FIELD} and ${COUNT_PREFIX}* are reserved for numbers`)
-    : field;
+  return isReservedField(field) ? fail(RESERVED_FIELDS) : field;
 }
 
 /** Throws WRONGTYPE. */

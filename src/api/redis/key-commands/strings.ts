@@ -1,4 +1,5 @@
 import type { Op } from "../../../../crdt/index.ts";
+import { COUNT_FIELD, VALUE_FIELD } from "../../../core/kernel/redis-fields.ts";
 import type { RecordChange, RecordState } from "../../../db/api.ts";
 import {
   type Expiry,
@@ -14,16 +15,7 @@ import {
   ttlMsOf,
 } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
-import {
-  assignment,
-  COUNT_FIELD,
-  cellsAtKey,
-  increment,
-  isRegister,
-  removal,
-  stringOf,
-  VALUE_FIELD,
-} from "../layout.ts";
+import { assignment, cellsAtKey, increment, isRegister, removal, stringOf } from "../layout.ts";
 import { OK, type Reply } from "../replies.ts";
 import { expiring } from "./keys.ts";
 import { type KeyCommands, reading, type Step, writing } from "./step.ts";

@@ -1,4 +1,5 @@
 import { isUtf8 } from "node:buffer";
+import { isReservedField, RESERVED_FIELDS } from "../../../core/kernel/redis-fields.ts";
 import { digitsOf } from "../../framework/exact-json.ts";
 import { EACH_OBJECT, valuesIn } from "../json.ts";
 import type { TextLine } from "../lines.ts";
@@ -111,6 +112,7 @@ function fieldsFrom(key: string, items: readonly Buffer[], read: (bytes: Buffer)
   for (let at = 0; at + 1 < items.length; at += 2) {
     const [name, value] = [items[at] as Buffer, items[at + 1] as Buffer];
     if (!isUtf8(name)) throw new InvalidRecord("the name of a field or member is not UTF-8 text", key);
+    if (isReservedField(name.toString())) throw new InvalidRecord(RESERVED_FIELDS, key);
     fields.push([name.toString(), read(value)]);
   }
   return Object.fromEntries(fields);
