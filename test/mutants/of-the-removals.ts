@@ -57,8 +57,7 @@ export const ofTheRemovals: readonly Mutant[] = [
     "if (!this.#isEverywhere(round.vectors)) return POLL_MS;",
     "",
   ]),
-  // Only a third owner can get the removal of a tombstone before that of what it hid, and schedules have two nodes.
-  collection("collected-in-one-round", by("deletes", /what it hid/), [
+  collection("collected-in-one-round", written(/collected-in-one-round$/), [
     "{ idle, vectors: this.#vectors() }",
     "{ idle, vectors: round.vectors }",
   ]),

@@ -1,5 +1,6 @@
 import type { Edit } from "../../../src/client/offline/device.ts";
-import { InputError } from "../../../src/core/kernel/assert.ts";
+import { InputError, present } from "../../../src/core/kernel/assert.ts";
+import { nodeOfActor } from "../../../src/core/kernel/ids.ts";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
 import type { SimCluster } from "../cluster.ts";
@@ -24,17 +25,29 @@ import {
   type Write,
 } from "./oracle.ts";
 
-// Runs a schedule with two real nodes and two real offline clients, and compares each step with the oracle. Devices are offline
+// Runs a schedule with two or three real nodes and two real offline clients, and compares each step with the oracle. Devices are offline
 // between their steps, and nodes that reach each other converge between steps. So the schedule knows what each of them has.
 
 export const NODES = ["eu1", "us1"] as const;
-type Node = (typeof NODES)[number];
+/** For schedules without moves, restores and lost disks. Devices don't connect to the third node. */
+export const THREE_NODES = [...NODES, "ap1"] as const;
+type Node = (typeof THREE_NODES)[number];
 /** These lie in different shards of most homes. */
 export const KEYS = ["dev-page-1", "dev-page-2", "dev-page-3"] as const;
 export type Key = (typeof KEYS)[number];
 
 export interface Step {
-  readonly kind: "edit" | "online" | "sync" | "follow" | "silence" | "again" | "dismiss" | Fault;
+  readonly kind:
+    | "edit"
+    | "online"
+    | "sync"
+    | "follow"
+    | "silence"
+    | "again"
+    | "dismiss"
+    | "isolate"
+    | "overtake"
+    | Fault;
   readonly device: 0 | 1;
   readonly node: Node;
   /** For `edit` and `online`. */
@@ -60,6 +73,8 @@ const REASONS: readonly (readonly [RegExp, Reason])[] = [
   [/has lost or rewritten values/, "lost"],
   [/^seen-not-here/, "older-stock"],
 ];
+
+const regionOf = (node: Node): string => node.slice(0, -1);
 
 type Histories = Record<Key, Set<Taking>>;
 const historiesOf = (...all: Histories[]): Histories =>
@@ -90,21 +105,27 @@ interface Device {
 export class RuleBroken extends Error {}
 
 /** Resolves with how often each kind of step and of refusal has occurred. Rejects with RuleBroken, whose message has the steps. */
-export async function runSteps(seed: number, stepsOf: (rng: Rng) => Iterable<Step>): Promise<Map<string, number>> {
+export async function runSteps(
+  seed: number,
+  stepsOf: (rng: Rng) => Iterable<Step>,
+  nodes: readonly Node[] = NODES,
+): Promise<Map<string, number>> {
   const counts = new Map<string, number>();
   const rng = seededRng(seed);
   const steps = stepsOf(rng);
-  await withBackups(seed, { eu: 1, us: 1 }, (c) => new Schedule(c, rng, counts).run(steps), { everyMs: 36_000_000 });
+  const regions = Object.fromEntries(nodes.map((node) => [regionOf(node), 1]));
+  await withBackups(seed, regions, (c) => new Schedule(c, nodes, rng, counts).run(steps), { everyMs: 36_000_000 });
   return counts;
 }
 
 class Schedule {
   readonly #c: SimCluster;
+  readonly #nodes: readonly Node[];
   readonly #rng: Rng;
   readonly #counts: Map<string, number>;
   readonly #log: string[] = [];
   readonly #devices: readonly [Device, Device];
-  #at: Record<Node, Histories> = { eu1: historiesOf(), us1: historiesOf() };
+  #at: Record<Node, Histories> = { eu1: historiesOf(), us1: historiesOf(), ap1: historiesOf() };
   #backup: { readonly atMs: number; readonly histories: Histories; readonly isCut: boolean } | undefined;
   #restored: SimCluster["request"] | undefined;
   #isCut = false;
@@ -119,8 +140,8 @@ class Schedule {
   /** The new id of each edit that was sent again under one. */
   readonly #repeats = new Map<Write, number>();
 
-  constructor(c: SimCluster, rng: Rng, counts: Map<string, number>) {
-    [this.#c, this.#rng, this.#counts] = [c, rng, counts];
+  constructor(c: SimCluster, nodes: readonly Node[], rng: Rng, counts: Map<string, number>) {
+    [this.#c, this.#nodes, this.#rng, this.#counts] = [c, nodes, rng, counts];
     this.#join();
     this.#devices = [this.#newDevice(), this.#newDevice()];
   }
@@ -154,6 +175,8 @@ class Schedule {
     else if (kind === "online") await this.#online(node, write as [Key, Op]);
     else if (kind === "sync" || kind === "follow" || kind === "silence") await this.#connect(device, node, kind);
     else if (kind === "again" || kind === "dismiss") await this.#decide(device, step);
+    else if (kind === "isolate") await this.#isolate(node);
+    else if (kind === "overtake") await this.#overtake(node);
     else this.#count((await this.#fault(kind, node)) ? kind : SKIPPED);
     await this.#compare();
   }
@@ -164,8 +187,27 @@ class Schedule {
 
   // ---- the cluster
 
-  #join(): void {
-    if (!this.#isCut) this.#at.eu1 = this.#at.us1 = historiesOf(this.#at.eu1, this.#at.us1);
+  #join(nodes = this.#nodes): void {
+    const joined = historiesOf(...nodes.map((node) => this.#at[node]));
+    for (const node of nodes) this.#at[node] = joined;
+  }
+
+  /** Cuts one of three nodes off. The other two converge, even if a partition was between them. */
+  async #isolate(node: Node): Promise<void> {
+    const [one, other] = THREE_NODES.filter((name) => name !== node) as [Node, Node];
+    this.#c.cutRegion(regionOf(node));
+    this.#c.kernel.heal(regionOf(one), regionOf(other));
+    [this.#isCut, this.#at[node]] = [true, historiesOf(this.#at[node])];
+    await this.#c.kernel.sleep(20_000);
+    this.#join([one, other]);
+  }
+
+  /** The third node gets the writer's own log entries, as a push brings them, before those of the remaining node. It must already have
+   *  all writes that the writer took from clients. So its history stays the same, whatever the writer has collected since. */
+  async #overtake(writer: Node): Promise<void> {
+    const { log } = present(this.#c.image(writer), `${writer} has a disk`);
+    const own = log.filter(({ actor }) => nodeOfActor(actor) === writer);
+    await this.#c.replica("ap1").receive(own.map(({ body }) => body));
   }
 
   async #heal(): Promise<void> {
@@ -250,7 +292,7 @@ class Schedule {
   #take(node: Node, key: Key, write: Write): void {
     const history = this.#at[node][key];
     if ([...history].some((taking) => taking.write === write)) return;
-    const isElsewhere = NODES.some((other) => [...this.#at[other][key]].some((taking) => taking.write === write));
+    const isElsewhere = this.#nodes.some((other) => [...this.#at[other][key]].some((taking) => taking.write === write));
     if (isElsewhere && /count|take/.test(write.op.op)) this.#doubled.add(key);
     history.add(takingOf(history, write));
   }
@@ -457,7 +499,7 @@ class Schedule {
   // ---- comparing
 
   async #compare(): Promise<void> {
-    for (const node of this.#isCut ? NODES : [NODES[this.#rng.below(NODES.length)] as Node]) {
+    for (const node of this.#isCut ? this.#nodes : [NODES[this.#rng.below(NODES.length)] as Node]) {
       const text = await (await this.#request(node, { method: "GET", path: "/v1/export?bucket=b" })).text();
       const lines = text.split("\n").flatMap((line) => (line ? [JSON.parse(line) as Line] : []));
       for (const key of KEYS) {

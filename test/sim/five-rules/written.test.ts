@@ -1,12 +1,13 @@
 import { expect, it } from "vitest";
 import type { Op } from "./oracle.ts";
-import { KEYS, NODES, runSteps, SKIPPED, type Step, UNJUDGED } from "./schedule.ts";
+import { KEYS, NODES, runSteps, SKIPPED, type Step, THREE_NODES, UNJUDGED } from "./schedule.ts";
 
 // Short schedules for mistakes that random ones seldom meet. Each has the name of the planted bug that it finds
 // (test/mutants/of-the-removals.ts). The oracle supplies all expected results.
 //
 // A step is a fault, a node's write, or a device's edit or action. A device connects to eu1 unless the step names us1, and `if` gives an
 // edit a condition. After the last step the partition heals, and first Ada and then Bob sync, send their listed edits again, and sync.
+// A schedule that names ap1 has three nodes. `us1 isolate` cuts us1 off, and `us1 overtake` gives ap1 only the log entries of us1.
 
 const SCHEDULES: Record<string, string> = {
   "queue-without-ids": "ada set r; eu1 set r",
@@ -18,6 +19,8 @@ const SCHEDULES: Record<string, string> = {
   "no-tombstone-for-absent-id": "cut; eu1 add s p; ada sync; ada remove s p; ada sync us1",
   "own-edits-count-as-here": "cut; ada add s p; ada silence; ada remove s p; ada follow; ada sync us1",
   "collected-before-stable": "eu1 count c; cut; us1 delete; wait; eu1 count c",
+  "collected-in-one-round":
+    "eu1 restock k; cut; us1 delete; eu1 take k; eu1 isolate; eu1 delete; ap1 isolate; us1 overtake",
   "no-lasting-tombstone":
     "backup; bob add s p; bob sync; ada sync; ada remove s p; ada sync; restore; ada sync; ada again; ada sync; wait",
   "repeated-value-gets-new-id":
@@ -44,17 +47,20 @@ const SCHEDULES: Record<string, string> = {
 const DEVICES = ["ada", "bob"];
 const FAULTS = ["cut", "heal", "move", "backup", "restore", "lose", "wait"] as const;
 const ACTIONS = ["sync", "follow", "silence", "again"] as const;
+const NODE_FAULTS = ["isolate", "overtake"] as const;
 const OPS = ["set", "add", "count", "remove", "drop", "reset", "delete", "take", "restock"] as const;
 
 function stepOf(text: string, at: number): Step {
   const words = text.split(" ");
   const [who = "", verb, field = "", element] = words.filter((word) => word !== "if");
-  const place = { device: who === "bob" ? 1 : 0, node: words.includes("us1") ? "us1" : "eu1" } as const;
+  const node = THREE_NODES.find((name) => words.includes(name));
+  const place = { device: who === "bob" ? 1 : 0, node: node ?? "eu1" } as const;
   const isDevice = DEVICES.includes(who);
-  const kind = isDevice ? ACTIONS.find((action) => action === verb) : FAULTS.find((fault) => fault === text);
+  const kind =
+    FAULTS.find((fault) => fault === text) ?? (isDevice ? ACTIONS : NODE_FAULTS).find((name) => name === verb);
   if (kind) return { kind, ...place };
   const op = OPS.find((name) => name === verb);
-  if (!op || !(isDevice || NODES.some((node) => node === who))) throw new Error(`not a step: ${text}`);
+  if (!op || !(isDevice || who === node)) throw new Error(`not a step: ${text}`);
   const write: Op = { op, field, element, value: op === "restock" ? 20 : at + 1 };
   return {
     kind: isDevice ? "edit" : "online",
@@ -66,7 +72,7 @@ function stepOf(text: string, at: number): Step {
 
 for (const [name, steps] of Object.entries(SCHEDULES))
   it(`nodes and devices keep the five rules in the schedule for ${name}`, async () => {
-    const counts = await runSteps(1, () => steps.split("; ").map(stepOf));
+    const counts = await runSteps(1, () => steps.split("; ").map(stepOf), steps.includes("ap1") ? THREE_NODES : NODES);
     // These schedules avoid the exception for a count that two nodes took, so the oracle must not need it.
     expect([SKIPPED, UNJUDGED].filter((what) => counts.has(what))).toEqual([]);
   });
