@@ -62,8 +62,12 @@ export function suggestsDamagedIndex(error: unknown): boolean {
   return error instanceof IndexDamagedError || sqliteCode(error) === "SQLITE_CORRUPT";
 }
 
+/** 0 if the table is empty or corrupt. As in `checkStep`, only a read that needs the corrupt page stops the node. */
 export async function lastRowId(connection: Connection): Promise<number> {
-  return (await connection.one<{ id: number | null }>("SELECT max(rowid) AS id FROM rows")).id ?? 0;
+  const last = await connection
+    .one<{ id: number | null }>("SELECT max(rowid) AS id FROM rows")
+    .catch((error: unknown) => (suggestsDamagedIndex(error) ? null : Promise.reject(error)));
+  return last?.id ?? 0;
 }
 
 /** The id after which one of a table's steps begins. `choice` is any number, and selects the step. */
