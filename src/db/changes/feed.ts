@@ -2,9 +2,11 @@ import { compareDots, type Dot, dotKey } from "../../../crdt/index.ts";
 import { concatBytes, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { isMarkKey, markKey } from "../../core/kernel/device-mark-keys.ts";
 import type { ChangedKeys, FeedPosition, PartitionSeen, ReadResult } from "../../replica/api.ts";
+import { sleep } from "../../runtime/async/sleep.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { covers, scanning } from "../../security/auth/covered-keys.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
+import { isReadable } from "../consistency/readiness.ts";
 import { HEARTBEAT_MS } from "../event-queue.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { editMarksOf } from "../records/edits/marks.ts";
@@ -33,6 +35,8 @@ const MARKS = { limit: 1_000, maxBytes: 2 ** 20 };
 /** How long this node waits for changes that a reader has already seen at another node. Connected nodes need less. Higher: readers wait
  *  longer for changes during a network partition. Lower: more readers briefly get an older value. */
 const ARRIVAL_MS = 500;
+/** How often a waiting feed checks whether a snapshot transfer has ended. A divisor of HEARTBEAT_MS. */
+const TRANSFER_POLL_MS = 500;
 /** How often a reader whose records don't change gets a new token. With a newer token less must be sent again. */
 const TOKEN_MS = 5 * 60_000;
 
@@ -146,11 +150,12 @@ export class Feed {
     else {
       yield from === "now" ? { text: "", after: this.#checkpoint() } : { before: this.#checkpoint(), text: "" };
       await this.#awaitSeenValues();
+      yield* this.#awaitTransfer();
       yield* this.#olderMark();
     }
     while (!this.#ended) {
-      // A snapshot transfer reports only the rows that it changes, and may report a record before the mark. So once a writer's entries
-      // have arrived, a device needs all rows again that it believes to be missing a batch.
+      // A snapshot transfer reports only the rows that it changes. So once a writer's entries have arrived, a device needs all rows again
+      // that it believes to be missing a batch.
       const before = this.#writersAhead;
       this.#writersAhead = this.#changes.writersAhead;
       if (this.#missingBatches && (this.#missingBatches.haveSomeArrived() || this.#writersAhead < before))
@@ -159,6 +164,7 @@ export class Feed {
       else if (this.#isOutdated) yield* this.#resendConflicts();
       else if (this.#hasChanges) yield* this.#sendChanges();
       else yield* this.#idle();
+      if (this.#isTorn) yield* this.#awaitTransfer();
     }
   }
 
@@ -170,6 +176,19 @@ export class Feed {
   async #awaitSeenValues(): Promise<void> {
     const { ahead } = this.#changes.reached;
     if (ahead.length > 0 && !this.#changes.isLost) await this.#local.replica.waitFor(ahead, ARRIVAL_MS);
+  }
+
+  /** An edit and its mark are one atomic write, but a snapshot transfer copies their partitions one after the other. A device that got
+   *  only one of them would show its edit twice, or not at all. Devices that have seen nothing that this node lacks aren't held up. */
+  get #isTorn(): boolean {
+    return this.#missingBatches !== null && !this.#ended && this.#changes.isAhead && !isReadable(this.#local, true);
+  }
+
+  async *#awaitTransfer(): AsyncGenerator<FeedChunk, void> {
+    for (let ms = TRANSFER_POLL_MS; this.#isTorn; ms += TRANSFER_POLL_MS) {
+      await sleep(this.#local.env.timers, TRANSFER_POLL_MS);
+      if (ms % HEARTBEAT_MS === 0) yield { text: "" };
+    }
   }
 
   /** A node that is behind the device's last node may be missing edits of the device. No change would report that. */
@@ -189,7 +208,9 @@ export class Feed {
     // The merged stream of a home treats the first chunk of each shard as the beginning of that shard's snapshot.
     yield { isSnapshot: true, text: "" };
     if (lost) yield { text: lost };
+    yield* this.#awaitTransfer();
     yield* this.#pages();
+    yield* this.#awaitTransfer();
   }
 
   async *#laterSnapshot(): AsyncGenerator<FeedChunk, void> {
