@@ -104,11 +104,14 @@ export class LogRetention {
       for (const [p, actors] of inLog) oldest.set(p, await this.#oldestOf(p, actors, STRETCH.noRoom));
       const beforeMs = this.#fractionAfter(Math.min(...oldest.values()), Math.max(FRACTION, excessBytes / bytes));
       const due = [...inLog].filter(([p]) => (oldest.get(p) as number) < beforeMs);
+      // After a burst, that span may hold the whole log. So each run gives at most its share of the excess and another FRACTION.
+      const runs = due.reduce((sum, [, actors]) => sum + actors.length, 0);
+      const bytesEach = Math.min(CUT_BYTES, Math.ceil((excessBytes + this.logMaxBytes * FRACTION) / runs));
       let cut = 0;
       for (let at = 0; at < due.length; at += CUT_PARTITIONS) {
         const group = due.slice(at, at + CUT_PARTITIONS);
         for (const [p] of group) if (!this.#isChecked(p)) await this.#checkRows(p);
-        cut += await this.#cutSome(group, beforeMs, STRETCH.noRoom);
+        cut += await this.#cutSome(group, beforeMs, STRETCH.noRoom, bytesEach);
       }
       if (cut === 0) return total;
       total += cut;
@@ -155,13 +158,14 @@ export class LogRetention {
     group: readonly (readonly [Partition, readonly ActorId[]])[],
     beforeMs: number,
     stretch: number,
+    bytesEach: number = CUT_BYTES,
   ): Promise<number> {
     const cuts: Cut[] = [];
     for (const [p, actors] of group)
       for (const actor of actors) {
         // While a peer is down, usually even the first record must stay. So read only that record first.
         const [first] = await this.#cuttable(p, actor, beforeMs, stretch, 1);
-        const obsolete = first ? await this.#cuttable(p, actor, beforeMs, stretch, CUT_RECORDS) : [];
+        const obsolete = first ? await this.#cuttable(p, actor, beforeMs, stretch, CUT_RECORDS, bytesEach) : [];
         const last = obsolete.at(-1);
         if (last) cuts.push({ p, actor, seq: last.last, pos: last.pos, records: obsolete.length });
       }
@@ -179,6 +183,7 @@ export class LogRetention {
     beforeMs: number,
     stretch: number,
     limit: number,
+    maxBytes: number = CUT_BYTES,
   ): Promise<readonly LogRecord[]> {
     const { store, owners, env } = this.#options;
     const nowMs = env.clock.wallMs();
@@ -188,7 +193,7 @@ export class LogRetention {
       const keptMs = owners.rules.longestHistoryMs > 0 ? stretch * owners.rules.historyMsOf(bucketOfEntry(body), 0) : 0;
       return keptMs > 0 && atMs >= nowMs - keptMs;
     };
-    const records = await store.readLogOf(p.id, actor, 1, limit, CUT_BYTES);
+    const records = await store.readLogOf(p.id, actor, 1, limit, maxBytes);
     const end = records.findIndex((record) => stays(record) || isHistory(record));
     return end < 0 ? records : records.slice(0, end);
   }
