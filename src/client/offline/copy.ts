@@ -59,9 +59,11 @@ export class Copy {
   #edits = new Map<string, Edit>();
   /** By key, the edits that the feed has not confirmed. */
   pending = new Map<string, Pending[]>();
+  /** By key, the edits that the feed has confirmed before their response. They join the journal with that response. */
+  #unanswered = new Map<string, Pending[]>();
   /** By key, the values of the record with so many of its edits on top. */
   readonly #applied = new Map<string, readonly [readonly Item[], count: number]>();
-  #refused: Edit[] = [];
+  refused: Edit[] = [];
   readonly #shown = new Map<string, Shown<unknown>>();
   #nextEndMs = Number.POSITIVE_INFINITY;
   #stopTimer?: () => void;
@@ -81,10 +83,6 @@ export class Copy {
     return this.queue.filter(
       ({ n, refusal }) => !refusal && n > Math.max(this.sending.answered, needsAnswer ? 0 : counted),
     );
-  }
-
-  get refused(): Edit[] {
-    return this.#refused;
   }
 
   /** Returns the id for a new edit. A tab's ids are consecutive, and begin at a random number between 2^51 and 2^52. */
@@ -138,9 +136,10 @@ export class Copy {
         this.#edits.clear();
       }
       this.queue = [...this.#edits.values()].sort((a, b) => a.n - b.n || 0);
-      this.#refused = this.queue.filter(({ refusal }) => refusal);
+      this.refused = this.queue.filter(({ refusal }) => refusal);
       for (const key of this.pending.keys()) this.#shown.delete(key);
       this.pending = new Map();
+      this.#unanswered = new Map();
       this.#applied.clear();
       for (const edit of this.queue) this.#index(edit);
     }
@@ -169,11 +168,10 @@ export class Copy {
   }
 
   #index(edit: Edit): void {
-    if (edit.refusal || edit.n <= this.place.counted) return;
+    if (edit.refusal) return;
+    const byKey = edit.n <= this.place.counted ? this.#unanswered : this.pending;
     for (const part of partsOf(edit)) {
-      const earlier = this.pending.get(part.key) ?? [];
-      earlier.push(part);
-      this.pending.set(part.key, earlier);
+      if (!byKey.get(part.key)?.push(part)) byKey.set(part.key, [part]);
       this.#shown.delete(part.key);
     }
   }
@@ -226,12 +224,13 @@ export class Copy {
 
   /** Returns this device's edits of a record that nodes have confirmed, or that wait. */
   work(key: string): Pending[] {
-    return [...this.journal.on(key), ...(this.pending.get(key) ?? [])];
+    return [...this.journal.on(key), ...(this.#unanswered.get(key) ?? []), ...(this.pending.get(key) ?? [])];
   }
 
   /** Returns the edits that the received record doesn't contain, in order. */
   onTop(key: string): readonly Pending[] {
-    const [without, pending = []] = [this.records.get(key)?.without, this.pending.get(key)];
+    const without = this.records.get(key)?.without;
+    const pending = this.pending.get(key) ?? [];
     if (!without) return pending;
     const missing = this.journal.on(key).filter(({ edit }) => without.includes(edit.id as number));
     return [...missing.sort((a, b) => a.edit.n - b.edit.n), ...pending];
@@ -267,8 +266,7 @@ export class Copy {
     if (!shown) {
       const beside = new Set<ToldSibling>();
       const now = this.typed(key, beside);
-      const last = this.pending.get(key)?.at(-1)?.edit.name ?? "";
-      const isUnsent = (this.#edits.get(last)?.n ?? 0) > this.sending.answered;
+      const isUnsent = (this.pending.get(key)?.at(-1)?.edit.n ?? 0) > this.sending.answered;
       try {
         checkKey(key, this.options.prefix);
         const siblings = [...beside].map(({ path = [], ...one }) => ({

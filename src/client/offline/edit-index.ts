@@ -39,7 +39,7 @@ export class Journal {
   }
 
   /** Adds or replaces an edit if it is confirmed, and otherwise removes it. */
-  note(edit: Edit, isConfirmed = edit.isConfirmed): void {
+  note(edit: Edit, isConfirmed: boolean | undefined): void {
     const old = this.#byName.get(edit.name);
     if (old) {
       this.chars -= JSON.stringify(old).length;

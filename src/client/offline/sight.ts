@@ -34,13 +34,7 @@ export function sightOf(copy: Copy, parts: readonly Part[]): Sight {
     (copy.told(key)?.names !== undefined || !copy.told(key)?.type) && copy.onTop(key).every(({ edit }) => edit.id);
   if ((place.home || !place.token) && parts.every(hasNames))
     return { ...made, id, seen: place.token, counted: Math.min(place.counted, sending.answered), saw };
-  const withoutNames = saw.map(({ revision, expires, isNew, changed, unseen }) => ({
-    revision,
-    expires,
-    isNew,
-    changed,
-    unseen,
-  }));
+  const withoutNames = saw.map(({ names, shown, own, incarnations, ...rest }) => rest);
   return { ...made, ...legacySight(copy, parts, withoutNames as Saw[]) };
 }
 
