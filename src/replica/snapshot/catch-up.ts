@@ -9,7 +9,7 @@ import type { BulkSource } from "../sync/host.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { CatchUpStatus } from "../types/status.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
-import { SnapshotFetcher } from "./fetch.ts";
+import { SnapshotFetcher, type StagedLeaves } from "./fetch.ts";
 import { SnapshotInstaller } from "./install.ts";
 
 // Schedules snapshot transfers for partitions in which this node is behind its peers' truncated logs.
@@ -34,6 +34,7 @@ interface Wanted {
   readonly floors: Map<NodeId, VersionVector>;
   isRunning: boolean;
   leavesDone: number;
+  staged: StagedLeaves | null;
 }
 
 /** Catch-up by snapshots (docs/internals/data.md, Rows). Each partition is fetched once, and different partitions come from different
@@ -97,7 +98,7 @@ export class CatchUp {
     if (this.#wanted.size === 0)
       this.#totals = { sinceMs: this.#options.env.clock.wallMs(), partitions: 0, leavesCame: 0, bytes: 0 };
     this.#totals.partitions += 1;
-    wanted = { partition, floors: new Map(), isRunning: false, leavesDone: 0 };
+    wanted = { partition, floors: new Map(), isRunning: false, leavesDone: 0, staged: null };
     this.#wanted.set(partition, wanted);
     return wanted;
   }
@@ -169,6 +170,7 @@ export class CatchUp {
     const { node } = peer;
     this.#busy.add(node);
     const progress = {
+      kept: wanted,
       leaves: (done: number) => {
         this.#totals.leavesCame += Math.max(0, done - wanted.leavesDone);
         wanted.leavesDone = done;

@@ -28,8 +28,17 @@ export interface FetchedSnapshot {
   readonly sums: (leaf: number) => Uint8Array;
 }
 
-/** Progress callbacks of a fetch. */
+/** The staged leaves that are known to have all receipts up to a vector. An inventory doesn't cover receipts: a leaf has the same one
+ *  after a request has added a value and another has removed it. */
+export interface StagedLeaves {
+  readonly vector: VersionVector;
+  readonly leaves: Set<number>;
+}
+
+/** The progress of a partition's transfer, which outlasts a failed attempt. */
 export interface FetchProgress {
+  /** Null until this run has opened a snapshot. */
+  readonly kept: { staged: StagedLeaves | null };
   /** The number of leaves that now match the peer's. */
   leaves(done: number): void;
   received(bytes: number): void;
@@ -67,11 +76,12 @@ export class SnapshotFetcher {
       const { askedAt, mine } = await this.#options.pipeline.alone(async () => this.#localState());
       // Leaves that change faster than they arrive would be resent for ever. In that case, request all at one vector, whatever the size.
       const whole = sent > 2 * this.#leaves.length;
-      const request = {
-        known: await this.#withStaged(mine),
-        vector: this.#options.vectors.encode(this.#peer, askedAt),
-        whole,
-      };
+      const { vectors } = this.#options;
+      const { kept } = this.#progress;
+      const known = await this.#withStaged(mine, kept.staged?.leaves);
+      // Of the leaves that an earlier run has staged, nothing more is known than of this node's own.
+      const stagedAt = known !== mine && { stagedAt: vectors.encode(this.#peer, kept.staged?.vector ?? askedAt) };
+      const request = { known, vector: vectors.encode(this.#peer, askedAt), whole, ...stagedAt };
       const copy = await SnapshotReader.open(link, this.#options, { partition: this.#partition.id, ...request });
       const { leaves = this.#leaves, staged = [], more = 0 } = copy.opened;
       const { vector, floor } = await this.#vectorsOf(copy);
@@ -79,6 +89,7 @@ export class SnapshotFetcher {
         copy.close();
         return null;
       }
+      kept.staged = { vector, leaves: new Set(staged) };
       await this.#stage(copy, leaves, more);
       sent += leaves.length;
       if (more > 0) continue;
@@ -113,11 +124,13 @@ export class SnapshotFetcher {
     return { askedAt: state.vector.copy(), mine };
   }
 
-  /** Appends the inventories of the staged leaves, if there are any. */
-  async #withStaged(localSums: Uint8Array): Promise<Uint8Array> {
+  /** Appends the inventories of the staged leaves, if there are any. @param usable all if it is absent */
+  async #withStaged(localSums: Uint8Array, usable?: ReadonlySet<number>): Promise<Uint8Array> {
     const staged = await this.#options.store.staging.sums(this.#partition.id);
     if (staged.size === 0) return localSums;
-    return concatBytes([localSums, ...this.#leaves.map((leaf) => staged.get(leaf) ?? UNKNOWN_SUM)]);
+    const sumOf = (leaf: number): Uint8Array =>
+      (usable?.has(leaf) === false ? undefined : staged.get(leaf)) ?? UNKNOWN_SUM;
+    return concatBytes([localSums, ...this.#leaves.map(sumOf)]);
   }
 
   /** Rows come in the order of leaves. */
@@ -136,6 +149,7 @@ export class SnapshotFetcher {
       bytes += staged.body.length;
       if (bytes < this.#options.sizes.stepBytes && remaining.length > 0) return;
       await this.#options.store.staging.put(this.#partition.id, waiting);
+      for (const one of waiting) this.#progress.kept.staged?.leaves.add(one.leaf);
       this.#progress.leaves(this.#leaves.length - remaining.length - more);
       waiting = [];
       bytes = 0;

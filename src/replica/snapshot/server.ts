@@ -102,8 +102,11 @@ export class SnapshotServer {
     if (p.state.ahead)
       throw new Unavailable("busy", "this node is installing a snapshot of this partition; retry later");
     const sums = p.sums.allInventories();
-    const hasUnseenRequests = await this.#findUnseenRequests(request);
-    const { differing, staged } = compareLeaves(sums, request.known, hasUnseenRequests);
+    const lacksRequests = {
+      own: await this.#findUnseenRequests(p.id, request.vector),
+      staged: await this.#findUnseenRequests(p.id, request.stagedAt),
+    };
+    const { differing, staged } = compareLeaves(sums, request.known, lacksRequests);
     const leaves = request.leaves ?? differing;
     // A damaged leaf is never served: a node that is behind the log would mistake lost rows for deletions. A peer that sends its sums
     // verifies what it receives. For other peers, this node verifies the leaves.
@@ -118,8 +121,8 @@ export class SnapshotServer {
     return { opening, leaves, staged, sums, vector: p.state.vector.copy(), floor: p.state.floor.copy() };
   }
 
-  /** Returns a predicate: does a leaf have applied idempotent requests that the peer hasn't seen? */
-  async #findUnseenRequests({ partition, vector }: CopyOpen): Promise<(leaf: number) => boolean> {
+  /** Returns a predicate: does a leaf have applied idempotent requests above this vector of the peer? */
+  async #findUnseenRequests(partition: number, vector: Uint8Array | undefined): Promise<(leaf: number) => boolean> {
     if (!vector) return () => false;
     // If the peer has more than this, it only gets more leaves than it needs.
     const above = this.#options.vectors.decodeAtLeast(partition, vector);
@@ -167,16 +170,16 @@ function damaged(): Unavailable {
 function compareLeaves(
   sums: Uint8Array,
   known: Uint8Array | undefined,
-  hasUnseenRequests: (leaf: number) => boolean,
+  lacksRequests: Readonly<Record<"own" | "staged", (leaf: number) => boolean>>,
 ): { differing: number[]; staged: number[] } {
   if (known && known.length !== sums.length && known.length !== 2 * sums.length)
     throw new InputError("bad-frame", "the requesting node has a different number of leaves");
   const [differing, staged]: [number[], number[]] = [[], []];
   for (let leaf = 0; leaf < sums.length / SUM_BYTES; leaf++) {
     const localSum = sumAt(sums, leaf);
-    if (known && equalBytes(localSum, sumAt(known, leaf)) && !hasUnseenRequests(leaf)) continue;
+    if (known && equalBytes(localSum, sumAt(known, leaf)) && !lacksRequests.own(leaf)) continue;
     const isStaged = known && equalBytes(localSum, sumAt(known, sums.length / SUM_BYTES + leaf));
-    (isStaged ? staged : differing).push(leaf);
+    (isStaged && !lacksRequests.staged(leaf) ? staged : differing).push(leaf);
   }
   return { differing, staged };
 }

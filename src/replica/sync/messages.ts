@@ -83,6 +83,8 @@ const copyOpenBody = z.object({
   known: bytes.optional(),
   /** The caller's vector at that moment. A leaf with idempotent requests above this vector is sent even if its rows are equal. */
   vector: bytes.optional(),
+  /** The staged leaves have the receipts of all requests up to this vector. A leaf with later requests is sent even if its rows are equal. */
+  stagedAt: bytes.optional(),
   /** If true, the snapshot has all leaves that differ, however large they are. Otherwise it has as many as fit in one part. */
   whole: z.boolean().optional(),
 });
