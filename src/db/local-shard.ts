@@ -1,4 +1,4 @@
-import { hashKey, partitionOf, slotOf, type VersionVector } from "../../crdt/index.ts";
+import { partitionOf, slotOf, type VersionVector } from "../../crdt/index.ts";
 import { EVERYWHERE, type Shard } from "../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../cluster/placement/shards/held-shard.ts";
 import { Policies } from "../core/conflicts/policy.ts";
@@ -98,12 +98,8 @@ export function onRelease({ placement, shard }: LocalShard, listener: () => void
   return held?.onEnd(listener) ?? (() => {});
 }
 
-export function hashOf(shard: LocalShard, { bucket, key }: RowKey): Uint8Array {
-  return hashKey(shard.env.sha256, shard.config.cluster.salt, bucket, key);
-}
-
 export function partitionOfKey(shard: LocalShard, key: RowKey): number {
-  return partitionOf(slotOf(hashOf(shard, key)), shard.replica.layout);
+  return partitionOf(slotOf(shard.replica.hashOf(key)), shard.replica.layout);
 }
 
 export function vectorView(vector: VersionVector): View {

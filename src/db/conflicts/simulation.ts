@@ -9,7 +9,7 @@ import { type ControlState, placeOfPolicy } from "../../core/metadata/state.ts";
 import { readJournalRecord, Unavailable } from "../../replica/api.ts";
 import type { JournalRecord, OpeningPlace, RowKey } from "../../storage/store.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
-import { hashOf, type LocalShard, onRelease, stateOf } from "../local-shard.ts";
+import { type LocalShard, onRelease, stateOf } from "../local-shard.ts";
 import { PAGE_BYTES } from "../ranges/scan.ts";
 import { toJson, type View } from "../values/json.ts";
 import { losingSiblings } from "../values/record-line.ts";
@@ -190,7 +190,7 @@ class Simulation {
     if (before === null || event === "taken") return null;
     const row: Row = { cells: new Map(lost.map((cell) => [dotKey(cell.dot), cell])), stubs: new Map() };
     // The conflict's id names all of its values. If one is missing here, nothing is guessed.
-    const id = conflictId(this.#local.env.sha256, hashOf(this.#local, record), conflictsOf(row));
+    const id = conflictId(this.#local.env.sha256, this.#local.replica.hashOf(record), conflictsOf(row));
     if (dropped === 0 && id === before) return this.#compare(this.past, { bucket, key }, row);
     this.past.conflicts += 1;
     this.past.unknown += 1;

@@ -8,7 +8,7 @@ import { sessionOf } from "../consistency/session.ts";
 import { isInSyncWithOwners } from "../consistency/staleness.ts";
 import type { Context } from "../context.ts";
 import { checkReason } from "../keys.ts";
-import { hashOf, type LocalShard } from "../local-shard.ts";
+import type { LocalShard } from "../local-shard.ts";
 import { judgeOf } from "../rules/judge.ts";
 import { matchesRecord, parseTags, type TagList, tagOfRow, whyTooWeak } from "../tokens/etag.ts";
 import { lifeOf } from "../values/ttl.ts";
@@ -137,7 +137,7 @@ export function guardOf(
   if (ifMatch === null && ifNoneMatch === null) return undefined;
   const wanted = ifMatch === null ? null : parseTags(ifMatch);
   const unwanted = ifNoneMatch === null ? null : parseTags(ifNoneMatch);
-  const marking = { sha256: local.env.sha256, salt: local.config.cluster.salt, keyHash: hashOf(local, key) };
+  const marking = { sha256: local.env.sha256, salt: local.config.cluster.salt, keyHash: local.replica.hashOf(key) };
   return (row, alike = []) => {
     const tagOf = (candidate: Row): string | null =>
       tagOfRow(marking, candidate, local.policies.of(key.bucket, key.key));

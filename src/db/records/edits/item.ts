@@ -17,7 +17,7 @@ import {
 } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { WriteRequest } from "../../../replica/api.ts";
-import { hashOf, type LocalShard } from "../../local-shard.ts";
+import type { LocalShard } from "../../local-shard.ts";
 import { elementFrom } from "../../values/values.ts";
 import { notHere, type OfflineTerms, withoutUndone } from "../seen.ts";
 import { assignedBy } from "./ages.ts";
@@ -104,7 +104,7 @@ function checkSize({ ops }: WriteRequest, { names, shown = [], own = [] }: Named
 }
 
 function hasRevision(local: LocalShard, key: WriteRequest, row: Row, { revision }: OfflineTerms): boolean {
-  const view = local.writtenViewOf(key, { row, keyHash: hashOf(local, key), digest: undefined });
+  const view = local.writtenViewOf(key, { row, keyHash: local.replica.hashOf(key), digest: undefined });
   return (view?.revision ?? null) === revision;
 }
 

@@ -4,7 +4,7 @@ import type { ActorId } from "../../../core/kernel/ids.ts";
 import type { ChangedKeys, PartitionSeen } from "../../../replica/api.ts";
 import type { RowKey } from "../../../storage/store.ts";
 import { isCounting, usualLevel } from "../../consistency/levels.ts";
-import { hashOf, type LocalShard } from "../../local-shard.ts";
+import type { LocalShard } from "../../local-shard.ts";
 import type { Scope } from "../../tokens/feed-token.ts";
 import { toJson, type View } from "../../values/json.ts";
 import { batchesIn, namesIn } from "./marks.ts";
@@ -84,7 +84,7 @@ export class MissingBatches {
   #missingRanges(key: RowKey): ReturnType<ChangedKeys["lacking"]> {
     if (!this.#changes.isAhead) return [];
     const { layout } = this.#local.replica;
-    const slot = slotOf(hashOf(this.#local, key));
+    const slot = slotOf(this.#local.replica.hashOf(key));
     return this.#changes.lacking(partitionOf(slot, layout), leafOf(slot, layout));
   }
 }
