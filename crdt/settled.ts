@@ -5,7 +5,7 @@ import { VectorDigest } from "./vector-digest.ts";
 // The large part of a version vector: the seqs of runs that rarely change, packed into pages that all vectors of a replica share.
 
 /** Larger: a change copies more, and a comparison reads more. Smaller: more pages to compare. */
-const PAGE_BITS = 9;
+const PAGE_BITS = 10;
 const PAGE_SEQS = 2 ** PAGE_BITS;
 
 /** The seqs of the actors with consecutive numbers. */
