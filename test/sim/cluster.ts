@@ -105,7 +105,7 @@ export class SimCluster {
     const members = (options.nodes ?? THREE_REGIONS).map(
       (spec, i): SimMember => ({
         spec,
-        host: `10.1.0.${i + 1}`,
+        host: `10.${1 + Math.floor(i / 250)}.0.${(i % 250) + 1}`,
         node: null,
         running: null,
         failure: null,
@@ -238,8 +238,9 @@ export class SimCluster {
 
   /** Starts all that don't run, and waits until they are up. */
   async startAll(withinMs = 20_000): Promise<void> {
-    for (const [name, { node }] of this.members) if (!node?.alive) this.start(name);
-    await this.until(() => [...this.members.values()].every(({ running }) => running !== null), withinMs, "all are up");
+    const { names } = this;
+    for (const name of names) if (!this.isAlive(name)) this.start(name);
+    await this.until(() => names.every((name) => this.member(name).running !== null), withinMs, "all are up");
   }
 
   isAlive(name: string): boolean {
