@@ -12,9 +12,8 @@ export const CHARS_MAX = 900_000;
 export interface Wire {
   /** True if a batch that a node may have taken can only be sent again unchanged. */
   readonly isFixed?: boolean;
-  /** Returns the first edits that can travel together.
-   *  @param wereSent a node may have taken them as one batch already */
-  firstBatch(edits: readonly Edit[], charsMax: number, wereSent: boolean): readonly Edit[];
+  /** Returns the first edits that can travel together. */
+  firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[];
   /** May throw a StarlingError, which counts as the node's refusal.
    *  @param isLate the queue has waited long enough for writes that nodes are missing */
   requestOf(edits: readonly Edit[], isLate: boolean): { readonly headers?: object; readonly body: object };

@@ -160,14 +160,7 @@ export class Sender {
     const [first] = waiting;
     if (!first) return before ? this.#note({ sent: undefined, answered: before.to }) : false;
     const wire = await this.#wireFor(first);
-    // Edits with names and edits without never share a batch, unless the cluster takes no names.
-    const firstNamed = waiting.findIndex(({ id }) => !before && id && !first.id && copy.place.home);
-    const alike = waiting.slice(0, firstNamed < 0 ? undefined : firstNamed);
-    const edits = wire.firstBatch(
-      before && wire.isFixed ? alike : alike.slice(0, this.#editsMax),
-      this.#charsMax,
-      Boolean(before),
-    );
+    const edits = before && wire.isFixed ? waiting : wire.firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax);
     const others = before?.nodes.filter((other) => other !== node) ?? [];
     const attempt = { edits, wire, before, others };
     const isOld = before && Math.abs(copy.device.nowMs() - before.atMs) > RECEIPT_MS;

@@ -36,6 +36,8 @@ const SCHEDULES: Record<string, string> = {
     "cut; eu1 set r; us1 set r; ada sync; bob sync us1; ada add s p if; bob add s q if; heal; eu1 set r",
   "stock-not-compared": "eu1 restock k; ada sync; ada delete; eu1 take k",
   "condition-ignores-refused-edit": "eu1 set r; ada sync; ada remove s p; ada set r if; eu1 add s p",
+  "sent-edit-ignores-lost-one":
+    "eu1 set r; backup; ada sync; ada count c; ada reset c if; ada silence; ada follow; ada silence; restore",
   "removal-ignores-count-in-doubt":
     "eu1 count c; ada sync; cut; ada count c if; ada silence; ada reset c; us1 delete; ada sync us1",
   "again-keeps-old-token":
