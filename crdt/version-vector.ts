@@ -204,8 +204,12 @@ export class VersionVector {
 
   /** How many dots this vector covers and `other` doesn't. */
   dotsMissingFrom(other: VersionVector): number {
-    if (other.size === 0) return this.dots;
-    return this.#above(other).reduce((dots, { from, to }) => dots + to - from, 0);
+    if (other.#settled.size > 0 || this.#settled.size === 0)
+      return this.#above(other).reduce((dots, { from, to }) => dots + to - from, 0);
+    // The other vector has few entries, so subtracting them is faster than listing the difference.
+    let { dots } = this;
+    for (const [actor, seq] of other.#recent) dots -= Math.min(seq, this.seq(actor));
+    return dots;
   }
 
   #above(other: VersionVector): MissingRange[] {

@@ -29,8 +29,10 @@ export function missingAtPeer(peer: NodeId, partitions: readonly Partition[], by
 
 function missingOf(by: NodeId | null, { state: { vector }, actors }: Partition, known: VersionVector): number {
   if (by === null) return vector.dotsMissingFrom(known);
-  // The difference from an empty peer has every run of every writer.
-  if (known.size === 0) return actors.runsOf(by).reduce((sum, run) => sum + vector.seqAt(actors, run), 0);
+  // Visit the writer's runs or the difference, whichever is shorter. The difference from a new peer has every run of every writer.
+  const runs = actors.runsOf(by);
+  if (runs.length <= vector.size - known.size)
+    return runs.reduce((sum, run) => sum + Math.max(0, vector.seqAt(actors, run) - known.seqAt(actors, run)), 0);
   const missing = vector.missingFrom(known).filter(({ actor }) => nodeOfActor(actor) === by);
   return missing.reduce((sum, { from, to }) => sum + to - from, 0);
 }
