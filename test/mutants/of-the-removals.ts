@@ -133,6 +133,10 @@ export const ofTheRemovals: readonly Mutant[] = [
     ";",
   ]),
   dependents("condition-ignores-refused-edit", written(/condition-ignores-refused-edit$/), ["later.onlyIf ||", ""]),
+  inFile("src/client/offline/journal.ts")("sent-edit-ignores-lost-one", written(/sent-edit-ignores-lost-one$/), [
+    "sent?.isNamed ||",
+    "",
+  ]),
   dependents("removal-ignores-count-in-doubt", written(/removal-ignores-count-in-doubt$/), [
     "isAsked && !taken && !refusal?.isBehind",
     "false",

@@ -58,7 +58,7 @@ export function newsOf(
   const sharded = (group.shards?.length ?? 0) > 1 ? told : undefined;
   // After a loss or a move, the edits that the marks lack are listed. Otherwise they are still on their way to this node.
   const mayList = isWhole && (isLoss || isMove);
-  const lost = mayList ? lostEdits(copy, { why, isMove: !isLoss, marks, batches, sharded }) : [];
+  const lost = mayList ? lostEdits(copy, { why, isMove: !isLoss, marks, batches, counted, sharded }) : [];
 
   // Other rights come with a snapshot. No value of a record that the person may no longer read stays on the disk.
   const mayLackRights = (edit: Edit): unknown =>

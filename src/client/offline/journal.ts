@@ -96,12 +96,14 @@ export interface Loss {
   readonly marks: Marks;
   /** The names of the last batches without names. */
   readonly batches: readonly string[];
+  /** The number of the last edit that the feed has confirmed, including this snapshot. */
+  readonly counted: number;
   /** The snapshot, if the bucket has several shards. Each of them may have lost other batches without names. */
   readonly sharded?: ReadonlyMap<string, Told> | undefined;
 }
 
 /** Returns the confirmed edits that the cluster has lost, and the waiting edits that depend on them. All have their refusal. */
-export function lostEdits(copy: Copy, { why, isMove, marks, batches, sharded }: Loss): Edit[] {
+export function lostEdits(copy: Copy, { why, isMove, marks, batches, counted, sharded }: Loss): Edit[] {
   const lastBatch = Math.max(0, ...batches.map(numberIn).filter(Boolean));
   const hasChanged = ({ key }: { key: string }): unknown =>
     sharded && sharded.get(key)?.revision !== copy.records.get(key)?.revision;
@@ -122,8 +124,9 @@ export function lostEdits(copy: Copy, { why, isMove, marks, batches, sharded }: 
   const { prefix: key = "", version } = copy.options;
   const entry = { name: `dropped-${n}`, seen: "", counted: 0, atMs: copy.device.nowMs(), version, repeats: [] };
   const forgotten = n ? [{ ...entry, n, parts: [{ key, ops: [] }], refusal: FORGOTTEN }] : [];
-  // A node may be taking the edits that were sent right now.
-  const waiting = copy.unsent.filter((edit) => edit.n > copy.sentTo);
+  // An edit that was sent waits, too, until the feed confirms it. But a batch without names can only be sent again unchanged.
+  const { sent } = copy.sending.taken ?? copy.sending;
+  const waiting = copy.queue.filter(({ n, refusal }) => !refusal && n > counted && (sent?.isNamed || n > copy.sentTo));
   return [...lost, ...forgotten, ...dependentsOf(lost, waiting, why)];
 }
 

@@ -333,7 +333,7 @@ export class Sender {
     await this.#save(() => {
       const { sent, inDoubt } = copy.sending;
       const answered = edits.at(-1)?.n ?? copy.sending.answered;
-      const open = refusal ? edits.filter(({ n }) => n > copy.place.counted) : [];
+      const open = refusal ? edits.filter(({ n, name }) => n > copy.place.counted && copy.has(name)) : [];
       const listed = open.map((edit) => ({ ...edit, refusal, isAsked: edit.isAsked || isAsked }));
       const behind = refusal ? dependentsOf(listed, copy.unsent, refusal) : [];
       const change = {

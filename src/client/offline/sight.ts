@@ -117,7 +117,6 @@ function sawOf(copy: Copy, part: Part, id: number): Saw {
   };
 }
 
-/** The names that an operation needs. `Saw.own` covers own values, but not the number at which an own counter with bounds stands. */
 /** A sale or a delivery names its counter with bounds, so that a node which only has an older one doesn't take it. */
 function stocksAt(outer: Op, shown: readonly Item[]): Item[] {
   const [{ op }, path] = placeOf(outer);
@@ -126,6 +125,7 @@ function stocksAt(outer: Op, shown: readonly Item[]): Item[] {
     : [];
 }
 
+/** The names that an operation needs. `Saw.own` covers own values, but not the number at which an own counter with bounds stands. */
 function namesOf(items: readonly Item[]): string[] {
   // The counters with bounds that one write created have the same id. Of two names of one counter, nodes take the later number.
   const withPath = ({ names, path, isOwn }: Item): readonly string[] =>
