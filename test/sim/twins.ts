@@ -95,7 +95,8 @@ class Twins {
     this.#c = c;
     this.#rng = seededRng(seed);
     this.#event = event;
-    this.#losesAnswer = seed % 5 === 0;
+    // At the other node, Bob would see the batch, but not its twin behind the cut. The schedules of five-rules/ have this case.
+    this.#losesAnswer = seed % 5 === 0 && event !== "other node";
     this.#policy = POLICIES[seed % POLICIES.length] as PolicyName;
     this.#settles = this.#policy !== "siblings" && this.#rng.below(3) === 0;
     this.#phone = new Phone({
@@ -250,7 +251,8 @@ class Twins {
 
   async #edit(key: string, isAdding = false): Promise<void> {
     const record = this.#phone.copy.at(key as "dev-status");
-    const change = changeOf(key, record.now, this.#rng, isAdding);
+    // To delete a record that doesn't show is refused if the node has one, which a region never does.
+    const change = changeOf(key, record.now, this.#rng, isAdding || record.now === undefined);
     await (change ? record.edit(change as never) : record.delete());
     await this.#send(ADA, key, ["region"], change);
   }
