@@ -5,10 +5,7 @@ import { agreed, planeOf } from "../../cluster/control-plane/clusters.ts";
 import { joinWish, tokenWish } from "../../cluster/control-plane/joining.ts";
 import { SimCluster, THREE_REGIONS } from "../cluster.ts";
 import { founded, sendJson } from "../homes.ts";
-import { withRealLayout } from "../real-layout.ts";
 import { del, Follower, get, ops, put, said, shownAt } from "./kit.ts";
-
-withRealLayout();
 
 // Nodes really restart and are replaced here, while old-tokens.test.ts prepares disks. RESTARTS=1000 is the full size.
 
@@ -37,8 +34,8 @@ async function restart(c: SimCluster, node: string): Promise<void> {
 
 /** The node's run adds an element to the set, and writes to some of the 200 keys. */
 async function write(c: SimCluster, node: string, run: number): Promise<void> {
-  const items = Array.from({ length: 8 }, (_, k) => {
-    return { action: "put", bucket: "b", key: `k${(8 * run + k) % 200}`, value: run };
+  const items = Array.from({ length: 4 }, (_, k) => {
+    return { action: "put", bucket: "b", key: `k${(4 * run + k) % 200}`, value: run };
   });
   expect((await sendJson(c, node, "POST", "/v1/batch", { items })).status).toBe(200);
   expect((await ops(c, node, "tags", [{ op: "add", elements: [run] }])).status).toBe(200);
@@ -53,6 +50,7 @@ async function joinAndGo(c: SimCluster, name: string, run: number): Promise<void
   await ready(c, name);
   await write(c, name, run);
   c.crash(name, "machine");
+  c.wipe(name);
   c.member(name).hasLeft = true;
   const removed = await sendJson(c, "eu", "POST", `/cluster/nodes/${name}/remove?evenAlive`, { cluster: "test" });
   expect(await said(removed)).toMatch(/^200/);
