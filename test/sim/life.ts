@@ -44,6 +44,9 @@ export class Core {
   }
 }
 
+/** A timer of this length is cancelled when its process dies. Otherwise it would keep the whole node in memory. */
+const LONG_TIMER_MS = 60_000;
+
 /** One run of one node's process. Everything that happens to it goes through here: nothing happens to it after its death,
  *  and what happens in a stall happens when the stall is over. */
 export class Life {
@@ -88,15 +91,18 @@ export class Life {
     const { scheduler } = this.core;
     let cancelled = false;
     const guarded = (): void => {
+      if (isLong) this.onDeath.delete(cancel);
       if (!cancelled) call();
     };
     const event = scheduler.at(scheduler.nowMs + ms, phase, () => this.enter(phase, kind, 0, guarded, detail));
-    return {
-      cancel: () => {
-        cancelled = true; // it may be due already, and wait for the end of a stall
-        scheduler.cancel(event);
-      },
+    const cancel = (): void => {
+      cancelled = true; // it may be due already, and wait for the end of a stall
+      scheduler.cancel(event);
+      if (isLong) this.onDeath.delete(cancel);
     };
+    const isLong = ms >= LONG_TIMER_MS;
+    if (isLong) this.onDeath.add(cancel);
+    return { cancel };
   }
 
   /** A promise of the Env: after this life's death it stays as it is for ever. */

@@ -19,7 +19,9 @@ function config(base: Config, name: string): Config {
   const start = FOUNDERS.includes(name)
     ? { owners: owners.slice(0, FOUNDERS.length) }
     : { owners: [], start: { kind: "joined" as const } };
-  return { ...base, cluster: { ...base.cluster, seeds: seeds.slice(0, FOUNDERS.length), ...start } };
+  const cluster = { ...base.cluster, seeds: seeds.slice(0, FOUNDERS.length), ...start };
+  // Over years, the log is cut between two replacements.
+  return { ...base, cluster, replication: { ...base.replication, historyMs: 30_000 } };
 }
 
 function ready(c: SimCluster, node: string): Promise<void> {
