@@ -47,7 +47,11 @@ export class LegacyWire implements Wire {
     const { place, lastInherited } = this.#copy;
     // Edits with names and edits without never share a batch, unless the cluster takes no names.
     const firstNamed = edits.findIndex(({ id }) => id && !edits[0]?.id && place.home);
-    return firstBatch(firstNamed < 0 ? edits : edits.slice(0, firstNamed), Math.min(charsMax, CHARS_MAX), lastInherited);
+    return firstBatch(
+      firstNamed < 0 ? edits : edits.slice(0, firstNamed),
+      Math.min(charsMax, CHARS_MAX),
+      lastInherited,
+    );
   }
 
   /** Throws a refusal that a node of an earlier release would owe: it takes a removal that can have no effect. */
