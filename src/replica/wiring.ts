@@ -147,12 +147,13 @@ function ofNodeIn({ shard, env, config, owners }: ReplicaOptions): OfNode {
 /** Connects the parts with the replica's readiness, which is made after them. */
 export function connectReadiness(
   { shard, store }: ReplicaOptions,
-  { ofNode, expiryHorizon, expiryFilter, catchUp, peers }: Parts,
+  { ofNode, expiryHorizon, expiryFilter, catchUp, peers, escrow }: Parts,
   readiness: Readiness,
 ): void {
   const mayHaveExpiries = watchEnds(store, expiryFilter);
   readiness.isClockUnchecked = () => ofNode.clockCheck.isPending && (mayHaveExpiries() || catchUp.copiedAtMs !== null);
   peers.rounds.isReady = () => readiness.check(true).ready;
+  escrow.isReady = () => readiness.check().ready;
   expiryHorizon.isAlive = (node) => readiness.peerReports.isAlive(node);
   if (!shard) ofNode.clockCheck.reachablePeers = () => readiness.reachablePeers();
 }

@@ -27,6 +27,7 @@ import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
+import { Unavailable } from "../types/unavailable.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Accepted } from "../write/jobs.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
@@ -54,6 +55,8 @@ const STOP_MS = 3_000;
 const SIDES = ["down", "up"] as const;
 const POLL_MS = 50;
 const DIALS_UNTIL_DOWN = 2;
+const STARTING =
+  "this node is still catching up with the nodes that hold the rest of the counter. Nothing was written: retry, or use another node";
 
 export interface EscrowTransfersOptions {
   readonly node: NodeId;
@@ -84,6 +87,8 @@ export class EscrowTransfers {
   readonly #merger: ShareMerger;
   readonly #demand = new ShareDemand();
   #hasAny: boolean;
+  /** False until this node has reached its peers after a start, and has caught up with them. */
+  isReady: () => boolean = () => true;
 
   constructor(options: EscrowTransfersOptions) {
     this.#options = options;
@@ -149,6 +154,7 @@ export class EscrowTransfers {
     const { clock } = this.#options.env;
     const untilMs = clock.monotonicMs() + FIND_MS;
     const { runs } = this.#options.pipeline;
+    const wasReady = this.isReady();
     let [results, hadOwn] = [[...refused], wasLevel];
     for (let short = shortageIn(results); short; short = shortageIn(results)) {
       const { bucket, key } = present(requests[short.at], "one of them was refused");
@@ -165,7 +171,11 @@ export class EscrowTransfers {
         results = await this.#options.pipeline.write(requests, isAtomic);
         for (const [at, request] of requests.entries()) this.#afterWrite(request, results[at]);
       }
-      if (!hasFound) return results.map((result) => explainRefusal(result, this.#isOwn, this.#whyNot));
+      if (hasFound) continue;
+      // A node that is starting may not have got through to the nodes that would give, so it can't say that the counter is exhausted.
+      if (!wasReady && shortageIn(results) && sumOf(this.#givers(held, side), side) >= lacking)
+        return results.map(() => new Unavailable("catching-up", STARTING));
+      return results.map((result) => explainRefusal(result, this.#isOwn, this.#whyNot));
     }
     return results;
   }

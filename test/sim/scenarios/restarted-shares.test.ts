@@ -2,7 +2,8 @@ import { describe, expect, it } from "vitest";
 import { IDS_LEVEL } from "../../../crdt/index.ts";
 import { mergeBucket } from "../../../src/replica/escrow/merge-index.ts";
 import { SimCluster } from "../cluster.ts";
-import { allReady, everywhere, ops } from "./kit.ts";
+import { sendJson } from "../homes.ts";
+import { allReady, everywhere, ops, said } from "./kit.ts";
 
 // While a member is away, each restart freezes the shares of the restarted node. Sales must go on, and the row must shrink afterwards.
 
@@ -79,6 +80,26 @@ describe("a counter with bounds, while a member is away", () => {
       });
     },
   );
+
+  it("asks for a retry if a sale comes before the restarted node has reached its peer", async () => {
+    const shop = new Shop({ seed: 44 });
+    await shop.kernel.run(async () => {
+      await shop.open();
+      shop.crash("eu");
+      shop.stall("us", 2_500);
+      shop.start("eu");
+      await shop.until(() => shop.member("eu").running !== null, 60_000, "it runs");
+      const items = [{ action: "ops", bucket: "b", key: "stock", ops: [{ op: "take" }] }];
+      const sales = [
+        ops(shop, "eu", "stock", [{ op: "take" }]),
+        sendJson(shop, "eu", "POST", "/v1/batch?atomic", { items }),
+      ];
+      for (const sale of sales) expect(await said(await sale)).toMatch(/^503 .*catching-up/);
+      await shop.kernel.sleep(5_000);
+      await shop.take("eu");
+      await shop.checkAfterReturn();
+    });
+  });
 
   it("merges after a later start without a write", async () => {
     const shop = new Shop({ seed: 42 });
