@@ -6,7 +6,9 @@ import type { Replicas } from "./replicas.ts";
 /** A node's process ends, and its next one finds an empty data directory: Raft's log, its copy of the data and what it knew of
  *  its cluster are gone. What it alone had is lost and excused. */
 export function emptyDirectory(cluster: SimCluster, { everywhere, shards }: Replicas, name: string): void {
-  if (isOneOfTwoVoters(cluster, name)) return;
+  // If all nodes lose the configuration, they found a new cluster, which has no homes.
+  const isKnownElsewhere = cluster.names.some((other) => other !== name && cluster.member(other).running?.plane.state);
+  if (isOneOfTwoVoters(cluster, name) || (shards.length > 0 && !isKnownElsewhere)) return;
   cluster.crash(name);
   const before = cluster.image(name);
   if (!before) return;
