@@ -36,16 +36,19 @@ export interface Share extends Omit<ShareContent, "kind" | "moves" | "waiting"> 
   readonly cells: readonly SeenCell[];
 }
 
+/** A write reads all shares several times, but changes only one. While a member is down, a counter may have hundreds. */
+const sharesByCell = new WeakMap<SeenCell, Share>();
+
 export function sharesIn(cells: readonly SeenCell[]): Share[] {
   const shares = new Map<DotKey | null, Share>();
   for (const cell of cells) {
-    const { dot, content } = cell;
-    if (content.kind !== "share") continue;
-    const name = content.name ?? dot;
-    const key = name && dotKey(name);
+    if (cell.content.kind !== "share") continue;
+    const share = sharesByCell.get(cell) ?? { ...shareOf(cell.content, cell.dot), cells: [cell] };
+    sharesByCell.set(cell, share);
+    const key = share.name && dotKey(share.name);
     const known = shares.get(key);
-    const latest = known && known.version > content.version ? known : shareOf(content, dot);
-    shares.set(key, { ...latest, cells: [...(known?.cells ?? []), cell] });
+    const latest = known && known.version > share.version ? known : share;
+    shares.set(key, known ? { ...latest, cells: [...known.cells, cell] } : share);
   }
   return [...shares.values()];
 }
