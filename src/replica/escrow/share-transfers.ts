@@ -55,8 +55,8 @@ const STOP_MS = 3_000;
 const SIDES = ["down", "up"] as const;
 const POLL_MS = 50;
 const DIALS_UNTIL_DOWN = 2;
-const STARTING =
-  "this node is still catching up with the nodes that hold the rest of the counter. Nothing was written: retry, or use another node";
+const STILL_FETCHING =
+  "this node is still fetching its share from the nodes that hold the rest of the counter. Nothing was written: retry, or use another node";
 
 export interface EscrowTransfersOptions {
   readonly node: NodeId;
@@ -160,8 +160,9 @@ export class EscrowTransfers {
       const { bucket, key } = present(requests[short.at], "one of them was refused");
       const { path, side, lacking, held } = short.refusal;
       const counter = { bucket, key, path };
+      const isLate = clock.monotonicMs() >= untilMs;
       const hasFound =
-        clock.monotonicMs() < untilMs &&
+        !isLate &&
         ((await this.#confirmRights(counter, waitingIn(held.filter(this.#isOwn), side))) ||
           (await this.#demand.during(counter, side, lacking, () => this.#find(counter, side, lacking, held))) ||
           (!hadOwn && runs.wasLevel));
@@ -172,9 +173,9 @@ export class EscrowTransfers {
         for (const [at, request] of requests.entries()) this.#afterWrite(request, results[at]);
       }
       if (hasFound) continue;
-      // A node that is starting may not have got through to the nodes that would give, so it can't say that the counter is exhausted.
-      if (!wasReady && shortageIn(results) && sumOf(this.#givers(held, side), side) >= lacking)
-        return results.map(() => new Unavailable("catching-up", STARTING));
+      // A 409 is final. It would be wrong if the time ran out while others were still giving, or if this node was only starting.
+      if ((isLate || !wasReady) && shortageIn(results) && sumOf(this.#givers(held, side), side) >= lacking)
+        return results.map(() => new Unavailable("catching-up", STILL_FETCHING));
       return results.map((result) => explainRefusal(result, this.#isOwn, this.#whyNot));
     }
     return results;
@@ -233,8 +234,9 @@ export class EscrowTransfers {
     if (sumOf(others, side) < least) return false;
     if (await this.#regainEarlierShares(others)) return true;
     const isOpen = (share: Held): boolean => this.#isOwn(share) && !share.isClosed;
-    const hasShares = others.every(({ id }) => held.some((share) => share.id === id && isOpen(share)));
-    const own = (hasShares ? held : await this.#createShares(counter)).filter(isOpen);
+    const open = held.filter(isOpen);
+    const hasShares = others.every(({ id }) => open.some((share) => share.id === id));
+    const own = hasShares ? open : (await this.#createShares(counter)).filter(isOpen);
     own.sort((a, b) => compareDots(a.name, b.name)); // a merge never closes the first share
     const wished = this.handoff.isLeaving ? 0n : this.#target(counter, held, side);
     const body = { ...counter, side, least: String(least), wished: String(wished) };

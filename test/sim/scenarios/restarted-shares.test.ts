@@ -101,6 +101,19 @@ describe("a counter with bounds, while a member is away", () => {
     });
   });
 
+  it("asks for a retry if the time runs out while peers are still giving", async () => {
+    const nodes = ["eu", "us", "ap", "af", "sa", "me"].map((name) => ({ name, region: name }));
+    const shop = new Shop({ seed: 45, nodes });
+    await shop.kernel.run(async () => {
+      await shop.open();
+      for (const { region } of nodes.slice(1)) shop.kernel.links.setQuality("eu", region, { delayMs: 400 });
+      // This takes the shares of all four peers, and each transfer takes 800 ms.
+      const sale = await ops(shop, "eu", "stock", [{ op: "take", by: 0.8 * STOCK }]);
+      expect(await said(sale)).toMatch(/^503 .*catching-up/);
+      await shop.take("eu", 0.8 * STOCK);
+    });
+  });
+
   it("merges after a later start without a write", async () => {
     const shop = new Shop({ seed: 42 });
     await shop.kernel.run(async () => {
