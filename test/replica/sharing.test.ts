@@ -3,6 +3,7 @@ import type { Op } from "../../crdt/index.ts";
 import { COPIES_LEVEL, OutOfBounds } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { Unavailable } from "../../src/replica/types/unavailable.ts";
 import { del, put, ReplicaCluster, write } from "./cluster.ts";
 
 const by = (n: number): Op[] => [{ path: [], slot: { op: "increment", by: BigInt(n) } }];
@@ -38,7 +39,9 @@ class Shop extends ReplicaCluster {
         this.sold += 1;
       } catch (error) {
         if (error instanceof OutOfBounds) return error;
-        throw error;
+        // A node that has just started asks for a retry.
+        if (!(error instanceof Unavailable)) throw error;
+        await this.kernel.sleep(1_000);
       }
     return null;
   }
