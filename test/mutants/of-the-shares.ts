@@ -10,6 +10,7 @@ const merge = inFile("crdt/escrow-merge.ts");
 const counter = inFile("crdt/escrow-counter.ts");
 const duplicates = inFile("crdt/duplicate-shares.ts");
 const transfers = inFile("src/replica/escrow/share-transfers.ts");
+const exchange = inFile("src/replica/escrow/share-exchange.ts");
 
 export const ofTheShares: readonly Mutant[] = [
   counter("share-closed-gets-rights", MODEL, ["if (receiver.isClosed) return NOTHING;", ""]),
@@ -37,7 +38,7 @@ export const ofTheShares: readonly Mutant[] = [
     " || isMergedIn(cells, value)",
     "",
   ]),
-  transfers("share-frozen-run-asks-for-much", scenario(/later start/), [
+  exchange("share-frozen-run-asks-for-much", scenario(/later start/), [
     "return needed < even ? needed : even;",
     "return even;",
   ]),

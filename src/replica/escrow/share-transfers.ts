@@ -1,51 +1,29 @@
-import type { GivenSince, Held, Op, Row, Side } from "../../../crdt/index.ts";
-import {
-  boundedIn,
-  compareDots,
-  dotKey,
-  lastSeq,
-  OutOfBounds,
-  parseDotKey,
-  samePath,
-  VersionVector,
-} from "../../../crdt/index.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
+import type { Held, Row, Side } from "../../../crdt/index.ts";
+import { boundedIn, OutOfBounds } from "../../../crdt/index.ts";
+import { present } from "../../core/kernel/assert.ts";
 import { type NodeId, parseNodeId } from "../../core/kernel/ids.ts";
-import { sleep } from "../../runtime/async/sleep.ts";
 import { within } from "../../runtime/async/timeout.ts";
-import type { Env } from "../../runtime/env/env.ts";
-import { LinkError } from "../../runtime/transport/link.ts";
-import { callRpc, type Outgoing, type RequestOf } from "../../runtime/transport/rpc.ts";
+import { callRpc, type RequestOf } from "../../runtime/transport/rpc.ts";
 import type { RowKey, Store, StoreState } from "../../storage/store.ts";
-import type { DiskSpaceMonitor } from "../limits/disk-space.ts";
-import type { Peers } from "../peers/peers.ts";
-import { SyncBarrier } from "../peers/sync-barrier.ts";
 import type { RowReader } from "../read/reader.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
-import { SHARE, TAKE_SHARE } from "../sync/messages.ts";
-import type { OutboundPeer } from "../sync/outbound-peer.ts";
+import { TAKE_SHARE } from "../sync/messages.ts";
 import type { WriteRequest } from "../types/records.ts";
-import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import type { VectorWaiters } from "../types/waiters.ts";
 import type { Accepted } from "../write/jobs.ts";
-import type { Pipeline, Published } from "../write/pipeline.ts";
+import type { Published } from "../write/pipeline.ts";
 import { mayMissShares, withSeenCounts } from "./moved-shares.ts";
 import { OrphanShares } from "./orphan-shares.ts";
 import { ShareDemand } from "./share-demand.ts";
+import { FIND_MS, heldAt, idOf, KNOWN_MS, ShareExchange, type ShareExchangeOptions } from "./share-exchange.ts";
 import { type Counter, EscrowHandoff, type Passed } from "./share-handoff.ts";
 import { ShareMerger } from "./share-merger.ts";
 import { explainRefusal, shortageIn, sumOf, waitingIn } from "./share-shortage.ts";
 
-// Escrow transfers for counters with bounds (crdt/escrow-counter.ts). A node may use only its own share, so it asks others for more. If
-// that fails, the refusal tells the client where the rest is.
+// Decides when shares of bounded counters move (crdt/escrow-counter.ts): for a write that needs more than this node's share, as a prefetch,
+// and when the node leaves. share-exchange.ts carries out each transfer.
 
-/** How long a write waits for other nodes' shares. Longer: more writes succeed on slow links; shorter: refused clients know sooner. */
-const FIND_MS = 2_000;
-const RPC_TIMEOUT_MS = 1_000;
-/** How long to wait for the requesting node's share to arrive here. Its push is in flight. */
-const KNOWN_MS = 500;
 /** After a request that got nothing, prefetching pauses for this long. */
 const QUIET_MS = 2_000;
 /** For how many counters shares are prefetched at a time. For further counters, shares are requested when a write needs them. */
@@ -53,19 +31,11 @@ const PREFETCH_MAX = 64;
 /** How long a node that stops tries to pass its shares on. Longer: more counters keep their stock; shorter: a faster restart. */
 const STOP_MS = 3_000;
 const SIDES = ["down", "up"] as const;
-const POLL_MS = 50;
-const DIALS_UNTIL_DOWN = 2;
 const STILL_FETCHING =
   "this node is still fetching its share from the nodes that hold the rest of the counter. Nothing was written: retry, or use another node";
 
-export interface EscrowTransfersOptions {
+export interface EscrowTransfersOptions extends ShareExchangeOptions {
   readonly node: NodeId;
-  readonly env: Env;
-  readonly owners: ReplicaSet;
-  readonly pipeline: Pipeline;
-  readonly waiting: VectorWaiters;
-  readonly room: DiskSpaceMonitor;
-  readonly peers: Pick<Peers, "outgoing" | "showed" | "peerListener">;
   readonly reader: Pick<RowReader, "scan">;
   readonly store: Pick<Store, "buckets" | "readLogOf" | "scanKeys">;
   readonly saved: Pick<StoreState, "settings">;
@@ -78,12 +48,11 @@ const HAS_SHARES_SETTING = "counters.shared";
 /** Moves shares of bounded counters to the nodes that use them: as a prefetch, or while a write waits. */
 export class EscrowTransfers {
   readonly #options: EscrowTransfersOptions;
-  readonly #inFlight = new Map<string, Promise<boolean>>();
   /** Counters for which a prefetch got nothing, and until when prefetching pauses (monotonic ms). */
   readonly #quietUntilMs = new Map<string, number>();
   readonly handoff: EscrowHandoff;
   readonly #orphanShares: OrphanShares;
-  readonly #syncBarrier: SyncBarrier;
+  readonly exchange: ShareExchange;
   readonly #merger: ShareMerger;
   readonly #demand = new ShareDemand();
   #hasAny: boolean;
@@ -94,7 +63,7 @@ export class EscrowTransfers {
     this.#options = options;
     const { env, reader, store, saved } = options;
     this.#orphanShares = new OrphanShares(options.node, store, options.pipeline);
-    this.#syncBarrier = new SyncBarrier(options);
+    this.exchange = new ShareExchange(options, this.#demand, () => this.handoff.isLeaving);
     this.#merger = new ShareMerger(options);
     this.#hasAny = saved.settings.has(HAS_SHARES_SETTING);
     this.handoff = new EscrowHandoff({
@@ -107,7 +76,6 @@ export class EscrowTransfers {
     options.peers.peerListener.rpc.handle(TAKE_SHARE, (request, { node }) => this.#take(request, parseNodeId(node)));
     options.pipeline.runs.others = () => (options.owners.notServing === null ? options.peers.outgoing : null);
     options.pipeline.runs.mayBeMore = () => options.owners.mayBeMore();
-    options.peers.peerListener.rpc.handle(SHARE, (request) => this.#give(request));
   }
 
   start(): void {
@@ -163,8 +131,8 @@ export class EscrowTransfers {
       const isLate = clock.monotonicMs() >= untilMs;
       const hasFound =
         !isLate &&
-        ((await this.#confirmRights(counter, waitingIn(held.filter(this.#isOwn), side))) ||
-          (await this.#demand.during(counter, side, lacking, () => this.#find(counter, side, lacking, held))) ||
+        ((await this.exchange.confirmRights(counter, waitingIn(held.filter(this.exchange.isOwn), side))) ||
+          (await this.#demand.during(counter, side, lacking, () => this.exchange.find(counter, side, lacking, held))) ||
           (!hadOwn && runs.wasLevel));
       hadOwn = runs.wasLevel;
       // A request with an idempotency key may have been applied at the node that was called. If so, its entry has arrived by now.
@@ -174,155 +142,18 @@ export class EscrowTransfers {
       }
       if (hasFound) continue;
       // A 409 is final. It would be wrong if the time ran out while others were still giving, or if this node was only starting.
-      if ((isLate || !wasReady) && shortageIn(results) && sumOf(this.#givers(held, side), side) >= lacking)
+      if ((isLate || !wasReady) && shortageIn(results) && sumOf(this.exchange.givers(held, side), side) >= lacking)
         return results.map(() => new Unavailable("catching-up", STILL_FETCHING));
-      return results.map((result) => explainRefusal(result, this.#isOwn, this.#whyNot));
+      return results.map((result) => explainRefusal(result, this.exchange.isOwn, this.#whyNot));
     }
     return results;
   }
-
-  /** May this node count in this share now? */
-  readonly #isOwn = ({ run }: Held): boolean => this.#options.pipeline.runs.mayCountFor(run);
 
   /** Why the rest can't be requested from a node. */
   readonly #whyNot = (node: NodeId): string => {
     const isUp = this.#options.peers.outgoing.some((peer) => peer.node === node && peer.isUp);
     return isUp ? "" : node === this.#options.node ? " (from before it started)" : " (out of reach)";
   };
-
-  /** Resolves with true when all owners have received the requests that gave these rights. */
-  async #confirmRights(counter: Counter, rights: readonly GivenSince[], timeoutMs = RPC_TIMEOUT_MS): Promise<boolean> {
-    if (rights.length === 0) return false;
-    const requests = rights.map(({ since }) => since);
-    return this.#once(`${idOf(counter, "down")} ${requests.map(dotKey)}`, () =>
-      this.#syncBarrier.ofAll(this.#options.pipeline.place(counter).partition, requests, timeoutMs),
-    );
-  }
-
-  /** The rights in this node's shares that some owner has not received yet. */
-  #unconfirmed(counter: Counter, held: readonly Held[], side: Side): GivenSince[] {
-    const rights = waitingIn(held.filter(this.#isOwn), side);
-    if (rights.length === 0) return rights;
-    const { runs } = this.#options.pipeline;
-    const { partition } = this.#options.pipeline.place(counter);
-    return rights.filter(({ since }) => !runs.hasAllHeard(partition, since));
-  }
-
-  /** Concurrent callers with the same id share one request. */
-  #once(id: string, request: () => Promise<boolean>): Promise<boolean> {
-    const known = this.#inFlight.get(id);
-    if (known) return known;
-    const pending = request()
-      .catch((error: unknown) => {
-        if (isTransient(error)) return false;
-        throw error;
-      })
-      .finally(() => this.#inFlight.delete(id));
-    this.#inFlight.set(id, pending);
-    return pending;
-  }
-
-  // ---- requesting
-
-  /** Resolves with true if a transfer arrived, or if the shares of earlier runs may be used now. */
-  #find(counter: Counter, side: Side, least: bigint, held: readonly Held[]): Promise<boolean> {
-    return this.#once(`${idOf(counter, side)} ${least > 0n}`, () => this.#requestShares(counter, side, least, held));
-  }
-
-  async #requestShares(counter: Counter, side: Side, least: bigint, held: readonly Held[]): Promise<boolean> {
-    const others = this.#givers(held, side);
-    if (sumOf(others, side) < least) return false;
-    if (await this.#regainEarlierShares(others)) return true;
-    const isOpen = (share: Held): boolean => this.#isOwn(share) && !share.isClosed;
-    const open = held.filter(isOpen);
-    const hasShares = others.every(({ id }) => open.some((share) => share.id === id));
-    const own = hasShares ? open : (await this.#createShares(counter)).filter(isOpen);
-    own.sort((a, b) => compareDots(a.name, b.name)); // a merge never closes the first share
-    const wished = this.handoff.isLeaving ? 0n : this.#target(counter, held, side);
-    const body = { ...counter, side, least: String(least), wished: String(wished) };
-    const untilMs = this.#options.env.clock.monotonicMs() + FIND_MS;
-    others.sort((a, b) => Number((b[side] ?? 0n) - (a[side] ?? 0n)));
-    for (const { node, id } of new Map(others.map((share) => [`${share.node} ${share.id}`, share])).values()) {
-      if (this.#options.env.clock.monotonicMs() >= untilMs) return false;
-      const peer = this.#options.peers.outgoing.find((candidate) => candidate.node === node);
-      const to = own.find((share) => share.id === id)?.name;
-      if (to && peer?.isUp && (await this.#requestFrom(peer, counter, { ...body, to: dotKey(to) }))) return true;
-    }
-    return false;
-  }
-
-  #givers(held: readonly Held[], side: Side): Held[] {
-    return held.filter((share) => (share[side] ?? 0n) > 0n && !this.#isOwn(share));
-  }
-
-  /** After a start, waits briefly until the peers have confirmed that this node has lost no writes of its earlier runs. */
-  async #regainEarlierShares(held: readonly Held[]): Promise<boolean> {
-    const { pipeline, peers, env } = this.#options;
-    const own = held.filter(({ run }) => pipeline.runs.isOwn(run));
-    if (own.length === 0 || pipeline.runs.isLevel()) return false;
-    const untilMs = env.clock.monotonicMs() + RPC_TIMEOUT_MS;
-    const mayCome = (): boolean =>
-      env.clock.monotonicMs() < untilMs &&
-      peers.outgoing.every(({ shownAtStart, failedDials }) => shownAtStart !== null || failedDials < DIALS_UNTIL_DOWN);
-    while (!pipeline.runs.isLevel() && mayCome()) await sleep(env.timers, POLL_MS);
-    return own.some(this.#isOwn);
-  }
-
-  /** Creates a share for this node, so that other nodes can give to it. Resolves with all shares. */
-  async #createShares(counter: Counter): Promise<readonly Held[]> {
-    const [result] = await this.#options.pipeline.write([
-      transferRequest(counter, { path: counter.path, slot: { op: "hold" } }),
-    ]);
-    return !result || result instanceof Error ? [] : heldAt(result.row, counter.path);
-  }
-
-  async #requestFrom(peer: OutboundPeer, counter: Counter, body: Outgoing<RequestOf<typeof SHARE>>): Promise<boolean> {
-    try {
-      const given = await callRpc(peer, SHARE, body, RPC_TIMEOUT_MS);
-      if (!given) return false;
-      const { actor, seq } = parseDotKey(given.dot);
-      const { partition } = this.#options.pipeline.place(counter);
-      const seen = [{ partition, vector: new VersionVector([[actor, seq]]) }];
-      return (await this.#options.waiting.wait(seen, RPC_TIMEOUT_MS)).length === 0;
-    } catch (error) {
-      if (error instanceof LinkError || error instanceof InputError) return false; // the next one may have some
-      throw error;
-    }
-  }
-
-  // ---- giving
-
-  async #give({
-    bucket,
-    key,
-    path,
-    to,
-    side,
-    least,
-    wished,
-  }: RequestOf<typeof SHARE>): Promise<{ dot: string } | null> {
-    this.#options.owners.mustServe();
-    const { actor, seq } = parseDotKey(to);
-    const { partition } = this.#options.pipeline.place({ bucket, key });
-    await this.#options.waiting.wait([{ partition, vector: new VersionVector([[actor, seq]]) }], KNOWN_MS);
-    const counter = { bucket, key, path };
-    const give = async (isLast: boolean): Promise<Accepted | null> => {
-      const amounts = { least: BigInt(least), wished: BigInt(wished) };
-      const slot = { op: "give", to: { actor, seq }, side, ...amounts, isLast } as const;
-      const request = transferRequest(counter, { path, slot });
-      this.#options.room.admit(request);
-      const [result] = await this.#options.pipeline.write([request]);
-      return result && !(result instanceof Error) ? result : null;
-    };
-    let given = await give(false);
-    const rights = given && !given.entry ? this.#unconfirmed(counter, heldAt(given.row, path), side) : [];
-    if (rights.length > 0) {
-      const isFree = await this.#confirmRights(counter, rights, KNOWN_MS);
-      if (isFree || this.handoff.isLeaving) given = await give(!isFree);
-    }
-    const entry = given?.entry;
-    return entry && "adds" in entry ? { dot: dotKey({ actor: entry.actor, seq: lastSeq(entry) }) } : null;
-  }
 
   // ---- leaving the cluster
 
@@ -337,7 +168,7 @@ export class EscrowTransfers {
   /** The shares to hand off. Shares of earlier runs are included, because soon after a start it is unknown whether they may be used. */
   #toPass(counter: Counter, held: readonly Held[]): Passed[] {
     const { runs } = this.#options.pipeline;
-    const own = held.filter((share) => this.#isOwn(share) || (runs.isOwn(share.run) && !runs.isLevel()));
+    const own = held.filter((share) => this.exchange.isOwn(share) || (runs.isOwn(share.run) && !runs.isLevel()));
     return SIDES.filter((side) => sumOf(own, side) > 0n).map((side) => ({ ...counter, side }));
   }
 
@@ -347,7 +178,7 @@ export class EscrowTransfers {
     if (owners.notServing !== null || new Set(peers.outgoing.map(({ isUp }) => isUp)).size < 2) return;
     const sharesOf = async (counter: Counter): Promise<Passed[]> => {
       const row = await pipeline.rows.read(counter);
-      return this.#toPass(counter, row ? heldAt(row, counter.path).filter(this.#isOwn) : []);
+      return this.#toPass(counter, row ? heldAt(row, counter.path).filter(this.exchange.isOwn) : []);
     };
     const counters = this.#demand.recent();
     if (counters.length > 0) await within(env, STOP_MS, this.handoff.beforeStop(counters, sharesOf));
@@ -376,8 +207,8 @@ export class EscrowTransfers {
     const row = await this.#options.pipeline.rows.read(counter);
     const held = row ? heldAt(row, counter.path) : [];
     const leaving = held.filter(({ node }) => node === from);
-    const own = held.filter(this.#isOwn);
-    return this.#requestShares(counter, side, sumOf(leaving, side), [...leaving, ...own]);
+    const own = held.filter(this.exchange.isOwn);
+    return this.exchange.requestShares(counter, side, sumOf(leaving, side), [...leaving, ...own]);
   }
 
   // ---- prefetching
@@ -417,29 +248,24 @@ export class EscrowTransfers {
   /** Requests more if less than half of the target is left here. For a new counter, or a counter in which this node is in debt, it
    *  makes the request even if this node hasn't written to the counter. */
   #refill(counter: Counter, held: readonly Held[], isNew = false): void {
-    if (held.length === 0 || this.#inFlight.size >= PREFETCH_MAX) return;
-    const own = held.filter(this.#isOwn);
+    if (held.length === 0 || this.exchange.inFlight >= PREFETCH_MAX) return;
+    const own = held.filter(this.exchange.isOwn);
     if (isNew && !this.#options.pipeline.runs.isLevel()) return;
     for (const side of SIDES) {
       const has = sumOf(own, side);
       if (isNew && own.length > 0 && has >= 0n) continue;
-      const [unconfirmed, target] = [this.#unconfirmed(counter, held, side), this.#target(counter, held, side)];
+      const [unconfirmed, target] = [
+        this.exchange.unconfirmed(counter, held, side),
+        this.exchange.target(counter, held, side),
+      ];
       if (unconfirmed.length > 0 && 2n * (has - sumOf(unconfirmed, side)) < target)
-        void this.#prefetch(counter, side, () => this.#confirmRights(counter, unconfirmed));
-      const [owed, ofOthers] = [has < 0n ? -has : 0n, sumOf(this.#givers(held, side), side)];
+        void this.#prefetch(counter, side, () => this.exchange.confirmRights(counter, unconfirmed));
+      const [owed, ofOthers] = [has < 0n ? -has : 0n, sumOf(this.exchange.givers(held, side), side)];
       if (owed > 0n || 2n * has < target)
-        void this.#prefetch(counter, side, () => this.#find(counter, side, owed < ofOthers ? owed : ofOthers, held));
+        void this.#prefetch(counter, side, () =>
+          this.exchange.find(counter, side, owed < ofOthers ? owed : ofOthers, held),
+        );
     }
-  }
-
-  /** How much this node wants to hold: an even share, so that it can sell in a partition. But a run that hasn't heard from all owners
-   *  takes no more than it has needed so far, because each further restart freezes what it holds. */
-  #target(counter: Counter, held: readonly Held[], side: Side): bigint {
-    const { owners, pipeline } = this.#options;
-    const all = sumOf(held, side);
-    const even = all > 0n ? all / BigInt(Math.max(1, owners.all.length)) : 0n;
-    const needed = pipeline.runs.isLevel() ? even : this.#demand.touch(counter)[side];
-    return needed < even ? needed : even;
   }
 
   async #prefetch(counter: Counter, side: Side, request: () => Promise<boolean>): Promise<void> {
@@ -458,16 +284,4 @@ export class EscrowTransfers {
 export function mayNeedShares({ ops }: WriteRequest): boolean {
   for (const op of ops) if (!("removeAll" in op || ("slot" in op && op.slot.op === "assign"))) return true;
   return false;
-}
-
-function idOf({ bucket, key, path }: Counter, side: Side): string {
-  return JSON.stringify([bucket, key, path, side]);
-}
-
-function heldAt(row: Row, path: readonly string[]): readonly Held[] {
-  return boundedIn(row).find((counter) => samePath(counter.path, path))?.held ?? [];
-}
-
-function transferRequest({ bucket, key }: RowKey, op: Op): WriteRequest {
-  return { bucket, key, ops: [op], seen: "blind", author: "starling", reason: "nodes share a counter's bounds" };
 }
