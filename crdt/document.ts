@@ -1,6 +1,7 @@
 import { nodeOfActor } from "../src/core/kernel/ids.ts";
 import type { Content, DocumentContent } from "./content.ts";
 import type { CrdtType } from "./contract.ts";
+import type { Dot } from "./dot.ts";
 import { dotKey } from "./dot.ts";
 import type { Entry } from "./entry.ts";
 import { hasKind, type Row } from "./row.ts";
@@ -42,14 +43,19 @@ export function editsDocument({ adds }: Pick<Entry, "adds">): boolean {
   return adds.some(({ content }) => content.kind === "document");
 }
 
-/** True if all dependencies of this entry are applied. Libraries apply an edit only on top of its base, which is all dots that its entry
+/** True if all dependencies of this entry are applied. */
+export function hasBase(vector: VersionVector, entry: Entry): boolean {
+  return missingBase(vector, entry) === undefined;
+}
+
+/** A dependency of this entry that isn't applied. Libraries apply an edit only on top of its base, which is all dots that its entry
  *  removes. A counter's `past` value must wait, too. Otherwise it would reveal increments before their entries have arrived, and only part
  *  of a group (atomic-group.ts). Those increments are from runs of the writer's node. Any other dot that the entry removes may come from a
  *  client that read it at another node. The writer had not seen such a dot, so the entry doesn't wait for it. */
-export function hasBase(vector: VersionVector, entry: Entry): boolean {
-  if (entry.after && !vector.covers(entry.after)) return false;
-  if (editsDocument(entry)) return entry.removes.every((dot) => vector.covers(dot));
-  if (!entry.adds.some(({ content }) => content.kind === "past")) return true;
+export function missingBase(vector: Pick<VersionVector, "covers">, entry: Entry): Dot | undefined {
+  if (entry.after && !vector.covers(entry.after)) return entry.after;
+  if (editsDocument(entry)) return entry.removes.find((dot) => !vector.covers(dot));
+  if (!entry.adds.some(({ content }) => content.kind === "past")) return undefined;
   const node = nodeOfActor(entry.actor);
-  return entry.removes.every((dot) => vector.covers(dot) || nodeOfActor(dot.actor) !== node);
+  return entry.removes.find((dot) => !vector.covers(dot) && nodeOfActor(dot.actor) === node);
 }

@@ -271,7 +271,7 @@ export const ofTheRules: readonly Mutant[] = [
   rules("cut-needs-all-acks", BY_PARTITION, ["othersAcks.some((ack) =>", "othersAcks.every((ack) =>"]),
   rules("admit-without-vector", BY_MAP, ['  if (includes(p.vector, entry)) return "known";\n', ""]),
   rules("early-held-twice", BY_PARTITION, [
-    "  if (p.early.some((held) => held.actor === entry.actor && held.first === entry.first)) return true;\n",
+    "  if (p.early.some((held) => held.first === entry.first && held.actor === entry.actor)) return true;\n",
     "",
   ]),
   rules("early-without-bound", BY_PARTITION, [
@@ -283,8 +283,8 @@ export const ofTheRules: readonly Mutant[] = [
   rules("early-stays-when-known", BY_PARTITION, ["  dropBuffered(p, (entry) => includes(p.vector, entry));\n", ""]),
   rules("early-stays-after-a-copy", BY_PARTITION, ["  dropBuffered(p, (held) => includes(p.vector, held));\n", ""]),
   rules("early-holds-what-removes-much", BY_PARTITION, [
-    "  if (!entry.group && placesOf(entry) > 1) return false;\n",
-    "",
+    "(placesOf(entry) > 1 || p.early.length >= MAX_EARLY)",
+    "p.early.length >= MAX_EARLY",
   ]),
   rules("close-before-level", BY_PARTITION, [
     "if (have < upTo || have === CLOSED) continue;",

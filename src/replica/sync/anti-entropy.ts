@@ -4,6 +4,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { type ActorId, type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
 import { type Link, LinkError } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
+import { CausalPull, type FetchPage, newPages, type Pages } from "./causal-pull.ts";
 import { Gaps } from "./gaps.ts";
 import type { PeerHost } from "./host.ts";
 import { RANGE } from "./messages.ts";
@@ -51,9 +52,10 @@ export class AntiEntropy {
 
   /** Pulls what the peer's log has above this node's vector, in order. */
   async level(partition: number, peerVector: VersionVector, eager: boolean): Promise<void> {
+    const pages = newPages();
     for (const { actor, from, to } of this.#missing(partition, peerVector)) {
       if (!this.#isOverdue(partition, actor, from) && !eager) continue;
-      await this.#host.inTurn(partition, () => this.pull(partition, actor, to));
+      await this.#host.inTurn(partition, () => this.pull(partition, actor, to, pages));
       (this.#host.sharedGaps ?? this.#gaps).close(partition, actor);
     }
   }
@@ -80,17 +82,22 @@ export class AntiEntropy {
     return (openMs ?? 0) >= syncIntervalMs / 2 || this.#host.isOnlyAt(this.#peer, nodeOfActor(actor));
   }
 
-  /** Pulls the entries of one actor up to `to`. Rejects with LinkError, InputError or Unavailable. */
-  async pull(partition: number, actor: ActorId, to: number): Promise<void> {
+  /** Pulls the entries of one actor up to `to`, and the entries that they depend on. Rejects with LinkError, InputError or Unavailable. */
+  async pull(partition: number, actor: ActorId, to: number, pages: Pages = newPages()): Promise<void> {
     for (let lastRequested = 0; ; ) {
       const from = firstToAsk(this.#host.partition(partition).state, actor);
-      const link = this.#link();
-      // No progress: the peer has the same gap, or the entry waits for entries that other partitions are missing.
-      if (from === null || from === lastRequested || from > to || !link) return;
+      // No progress: the peer has the same gap, or has truncated entries that these depend on.
+      if (from === null || from === lastRequested || from > to) return;
       lastRequested = from;
-      const { entries } = await callRpc(link, RANGE, { partition, actor, from }, REQUEST_TIMEOUT_MS);
+      const entries = await this.#fetch(partition, actor, from);
       if (entries.length === 0) return; // the peer has truncated its log since: the next round detects that
-      await this.#host.takeEntries(entries);
+      const { gaps } = await this.#host.takeEntries(entries);
+      if (gaps.length > 0) await new CausalPull(this.#host, this.#fetch, pages).deliver(partition, entries);
     }
   }
+
+  readonly #fetch: FetchPage = async (partition, actor, from) => {
+    const link = this.#link();
+    return link ? (await callRpc(link, RANGE, { partition, actor, from }, REQUEST_TIMEOUT_MS)).entries : [];
+  };
 }

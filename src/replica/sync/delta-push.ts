@@ -1,6 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { NodeId } from "../../core/kernel/ids.ts";
+import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
 import { nodeOfActor, parseActorId } from "../../core/kernel/ids.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
@@ -48,6 +48,9 @@ export class DeltaPush {
   #sent: VersionVector[] = [];
   #inFlightBytes = 0;
   #inFlightFrames = 0;
+  /** True from a frame of which the peer dropped entries until it takes a frame after the push was reopened. Meanwhile, frames are sent
+   *  one by one. */
+  #isPeerDropping = false;
   #frameDueMs = 0;
   #batchTimer: Timer | null = null;
   /** A caller is waiting for the peer to have all entries up to this log position. */
@@ -185,7 +188,8 @@ export class DeltaPush {
   }
 
   #isWindowOpen(): boolean {
-    return this.#link !== null && this.#inFlightBytes < WINDOW_BYTES && this.#inFlightFrames < WINDOW_FRAMES;
+    const frames = this.#isPeerDropping ? 1 : WINDOW_FRAMES;
+    return this.#link !== null && this.#inFlightBytes < WINDOW_BYTES && this.#inFlightFrames < frames;
   }
 
   /** True if it is too early to send a frame that isn't full. In that case, a timer resumes pumping when the frame is due. */
@@ -245,7 +249,8 @@ export class DeltaPush {
 
   #onResponse(records: readonly LogRecord[], response: unknown): void {
     const { gaps } = this.#parse(response);
-    for (const { partition, actor, from } of gaps) this.#rewind(partition, actor, from);
+    if (gaps.length === 0 && !this.stalled) this.#isPeerDropping = false;
+    for (const { partition, actor, from } of gaps) this.#onGap(records, partition, parseActorId(actor), from);
     if (!this.#host.isOwner(this.#peer.node)) return;
     const vectors = new Map<number, VersionVector>();
     for (const { partition, actor, last } of records) {
@@ -270,12 +275,21 @@ export class DeltaPush {
     }
   }
 
-  /** The peer is missing entries that it was thought to have, because its disk or memory was rolled back. Resends from `from`. */
-  #rewind(partition: number, actorText: string, from: number): void {
-    const actor = parseActorId(actorText);
+  /** The peer couldn't apply all entries of an actor in this frame, and has none from `from` on. */
+  #onGap(frame: readonly LogRecord[], partition: number, actor: ActorId, from: number): void {
     const sent = this.#sent[partition];
-    if (!sent) return;
+    const records = frame.filter((record) => record.partition === partition && record.actor === actor);
+    const [first, last] = [records[0]?.first ?? 0, records.at(-1)?.last ?? 0];
+    // The peer has buffered all of them, or the response to an earlier frame has reported this gap.
+    if (!sent || from > last || sent.seq(actor) < last) return;
     this.#sent[partition] = sent.with(new Map([[actor, Math.max(0, from - 1)]]));
+    // If the peer has dropped an entry of this frame, it would do so again until it has pulled the entry's dependencies.
+    if (from >= first) [this.stalled, this.#isPeerDropping] = [true, true];
+    else this.#rewind(partition, actor, from);
+  }
+
+  /** The peer is missing entries that it was thought to have, because its disk or memory was rolled back. Resends from `from`. */
+  #rewind(partition: number, actor: ActorId, from: number): void {
     const generation = this.#generation;
     void this.#host.store.readLogOf(partition, actor, from, 1, 1).then(
       ([record]) => {
