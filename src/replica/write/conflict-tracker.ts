@@ -1,5 +1,6 @@
 import type { Entry, Row } from "../../../crdt/index.ts";
-import { lifeOf, onceOf, takenBy, valuesOf } from "../../../crdt/index.ts";
+import { lifeOf, mayHide, onceOf, takenBy, valuesOf, withoutHidden } from "../../../crdt/index.ts";
+import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { staysConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
 import { conflictIndexEntryOf } from "../../core/conflicts/index-entry.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
@@ -62,6 +63,7 @@ export class ConflictTracker {
     if (old.cells.size < 2 && becomes.cells.size < 2) return; // most rows
     const known = this.#tracked.get(id);
     if (entry && !known?.is.id && staysConflictFree(old, becomes, entry.adds)) return;
+    if (!known?.is.id && mayHide(becomes) && !mayConflict(old) && !mayConflict(becomes)) return;
     const [before, row] = [valuesOf(onceOf(old)), valuesOf(onceOf(becomes))];
     const was = known?.is ?? conflictState(this.#sha256, keyHash, before);
     const is = conflictState(this.#sha256, keyHash, row);
@@ -112,6 +114,12 @@ export class ConflictTracker {
     const journal = this.#records.map(({ key, body }) => ({ ...key, seq: nextSeq(), atMs: this.#wallMs, body }));
     return { journal, openings };
   }
+}
+
+/** Readers see a part of the cells that writers see. This check spares finding out which counts are live, which is slow for a counter
+ *  that many runs have incremented. */
+function mayConflict(row: Row): boolean {
+  return conflictsOf(valuesOf(withoutHidden(row))).length > 0;
 }
 
 function byOf({ actor, stamp, requestId }: Writer): NonNullable<ConflictChange["by"]> {
