@@ -68,7 +68,8 @@ export type BoundedOp =
    *  `stable`: the counter's cells at a time of which all owners have everything. */
   | { readonly op: "merge"; readonly stable: readonly SeenCell[]; readonly runs?: Runs; readonly unheard?: Unheard }
   /** Gives another share `least` or more: up to half of what is free here, but not more than `wished`. If less than `least` is free,
-   *  gives all of it. A closed share gets nothing. */
+   *  gives all of it. A closed share gets nothing. Rights that are on their way to that share count towards `wished`, because a node that
+   *  is behind doesn't see them, and asks again. */
   | {
       readonly op: "give";
       readonly to: Dot;
@@ -303,7 +304,8 @@ function give(op: BoundedOp & { op: "give" }, shares: readonly Share[], own: rea
   const freeIn = (share: Share | undefined): bigint => (share ? (free(share)[side] ?? 0n) : 0n);
   const [richest] = all.sort((a, b) => compare(freeIn(b), freeIn(a)));
   const available = freeIn(richest);
-  const amount = smaller(available, greater(least, smaller(wished, available / 2n)));
+  const onTheirWay = (collected(receiver, shares)[side] ?? 0n) - (receiver[side] ?? 0n);
+  const amount = smaller(available, greater(least, smaller(wished - onTheirWay, available / 2n)));
   if (!richest || amount <= 0n) return op.isLast ? handOver(shares, own, to) : NOTHING;
   const rights = side === "down" ? { down: amount, up: 0n } : { down: 0n, up: amount };
   return planShares([giving(richest, to, rights)], "moved");

@@ -153,7 +153,7 @@ export function connectReadiness(
   const mayHaveExpiries = watchEnds(store, expiryFilter);
   readiness.isClockUnchecked = () => ofNode.clockCheck.isPending && (mayHaveExpiries() || catchUp.copiedAtMs !== null);
   peers.rounds.isReady = () => readiness.check(true).ready;
-  escrow.isReady = () => readiness.check().ready;
+  escrow.exchange.isReady = () => readiness.check().ready;
   expiryHorizon.isAlive = (node) => readiness.peerReports.isAlive(node);
   if (!shard) ofNode.clockCheck.reachablePeers = () => readiness.reachablePeers();
 }

@@ -26,15 +26,23 @@ describe("laws of the counter with bounds", () => {
     });
     fc.assert(isKept, { numRuns: SHOPS });
   });
+
+  it("a node that doesn't receive its transfers gets what it wishes once, however often it asks", () => {
+    const shop = new Shop(1_000n);
+    for (let request = 0; request < 5; request++) shop.ask(1, 0, 0n);
+    shop.meet();
+    expect([shop.heldAt(0), shop.heldAt(1)]).toEqual([900n, 100n]);
+  });
 });
 
 /** Three nodes that sell from one counter, whose entries travel when a step says so. */
 class Shop {
   readonly #nodes = ["a", "b", "c"].map((name, i) => new Replica(makeActorId(parseNodeId(name), i + 1, i), null));
   /** What was put there, less what was sold. */
-  stock = 20n;
+  stock: bigint;
 
-  constructor() {
+  constructor(stock = 20n) {
+    this.stock = stock;
     this.#write(0, { op: "bound", value: this.stock, min: 0n, max: null });
     this.meet();
   }
@@ -43,12 +51,16 @@ class Shop {
     return bounded.show([...this.#node(at).row("k").cells.values()]).value;
   }
 
+  heldAt(at: number): bigint | null | undefined {
+    return this.#held(at)?.down;
+  }
+
   step(rng: Rng): void {
     const [at, other] = [rng.below(3), rng.below(3)];
     const kind = rng.below(8);
     if (kind < 3) this.#count(at, -BigInt(1 + rng.below(5)));
     else if (kind === 3) this.#count(at, BigInt(rng.below(3)));
-    else if (kind < 6) this.#ask(at, other, BigInt(rng.below(8)));
+    else if (kind < 6) this.ask(at, other, BigInt(rng.below(8)));
     else for (const entry of this.#node(other).log) this.#node(at).receive(entry);
     for (const node of [0, 1, 2]) expect(this.shown(node)).toBeGreaterThanOrEqual(0n);
     expect(this.stock).toBeGreaterThanOrEqual(0n);
@@ -63,7 +75,7 @@ class Shop {
 
   sellOut(): void {
     for (const other of [1, 2]) {
-      this.#ask(0, other, this.stock);
+      this.ask(0, other, this.stock);
       this.meet();
     }
     this.#count(0, -this.stock);
@@ -80,7 +92,7 @@ class Shop {
   }
 
   /** One asks another for a part of what that holds. */
-  #ask(at: number, other: number, least: bigint): void {
+  ask(at: number, other: number, least: bigint): void {
     if (at === other) return;
     this.#write(at, { op: "hold" });
     for (const entry of this.#node(at).log) this.#node(other).receive(entry);

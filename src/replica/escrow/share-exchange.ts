@@ -1,9 +1,9 @@
 import type { GivenSince, Held, Op, Row, Side } from "../../../crdt/index.ts";
 import { boundedIn, compareDots, dotKey, lastSeq, parseDotKey, samePath, VersionVector } from "../../../crdt/index.ts";
-import { InputError } from "../../core/kernel/assert.ts";
+import { InputError, present } from "../../core/kernel/assert.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import { LinkError } from "../../runtime/transport/link.ts";
+import { LinkError, RemoteError } from "../../runtime/transport/link.ts";
 import { callRpc, type Outgoing, type RequestOf } from "../../runtime/transport/rpc.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { DiskSpaceMonitor } from "../limits/disk-space.ts";
@@ -13,7 +13,7 @@ import { SHARE } from "../sync/messages.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { WriteRequest } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
-import { isTransient } from "../types/transient-errors.ts";
+import { ignoreTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Accepted } from "../write/jobs.ts";
 import type { Pipeline } from "../write/pipeline.ts";
@@ -31,6 +31,12 @@ export const KNOWN_MS = 500;
 const POLL_MS = 50;
 const DIALS_UNTIL_DOWN = 2;
 
+/** How a request for rights has ended.
+ *  - `received`: this node has more rights now.
+ *  - `pending`: a retry may succeed. A transfer is on its way, or a node that holds rights has not decided on the request yet.
+ *  - `refused`: each node that holds rights has declined, or is unreachable. */
+export type Outcome = "received" | "pending" | "refused";
+
 export interface ShareExchangeOptions {
   readonly env: Env;
   readonly owners: ReplicaSet;
@@ -45,7 +51,9 @@ export class ShareExchange {
   readonly #demand: ShareDemand;
   readonly #isLeaving: () => boolean;
   readonly #syncBarrier: SyncBarrier;
-  readonly #inFlight = new Map<string, Promise<boolean>>();
+  readonly #inFlight = new Map<string, Promise<Outcome>>();
+  /** False until this node has reached its peers after a start. Before that, a peer without a link may still be reachable. */
+  isReady: () => boolean = () => true;
 
   constructor(options: ShareExchangeOptions, demand: ShareDemand, isLeaving: () => boolean) {
     this.#options = options;
@@ -63,6 +71,12 @@ export class ShareExchange {
   /** May this node count in this share now? */
   readonly isOwn = ({ run }: Held): boolean => this.#options.pipeline.runs.mayCountFor(run);
 
+  /** How much this node asks for beyond what a write lacks: its target, if it holds less than half of that. */
+  wished(counter: Counter, held: readonly Held[], side: Side): bigint {
+    const target = this.target(counter, held, side);
+    return 2n * sumOf(held.filter(this.isOwn), side) < target ? target : 0n;
+  }
+
   /** How much this node wants to hold: an even share, so that it can sell in a partition. But a run that hasn't heard from all owners
    *  takes no more than it has needed so far, because each further restart freezes what it holds. */
   target(counter: Counter, held: readonly Held[], side: Side): bigint {
@@ -73,12 +87,13 @@ export class ShareExchange {
     return needed < even ? needed : even;
   }
 
-  /** Resolves with true when all owners have received the requests that gave these rights. */
-  async confirmRights(counter: Counter, rights: readonly GivenSince[], timeoutMs = RPC_TIMEOUT_MS): Promise<boolean> {
-    if (rights.length === 0) return false;
+  /** Waits until all owners have received the requests that gave these rights. */
+  async confirmRights(counter: Counter, rights: readonly GivenSince[], timeoutMs = RPC_TIMEOUT_MS): Promise<Outcome> {
+    if (rights.length === 0) return "refused";
     const requests = rights.map(({ since }) => since);
-    return this.#once(`${idOf(counter, "down")} ${requests.map(dotKey)}`, () =>
-      this.#syncBarrier.ofAll(this.#options.pipeline.place(counter).partition, requests, timeoutMs),
+    const { partition } = this.#options.pipeline.place(counter);
+    return this.#once(`${idOf(counter, "down")} ${requests.map(dotKey)}`, async () =>
+      (await this.#syncBarrier.ofAll(partition, requests, timeoutMs)) ? "received" : "refused",
     );
   }
 
@@ -92,46 +107,50 @@ export class ShareExchange {
   }
 
   /** Concurrent callers with the same id share one request. */
-  #once(id: string, request: () => Promise<boolean>): Promise<boolean> {
+  #once(id: string, request: () => Promise<Outcome>): Promise<Outcome> {
     const known = this.#inFlight.get(id);
     if (known) return known;
-    const pending = request()
-      .catch((error: unknown) => {
-        if (isTransient(error)) return false;
-        throw error;
-      })
+    const outcome = request()
+      .catch((error: unknown): Outcome => ignoreTransient(error) ?? "pending")
       .finally(() => this.#inFlight.delete(id));
-    this.#inFlight.set(id, pending);
-    return pending;
+    this.#inFlight.set(id, outcome);
+    return outcome;
   }
 
   // ---- requesting
 
-  /** Resolves with true if a transfer arrived, or if the shares of earlier runs may be used now. */
-  find(counter: Counter, side: Side, least: bigint, held: readonly Held[]): Promise<boolean> {
+  /** Like `requestShares`, but concurrent callers share one request. So a caller may receive less than `least`. */
+  find(counter: Counter, side: Side, least: bigint, held: readonly Held[]): Promise<Outcome> {
     return this.#once(`${idOf(counter, side)} ${least > 0n}`, () => this.requestShares(counter, side, least, held));
   }
 
-  async requestShares(counter: Counter, side: Side, least: bigint, held: readonly Held[]): Promise<boolean> {
+  /** Asks the nodes that hold rights, the richest first, until a transfer has arrived. */
+  async requestShares(counter: Counter, side: Side, least: bigint, held: readonly Held[]): Promise<Outcome> {
     const others = this.givers(held, side);
-    if (sumOf(others, side) < least) return false;
-    if (await this.#regainEarlierShares(others)) return true;
+    if (await this.#regainEarlierShares(others)) return "received";
     const isOpen = (share: Held): boolean => this.isOwn(share) && !share.isClosed;
     const open = held.filter(isOpen);
     const hasShares = others.every(({ id }) => open.some((share) => share.id === id));
     const own = hasShares ? open : (await this.#createShares(counter)).filter(isOpen);
     own.sort((a, b) => compareDots(a.name, b.name)); // a merge never closes the first share
-    const wished = this.#isLeaving() ? 0n : this.target(counter, held, side);
+    const wished = this.#isLeaving() ? 0n : this.wished(counter, held, side);
     const body = { ...counter, side, least: String(least), wished: String(wished) };
     const untilMs = this.#options.env.clock.monotonicMs() + FIND_MS;
     others.sort((a, b) => Number((b[side] ?? 0n) - (a[side] ?? 0n)));
+    let isPending = false;
     for (const { node, id } of new Map(others.map((share) => [`${share.node} ${share.id}`, share])).values()) {
-      if (this.#options.env.clock.monotonicMs() >= untilMs) return false;
       const peer = this.#options.peers.outgoing.find((candidate) => candidate.node === node);
       const to = own.find((share) => share.id === id)?.name;
-      if (to && peer?.isUp && (await this.#requestFrom(peer, counter, { ...body, to: dotKey(to) }))) return true;
+      if (!to || !peer?.isUp) {
+        isPending ||= !this.isReady();
+        continue;
+      }
+      if (this.#options.env.clock.monotonicMs() >= untilMs) return "pending";
+      const outcome = await this.#requestFrom(peer, counter, { ...body, to: dotKey(to) });
+      if (outcome === "received") return outcome;
+      isPending ||= outcome === "pending";
     }
-    return false;
+    return isPending ? "pending" : "refused";
   }
 
   givers(held: readonly Held[], side: Side): Held[] {
@@ -153,28 +172,35 @@ export class ShareExchange {
 
   /** Creates a share for this node, so that other nodes can give to it. Resolves with all shares. */
   async #createShares(counter: Counter): Promise<readonly Held[]> {
-    const [result] = await this.#options.pipeline.write([
-      transferRequest(counter, { path: counter.path, slot: { op: "hold" } }),
-    ]);
-    return !result || result instanceof Error ? [] : heldAt(result.row, counter.path);
+    const { row } = await this.#write(transferRequest(counter, { path: counter.path, slot: { op: "hold" } }));
+    return heldAt(row, counter.path);
   }
 
-  async #requestFrom(peer: OutboundPeer, counter: Counter, body: Outgoing<RequestOf<typeof SHARE>>): Promise<boolean> {
+  async #write(request: WriteRequest): Promise<Accepted> {
+    const [result] = await this.#options.pipeline.write([request]);
+    if (result instanceof Error) throw result;
+    return present(result, "each request has a result");
+  }
+
+  async #requestFrom(peer: OutboundPeer, counter: Counter, body: Outgoing<RequestOf<typeof SHARE>>): Promise<Outcome> {
     try {
       const given = await callRpc(peer, SHARE, body, RPC_TIMEOUT_MS);
-      if (!given) return false;
+      if (!given) return "refused";
       const { actor, seq } = parseDotKey(given.dot);
       const { partition } = this.#options.pipeline.place(counter);
       const seen = [{ partition, vector: new VersionVector([[actor, seq]]) }];
-      return (await this.#options.waiting.wait(seen, RPC_TIMEOUT_MS)).length === 0;
+      return (await this.#options.waiting.wait(seen, RPC_TIMEOUT_MS)).length === 0 ? "received" : "pending";
     } catch (error) {
-      if (error instanceof LinkError || error instanceof InputError) return false; // the next one may have some
+      if (error instanceof RemoteError) return "pending";
+      // A peer that doesn't respond in time can't be told from a peer behind a network partition.
+      if (error instanceof LinkError || error instanceof InputError) return "refused";
       throw error;
     }
   }
 
   // ---- giving
 
+  /** Resolves with null if this node has nothing to give. Rejects if it can't decide now, as when the receiver's share hasn't arrived. */
   async #give({
     bucket,
     key,
@@ -189,21 +215,20 @@ export class ShareExchange {
     const { partition } = this.#options.pipeline.place({ bucket, key });
     await this.#options.waiting.wait([{ partition, vector: new VersionVector([[actor, seq]]) }], KNOWN_MS);
     const counter = { bucket, key, path };
-    const give = async (isLast: boolean): Promise<Accepted | null> => {
+    const give = (isLast: boolean): Promise<Accepted> => {
       const amounts = { least: BigInt(least), wished: BigInt(wished) };
       const slot = { op: "give", to: { actor, seq }, side, ...amounts, isLast } as const;
       const request = transferRequest(counter, { path, slot });
       this.#options.room.admit(request);
-      const [result] = await this.#options.pipeline.write([request]);
-      return result && !(result instanceof Error) ? result : null;
+      return this.#write(request);
     };
     let given = await give(false);
-    const rights = given && !given.entry ? this.unconfirmed(counter, heldAt(given.row, path), side) : [];
+    const rights = given.entry ? [] : this.unconfirmed(counter, heldAt(given.row, path), side);
     if (rights.length > 0) {
-      const isFree = await this.confirmRights(counter, rights, KNOWN_MS);
+      const isFree = (await this.confirmRights(counter, rights, KNOWN_MS)) === "received";
       if (isFree || this.#isLeaving()) given = await give(!isFree);
     }
-    const entry = given?.entry;
+    const { entry } = given;
     return entry && "adds" in entry ? { dot: dotKey({ actor: entry.actor, seq: lastSeq(entry) }) } : null;
   }
 }

@@ -35,13 +35,19 @@ export function explainRefusal(
   }
   if (!(result instanceof OutOfBounds)) return result;
   const { held, side } = result;
-  const names = held.flatMap((share) => {
+  // A node has one share for each run that counted while an owner was down.
+  const amounts = new Map<string, { readonly holder: string; readonly why: string; readonly amount: bigint }>();
+  for (const share of held) {
     const waits = sumOf(share.waiting, side);
     const amount = isOwn(share) ? waits : (share[side] ?? 1n);
-    if (amount <= 0n) return [];
-    if (share.run === NOBODY) return `nobody ${amount} (it may have been sold already)`;
-    return `${share.node} ${amount}${waits > 0n ? " until all nodes have heard of it" : whyNot(share.node)}`;
-  });
+    if (amount <= 0n) continue;
+    const [holder, why] =
+      share.run === NOBODY
+        ? ["nobody", " (it may have been sold already)"]
+        : [share.node, waits > 0n ? " until all nodes have heard of it" : whyNot(share.node)];
+    amounts.set(holder + why, { holder, why, amount: amount + (amounts.get(holder + why)?.amount ?? 0n) });
+  }
+  const names = [...amounts.values()].map(({ holder, why, amount }) => `${holder} ${amount}${why}`);
   return names.length === 0 ? result : new OutOfBounds(result, `; the rest is held by ${names.join(", ")}`);
 }
 

@@ -16,7 +16,15 @@ import type { Published } from "../write/pipeline.ts";
 import { mayMissShares, withSeenCounts } from "./moved-shares.ts";
 import { OrphanShares } from "./orphan-shares.ts";
 import { ShareDemand } from "./share-demand.ts";
-import { FIND_MS, heldAt, idOf, KNOWN_MS, ShareExchange, type ShareExchangeOptions } from "./share-exchange.ts";
+import {
+  FIND_MS,
+  heldAt,
+  idOf,
+  KNOWN_MS,
+  type Outcome,
+  ShareExchange,
+  type ShareExchangeOptions,
+} from "./share-exchange.ts";
 import { type Counter, EscrowHandoff, type Passed } from "./share-handoff.ts";
 import { ShareMerger } from "./share-merger.ts";
 import { explainRefusal, shortageIn, sumOf, waitingIn } from "./share-shortage.ts";
@@ -56,8 +64,6 @@ export class EscrowTransfers {
   readonly #merger: ShareMerger;
   readonly #demand = new ShareDemand();
   #hasAny: boolean;
-  /** False until this node has reached its peers after a start, and has caught up with them. */
-  isReady: () => boolean = () => true;
 
   constructor(options: EscrowTransfersOptions) {
     this.#options = options;
@@ -122,18 +128,11 @@ export class EscrowTransfers {
     const { clock } = this.#options.env;
     const untilMs = clock.monotonicMs() + FIND_MS;
     const { runs } = this.#options.pipeline;
-    const wasReady = this.isReady();
     let [results, hadOwn] = [[...refused], wasLevel];
     for (let short = shortageIn(results); short; short = shortageIn(results)) {
       const { bucket, key } = present(requests[short.at], "one of them was refused");
-      const { path, side, lacking, held } = short.refusal;
-      const counter = { bucket, key, path };
-      const isLate = clock.monotonicMs() >= untilMs;
-      const hasFound =
-        !isLate &&
-        ((await this.exchange.confirmRights(counter, waitingIn(held.filter(this.exchange.isOwn), side))) ||
-          (await this.#demand.during(counter, side, lacking, () => this.exchange.find(counter, side, lacking, held))) ||
-          (!hadOwn && runs.wasLevel));
+      const outcome = await this.#obtain({ bucket, key, path: short.refusal.path }, short.refusal, untilMs);
+      const hasFound = outcome === "received" || (!hadOwn && runs.wasLevel);
       hadOwn = runs.wasLevel;
       // A request with an idempotency key may have been applied at the node that was called. If so, its entry has arrived by now.
       if (hasFound || requests.some(({ mark }) => mark)) {
@@ -141,12 +140,22 @@ export class EscrowTransfers {
         for (const [at, request] of requests.entries()) this.#afterWrite(request, results[at]);
       }
       if (hasFound) continue;
-      // A 409 is final. It would be wrong if the time ran out while others were still giving, or if this node was only starting.
-      if ((isLate || !wasReady) && shortageIn(results) && sumOf(this.exchange.givers(held, side), side) >= lacking)
+      if (outcome === "pending" && shortageIn(results))
         return results.map(() => new Unavailable("catching-up", STILL_FETCHING));
       return results.map((result) => explainRefusal(result, this.exchange.isOwn, this.#whyNot));
     }
     return results;
+  }
+
+  /** Tries to get the rights that a refused write lacks. */
+  async #obtain(counter: Counter, { side, lacking, held }: OutOfBounds, untilMs: number): Promise<Outcome> {
+    const { exchange } = this;
+    const isLate = this.#options.env.clock.monotonicMs() >= untilMs;
+    const waiting = waitingIn(held.filter(exchange.isOwn), side);
+    if (!isLate && (await exchange.confirmRights(counter, waiting)) === "received") return "received";
+    if (sumOf(exchange.givers(held, side), side) < lacking) return "refused";
+    if (isLate) return "pending";
+    return this.#demand.during(counter, side, lacking, () => exchange.find(counter, side, lacking, held));
   }
 
   /** Why the rest can't be requested from a node. */
@@ -208,7 +217,9 @@ export class EscrowTransfers {
     const held = row ? heldAt(row, counter.path) : [];
     const leaving = held.filter(({ node }) => node === from);
     const own = held.filter(this.exchange.isOwn);
-    return this.exchange.requestShares(counter, side, sumOf(leaving, side), [...leaving, ...own]);
+    return (
+      (await this.exchange.requestShares(counter, side, sumOf(leaving, side), [...leaving, ...own])) === "received"
+    );
   }
 
   // ---- prefetching
@@ -261,19 +272,19 @@ export class EscrowTransfers {
       if (unconfirmed.length > 0 && 2n * (has - sumOf(unconfirmed, side)) < target)
         void this.#prefetch(counter, side, () => this.exchange.confirmRights(counter, unconfirmed));
       const [owed, ofOthers] = [has < 0n ? -has : 0n, sumOf(this.exchange.givers(held, side), side)];
-      if (owed > 0n || 2n * has < target)
+      if (owed > 0n || this.exchange.wished(counter, held, side) > 0n)
         void this.#prefetch(counter, side, () =>
           this.exchange.find(counter, side, owed < ofOthers ? owed : ofOthers, held),
         );
     }
   }
 
-  async #prefetch(counter: Counter, side: Side, request: () => Promise<boolean>): Promise<void> {
+  async #prefetch(counter: Counter, side: Side, request: () => Promise<Outcome>): Promise<void> {
     const { clock } = this.#options.env;
     const id = idOf(counter, side);
     if ((this.#quietUntilMs.get(id) ?? 0) > clock.monotonicMs()) return;
     this.#quietUntilMs.delete(id);
-    if (await request()) return;
+    if ((await request()) === "received") return;
     this.#quietUntilMs.set(id, clock.monotonicMs() + QUIET_MS);
     const [oldest] = this.#quietUntilMs.keys();
     if (oldest !== undefined && this.#quietUntilMs.size > PREFETCH_MAX) this.#quietUntilMs.delete(oldest);

@@ -1,6 +1,8 @@
 import { describe, expect, it } from "vitest";
-import { IDS_LEVEL } from "../../../crdt/index.ts";
+import { boundedIn, IDS_LEVEL } from "../../../crdt/index.ts";
+import { present } from "../../../src/core/kernel/assert.ts";
 import { mergeBucket } from "../../../src/replica/escrow/merge-index.ts";
+import { sumOf } from "../../../src/replica/escrow/share-shortage.ts";
 import { SimCluster } from "../cluster.ts";
 import { sendJson } from "../homes.ts";
 import { allReady, everywhere, ops, said } from "./kit.ts";
@@ -111,6 +113,58 @@ describe("a counter with bounds, while a member is away", () => {
       const sale = await ops(shop, "eu", "stock", [{ op: "take", by: 0.8 * STOCK }]);
       expect(await said(sale)).toMatch(/^503 .*catching-up/);
       await shop.take("eu", 0.8 * STOCK);
+    });
+  });
+
+  it("asks for a retry if a peer can't decide on a transfer yet", async () => {
+    const shop = new Shop({ seed: 46 });
+    await shop.kernel.run(async () => {
+      await shop.open();
+      await shop.restart("eu", "crash");
+      const { disk } = present(shop.member("us").node, "it runs");
+      disk.isFull = true;
+      expect(await said(await ops(shop, "eu", "stock", [{ op: "take" }]))).toMatch(/^503 .*catching-up/);
+      disk.isFull = false;
+      await shop.kernel.sleep(15_000);
+      await shop.take("eu");
+    });
+  });
+
+  it("names each node once in a refusal, however many shares it has", async () => {
+    const shop = new Shop({ seed: 47 });
+    await shop.kernel.run(async () => {
+      await shop.open();
+      for (let restart = 0; restart < 3; restart++) {
+        await shop.restart("eu", "crash");
+        await shop.take("eu");
+      }
+      await shop.kernel.sleep(1_000);
+      const refusal = await said(await ops(shop, "us", "stock", [{ op: "take", by: STOCK }]));
+      expect(refusal.match(/\b(?:eu|ap) (?=\d)/g)?.sort()).toEqual(["ap ", "eu "]);
+    });
+  });
+
+  it("takes no further share if the node regains its earlier shares while a sale waits", async () => {
+    const shop = new Shop({ seed: 48 });
+    await shop.kernel.run(async () => {
+      await shop.open();
+      shop.start("ap");
+      const heldByEu = async (): Promise<bigint> => {
+        const [counter] = boundedIn((await shop.replica("us").read({ bucket: "b", key: "stock" })).row);
+        return sumOf(counter?.held.filter(({ node }) => node === "eu") ?? [], "down");
+      };
+      await shop.kernel.sleep(5_000);
+      const before = await heldByEu();
+      // One of these sales is refused just before the last peer has responded to the new run.
+      for (let delayMs = 100; delayMs < 260; delayMs += 4) {
+        shop.crash("eu");
+        shop.start("eu");
+        while (!shop.member("eu").running) await shop.kernel.sleep(1);
+        await shop.kernel.sleep(delayMs);
+        await ops(shop, "eu", "stock", [{ op: "take" }]);
+        await shop.kernel.sleep(1_000);
+      }
+      expect(await heldByEu()).toBeLessThan(before + 100n);
     });
   });
 
