@@ -33,7 +33,7 @@ export class RetiredActors {
   /** Nodes whose ended runs are incomplete here. */
   readonly #incomplete = new Set<string>();
   readonly #isEnded = new Map<ActorId, boolean>();
-  #unendedCache = new WeakMap<Settled, Entries>();
+  #unendedCache = new WeakMap<Settled, readonly number[]>();
   readonly #runVectorsCache = new Map<string, readonly VersionVector[]>();
 
   agree(agreed: ReadonlyMap<string, AgreedRuns>): void {
@@ -100,7 +100,10 @@ export class RetiredActors {
     if (this.#held.size === 0) return vector.entries();
     const { settled, recent } = vector.parts;
     const left: (readonly [ActorId, number])[] = [...recent].filter(([actor]) => !this.#hasEnded(actor));
-    for (const entry of this.#unendedOf(settled)) if (!recent.has(entry[0])) left.push(entry);
+    for (const run of this.#unendedOf(settled)) {
+      const actor = settled.index.actorAt(run);
+      if (!recent.has(actor)) left.push([actor, settled.at(run)]);
+    }
     return left.length < 2 ? left : left.sort(([a], [b]) => (a < b ? -1 : 1));
   }
 
@@ -109,19 +112,20 @@ export class RetiredActors {
     return this.#held.size === 0 || settled.size === 0 ? settled.size : this.#unendedOf(settled).length;
   }
 
-  /** Visits only the runs that have not ended. */
-  #unendedOf(settled: Settled): Entries {
+  /** Returns the numbers of the runs that have not ended, and visits only these. There may be thousands for each partition, because the
+   *  cluster agrees on the ended runs of a limited number of former members. */
+  #unendedOf(settled: Settled): readonly number[] {
     const known = this.#unendedCache.get(settled);
     if (known) return known;
     const { index } = settled;
-    const entries: [ActorId, number][] = [];
+    const unended: number[] = [];
     for (const node of index.nodes()) {
       const [runs, beforeMs] = [index.runsOf(node), this.#held.get(node)?.beforeMs ?? 0];
       for (const run of runs.slice(runs.findLastIndex((number) => index.startAt(number) < beforeMs) + 1))
-        if (settled.at(run) > 0) entries.push([index.actorAt(run), settled.at(run)]);
+        if (settled.at(run) > 0) unended.push(run);
     }
-    this.#unendedCache.set(settled, entries);
-    return entries;
+    this.#unendedCache.set(settled, unended);
+    return unended;
   }
 
   /** For each node, the time up to which a reader that has seen these vectors has seen all of the node's ended runs.
