@@ -221,6 +221,7 @@ describe.skipIf(CHROMIUM === "")("the console in a browser (skipped without chro
     await cluster.kill("eu");
     await expect.poll(() => page.innerText("body"), SLOW).toContain("This node hasn't responded since");
     expect(await main()).toContain("Regions");
+    expect(await violationsOf(page), "stale data stays readable").toEqual([]);
     isRestarting = true;
     await cluster.start("eu");
     await expect.poll(() => page.innerText("body"), SLOW).not.toContain("hasn't responded");
