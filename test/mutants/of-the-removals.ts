@@ -108,7 +108,7 @@ export const ofTheRemovals: readonly Mutant[] = [
     "!/delete|Field|reset/.test(placeOf(op)[0].op)",
     "true",
   ]),
-  sight("names-only-what-shows", written(/names-only-what-shows$/), ["[...itemsOf(told), ...shown]", "shown"]),
+  sight("names-only-what-shows", written(/names-only-what-shows$/), ["[...itemsOf(synced), ...shown]", "shown"]),
   sight("again-keeps-old-token", written(/again-keeps-old-token$/), ['seen: "", saw }', "seen: old.seen, saw }"]),
   sight("again-takes-new-token", written(/again-takes-new-token$/), ['seen: "", saw }', "saw }"]),
   sight("repeat-of-received-edit-not-named", example(/sent again as a new edit/), [

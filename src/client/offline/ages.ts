@@ -42,11 +42,11 @@ export function assignedBy(
   });
 }
 
-/** An age is right however wrong the clock is, unless the clock was set in between. Nodes told their time before the edit and now, so that
- *  shows. But nothing shows whether the clock was set before the edit or after it, so there are two ages. */
+/** An age is right however wrong the clock is, unless the clock was set in between. The times that nodes reported before the edit and now
+ *  reveal such a change. They don't reveal whether it came before the edit or after it, so there are two ages. */
 function agesOf({ atMs, clock: then }: Edit, now: Clock | undefined, nowMs: number): Ages {
   const setByMs = now && then ? aheadMsOf(now) - aheadMsOf(then) : 0;
-  // The edit is younger than the last word of a node before it.
+  // The edit is younger than the last time that a node reported before it.
   const oldestMs = then ? Math.max(0, nowMs - then.deviceMs - setByMs) : Number.MAX_SAFE_INTEGER;
   const possible = [nowMs - atMs, nowMs - atMs - setByMs].filter((ms) => ms >= 0 && ms <= oldestMs);
   const ages = (possible.length > 0 ? possible : [0, oldestMs]).map(Math.round);

@@ -86,12 +86,12 @@ export function checkSizes(ops: readonly Op[], bytesMax: number = VALUE_BYTES_MA
   }
 }
 
-/** Returns a field of a map as it stands there. */
+/** Returns a field of a map as the map stores it. */
 export function fieldOf(map: unknown, field: string): unknown {
   return memberOf((map as Typed | undefined)?.value, field);
 }
 
-/** Registers stand in a map without their type. */
+/** A map stores its registers without their type. */
 export function typed(field: unknown): Typed | undefined {
   return field === undefined || isTyped(field) ? field : { type: "register", value: field };
 }

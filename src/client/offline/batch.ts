@@ -18,9 +18,9 @@ export interface Wire {
    *  @param isLate the queue has waited long enough for writes that nodes are missing */
   requestOf(edits: readonly Edit[], isLate: boolean): { readonly headers?: object; readonly body: object };
   /** Returns what else changes when a batch ends.
-   *  @param answer absent if the response is lost for good
+   *  @param response absent if the response is lost for good
    *  @param isInDoubt the next node may be missing the batch */
-  ended?(edits: readonly Edit[], answer: unknown, isInDoubt: boolean): Ending;
+  ended?(edits: readonly Edit[], response: unknown, isInDoubt: boolean): Ending;
   /** Returns a change after which a refused batch may pass, if there is one. */
   retry?(edits: readonly Edit[], error: StarlingError): Partial<Sending> | undefined;
 }
@@ -48,7 +48,7 @@ export function itemOf(bucket: string, { key, ops, ttl, onlyIf }: Part): object 
   return { ...action, bucket, key, ifMatch: onlyIf && "*" };
 }
 
-/** The name of a batch without names, which is also its mark. It ends with the name of its last edit, so a mark tells what counted even if the
+/** The name of a batch without names, which is also its mark. It ends with the name of its last edit, so a mark shows what was applied even if the
  *  disk was too full to note the batch. */
 export function nameOf(edits: readonly Edit[]): string {
   const { n, name, saw } = edits.at(-1) ?? {};

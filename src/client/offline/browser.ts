@@ -77,18 +77,18 @@ export async function openBrowser(name: string): Promise<Device> {
     },
     lock: (lead) => void navigator.locks.request(name, lead),
     tell: (news) => channel.postMessage(news),
-    listen(hear) {
-      channel.onmessage = ({ data }) => hear(data as News);
+    listen(onNews) {
+      channel.onmessage = ({ data }) => onNews(data as News);
       // An open tab would block the removal of the database, and any upgrade of its version.
       database.onversionchange = database.onclose = (event: Partial<IDBVersionChangeEvent>) => {
         isRemoved = !event.newVersion;
-        hear({ isClosed: true });
+        onNews({ isClosed: true });
       };
       for (const event of ["online", "offline", "visibilitychange"]) {
         const news = { wake: event.endsWith("line") ? "anew" : "now" } as const;
         const wake = (): void => {
           channel.postMessage(news);
-          hear(news);
+          onNews(news);
         };
         addEventListener(event, wake, { signal: end.signal });
       }

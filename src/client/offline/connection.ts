@@ -7,7 +7,7 @@ import type { OfflineOptions } from "./types.ts";
 type Source = ReturnType<NamedBucket<unknown>["source"]>;
 
 /** Sends one request to a node. Rejects with a StarlingError if the node refuses. */
-export type Ask = (
+export type Requester = (
   path: string,
   init?: { readonly method?: string; readonly body?: string | ArrayBuffer; readonly headers?: object },
 ) => Promise<Response>;
@@ -24,17 +24,17 @@ export class Link {
   declare readonly bucket: string;
   readonly #device: Device;
   readonly #options: Source["options"];
-  readonly #whose: OfflineOptions;
+  readonly #owner: OfflineOptions;
   /** The newest connection, and the token of its stream. */
   #stream?: readonly [end: AbortController, token: string | undefined];
   #wasRenewed = false;
 
-  constructor(device: Device, { bucket, options }: Source, whose: OfflineOptions) {
+  constructor(device: Device, { bucket, options }: Source, owner: OfflineOptions) {
     this.nodes = options.nodes;
     this.bucket = bucket;
     this.#device = device;
     this.#options = options;
-    this.#whose = whose;
+    this.#owner = owner;
   }
 
   /** Closes the connection, and rejects, if the promise takes too long. */
@@ -46,29 +46,29 @@ export class Link {
 
   /** Asks the application for a token, and checks its owner. Throws RECONNECT if the connection's stream has other rights,
    *  because that stream might send the mark of a batch without its records. */
-  async to(node: string, end: AbortController, wasRefused = false): Promise<Ask> {
+  async to(node: string, end: AbortController, wasRefused = false): Promise<Requester> {
     const token = await this.#token(node, end, wasRefused);
-    const ask = this.#asking(node, end, token);
+    const request = this.#requester(node, end, token);
     const [open, ofStream] = this.#stream ?? [];
     if (open === end) {
       const isSame = haveSameRights(token, ofStream);
       // Never reconnect twice in a row. Otherwise a function whose tokens all differ would block the queue forever.
       this.#wasRenewed = !isSame && !this.#wasRenewed;
       if (this.#wasRenewed) throw RECONNECT;
-      return isSame ? ask : this.#asking(node, end, ofStream);
+      return isSame ? request : this.#requester(node, end, ofStream);
     }
     if (this.#options.token) {
-      const { person, issuer } = this.#whose;
+      const { person, issuer } = this.#owner;
       // Only a node knows the owner of an API token.
       const labelOf = async (): Promise<Claims> => ({
-        sub: ((await (await ask("/v1/login")).json()) as { name: string }).name,
+        sub: ((await (await request("/v1/login")).json()) as { name: string }).name,
       });
       const { sub, iss } = token ? (claimsOf(token) ?? (await this.within(end, labelOf()))) : ({} as Claims);
       if (sub !== person || (issuer && iss !== issuer))
         throw new StarlingError("other-person", `no token of ${person}${issuer ? ` with the iss ${issuer}` : ""}`, 401);
     }
     this.#stream = [end, token];
-    return ask;
+    return request;
   }
 
   async #token(node: string, end: AbortController, wasRefused: boolean): Promise<string | undefined> {
@@ -77,14 +77,14 @@ export class Link {
       return typeof token === "function" ? await this.within(end, Promise.resolve(token(wasRefused)), TOKEN_MS) : token;
     } catch (cause) {
       // The token function also throws when there is no network. The user needs to sign in only if a node responds.
-      await this.within(end, this.#asking(node, end)("/v1/login")).catch((error: unknown) => {
+      await this.within(end, this.#requester(node, end)("/v1/login")).catch((error: unknown) => {
         if (!(error as StarlingError | undefined)?.status) throw error;
       });
       throw new StarlingError("no-token", `the token function failed: ${cause}`, 401);
     }
   }
 
-  #asking(node: string, end: AbortController, token?: string): Ask {
+  #requester(node: string, end: AbortController, token?: string): Requester {
     const { fetch: send = fetch, headers: more } = this.#options;
     return async (path, own = { headers: { accept: "application/x-ndjson" } }) => {
       const headers = { ...more, ...(token && { authorization: `Bearer ${token}` }), ...own.headers };

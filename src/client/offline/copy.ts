@@ -1,6 +1,17 @@
 import { plain, type Typed } from "../typed-values.ts";
 import { checkKey } from "./checks.ts";
-import type { Change, Clock, Device, Edit, LinkState, News, Place, Sending, Told, ToldSibling } from "./device.ts";
+import type {
+  Change,
+  Clock,
+  Device,
+  Edit,
+  FeedRecord,
+  FeedSibling,
+  LinkState,
+  News,
+  Place,
+  Sending,
+} from "./device.ts";
 import { Journal, type Pending, partsOf } from "./edit-index.ts";
 import type { Authorship, OfflineOptions, Shown } from "./types.ts";
 import { upgraded } from "./upgrade.ts";
@@ -8,13 +19,13 @@ import { combinedValue, type Item, itemsOf, withPart } from "./values.ts";
 
 // Timers overflow after 24 days.
 const TIMER_MAX_MS = 1_000_000_000;
-// Two readings of a node's clock differ by the time of their way.
+// Two readings of a node's clock differ by their network delay.
 const CLOCK_NOISE_MS = 1_000;
 
 export const UNTRIED: LinkState = ["offline", undefined, true];
 
 /** True if the record exists at its node, or may exist by this device's edits that the node is missing. */
-export function exists({ type, without }: Told): boolean {
+export function exists({ type, without }: FeedRecord): boolean {
   return Boolean(type ?? without);
 }
 
@@ -22,7 +33,7 @@ export function aheadMsOf(clock: Clock | undefined): number {
   return clock ? clock.deviceMs - clock.nodeMs : 0;
 }
 
-function authorshipOf({ by, at }: Pick<ToldSibling, "by" | "at">): Authorship {
+function authorshipOf({ by, at }: Pick<FeedSibling, "by" | "at">): Authorship {
   return { by, at: at ? new Date(at) : undefined };
 }
 
@@ -31,10 +42,10 @@ function cloned(value: unknown): unknown {
   return JSON.parse(JSON.stringify(value));
 }
 
-/** What one tab has in memory: the records as the feed told them, the queue, and what both show together. The disk is the truth;
- *  the tab that changes it tells the others. */
+/** What one tab has in memory: the records from the change feed, the queue, and the values that result from both. The disk is
+ *  authoritative. A tab that changes the disk notifies the other tabs. */
 export class Copy {
-  records = new Map<string, Told>();
+  records = new Map<string, FeedRecord>();
   /** The number of changes on the disk since all blocks were written. */
   loose = 0;
   place: Place = { token: "", serial: 0, counted: 0 };
@@ -49,8 +60,8 @@ export class Copy {
   journal: Journal = new Journal();
   /** The id of this tab's last edit. */
   #lastId?: number;
-  /** When this tab has last got a token of the feed. */
-  toldMs = 0;
+  /** When this tab last received a token of the feed. */
+  syncedMs = 0;
   /** Counts the changes. */
   version = 0;
   readonly listeners = new Set<(news: News) => void>();
@@ -60,7 +71,7 @@ export class Copy {
   /** By key, the edits that the feed has not confirmed. */
   pending = new Map<string, Pending[]>();
   /** By key, the edits that the feed has confirmed before their response. They join the journal with that response. */
-  #unanswered = new Map<string, Pending[]>();
+  #awaitingResponse = new Map<string, Pending[]>();
   /** By key, the values of the record with so many of its edits on top. */
   readonly #applied = new Map<string, readonly [readonly Item[], count: number]>();
   refused: Edit[] = [];
@@ -77,7 +88,7 @@ export class Copy {
     return this.link[0] === "closed";
   }
 
-  /** The edits that no node has answered. */
+  /** The edits to which no node has responded. */
   get unsent(): Edit[] {
     const { counted, needsAnswer } = this.place;
     return this.queue.filter(
@@ -116,8 +127,8 @@ export class Copy {
     this.take({ edits, place: this.place });
   }
 
-  /** Returns the edits after this number from the disk. A tab may have ended before it told of its last one, so all tabs hear of those
-   *  that are new. */
+  /** Returns the edits after this number from the disk. A tab may have closed before it announced its last edit, so this
+   *  announces the edits that are new. */
   async readQueue(after: number): Promise<readonly Edit[]> {
     const all = (await this.device.queued(after)).filter(({ isConfirmed }) => !isConfirmed);
     const edits = all.filter(({ name, n }) => this.#edits.get(name)?.n !== n);
@@ -125,7 +136,7 @@ export class Copy {
     return all;
   }
 
-  /** Takes news of this tab or of another one. */
+  /** Applies a change that this tab or another tab has made. */
   take(news: News): void {
     if (this.isClosed) return;
     if (!this.#takeAtEnd(news)) {
@@ -139,7 +150,7 @@ export class Copy {
       this.refused = this.queue.filter(({ refusal }) => refusal);
       for (const key of this.pending.keys()) this.#shown.delete(key);
       this.pending = new Map();
-      this.#unanswered = new Map();
+      this.#awaitingResponse = new Map();
       this.#applied.clear();
       for (const edit of this.queue) this.#index(edit);
     }
@@ -148,7 +159,7 @@ export class Copy {
     for (const listener of this.listeners) void (async () => listener(news))();
   }
 
-  /** Takes a new edit, or its number, at a cost that doesn't depend on the queue. Returns false for any other news. */
+  /** Takes a new edit, or its number, at a cost that doesn't depend on the queue. Returns false for any other change. */
   #takeAtEnd({ edits = [], gone = [], ...rest }: News): boolean {
     const { queue } = this;
     const [edit] = edits;
@@ -169,14 +180,14 @@ export class Copy {
 
   #index(edit: Edit): void {
     if (edit.refusal) return;
-    const byKey = edit.n <= this.place.counted ? this.#unanswered : this.pending;
+    const byKey = edit.n <= this.place.counted ? this.#awaitingResponse : this.pending;
     for (const part of partsOf(edit)) {
       if (!byKey.get(part.key)?.push(part)) byKey.set(part.key, [part]);
       this.#shown.delete(part.key);
     }
   }
 
-  /** Notes that the copy is about to ask the nodes again, if none has answered so far. */
+  /** Notes that the copy is about to ask the nodes again, if none has responded so far. */
   noteRetry(): void {
     const [status, why] = this.link;
     if (status === "offline") this.link = [status, why, true];
@@ -186,7 +197,7 @@ export class Copy {
     return this.#edits.has(name);
   }
 
-  /** Takes news of this tab, and tells the others. */
+  /** Applies a change of this tab, and notifies the other tabs. */
   share(news: News): void {
     if (!this.isClosed) this.device.tell(news);
     this.take(news);
@@ -215,7 +226,7 @@ export class Copy {
     }
   }
 
-  /** The files that the person chose may be changed or deleted from now on, so the edit takes those of the disk. */
+  /** The user may change or delete the chosen files from now on, so the edit uses the stored files. */
   async #withStoredFiles(edits: readonly Edit[]): Promise<Edit[]> {
     const [edit] = edits as [Edit];
     const [stored] = await this.device.queued(edit.n - 1).catch(() => []); // the edit is durable all the same
@@ -224,7 +235,7 @@ export class Copy {
 
   /** Returns this device's edits of a record that nodes have confirmed, or that wait. */
   work(key: string): Pending[] {
-    return [...this.journal.on(key), ...(this.#unanswered.get(key) ?? []), ...(this.pending.get(key) ?? [])];
+    return [...this.journal.on(key), ...(this.#awaitingResponse.get(key) ?? []), ...(this.pending.get(key) ?? [])];
   }
 
   /** Returns the edits that the received record doesn't contain, in order. */
@@ -239,8 +250,8 @@ export class Copy {
   /** Returns the values of the record with those edits on top. */
   items(key: string): readonly Item[] {
     const onTop = this.onTop(key);
-    if (onTop.length === 0) return itemsOf(this.told(key));
-    let [items, count] = this.#applied.get(key) ?? [itemsOf(this.told(key)), 0];
+    if (onTop.length === 0) return itemsOf(this.synced(key));
+    let [items, count] = this.#applied.get(key) ?? [itemsOf(this.synced(key)), 0];
     const work = count < onTop.length ? this.work(key) : [];
     const later = new Set(onTop.slice(count).map(({ edit }) => edit));
     for (const part of onTop.slice(count)) {
@@ -252,19 +263,19 @@ export class Copy {
   }
 
   /** Returns the record with those edits on top.
-   *  @param siblings gets the values that stand beside those that show */
-  typed(key: string, siblings: Set<ToldSibling> = new Set()): Typed | undefined {
+   *  @param siblings gets the values that lose a conflict */
+  typed(key: string, siblings: Set<FeedSibling> = new Set()): Typed | undefined {
     if (this.onTop(key).length > 0) return combinedValue(this.items(key), siblings);
-    const told = this.told(key);
-    for (const sibling of told?.siblings ?? []) siblings.add(sibling);
-    return told?.type ? (told as Typed) : undefined;
+    const synced = this.synced(key);
+    for (const sibling of synced?.siblings ?? []) siblings.add(sibling);
+    return synced?.type ? (synced as Typed) : undefined;
   }
 
   /** Returns the same object until the record changes. */
   shown(key: string): Shown<unknown> {
     let shown = this.#shown.get(key);
     if (!shown) {
-      const beside = new Set<ToldSibling>();
+      const beside = new Set<FeedSibling>();
       const now = this.typed(key, beside);
       const isUnsent = (this.pending.get(key)?.at(-1)?.edit.n ?? 0) > this.sending.answered;
       try {
@@ -290,18 +301,18 @@ export class Copy {
       else this.records.delete(record.key);
       this.#shown.delete(record.key);
     }
-    if (place) this.toldMs = this.device.nowMs();
+    if (place) this.syncedMs = this.device.nowMs();
     this.place = place ?? this.place;
     if (sending && Math.abs(aheadMsOf(sending.clock) - aheadMsOf(this.sending.clock)) > CLOCK_NOISE_MS)
-      this.#showAnew();
+      this.#invalidate();
     this.sending = sending ?? this.sending;
     this.link = link ?? this.link;
     for (const one of edits) {
-      // The news of its author may come after that of its confirmation.
+      // The author's tab may announce an edit after the leader has announced its confirmation.
       if (!one.isConfirmed && !one.refusal && this.journal.has(one.name)) continue;
       this.#noteInJournal(one);
       if (one.isConfirmed) continue;
-      // The news of its author may come after that of its refusal.
+      // Likewise, the refusal may have come first, and must stay.
       const edit = { ...this.#edits.get(one.name), version: undefined, ...one };
       // Edits show as they will be sent. The sender rewrites them on the disk, since only it knows which of them are under way.
       this.#edits.set(edit.name, edit.refusal || edit.n > this.sentTo ? upgraded(edit, this.options) : edit);
@@ -322,36 +333,36 @@ export class Copy {
     this.records = new Map();
     this.journal = new Journal();
     this.loose = 0;
-    this.#showAnew();
+    this.#invalidate();
   }
 
-  #showAnew(): void {
+  #invalidate(): void {
     this.#shown.clear();
     this.#applied.clear();
     this.#stopTimer?.();
     this.#nextEndMs = Number.POSITIVE_INFINITY;
   }
 
-  /** True if the feed has told a record that doesn't show, because its time seems to be over. */
+  /** True if the feed has sent a record that is hidden, because it has expired by this device's clock. */
   hides(key: string): boolean {
-    return this.records.has(key) && !this.told(key);
+    return this.records.has(key) && !this.synced(key);
   }
 
-  /** A record with an end vanishes also without a connection: by this device's clock, less its error when a node last told the time. */
-  told(key: string, told: Told | undefined = this.records.get(key)): Told | undefined {
-    const end = told?.until ?? told?.expires;
-    if (!end) return told;
+  /** Returns a record from the feed without its expired values. They also expire offline, by the device's clock minus its last known error. */
+  synced(key: string, synced: FeedRecord | undefined = this.records.get(key)): FeedRecord | undefined {
+    const end = synced?.until ?? synced?.expires;
+    if (!end) return synced;
     const endMs = Date.parse(end);
     const leftMs = endMs - this.device.nowMs() + aheadMsOf(this.sending.clock);
-    if (leftMs <= 0) return told?.rest && this.told(key, told.rest);
+    if (leftMs <= 0) return synced?.rest && this.synced(key, synced.rest);
     if (endMs < this.#nextEndMs) {
       this.#nextEndMs = endMs;
       this.#stopTimer?.();
       this.#stopTimer = this.device.after(Math.min(leftMs, TIMER_MAX_MS), () => {
-        this.#showAnew();
+        this.#invalidate();
         this.take({});
       });
     }
-    return told;
+    return synced;
   }
 }

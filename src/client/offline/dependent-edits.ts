@@ -38,7 +38,7 @@ function byTheRules(earlier: Part, later: Part, { parts, saw, isAsked, taken, re
   return (
     later.onlyIf ||
     givesBack(earlier, later) ||
-    // Later edits were meant for the new record, and not for one that somebody else has at the key, or that the edit deletes.
+    // Later edits were meant for the new record, and not for one that another user has at the key, or that the edit deletes.
     parts.some(({ ops }, at) => ops[0]?.op === "delete" || (saw?.[at]?.isNew ?? saw?.[at]?.revision === null)) ||
     // If a node has taken those counts, only that node knows their ranges.
     later.ops.some((op) => counts.some((count) => undoes(op, count)))
@@ -50,7 +50,7 @@ function givesBack(earlier: Part, later: Part): boolean {
   return hasOp(earlier, /take|dec/) && hasOp(later, /give/);
 }
 
-/** For `again()`: a person may overrule a plain refusal of the earlier edit, except by giving back what that edit has not taken. */
+/** For `again()`: a user may overrule a plain refusal of the earlier edit, except by giving back what that edit has not taken. */
 export const whileListed: Depends = (earlier, later, edit) =>
   edit.isAsked ? byTheRules(earlier, later, edit) : givesBack(earlier, later);
 

@@ -24,10 +24,10 @@ export interface Device {
   close(): void;
   /** Calls `lead` in one tab at a time, until that tab ends or the promise resolves. */
   lock(lead: () => Promise<void>): void;
-  /** Sends news to the other tabs, in order. */
+  /** Sends a notification to the other tabs, in order. */
   tell(news: News): void;
-  /** Passes on the news of other tabs, and the device's own. */
-  listen(hear: (news: News) => void): void;
+  /** Passes on the notifications of other tabs, and those of the device itself. */
+  listen(onNews: (news: News) => void): void;
   nowMs(): number;
   /** Reads a clock that nobody can set. Without one, edits are dated too late by the time that their request is under way. */
   monotonicMs?(): number;
@@ -52,13 +52,13 @@ export type Change =
 export type Stored = Pick<News, "records" | "isWhole" | "place" | "sending">;
 
 /** A record as the change feed has sent it. Without a type, its node has none. */
-export interface Told extends Partial<Typed> {
+export interface FeedRecord extends Partial<Typed> {
   readonly key: string;
-  readonly siblings?: readonly ToldSibling[];
+  readonly siblings?: readonly FeedSibling[];
   readonly expires?: string;
   /** If some of its values expire before the others: when, and the record from then on. */
   readonly until?: string;
-  readonly rest?: Told;
+  readonly rest?: FeedRecord;
   /** A hash of what clients wrote in the record. Earlier releases don't send it. */
   readonly revision?: string;
   /** Nodes send these two from feature level 5 on. */
@@ -72,7 +72,7 @@ export interface Told extends Partial<Typed> {
 export type NameTree = string | readonly string[] | { readonly [field: string]: NameTree };
 
 /** Earlier releases send no authors. */
-export interface ToldSibling {
+export interface FeedSibling {
   readonly path?: Path;
   readonly value: unknown;
   readonly names?: NameTree;
@@ -84,7 +84,7 @@ export interface ToldSibling {
 /** Numbers of edits: those after `from`, up to `to`. */
 export type NumberRange = readonly [from: number, to: number];
 
-/** What the change feed has said about the edits of this device in one shard. */
+/** What the change feed has reported about the edits of this device in one shard. */
 export interface Mark {
   /** The numbers of the edits that the shard has. Numbers of edits that went to other shards may be among them. */
   readonly has: readonly NumberRange[];
@@ -104,11 +104,11 @@ export interface Place {
   readonly counted: number;
   /** True if the bucket's writes must reach several nodes. An edit then has arrived only with its response. */
   readonly needsAnswer?: boolean | undefined;
-  /** The largest value that the node takes. Older nodes don't say. */
+  /** The largest value that the node takes. Older nodes don't report it. */
   readonly valueBytesMax?: number | undefined;
   /** Set if all records have names. It changes when the bucket moves. */
   readonly home?: string | undefined;
-  /** Names the keys that the person might read at the last snapshot. Nodes send it from feature level 5 on. */
+  /** Names the keys that the user might read at the last snapshot. Nodes send it from feature level 5 on. */
   readonly rights?: string | undefined;
   /** By the index of their shard. */
   readonly marks?: Readonly<Record<string, Mark>> | undefined;
@@ -140,7 +140,7 @@ export interface Sending extends LegacySending {
   readonly inDoubt?: number | undefined;
   /** From the last node whose feed began. */
   readonly clock?: Clock | undefined;
-  /** The name under which nodes know the person. Marks and receipts count only under that name. */
+  /** The name under which nodes know the user. Marks and receipts are valid only under that name. */
   readonly caller?: string | undefined;
   /** This state as it was before the last batch was taken. If the feed doesn't confirm that batch, the sender goes back to it. */
   readonly taken?: Sending | undefined;
@@ -187,7 +187,7 @@ export interface Part {
 /** The range that a node has given to an edit's counts in one counter. */
 export type Count = readonly [path: Path, name: string];
 
-/** What the marks have said about an edit. */
+/** What the marks have reported about an edit. */
 export interface Taken {
   /** Where it is listed: under which name of the device, in which shard, and with which number. */
   readonly at: readonly (readonly [device: string, index: number, n: number])[];
@@ -236,7 +236,7 @@ export interface Refusal {
   readonly field?: string | undefined;
   /** The record that was the reason. */
   readonly key?: string | undefined;
-  /** The name of a batch without names that may have counted. If the feed confirms it, the edit is no longer refused. */
+  /** The name of a batch without names that may have been applied. If the feed confirms it, the edit is no longer refused. */
   readonly batch?: string;
   /** True if the edit is refused because an earlier one was. */
   readonly isBehind?: boolean;
@@ -244,16 +244,16 @@ export interface Refusal {
   readonly warning?: string | undefined;
 }
 
-/** `live`: a node tells changes and takes edits. `offline`: no node does. `sign-in`: the copy needs a valid token of its person.
- *  `forbidden`: the person may not read these records. `full`: the disk refused the last write. `closed`: the copy was closed. */
+/** `live`: a node sends changes and accepts edits. `offline`: no node does. `sign-in`: the copy needs a valid token of its user.
+ *  `forbidden`: the user may not read these records. `full`: the disk refused the last write. `closed`: the copy was closed. */
 export type Status = "live" | "offline" | "sign-in" | "forbidden" | "full" | "closed";
 
 /** `isUntried` lasts until a node is live, or each one has failed once. */
 export type LinkState = readonly [status: Status, why?: string | undefined, isUntried?: true];
 
-/** What changed in one step. */
+/** A notification of what changed in one step. */
 export interface News {
-  readonly records?: readonly Told[];
+  readonly records?: readonly FeedRecord[];
   /** True if the records come from a snapshot. */
   readonly isWhole?: boolean;
   readonly place?: Place;
@@ -263,7 +263,7 @@ export interface News {
   /** Edits that have left the queue. */
   readonly gone?: readonly Edit[];
   readonly link?: LinkState;
-  /** The leading tab should try at once, and say how the link is. With `anew`, its connection is probably dead. */
+  /** The leading tab should try at once, and report the state of its connection. With `anew`, its connection is probably dead. */
   readonly wake?: "now" | "anew";
   readonly isClosed?: boolean;
 }

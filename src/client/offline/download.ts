@@ -38,20 +38,20 @@ export async function download(
     return copy.device.responseOf?.(body, init) ?? new Response(body, init);
   }
   // An error response from one node is more useful than no response from another.
-  let said = new StarlingError("no-answer", "this file is not on the device, and no node answers", 0);
+  let lastError = new StarlingError("no-answer", "this file is not on the device, and no node answers", 0);
   for (const wasRefused of [false, true]) {
     for (const node of link.nodes) {
       const end = new AbortController();
       signal?.addEventListener("abort", () => end.abort(signal.reason));
       try {
-        const ask = await link.to(node, end, wasRefused);
-        return await link.within(end, ask(path, { headers }));
+        const request = await link.to(node, end, wasRefused);
+        return await link.within(end, request(path, { headers }));
       } catch (error) {
         throwIfAborted(signal);
-        if ((error as StarlingError | undefined)?.status) said = error as StarlingError;
+        if ((error as StarlingError | undefined)?.status) lastError = error as StarlingError;
       }
     }
-    if (said.status !== 401) break;
+    if (lastError.status !== 401) break;
   }
-  throw said;
+  throw lastError;
 }

@@ -2,7 +2,7 @@ import type { Count, Edit, Part, Saw } from "./device.ts";
 
 // Finds edits by their records.
 
-/** A part of an edit. Its edit may still lack its number. */
+/** A part of an edit. Its edit may have no number yet. */
 export interface Pending extends Part {
   readonly edit: Edit;
   readonly saw: Saw | undefined;

@@ -1,11 +1,11 @@
 import { type Copy, exists } from "./copy.ts";
-import type { Edit, News, Place, Told } from "./device.ts";
+import type { Edit, FeedRecord, News, Place } from "./device.ts";
 import {
   confirmed,
   dropping,
   isInMark,
   lostEdits,
-  MAY_LACK,
+  MAYBE_LOST,
   type MarkEvent,
   marksAfter,
   NODE_LOST,
@@ -16,7 +16,7 @@ import {
 // Turns the events of the change feed between two tokens into one change of the copy.
 
 export interface FeedGroup {
-  readonly records: Map<string, Told>;
+  readonly records: Map<string, FeedRecord>;
   readonly marks: MarkEvent[];
   /** The names of the last batches without names. */
   readonly batches: string[];
@@ -30,7 +30,7 @@ export interface FeedGroup {
   readonly rights?: string | undefined;
   /** True if the device has just taken a new name, to which the marks don't belong. */
   readonly isRenamed?: boolean;
-  /** True if the person may read nothing, so that no mark will confirm an edit. */
+  /** True if the user may read nothing, so that no mark will confirm an edit. */
   readonly isForbidden?: boolean;
 }
 
@@ -40,7 +40,7 @@ export function newsOf(
   position: Pick<Place, "token" | "needsAnswer" | "valueBytesMax">,
 ): News {
   const { place, sending } = copy;
-  const { records: told, batches, isWhole = false, isRenamed, isForbidden, home, rights } = group;
+  const { records: synced, batches, isWhole = false, isRenamed, isForbidden, home, rights } = group;
   const events = isRenamed ? [] : group.marks;
   const marks = isRenamed ? {} : marksAfter(place.marks, events, isWhole);
   const numbers = events.flatMap((mark) => mark.batches.flatMap(({ edits }) => edits.map(({ n }) => n)));
@@ -53,26 +53,26 @@ export function newsOf(
 
   const isMove = Boolean(place.home && home && place.home !== home);
   const isRestored = !place.token && copy.records.size + copy.journal.chars > 0;
-  const why = isRestored ? (isForbidden ? MAY_LACK : RESTORED) : NODE_LOST;
+  const why = isRestored ? (isForbidden ? MAYBE_LOST : RESTORED) : NODE_LOST;
   const isLoss = isWhole && (isRestored || group.isLost);
-  const sharded = (group.shards?.length ?? 0) > 1 ? told : undefined;
-  // After a loss or a move, the edits that the marks lack are listed. Otherwise they are still on their way to this node.
+  const sharded = (group.shards?.length ?? 0) > 1 ? synced : undefined;
+  // After a loss or a move, the edits that are missing from the marks are listed. Otherwise they are still on their way to this node.
   const mayList = isWhole && (isLoss || isMove);
   const lost = mayList ? lostEdits(copy, { why, isMove: !isLoss, marks, batches, counted, sharded }) : [];
 
-  // Other rights come with a snapshot. No value of a record that the person may no longer read stays on the disk.
-  const mayLackRights = (edit: Edit): unknown =>
+  // Other rights come with a snapshot. No value of a record that the user may no longer read stays on the disk.
+  const mayBeUnreadable = (edit: Edit): unknown =>
     (isForbidden || isInMark(copy, edit, marks) !== false) &&
-    edit.parts.some(({ key, ops }) => !told.get(key)?.type && ops[0]?.op !== "delete");
+    edit.parts.some(({ key, ops }) => !synced.get(key)?.type && ops[0]?.op !== "delete");
   const { gone, dropped } =
     lost.length > 0
       ? { gone: [], dropped: undefined }
-      : dropping(copy, isWhole && !isLoss && !(rights && rights === place.rights) ? mayLackRights : undefined);
+      : dropping(copy, isWhole && !isLoss && !(rights && rights === place.rights) ? mayBeUnreadable : undefined);
 
   if (isWhole)
     for (const { key } of [...copy.records.values(), ...copy.journal.all().flatMap(({ parts }) => parts)])
-      if (!told.has(key)) told.set(key, { key });
-  const records = [...told.values()]
+      if (!synced.has(key)) synced.set(key, { key });
+  const records = [...synced.values()]
     .map((record) => {
       const without = copy.journal
         .on(record.key)

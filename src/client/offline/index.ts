@@ -20,7 +20,7 @@ export interface OpenOptions extends OfflineOptions {
   readonly storage?: OfflineStorage | Promise<OfflineStorage> | undefined;
 }
 
-/** Opens the person's copy of a bucket. Resolves when the disk is read; it waits for no node. */
+/** Opens the user's copy of a bucket. Resolves when the disk is read; it waits for no node. */
 export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOptions): Promise<Offline<S>> {
   const { person, issuer = "", prefix = "", storage } = options;
   if (!person) throw refused("a copy needs a person");

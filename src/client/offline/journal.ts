@@ -2,7 +2,7 @@ import { placeOf } from "../places.ts";
 import { numberIn } from "./batch.ts";
 import type { Copy } from "./copy.ts";
 import { dependentsOf } from "./dependent-edits.ts";
-import type { Count, Edit, Mark, NumberRange, Place, Refusal, Taken, Told } from "./device.ts";
+import type { Count, Edit, FeedRecord, Mark, NumberRange, Place, Refusal, Taken } from "./device.ts";
 import { partsOf } from "./edit-index.ts";
 import { idIn, rangesIn, rangesLeft } from "./names.ts";
 import { type Item, itemsOf, withPart } from "./values.ts";
@@ -17,7 +17,7 @@ export const LEGACY_MARK = -1;
 
 export const RESTORED = { slug: "restored", detail: "the cluster was restored from a backup that lacks this edit" };
 export const NODE_LOST = { slug: "outcome-unknown", detail: "the node that has taken this edit is lost" };
-export const MAY_LACK = { slug: "outcome-unknown", detail: "the cluster has lost writes, and may lack this edit" };
+export const MAYBE_LOST = { slug: "outcome-unknown", detail: "the cluster has lost writes, and may lack this edit" };
 const FORGOTTEN = { slug: "restored", detail: "nodes may lack work, and the device no longer has it" };
 const WAS_REMOVED = "others had removed or replaced what it writes";
 const WITHOUT_NAMES = "it acts on what shows now, and may undo later work";
@@ -55,7 +55,7 @@ export function marksAfter(before: Marks = {}, events: readonly MarkEvent[], isW
   return marks;
 }
 
-/** Returns the edits about which the marks have said something new. A listed edit that a node has after all joins the journal, and so does
+/** Returns the edits about which the marks report something new. A listed edit that a node has after all joins the journal, and so does
  *  an edit that waits to be sent again. */
 export function withNews(copy: Copy, events: readonly MarkEvent[], marks: Marks): Edit[] {
   const changed = new Map<string, Edit>();
@@ -88,7 +88,7 @@ export function confirmed(edit: Edit): Edit {
   return { ...edit, isConfirmed: true, isAsked: true, isLost: false, refusal: undefined, seen: "", files: undefined };
 }
 
-/** What a snapshot has said after the cluster has lost writes, or the bucket has moved. */
+/** What a snapshot reports after the cluster has lost writes, or the bucket has moved. */
 export interface Loss {
   readonly why: Refusal;
   /** True after a move, when only an edit that a mark has listed can be known as lost. */
@@ -99,7 +99,7 @@ export interface Loss {
   /** The number of the last edit that the feed has confirmed, including this snapshot. */
   readonly counted: number;
   /** The snapshot, if the bucket has several shards. Each of them may have lost other batches without names. */
-  readonly sharded?: ReadonlyMap<string, Told> | undefined;
+  readonly sharded?: ReadonlyMap<string, FeedRecord> | undefined;
 }
 
 /** Returns the confirmed edits that the cluster has lost, and the waiting edits that depend on them. All have their refusal. */
@@ -112,7 +112,7 @@ export function lostEdits(copy: Copy, { why, isMove, marks, batches, counted, sh
     if (isThere ?? (isMove || (!edit.taken && edit.n <= lastBatch && !edit.parts.some(hasChanged)))) return [];
     const warning = edit.taken ? (wasRemoved(copy, edit) ? WAS_REMOVED : undefined) : WITHOUT_NAMES;
     const hasFile = edit.parts.some(({ ops }) => ops.some((op) => placeOf(op)[0].upload));
-    const { slug, detail } = isThere === undefined && (edit.taken || edit.n <= lastBatch) ? MAY_LACK : why;
+    const { slug, detail } = isThere === undefined && (edit.taken || edit.n <= lastBatch) ? MAYBE_LOST : why;
     const notes = [detail, warning, hasFile && "the device no longer has its file"].filter(Boolean);
     const id = edit.taken && edit.id;
     return [{ ...edit, id, isConfirmed: false, isLost: true, refusal: { slug, detail: notes.join("; "), warning } }];
@@ -133,9 +133,9 @@ export function lostEdits(copy: Copy, { why, isMove, marks, batches, counted, sh
 /** True if the device has seen that others removed a value of this edit. */
 function wasRemoved(copy: Copy, edit: Edit): boolean {
   return partsOf(edit).some((part) => {
-    const told = copy.told(part.key);
-    if (told?.without?.includes(edit.id as number)) return false;
-    const items = itemsOf(told);
+    const synced = copy.synced(part.key);
+    if (synced?.without?.includes(edit.id as number)) return false;
+    const items = itemsOf(synced);
     const ranges = rangesIn(items.flatMap(({ names }) => names));
     const isStill = ({ names, path, element }: Item): boolean =>
       rangesIn(names).some((range) => rangesLeft(range, ranges).length === 0) ||

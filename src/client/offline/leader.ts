@@ -1,24 +1,24 @@
 import { StarlingError } from "../errors.ts";
-import { type Ask, type Link, RECONNECT } from "./connection.ts";
+import { type Link, RECONNECT, type Requester } from "./connection.ts";
 import { type Copy, UNTRIED } from "./copy.ts";
-import type { News, Status, Told } from "./device.ts";
+import type { FeedRecord, News, Status } from "./device.ts";
 import { type FeedGroup, newsOf } from "./feed-group.ts";
 import type { MarkEvent } from "./journal.ts";
 import { makeSave, type Save } from "./persistence.ts";
 import { Sender } from "./sender.ts";
 
-// Nodes send a sign of life every 15 s.
+// Nodes send a heartbeat every 15 s.
 const SILENT_MS = 40_000;
-// How often the queue on the disk is read although no tab told of an edit.
-const LOOK_MS = 5_000;
-const UNTOLD = "edits can't be sent: this node lacks an earlier edit";
+// How often the queue on the disk is read although no tab has announced an edit.
+const POLL_MS = 5_000;
+const UNCONFIRMED = "edits can't be sent: this node lacks an earlier edit";
 // The pause after all nodes were tried doubles from one second up to this.
 const PAUSE_MAX_MS = 30_000;
 
 interface Line {
   readonly kind: "snapshot" | "record" | "deleted" | "edits" | "mark" | "lost" | "token";
   readonly token: string;
-  readonly data: Told &
+  readonly data: FeedRecord &
     MarkEvent & { readonly values: readonly string[]; readonly level?: string; readonly shards?: readonly number[] };
 }
 
@@ -26,8 +26,8 @@ function emptyGroup(): FeedGroup {
   return { records: new Map(), marks: [], batches: [] };
 }
 
-/** The work of the one tab that speaks with the cluster. It follows the feed of one node, and sends the queue to that node once
- *  the feed has told what it has of this device. */
+/** The work of the one tab that connects to the cluster. It follows the feed of one node, and sends the queue to that node once
+ *  the feed has reported which of this device's edits the node has. */
 export class Leader {
   readonly #copy: Copy;
   readonly #link: Link;
@@ -37,8 +37,8 @@ export class Leader {
   /** The connections that failed since the last one that worked. It chooses the node and the pause. */
   #failures = 0;
   /** The rounds that have failed since a feed was last live. More than one: the device has no connection. */
-  #roundsAway = 0;
-  /** Why the queue doesn't move, although a node tells changes. */
+  #roundsOffline = 0;
+  /** Why the queue doesn't move, although a node sends changes. */
   #whyStuck: string | undefined;
   /** The number of the last edit that was read from the disk without a connection. */
   #lastRead = 0;
@@ -60,11 +60,11 @@ export class Leader {
   async run(): Promise<void> {
     const copy = this.#copy;
     const { nodes } = this.#link;
-    copy.listeners.add((news) => this.#hear(news));
+    copy.listeners.add((news) => this.#onNews(news));
     if (!copy.link[2]) copy.share({ link: UNTRIED });
     if (!copy.sending.device) await this.#save(() => ({ sending: { ...copy.sending, device: copy.device.newName() } }));
-    // What a node says counts for more than another one's silence.
-    let said: StarlingError | undefined;
+    // An error from one node is more useful than no response from another.
+    let lastError: StarlingError | undefined;
     let wasRefused = false;
     while (!copy.isClosed) {
       const { token } = copy.place;
@@ -74,24 +74,24 @@ export class Leader {
         (token && (error as StarlingError | undefined)?.slug === "bad-feed" && !copy.place.token)
       )
         continue;
-      if (error instanceof StarlingError && (error.status || !said)) said = error;
-      // The application is asked for a new token before the person is.
+      if (error instanceof StarlingError && (error.status || !lastError)) lastError = error;
+      // The application is asked for a new token before the user has to sign in.
       const isFirst = !wasRefused;
-      wasRefused = said === error && said?.status === 401;
+      wasRefused = lastError === error && lastError?.status === 401;
       if (wasRefused && isFirst) continue;
-      // A removed member must not go on at a node that has not heard of the removal.
-      if (said?.slug === "forbidden") this.#failures += nodes.length - 1 - (this.#failures % nodes.length);
+      // A removed member must not continue at a node that hasn't received the removal.
+      if (lastError?.slug === "forbidden") this.#failures += nodes.length - 1 - (this.#failures % nodes.length);
       const rounds = ++this.#failures / nodes.length;
       if (rounds % 1 > 0) continue;
-      if (rounds > 0) await this.#failed(said).catch(() => {}); // the next round reads the disk again
-      said = undefined;
+      if (rounds > 0) await this.#failed(lastError).catch(() => {}); // the next round reads the disk again
+      lastError = undefined;
       const wasWoken = await this.#pause(Math.min(PAUSE_MAX_MS, 1_000 * (2 ** rounds - copy.device.random())));
       // Each edit starts a round at once. Such rounds must not lengthen the backoff.
       if (wasWoken && rounds > 0) this.#failures -= nodes.length;
     }
   }
 
-  #hear({ wake, edits, gone, isClosed, sending }: News): void {
+  #onNews({ wake, edits, gone, isClosed, sending }: News): void {
     if (wake === "anew") this.#copy.noteRetry();
     if (wake) this.#copy.device.tell({ link: this.#copy.link });
     if (wake === "anew" || isClosed) this.#end.abort(RECONNECT);
@@ -100,7 +100,7 @@ export class Leader {
     this.#wake?.();
   }
 
-  /** Resolves with true if news has ended the pause. */
+  /** Resolves with true if a notification has ended the pause. */
   async #pause(ms: number): Promise<boolean> {
     if (!this.#isWoken && !this.#copy.isClosed)
       await new Promise<void>((resolve) => {
@@ -112,24 +112,24 @@ export class Leader {
     return wasWoken;
   }
 
-  #say(status: Status, why?: string): void {
+  #setStatus(status: Status, why?: string): void {
     const { link } = this.#copy;
     if (link[0] !== status || link[1] !== why || link[2]) this.#copy.share({ link: [status, why] });
   }
 
   /** No node worked. */
-  async #failed(said: StarlingError | undefined): Promise<void> {
-    const isForbidden = said?.slug === "forbidden";
-    if ((!said || said.slug === "proxy") && this.#roundsAway++) this.#sender.reset();
+  async #failed(lastError: StarlingError | undefined): Promise<void> {
+    const isForbidden = lastError?.slug === "forbidden";
+    if ((!lastError || lastError.slug === "proxy") && this.#roundsOffline++) this.#sender.reset();
     if (isForbidden) {
-      await this.#sender.refuse({ slug: said.slug, detail: said.message });
+      await this.#sender.refuse({ slug: lastError.slug, detail: lastError.message });
       await this.#keep({ ...emptyGroup(), isWhole: true, isForbidden: true }, "");
     } else {
       const edits = await this.#copy.readQueue(Math.max(this.#lastRead, this.#copy.sending.answered));
       this.#lastRead = edits.at(-1)?.n ?? this.#lastRead;
     }
-    const status = isForbidden ? "forbidden" : said?.status === 401 ? "sign-in" : "offline";
-    this.#say(status, said?.message ?? this.#whyStuck);
+    const status = isForbidden ? "forbidden" : lastError?.status === 401 ? "sign-in" : "offline";
+    this.#setStatus(status, lastError?.message ?? this.#whyStuck);
   }
 
   /** Works with one node as long as that goes well. Resolves with the reason why it ended. */
@@ -140,11 +140,11 @@ export class Leader {
     try {
       await this.#follow(await this.#link.to(node, end, wasRefused), end, () => {
         // The backoff of the time without a connection is over.
-        if (this.#roundsAway > 1) this.#failures %= this.#link.nodes.length;
-        this.#roundsAway = 0;
-        this.#say("live", this.#whyStuck);
+        if (this.#roundsOffline > 1) this.#failures %= this.#link.nodes.length;
+        this.#roundsOffline = 0;
+        this.#setStatus("live", this.#whyStuck);
         sending ??= this.#send(node, end).catch((error: Error | undefined) => {
-          // Without an error, the time for an answer is over.
+          // Without an error, the request has timed out.
           if (!error || (!end.signal.aborted && error.message))
             this.#whyStuck = `edits can't be sent: ${error?.message ?? "no answer"}`;
           end.abort(error);
@@ -166,20 +166,20 @@ export class Leader {
       const isBusy = await this.#sender.step(node, end);
       if (!isBusy || this.#copy.sending.answered > answered) {
         this.#failures = -1;
-        const why = this.#sender.untoldMs >= LOOK_MS ? UNTOLD : undefined;
-        if (why !== this.#whyStuck) this.#say("live", why);
+        const why = this.#sender.unconfirmedMs >= POLL_MS ? UNCONFIRMED : undefined;
+        if (why !== this.#whyStuck) this.#setStatus("live", why);
         this.#whyStuck = why;
       }
       if (isBusy || end.signal.aborted) continue;
-      await this.#pause(LOOK_MS);
+      await this.#pause(POLL_MS);
       // The stream follows the token also while nothing is sent.
       if (!end.signal.aborted) await this.#link.to(node, end);
     }
   }
 
-  async #follow(ask: Ask, end: AbortController, onLive: () => void): Promise<void> {
+  async #follow(request: Requester, end: AbortController, onLive: () => void): Promise<void> {
     const [link, copy] = [this.#link, this.#copy];
-    const { body, headers } = await this.#openFeed(ask, end);
+    const { body, headers } = await this.#openFeed(request, end);
     const home = headers.get("starling-ids") ?? undefined;
     this.#valueBytesMax = Number(headers.get("starling-value-bytes-max")) || undefined;
     await this.#sender.begin(headers);
@@ -214,7 +214,7 @@ export class Leader {
     }
   }
 
-  async #openFeed(ask: Ask, end: AbortController): Promise<Response> {
+  async #openFeed(request: Requester, end: AbortController): Promise<Response> {
     const { place, sending, options } = this.#copy;
     const query = new URLSearchParams({
       bucket: this.#link.bucket,
@@ -222,9 +222,9 @@ export class Leader {
       device: sending.device,
       ...(place.token && !this.#needsNames && { since: place.token }),
     });
-    return this.#link.within(end, ask(`/v1/changes?${query}`)).catch(async (error: StarlingError) => {
+    return this.#link.within(end, request(`/v1/changes?${query}`)).catch(async (error: StarlingError) => {
       if (error.slug !== "bad-feed") throw error;
-      // The cluster was restored from a backup. The records stay until the new snapshot is whole.
+      // The cluster was restored from a backup. The records stay until the new snapshot is complete.
       await this.#sender.noteRestore();
       await this.#keep({ ...emptyGroup(), home: place.home }, "");
       throw error;

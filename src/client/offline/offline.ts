@@ -19,7 +19,7 @@ import { sightAgain, sightOf } from "./sight.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 import { isOfUpgrade, upgraded } from "./upgrade.ts";
 
-// For this time, what a node has told counts as news.
+// For this long after a token of the feed, the copy counts as up to date.
 const FRESH_MS = 1_000;
 
 type Change = (at: (key: string, options?: OfflineEditOptions) => never) => unknown;
@@ -35,10 +35,10 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
   const copy = new Copy(device, options);
   const newLink = (): Link => new Link(device, bucket.source(), options);
   let isLeading = false;
-  // News waits while the disk is read: else the older state of the disk would replace it.
+  // Notifications wait while the disk is read. Otherwise the older state of the disk would replace their changes.
   let turn = copy.load();
-  const hear = async (news: News): Promise<void> => {
-    // What an earlier leader said is on the disk, which this one has read.
+  const onNews = async (news: News): Promise<void> => {
+    // The changes of an earlier leader are on the disk, which this leader has read.
     if (isLeading && (news.place ?? news.sending ?? news.link)) return;
     if (news.place && news.place.serial !== copy.place.serial + 1) await copy.load();
     else copy.take(news);
@@ -46,7 +46,7 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
   const close = (): void => copy.take({ isClosed: true });
   copy.listeners.add(({ isClosed }) => isClosed && device.close());
   device.listen((news) => {
-    turn = turn.then(() => hear(news)).catch(close);
+    turn = turn.then(() => onNews(news)).catch(close);
   });
   await turn;
   device.lock(async () => {
@@ -69,18 +69,18 @@ class OfflineCopy {
    *  again. But not after a new edit, whose author would take the rejection for that of her edit, and repeat it. */
   #rejected: readonly Edit[];
   /** The serial number of the feed's token at which `arrived` has asked for a new connection. Further calls must not end that one. */
-  #askedAt?: number;
+  #reconnectedAt?: number;
   /** When `arrived` has last cut the backoff short. */
   #retriedMs = -Infinity;
   readonly #dismissed = new Set<string>();
-  /** The calls of `arrived` that wait. They look before the application's listeners, which may dismiss a refused edit at once. */
+  /** The calls of `arrived` that wait. They run before the application's listeners, which may dismiss a refused edit at once. */
   readonly #waiting = new Set<() => void>();
 
   constructor(copy: Copy, newLink: () => Link) {
     this.#copy = copy;
     this.#newLink = newLink;
     copy.listeners.add(() => {
-      for (const look of this.#waiting) look();
+      for (const check of this.#waiting) check();
     });
     this.#reported = this.#rejected = copy.refused.filter(({ refusal }) => !isOfUpgrade(refusal as Refusal));
   }
@@ -201,7 +201,7 @@ class OfflineCopy {
     // As a handler of clicks, it gets an event.
     if (options) checkPlainOptions(Object(options), "");
     const copy = this.#copy;
-    // A refusal may come before the call, and must not pass for an arrival. An edit that only an answer has confirmed is unsent again
+    // A refusal may come before the call, and must not pass for an arrival. An edit that only a response has confirmed is unsent again
     // after a restore.
     const names = new Set(copy.queue.map(({ name }) => name));
     const reported = new Set(this.#reported.map(({ name }) => name));
@@ -210,25 +210,25 @@ class OfflineCopy {
     this.#reported = this.#rejected = copy.refused;
     const { serial } = copy.place;
     // A connection may have died unnoticed, as when the device slept, and the cluster may have been restored since.
-    const isAsking =
-      copy.link[0] === "live" && copy.unsent.length === 0 && copy.device.nowMs() - copy.toldMs > FRESH_MS;
-    if (isAsking && this.#askedAt !== serial) {
-      this.#askedAt = serial;
+    const mustReconnect =
+      copy.link[0] === "live" && copy.unsent.length === 0 && copy.device.nowMs() - copy.syncedMs > FRESH_MS;
+    if (mustReconnect && this.#reconnectedAt !== serial) {
+      this.#reconnectedAt = serial;
       copy.share({ wake: "anew" });
     }
     // Nodes may be back, and restored, while the copy waits out its backoff.
     if (copy.link[0] === "offline" && !copy.link[2] && copy.unsent.length === 0) {
-      const ask = (): void => {
+      const reconnect = (): void => {
         this.#retriedMs = copy.device.nowMs();
         if (copy.link[0] === "offline") copy.share({ wake: "anew" });
       };
       copy.noteRetry();
       // A program may call this whenever the status changes, and so after each failed round.
-      if (copy.device.nowMs() - this.#retriedMs < FRESH_MS) copy.device.after(FRESH_MS, ask);
-      else ask();
+      if (copy.device.nowMs() - this.#retriedMs < FRESH_MS) copy.device.after(FRESH_MS, reconnect);
+      else reconnect();
     }
     return new Promise((resolve, reject) => {
-      const look = (): void => {
+      const check = (): void => {
         const refusal = copy.refused.find(isMine)?.refusal;
         if (refusal) {
           this.#rejected = copy.refused;
@@ -236,14 +236,15 @@ class OfflineCopy {
         } else if (copy.isClosed) reject(closed());
         // Only a node can tell a copy whether a restore has lost its work.
         else if (copy.link[2] && copy.sentTo > 0) return;
-        else if (isAsking && copy.link[0] === "live" && (copy.place.serial === serial || !copy.place.token)) return;
-        // A node of an earlier release tells no clock. Only its answer, and not its feed, says that removals have missed.
+        else if (mustReconnect && copy.link[0] === "live" && (copy.place.serial === serial || !copy.place.token))
+          return;
+        // A node of an earlier release sends no clock. Only its response, and not its feed, reports that removals had no effect.
         else if ((copy.sending.sent && !copy.sending.clock ? copy.queue : copy.unsent).some(isMine)) return;
         resolve();
-        this.#waiting.delete(look);
+        this.#waiting.delete(check);
       };
-      this.#waiting.add(look);
-      look();
+      this.#waiting.add(check);
+      check();
     });
   }
 

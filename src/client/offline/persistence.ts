@@ -4,10 +4,10 @@ import { confirmed } from "./journal.ts";
 
 // 50,000 records as values of their own take six times as long to read as in blocks, and fifty times as long to write.
 const BLOCK_RECORDS = 500;
-// After so many changes of records, all blocks are written anew.
+// After so many changes of records, all blocks are rewritten.
 const LOOSE_MAX = 2_000;
 
-/** Stores what the leading tab learns, and then tells all tabs. Resolves with false if the disk is full. The tabs then go on from
+/** Stores what the leading tab learns, and then notifies all tabs. Resolves with false if the disk is full. The tabs then continue from
  *  memory, so that the queue is still sent.
  *  @param make is called when all earlier steps are done */
 export type Save = (make: () => News) => Promise<boolean>;
@@ -29,7 +29,7 @@ export function makeSave(copy: Copy): Save {
     const edits = [...changed.values()];
     let { records = [] } = news;
     copy.loose += records.length;
-    // A record that a snapshot leaves out must not stay on the disk: the person may have lost the right to read it.
+    // A record that a snapshot leaves out must not stay on the disk: the user may have lost the right to read it.
     const isWhole = records.length > 0 && (news.isWhole || copy.loose > LOOSE_MAX);
     if (isWhole) {
       const byKey = new Map([...copy.records, ...records.map((record) => [record.key, record] as const)]);

@@ -12,10 +12,10 @@ import { namedWire } from "./wire.ts";
 
 // Nodes recognize a retry that another node has taken for a day at least.
 const RECEIPT_MS = 20 * 3_600_000;
-// How long the queue waits for a node that is away, while others answer.
-const PATIENCE_MS = 30_000;
+// How long the queue waits for an unreachable node, while other nodes respond.
+const WAIT_MAX_MS = 30_000;
 // A batch of 1 MB needs this on a slow line.
-const ANSWER_MS = 60_000;
+const RESPONSE_MS = 60_000;
 const EDITS_MAX = 1_024;
 // A smaller batch that breaks off doesn't do so for its size.
 const CHARS_MIN = 50_000;
@@ -43,14 +43,14 @@ export class Sender {
   #editsMax = EDITS_MAX;
   /** Halved when a batch was too large for the way to its node. */
   #charsMax = CHARS_MAX;
-  /** What the node whose feed has begun last has said of itself. */
+  /** The response headers of the latest feed. */
   #headers?: Headers;
-  /** Since when nodes lack what the device saw, since when only a node that is away knows what became of a batch, and since when the
-   *  feed has not confirmed a batch that was taken. */
-  #sinceMs: { lack?: number | undefined; doubt?: number; taken?: number } = {};
+  /** When each kind of wait began. `missing`: nodes are missing writes that the device saw. `doubt`: only an unreachable node knows whether
+   *  a batch was applied. `taken`: the feed hasn't confirmed a batch that a node has accepted. */
+  #sinceMs: { missing?: number | undefined; doubt?: number; taken?: number } = {};
   /** The node and the edit of the last upload that is complete. */
   #uploaded = "";
-  /** How often nodes have said that they lack parts of the first edit's files. */
+  /** How often nodes have reported missing parts of the first edit's files. */
   #timesIncomplete = 0;
 
   constructor(copy: Copy, link: Link, save: Save) {
@@ -64,12 +64,12 @@ export class Sender {
     this.#sinceMs = {};
   }
 
-  /** How long the queue has waited for the feed to tell a batch that was taken. NaN if it doesn't wait for that. */
-  get untoldMs(): number {
+  /** How long the queue has waited for the feed to confirm a batch that was taken. NaN if it doesn't wait for that. */
+  get unconfirmedMs(): number {
     return this.#copy.device.nowMs() - (this.#sinceMs.taken ?? Number.NaN);
   }
 
-  /** Notes what a node says of itself when its feed begins. */
+  /** Notes a node's response headers when its feed begins. */
   async begin(headers: Headers): Promise<void> {
     this.#headers = headers;
     const nodeMs = Number(headers.get("starling-clock"));
@@ -79,7 +79,7 @@ export class Sender {
       await this.#note({ caller, clock: { nodeMs, deviceMs: device.nowMs(), monotonicMs: device.monotonicMs?.() } });
   }
 
-  /** The person's name at the node. */
+  /** The user's name at the node. */
   get #caller(): string | undefined {
     return this.#headers?.get("starling-caller") ?? undefined;
   }
@@ -94,8 +94,8 @@ export class Sender {
   }
 
   /** Looks for edits in the marks that this disk has never sent. Then the disk was restored from a backup, or copied, and the other disk
-   *  may have sent the waiting edits up to that number. The copy goes on under a new name, and the result is true. It does the same if
-   *  nodes have another name for the person, because they would apply an edit again that they have taken. */
+   *  may have sent the waiting edits up to that number. The copy continues under a new name, and the result is true. It does the same if
+   *  nodes have another name for the user, because they would apply an edit again that they have taken. */
   async noteMarks({ marks, batches }: FeedGroup): Promise<boolean> {
     const copy = this.#copy;
     const { queue, sending, place, device } = copy;
@@ -120,7 +120,7 @@ export class Sender {
     return isRenamed;
   }
 
-  /** Returns the edits that have no answer. */
+  /** Returns the edits that have no response. */
   async waiting(): Promise<readonly Edit[]> {
     const copy = this.#copy;
     const { sent, answered } = copy.sending;
@@ -167,9 +167,9 @@ export class Sender {
     // A response says whether a level was met, and has contexts for later edits without names.
     if (this.#isConfirmed(edits) && (isOld || !(wire.isFixed || copy.place.needsAnswer)))
       return this.#endConfirmed(attempt);
-    // Nodes have forgotten their receipts, and this one has no such mark. Only those that were asked know whether the edits counted.
+    // Nodes have forgotten their receipts, and this one has no such mark. Only the nodes that got the batch know whether it was applied.
     if (isOld && others.length > 0) return this.#doubt(attempt);
-    // A batch that may have counted needs no upload, unless a node says so.
+    // A batch that may have been applied needs no upload, unless a node says so.
     if (first.files && (!before || this.#timesIncomplete) && this.#uploaded !== node + first.name)
       return this.#upload(node, end, attempt);
     return this.#send(node, end, attempt, isOld ? undefined : before?.atMs);
@@ -179,8 +179,8 @@ export class Sender {
     const copy = this.#copy;
     const { wire, before, others } = attempt;
     let { edits } = attempt;
-    const ask = await this.#link.to(node, end);
-    // Noted before it is sent, so that the next tab knows which edits may have counted.
+    const request = await this.#link.to(node, end);
+    // Noted before it is sent, so that the next tab knows which edits may have been applied.
     const begin = (): Promise<boolean> => {
       const { answered } = copy.sending;
       const first = { to: lastOf(edits), version: copy.options.version, isNamed: !wire.isFixed };
@@ -196,19 +196,19 @@ export class Sender {
     // The next tab knows nothing of this batch, and an application's `fetch` may send it despite its aborted signal.
     if (copy.isClosed) return false;
     try {
-      const { headers, body } = wire.requestOf(edits, this.#isOver("lack"));
+      const { headers, body } = wire.requestOf(edits, this.#isOver("missing"));
       const init = {
         method: "POST",
         headers: { "content-type": "application/json", ...headers },
         body: JSON.stringify(body),
       };
-      const answer = ask("/v1/batch?atomic", init).then((response) => response.json());
-      return await this.#taken({ ...attempt, edits }, await this.#link.within(end, answer, ANSWER_MS));
+      const result = request("/v1/batch?atomic", init).then((response) => response.json());
+      return await this.#taken({ ...attempt, edits }, await this.#link.within(end, result, RESPONSE_MS));
     } catch (error) {
       // Nothing was written, so this attempt must not put the refusal of a later one in doubt.
       const { slug, status } = Object(error) as Partial<StarlingError>;
       if (!before && (slug === "session-not-met" || status === 401)) await this.#note({ sent: undefined });
-      // In a home, this node may have passed an earlier attempt to a holder that is away now.
+      // In a home, this node may have passed an earlier attempt to a holder that is unreachable now.
       if (error instanceof StarlingError)
         return this.#notTaken(
           { ...attempt, edits, others: before && error.problem.holdersAway ? [...others, node] : others },
@@ -228,7 +228,7 @@ export class Sender {
     if (sent && sent.version !== copy.options.version) return stored;
     const all = upgradedQueue(stored, copy.options, copy.journal);
     const changed = all.filter((edit, at) => edit !== stored[at]);
-    // An edit that was dismissed meanwhile must not come back. With `sending`, the news doesn't wake the sender again.
+    // An edit that was dismissed meanwhile must not come back. With `sending`, the notification doesn't wake the sender again.
     if (changed.length > 0)
       await this.#save(() => ({ edits: changed.filter(({ name }) => copy.has(name)), sending: copy.sending }));
     return all.filter(({ refusal }) => !refusal);
@@ -238,10 +238,11 @@ export class Sender {
     const [edit] = attempt.edits as [Edit];
     const link = this.#link;
     // An upload may outlast a token, so each part asks for one.
-    const ask: AskForUpload = async (path, init) => link.within(end, (await link.to(node, end))(path, init), PART_MS);
+    const request: AskForUpload = async (path, init) =>
+      link.within(end, (await link.to(node, end))(path, init), PART_MS);
     for (const [item, { key, ops }] of joined([edit]).entries())
       try {
-        await upload(ask, link.bucket, key, ops, edit.files ?? {});
+        await upload(request, link.bucket, key, ops, edit.files ?? {});
       } catch (error) {
         if (!(error instanceof StarlingError)) throw error;
         // No wait helps a file that can't be read or a key that no URL holds, and the queue must not wait for an upgrade of the cluster.
@@ -252,21 +253,21 @@ export class Sender {
     return true;
   }
 
-  #taken({ edits, wire }: Attempt, answer: unknown): Promise<boolean> {
+  #taken({ edits, wire }: Attempt, response: unknown): Promise<boolean> {
     const { sending, queue } = this.#copy;
     this.#editsMax = Math.min(EDITS_MAX, 2 * this.#editsMax);
-    // As long as the node lacks something, the next batch would only wait again. The edits behind this batch have waited, too.
-    const isStillLacking =
-      (answer as { late?: boolean }).late || (this.#isOver("lack") && queue.some(({ n }) => n > lastOf(edits)));
-    if (!isStillLacking) delete this.#sinceMs.lack;
-    const ending = wire.ended?.(edits, answer, false);
+    // As long as the node is missing writes, the next batch would only wait again. The edits behind this batch have waited, too.
+    const isStillMissing =
+      (response as { late?: boolean }).late || (this.#isOver("missing") && queue.some(({ n }) => n > lastOf(edits)));
+    if (!isStillMissing) delete this.#sinceMs.missing;
+    const ending = wire.ended?.(edits, response, false);
     return this.#end(edits, undefined, { ...ending, sending: { taken: sending, ...ending?.sending } });
   }
 
   async #notTaken(attempt: Attempt, error: StarlingError, isFinal = false): Promise<boolean> {
     const { edits, wire, before, others } = attempt;
     const { slug, status, message: detail, problem } = error;
-    if (slug === "session-not-met") this.#sinceMs.lack ??= this.#copy.device.nowMs();
+    if (slug === "session-not-met") this.#sinceMs.missing ??= this.#copy.device.nowMs();
     const isRefusal = (status >= 400 && status < 500) || /quota/.test(slug);
     const mayPass = !isRefusal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug);
     if (mayPass && !isFinal) throw error;
@@ -307,7 +308,7 @@ export class Sender {
     return this.#end(edits, undefined, wire.ended?.(edits, undefined, others.length > 0));
   }
 
-  /** Tries to reach the nodes that may have taken the batch. If they stay away, the person has to decide. */
+  /** Tries to reach the nodes that may have taken the batch. If they stay unreachable, the user has to decide. */
   async #doubt({ edits, wire, others: nodes }: Attempt): Promise<boolean> {
     if (this.#isOver("doubt")) {
       const { refused = [] } = wire.ended?.(edits, undefined, true) ?? {};
@@ -319,8 +320,8 @@ export class Sender {
     throw new StarlingError(UNKNOWN.slug, UNKNOWN.detail, 0);
   }
 
-  #isOver(what: "lack" | "doubt" | "taken"): boolean {
-    return this.#copy.device.nowMs() - (this.#sinceMs[what] ?? Number.NaN) >= PATIENCE_MS;
+  #isOver(what: "missing" | "doubt" | "taken"): boolean {
+    return this.#copy.device.nowMs() - (this.#sinceMs[what] ?? Number.NaN) >= WAIT_MAX_MS;
   }
 
   /** Notes that these edits are taken or refused.
@@ -329,7 +330,7 @@ export class Sender {
     const copy = this.#copy;
     const isAsked = mayArrive || refusal?.slug === UNKNOWN.slug;
     this.#timesIncomplete = 0;
-    this.#sinceMs = { lack: this.#sinceMs.lack };
+    this.#sinceMs = { missing: this.#sinceMs.missing };
     await this.#save(() => {
       const { sent, inDoubt } = copy.sending;
       const answered = edits.at(-1)?.n ?? copy.sending.answered;

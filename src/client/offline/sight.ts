@@ -31,7 +31,7 @@ export function sightOf(copy: Copy, parts: readonly Part[]): Sight {
   const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, losses: place.losses };
   const saw = parts.map((part) => sawOf(copy, part, id));
   const hasNames = ({ key }: Part): unknown =>
-    (copy.told(key)?.names !== undefined || !copy.told(key)?.type) && copy.onTop(key).every(({ edit }) => edit.id);
+    (copy.synced(key)?.names !== undefined || !copy.synced(key)?.type) && copy.onTop(key).every(({ edit }) => edit.id);
   if ((place.home || !place.token) && parts.every(hasNames))
     return { ...made, id, seen: place.token, counted: Math.min(place.counted, sending.answered), saw };
   const withoutNames = saw.map(({ names, shown, own, incarnations, ...rest }) => rest);
@@ -52,13 +52,13 @@ export function sightAgain(copy: Copy, old: Edit): Sight {
   const earlier = copy.refused.filter(({ id }) => old.saw?.some((saw) => sawEdit(saw, id)));
   if (dependentsOf(earlier, [{ ...old, n: Number.MAX_VALUE }], { slug, detail }, whileListed).length > 0)
     return { ...same, refusal };
-  // After these refusals, the person decides on what shows now.
-  const looksAgain = old.id
+  // After these refusals, the user decides on what shows now.
+  const usesCurrentValues = old.id
     ? /seen-lost|precondition/.test(slug)
     : old.isLost || old.repeats || /seen-lost|restored|own-edit-away/.test(slug);
-  if (!old.id) return looksAgain ? sightOf(copy, parts) : same;
+  if (!old.id) return usesCurrentValues ? sightOf(copy, parts) : same;
   const formerIds = [...(old.formerIds ?? []), old.id];
-  if (!looksAgain) return old.isAsked ? same : { ...withNewId(same, copy.newId()), formerIds };
+  if (!usesCurrentValues) return old.isAsked ? same : { ...withNewId(same, copy.newId()), formerIds };
   const now = { ...sightOf(copy, parts), formerIds };
   if (!old.isAsked || !now.id) return now;
   // What the old edit has named may still come back, and must stay removed. No one token covers all that the new edit names.
@@ -97,16 +97,19 @@ function withNewOwnIds(copy: Copy, { key, saw }: Pending): Saw {
 
 function sawOf(copy: Copy, part: Part, id: number): Saw {
   const { key, ops, ttl, onlyIf } = part;
-  const [told, onTop, shown] = [copy.told(key), copy.onTop(key), copy.items(key)];
+  const [synced, onTop, shown] = [copy.synced(key), copy.onTop(key), copy.items(key)];
   // A waiting edit may hide a received value. If that edit is refused, this one must still remove the value.
-  const received = ops.some((op) => !/crement|take|give/.test(placeOf(op)[0].op)) ? [...itemsOf(told), ...shown] : [];
+  const received = ops.some((op) => !/crement|take|give/.test(placeOf(op)[0].op)) ? [...itemsOf(synced), ...shown] : [];
   const names = ops.map((op) => namesOf([...received.filter(meets(op)), ...stocksAt(op, shown)]));
   const all = ttl || (onlyIf && ops[0]?.op === "delete") ? shown.flatMap(shownNames) : undefined;
   const fits = Math.max(names.flat().length, all?.length ?? 0) <= NAMES_MAX;
   const isNew = shown.length === 0;
-  const incarnations = new Set([...(told?.incarnations ?? []), ...onTop.flatMap(({ saw }) => saw?.incarnations ?? [])]);
+  const incarnations = new Set([
+    ...(synced?.incarnations ?? []),
+    ...onTop.flatMap(({ saw }) => saw?.incarnations ?? []),
+  ]);
   return {
-    revision: told?.type ? (told.revision ?? "") : null,
+    revision: synced?.type ? (synced.revision ?? "") : null,
     expires: copy.hides(key) ? undefined : expiresOf(copy, part),
     isNew,
     changed: ops.map((op) => changedBy(copy, part, op)),
@@ -125,7 +128,7 @@ function stocksAt(outer: Op, shown: readonly Item[]): Item[] {
     : [];
 }
 
-/** The names that an operation needs. `Saw.own` covers own values, but not the number at which an own counter with bounds stands. */
+/** The names that an operation needs. `Saw.own` covers own values, but not the amount in an own counter with bounds. */
 function namesOf(items: readonly Item[]): string[] {
   // The counters with bounds that one write created have the same id. Of two names of one counter, nodes take the later number.
   const withPath = ({ names, path, isOwn }: Item): readonly string[] =>
@@ -172,13 +175,13 @@ function ownIds(copy: Copy, key: string): [number, number][] {
 
 /** Returns the expiry time that a node must compare with that of its record. Undefined if the edit is meant for any. */
 function expiresOf(copy: Copy, { key, ops, ttl, onlyIf }: Part): Saw["expires"] {
-  const [told, waiting] = [copy.records.get(key), copy.pending.get(key)];
-  // An edit that needs its record is meant to end with it. And a TTL is meant for values whose earlier end the author saw.
-  const mayEnd = (ttl ? told?.until : onlyIf) || waiting?.some((part) => part.ttl);
-  if (!mayEnd) return told?.expires ?? null;
-  // But one that extends it must not begin it anew, and a delete with a condition must not take what others have extended.
+  const [synced, waiting] = [copy.records.get(key), copy.pending.get(key)];
+  // An edit that needs its record is meant to expire with it. A TTL is meant for values whose earlier expiry time the author saw.
+  const mayEnd = (ttl ? synced?.until : onlyIf) || waiting?.some((part) => part.ttl);
+  if (!mayEnd) return synced?.expires ?? null;
+  // But one that extends it must not create it again, and a delete with a condition must not take what others have extended.
   const isClaim = ops[0]?.op === "delete" && !waiting?.some((part) => part.ttl || part.ops.some(removes));
-  return ttl || isClaim ? told?.expires : undefined;
+  return ttl || isClaim ? synced?.expires : undefined;
 }
 
 function changedBy(copy: Copy, { key }: Part, outer: Op): Path[] | undefined {

@@ -34,7 +34,7 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
     const sights = parts.map((part) => sightAfter(edit, part));
     const before = removalsOf(edit.parts);
     const isMoved = before.length > 0 && removalsOf(parts).some((place) => !before.includes(place));
-    // These refusals say that the edit may have counted, or have it act on what shows anyway.
+    // These refusals say that the edit may have been applied, or have it act on what shows anyway.
     const isDecided = /unknown|restored/.test(refusal?.slug ?? "");
     return {
       ...edit,
@@ -47,7 +47,7 @@ export function upgraded(edit: Edit, { version = 0, upgrade, prefix }: OfflineOp
     };
   } catch (cause) {
     const detail = `an edit of version ${from} can't be upgraded: ${cause}`;
-    // An earlier refusal may say that the edit has counted.
+    // An earlier refusal may say that the edit was applied.
     return { ...edit, refusal: refusal ?? { slug: "upgrade-failed", detail } };
   }
 }
@@ -97,7 +97,7 @@ function missesOlder(edit: Edit, queue: readonly Edit[], { version = 0 }: Offlin
   return [...queue, ...journal.all()].some((one) => one.n > counted && one.n < n && (one.version ?? 0) < own);
 }
 
-/** Such a refusal may have come about when the copy was opened, before the application could hear of it. */
+/** Such a refusal may have come about when the copy was opened, before the application could listen for it. */
 export function isOfUpgrade({ slug, detail }: Refusal): boolean {
   return slug === "upgrade-failed" || detail === MOVED.detail;
 }

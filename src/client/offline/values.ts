@@ -2,7 +2,7 @@ import type { Op } from "../op.ts";
 import { isInside, type Path, placeOf } from "../places.ts";
 import type { Typed } from "../typed-values.ts";
 import { amountOf, hasBounds, typed, typeOfOp } from "./apply.ts";
-import type { NameTree, Told, ToldSibling } from "./device.ts";
+import type { FeedRecord, FeedSibling, NameTree } from "./device.ts";
 import type { Pending } from "./edit-index.ts";
 import { idIn, joinedRanges, type Range, rangesIn, rangesLeft, sawEdit } from "./names.ts";
 
@@ -19,14 +19,14 @@ export interface Item {
   /** The JSON of an element. */
   readonly element?: string;
   /** Set if the node has sent the value as a sibling, or as a part of one. */
-  readonly sibling?: ToldSibling | undefined;
+  readonly sibling?: FeedSibling | undefined;
   /** True if the value comes from an edit of this device, and not from the node. */
   readonly isOwn?: true;
 }
 
-export function itemsOf(told: Told | undefined): Item[] {
-  if (!told?.type) return [];
-  const { type, value, contentType, min, max, names, siblings = [] } = told;
+export function itemsOf(synced: FeedRecord | undefined): Item[] {
+  if (!synced?.type) return [];
+  const { type, value, contentType, min, max, names, siblings = [] } = synced;
   return [
     ...itemsAt([], { type, value, contentType, min, max } as Typed, names),
     ...siblings.flatMap((sibling) =>
@@ -35,7 +35,7 @@ export function itemsOf(told: Told | undefined): Item[] {
   ];
 }
 
-function itemsAt(path: Path, found: Typed, tree: NameTree | undefined, sibling?: ToldSibling): Item[] {
+function itemsAt(path: Path, found: Typed, tree: NameTree | undefined, sibling?: FeedSibling): Item[] {
   const { type, value } = found;
   const inside = (at: string | number): NameTree | undefined => (tree as Record<string, NameTree> | undefined)?.[at];
   if (type === "map")
@@ -185,7 +185,7 @@ function assignedIn({ op, ops, field: _, upload, ...args }: Op): object {
 
 /** Returns the value that these items make up. The first type at a place wins, and among registers the last own value.
  *  @param siblings gets the values that lose */
-export function combinedValue(items: readonly Item[], siblings: Set<ToldSibling>, depth = 0): Typed | undefined {
+export function combinedValue(items: readonly Item[], siblings: Set<FeedSibling>, depth = 0): Typed | undefined {
   const [first] = items;
   if (!first) return undefined;
   const typeOf = ({ path, typed }: Item): string => (path.length > depth ? "map" : typed.type);

@@ -9,7 +9,7 @@ import { isInMark } from "./journal.ts";
 import { idIn, sawEdit } from "./names.ts";
 import { meets, ownCounts, withPart } from "./values.ts";
 
-// Batches of edits that name their values. Each part of an edit is one item. An edit counts once by its id, so edits may be grouped
+// Batches of edits that name their values. Each part of an edit is one item. An edit is applied once by its id, so edits may be grouped
 // differently when they are sent again.
 
 export function namedWire(copy: Copy, bucket: string): Wire {
@@ -17,7 +17,7 @@ export function namedWire(copy: Copy, bucket: string): Wire {
     firstBatch,
     requestOf(edits, isLate) {
       const { device, inDoubt } = copy.sending;
-      const items = edits.flatMap(partsOf).map((part) => ({ ...itemOf(bucket, part), ...termsOf(copy, part) }));
+      const items = edits.flatMap(partsOf).map((part) => ({ ...itemOf(bucket, part), ...editMembersOf(copy, part) }));
       const body = { seen: edits[0]?.seen, edits: { device, marks: copy.place.marks ?? {}, inDoubt }, items };
       return { body: { ...body, late: isLate || undefined } };
     },
@@ -41,7 +41,7 @@ function firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[] {
 }
 
 /** Returns the members `offline` and `edit` of an item. */
-function termsOf(copy: Copy, part: Pending): object {
+function editMembersOf(copy: Copy, part: Pending): object {
   const { edit, key, ops, onlyIf, saw, counts } = part;
   const { place, sending, device } = copy;
   const listed = copy.refused.flatMap((other) => (other.isAsked ? partsOf(other) : []));

@@ -1,6 +1,6 @@
 import type { Op } from "../../op.ts";
 import type { Copy } from "../copy.ts";
-import type { Edit, News, Part, Place, Told } from "../device.ts";
+import type { Edit, FeedRecord, News, Part, Place } from "../device.ts";
 import { LEGACY_MARK } from "../journal.ts";
 
 // Earlier releases kept no journal. They stored a digest of the device's confirmed operations in each record.
@@ -9,7 +9,7 @@ interface OwnOp extends Pick<Part, "ttl" | "onlyIf">, Pick<Edit, "n" | "atMs" | 
   readonly op: Op;
 }
 
-interface OldRecord extends Told {
+interface OldRecord extends FeedRecord {
   readonly own?: readonly OwnOp[];
   /** The number of the last edit for which the digest had no room. */
   readonly forgotten?: number;

@@ -128,7 +128,7 @@ function withOwn(names: Names, own: readonly IdRange[] = []): Names {
   return { ...names, ids: [...names.ids, ...own] };
 }
 
-/** The removal of a reset also removes the sums that it has cancelled. A device has no names for those if it had not heard of them. */
+/** The removal of a reset also removes the sums that it has cancelled. A device has no names for those if it hadn't received them. */
 function withCancelled(names: Names, met: readonly Cell[]): Names {
   const isNamed = memberOf(names.ids);
   const resets = met.filter((cell) => cell.content.kind === "reset" && isNamed(idOf(cell)));
