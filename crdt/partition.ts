@@ -92,7 +92,7 @@ function isNext({ vector }: PartitionState, entry: Entry): boolean {
 /** Buffers an early entry. Returns false if the buffer is full: the entry is then dropped, and will be requested again. */
 export function holdEarly(p: PartitionState, entry: Entry): boolean {
   if (p.early.some((held) => held.first === entry.first && held.actor === entry.actor)) return true;
-  if (!entry.group && (placesOf(entry) > 1 || p.early.length >= MAX_EARLY)) return false;
+  if (!entry.group && placesOf(entry) > 1) return false;
   while (placesTaken(p) + placesOf(entry) > MAX_EARLY) if (!entry.group || !evictLater(p, entry)) return false;
   p.early.push(entry);
   return true;

@@ -283,8 +283,8 @@ export const ofTheRules: readonly Mutant[] = [
   rules("early-stays-when-known", BY_PARTITION, ["  dropBuffered(p, (entry) => includes(p.vector, entry));\n", ""]),
   rules("early-stays-after-a-copy", BY_PARTITION, ["  dropBuffered(p, (held) => includes(p.vector, held));\n", ""]),
   rules("early-holds-what-removes-much", BY_PARTITION, [
-    "(placesOf(entry) > 1 || p.early.length >= MAX_EARLY)",
-    "p.early.length >= MAX_EARLY",
+    "  if (!entry.group && placesOf(entry) > 1) return false;\n",
+    "",
   ]),
   rules("close-before-level", BY_PARTITION, [
     "if (have < upTo || have === CLOSED) continue;",
