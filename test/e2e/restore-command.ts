@@ -20,7 +20,14 @@ const notHere = (): never => {
   throw new Error("this needs a process of its own");
 };
 
-const PARTS = { version: VERSION, main: "", runNode: notHere, waitFor: notHere, recover: notHere, openRestoring };
+export const PARTS = {
+  version: VERSION,
+  main: "",
+  runNode: notHere,
+  waitFor: notHere,
+  recover: notHere,
+  openRestoring,
+};
 
 /** Runs `starling restore --bucket` or `--offer` in the test's process, which loads the code of a node only once. It replaces the
  *  environment and the standard streams meanwhile, so calls must not overlap. */

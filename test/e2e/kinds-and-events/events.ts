@@ -7,9 +7,8 @@ import { HOME } from "./configuration.ts";
 import { BOX } from "./gateways.ts";
 import { DEFAULT_TTL, EXPIRING } from "./kind.ts";
 import { BUCKETS } from "./kinds.ts";
-import { founded, joined } from "./planting.ts";
 import { HOLD_PATH } from "./records.ts";
-import { Site } from "./site.ts";
+import { founded, joined, Site } from "./site.ts";
 
 /** Does what an operator would do. Returns the node at which users look afterwards. */
 type Event = (site: Site) => Promise<Site>;

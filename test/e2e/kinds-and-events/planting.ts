@@ -3,27 +3,12 @@ import { ANSWER_MS, until } from "../cluster.ts";
 import type { LifeCluster } from "../life.ts";
 import { DEFAULT_TTL, EXPIRING, type Kind, PLAIN, type Stage } from "./kind.ts";
 import { KINDS } from "./kinds.ts";
-import { Site } from "./site.ts";
+import { founded, joined, type Site } from "./site.ts";
 
 export type Observed = ReadonlyMap<Kind, unknown>;
 
 async function plantAt(site: Site, stage: Stage, kinds: readonly Kind[]): Promise<void> {
   for (const kind of kinds) if ((kind.stage ?? "after") === stage) await kind.plant(site);
-}
-
-export async function founded(cluster: LifeCluster): Promise<Site> {
-  const site = await Site.add(cluster, "eu1");
-  await site.run("init", "--node.data_dir", site.node.dataDir);
-  return site.start();
-}
-
-export async function joined(first: Site, id: string): Promise<Site> {
-  const site = await Site.add(first.cluster, id);
-  await first.run("join", first.node.url, "--token", await first.cluster.token(first.node), ...site.node.flags);
-  await site.start();
-  await first.cluster.isActive(id, site.node);
-  await first.run("wait", id);
-  return site;
 }
 
 /** Two nodes write while the other one is stopped. Afterwards only the first one is left. */
@@ -38,9 +23,7 @@ async function plantApart(first: Site, kinds: readonly Kind[]): Promise<void> {
   const hasBoth = async (): Promise<boolean> => (await first.json("GET /v1/conflicts")).conflicts.length > 0;
   await until("the first node has both writes", hasBoth, ANSWER_MS);
   await second.stop();
-  await first.must("POST /cluster/nodes/eu2/remove?evenAlive", {
-    cluster: (await first.json("GET /v1/config")).config.cluster.name,
-  });
+  await first.remove("eu2");
 }
 
 /** Founds a cluster of one node that has every kind of state. Returns what a user sees of each. */

@@ -127,7 +127,7 @@ const CLASH: Kind = {
 const take = (site: Site, key: string, by: number): Promise<{ status: number }> =>
   site.ask(`POST /v1/ops/${PLAIN}/${key}`, { ops: [{ op: "take", by }] });
 
-const ESCROW: Kind = {
+export const ESCROW: Kind = {
   name: "what can still be taken from a counter with bounds",
   cells: {
     ...KEPT,

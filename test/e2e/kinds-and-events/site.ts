@@ -105,6 +105,12 @@ export class Site {
     return code;
   }
 
+  /** Removes a member that has just been stopped. */
+  async remove(id: string): Promise<void> {
+    const { name } = (await this.json("GET /v1/config")).config.cluster;
+    await this.must(`POST /cluster/nodes/${id}/remove?evenAlive`, { cluster: name });
+  }
+
   async restoreBucket(bucket: string, at: string): Promise<void> {
     const args = ["--from", this.backups, "--at", at, "--bucket", bucket];
     const { code, stdout, stderr } = await restoreInProcess({ STARLING_NODE: this.node.url }, args);
@@ -116,4 +122,19 @@ export class Site {
     const from = this.said.length;
     expect(await this.tries(...args), `${args.join(" ")}: ${this.said.slice(from)}`).toBe(0);
   }
+}
+
+export async function founded(cluster: LifeCluster): Promise<Site> {
+  const site = await Site.add(cluster, "eu1");
+  await site.run("init", "--node.data_dir", site.node.dataDir);
+  return site.start();
+}
+
+export async function joined(first: Site, id: string): Promise<Site> {
+  const site = await Site.add(first.cluster, id);
+  await first.run("join", first.node.url, "--token", await first.cluster.token(first.node), ...site.node.flags);
+  await site.start();
+  await first.cluster.isActive(id, site.node);
+  await first.run("wait", id);
+  return site;
 }
