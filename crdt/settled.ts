@@ -65,7 +65,7 @@ export class Settled {
 
   /** The seq of the actor with this number; 0 if there is none. */
   at(number: number): number {
-    return this.#page(number >> PAGE_BITS).at(number % PAGE_SEQS);
+    return this.#page(number >> PAGE_BITS).at(number & (PAGE_SEQS - 1));
   }
 
   #page(at: number): Page {

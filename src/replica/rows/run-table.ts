@@ -33,7 +33,8 @@ const AFTER_SLASH = fnv1a(utf8("/"));
 
 function digestOfSeqs(name: string, seqs: readonly number[]): number {
   const bytes = utf8(name);
-  let [a, b] = [fnv1a(bytes), fnv1a(bytes, AFTER_SLASH)];
+  let a = fnv1a(bytes);
+  let b = fnv1a(bytes, AFTER_SLASH);
   for (const seq of seqs) {
     a = mixed(a, seq >>> 0);
     b = mixed(b, mixed(seq >>> 0, Math.floor(seq / 2 ** 32)));

@@ -25,7 +25,8 @@ class Lanes {
 
   add(random: number, startMs: number, seq: number, sign: 1 | -1): void {
     if (seq === 0) return;
-    const [low, high] = [seq >>> 0, Math.floor(seq / 2 ** 32)];
+    const low = seq >>> 0;
+    const high = Math.floor(seq / 2 ** 32);
     this.a = (this.a + sign * (mixed(mixed(random, startMs >>> 0), low) + high)) >>> 0;
     this.b = (this.b + sign * mixed(mixed(low, random) + high, startMs >>> 0)) >>> 0;
     this.entries += sign * seq;

@@ -7,7 +7,7 @@ import { SimCluster, THREE_REGIONS } from "../cluster.ts";
 import { founded, sendJson } from "../homes.ts";
 import { del, Follower, get, ops, put, said, shownAt } from "./kit.ts";
 
-// Nodes really restart and are replaced here, while old-tokens.test.ts prepares disks. RESTARTS=1000 is the full size.
+// Nodes really restart and are replaced here, while old-tokens.test.ts prepares disks. RESTARTS=1000 takes 20 minutes.
 
 const RESTARTS = Number(process.env.RESTARTS ?? 20);
 const NEWCOMERS = Array.from({ length: 0.6 * RESTARTS }, (_, number) => `new-${number}`);
