@@ -1,4 +1,4 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { Tokens } from "../../src/db/tokens/tokens.ts";
@@ -143,4 +143,15 @@ describe("what was agreed of ended runs", () => {
     node.endedRuns.verify();
     expect([node.endedRuns.isMissingEntries, node.endedRuns.isHeld("eu")]).toEqual([false, true]);
   });
+});
+
+it("a session that is trimmed to the latest write gets its token without a pass over all former members", () => {
+  const node = new Node(500);
+  node.agree(node.ended(5_000));
+  const before = node.vectors[0]?.copy() as VersionVector;
+  node.wrote(run("us", 15), 8);
+  const vector = node.vectors[0]?.beyond(before) as VersionVector;
+  const nodes = vi.spyOn(vector.parts.settled.index, "nodes");
+  expect(node.tokens.session([{ partition: 0, vector }])).not.toBeNull();
+  expect(nodes).not.toHaveBeenCalled();
 });

@@ -109,12 +109,13 @@ export class RetiredActors {
 
   /** At least how many entries `unended` returns. */
   unendedAtLeast({ parts: { settled } }: VersionVector): number {
-    return this.#held.size === 0 || settled.size === 0 ? settled.size : this.#unendedOf(settled).length;
+    return this.#held.size === 0 ? settled.size : this.#unendedOf(settled).length;
   }
 
   /** Returns the numbers of the runs that have not ended, and visits only these. There may be thousands for each partition, because the
    *  cluster agrees on the ended runs of a limited number of former members. */
   #unendedOf(settled: Settled): readonly number[] {
+    if (settled.size === 0) return [];
     const known = this.#unendedCache.get(settled);
     if (known) return known;
     const { index } = settled;
