@@ -13,15 +13,16 @@ import { openLoop } from "./open-loop.ts";
 import { planOf, progress } from "./plan.ts";
 
 // Question: does a cluster whose nodes have restarted for years cost more than a new one with the same records?
-// Peer: the same three nodes before their disks are made old. A past run leaves only its entries in the vectors and floors, once its values
+// Peer: the same nodes before their disks are made old. A past run leaves only its entries in the vectors and floors, once its values
 // are replaced and its log is cut. So the benchmark adds such entries to the stopped nodes.
-// Run: npm run -s bench -- aging [--runs 26000] [--stored 200000]
+// Run: npm run -s bench -- aging [--runs 26000] [--stored 200000] [--nodes 3]
 
 const SIZE = planOf("aging").sizes;
-const NAMES = ["starling-0", "starling-1", "starling-2"];
+const NAMES = Array.from({ length: SIZE.nodes }, (_, at) => `starling-${at}`);
 /** As in a cluster of 100 nodes that restarts weekly, and replaces each node four times a year. */
 const SHARE_OF_FORMER_MEMBERS = 1 / 13;
-const REQUESTS_PER_SECOND = 200;
+/** Low enough that nine nodes leave two cores partly idle. On busy cores, both clusters would use the same processor time. */
+const REQUESTS_PER_SECOND = 40;
 const READS = 200;
 const READY_MS = 600_000;
 /** With a log this short, an empty node catches up by snapshots. */
@@ -45,7 +46,7 @@ export async function run(): Promise<Report> {
     machine: machineLine(),
     peers: ["the same nodes with the same records, before the runs were added to their disks"],
     method: [
-      `three processes on loopback with ${SIZE.stored} records; each past run has written to all partitions`,
+      `${SIZE.nodes} processes on loopback with ${SIZE.stored} records; each past run has written to all partitions`,
       `a start: the median processor time of ${SIZE.starts} starts of one node, until it is ready`,
       `requests: ${REQUESTS_PER_SECOND} a second for ${SIZE.seconds} s after as long a warm-up, half PUT, half GET`,
     ],
@@ -61,7 +62,7 @@ async function compare(nodes: readonly BenchNode[]): Promise<[Costs, Costs]> {
 
 /** Restarts the nodes with so many more runs, and measures them. */
 async function measure(nodes: readonly BenchNode[], runs: number): Promise<Costs> {
-  const [first, , last] = nodes as [BenchNode, BenchNode, BenchNode];
+  const [first, last] = [nodes[0], nodes.at(-1)] as [BenchNode, BenchNode];
   const step = (what: string): void => progress(`after ${runs} past runs: ${what}`);
   step("stopping the nodes");
   await untilLogsAreCut(nodes);
