@@ -27,6 +27,9 @@ const NONE: Settled = Settled.of(new ActorIndex());
  *  it they move to the settled part, which copies a few pages. Higher: each write copies more. Lower: pages are copied more often. */
 const RECENT_MAX = 32;
 
+/** More runs than a session token can list, or than begin between two sync rounds. */
+const MANY_RUNS = 128;
+
 /** For each actor, the seq up to which all its entries were applied here (I8). One vector is the context of all keys of a partition,
  *  whether they are present or absent. Vectors with the same ActorIndex share what they have in common, so that copying, comparing and
  *  joining them costs little however many runs they name. Only `entries`, `write` and `encode` always visit each run. */
@@ -121,6 +124,12 @@ export class VersionVector {
     for (const [actor, seq] of other.#recent) if (this.seq(actor) < seq) return false;
     if (other.#settled === this.#settled || other.#settled.size === 0) return true;
     return !other.#settled.someAbove(this.#settled, (actor, seq) => (this.#recent.get(actor) ?? 0) < seq);
+  }
+
+  /** True if this vector names many more runs than `other`, as a vector of an old cluster does beside that of an empty node. It takes
+   *  constant time, so callers can check it before they list a difference. */
+  isFarAheadOf(other: VersionVector): boolean {
+    return this.#settled.size - other.#settled.size - other.#recent.size > MANY_RUNS;
   }
 
   equals(other: VersionVector): boolean {

@@ -57,11 +57,12 @@ export class Checkpoint {
     const { peers, owners } = this.#options;
     const writers = [...owners.regions.keys()];
     // Saving the acks of all regions would grow with the square of the number of owners, and nothing needs them before their links are up.
+    // An ack that is far ahead would list all past runs, once for each peer.
     return partitions.flatMap((p) =>
       [...p.acks].map(([peer, vector]) => ({
         peer,
         partition: p.id,
-        vector: peers.isRelayed(peer) ? null : encodeAck(p, vector, writers),
+        vector: peers.isRelayed(peer) || vector.isFarAheadOf(p.state.vector) ? null : encodeAck(p, vector, writers),
       })),
     );
   }

@@ -71,13 +71,9 @@ function missingAnywhere(
   return missing;
 }
 
-/** More runs than a session token can list. */
-const RUNS_MAX = 128;
-
 /** The entries beyond `other`. If they are too many for a token anyway, the whole vector, which takes no time to find. */
 function atLeastBeyond(vector: VersionVector, other: VersionVector): VersionVector {
-  const moreRuns = vector.parts.settled.size - other.parts.settled.size - other.parts.recent.size;
-  return moreRuns > RUNS_MAX ? vector : vector.beyond(other);
+  return vector.isFarAheadOf(other) ? vector : vector.beyond(other);
 }
 
 /** How many entries that any other node has reported are missing here. Null if no node has reported anything. */

@@ -60,8 +60,9 @@ export class AntiEntropy {
     }
   }
 
-  /** Would `level` pull anything? */
+  /** Is anything missing that no push is delivering? No push delivers whole past runs, so they are not noted as gaps one by one. */
   needsPull(partition: number, peerVector: VersionVector): boolean {
+    if (peerVector.isFarAheadOf(this.#host.partition(partition).state.vector)) return true;
     return (
       this.#missing(partition, peerVector).filter(({ actor, from }) => this.#isOverdue(partition, actor, from)).length >
       0

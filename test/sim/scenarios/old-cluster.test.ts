@@ -1,5 +1,6 @@
-import { expect, it } from "vitest";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { present } from "../../../src/core/kernel/assert.ts";
+import { Gaps } from "../../../src/replica/sync/gaps.ts";
 import { EMPTY_IMAGE } from "../../../src/storage/memory/image.ts";
 import { SimCluster } from "../cluster.ts";
 import { founded } from "../homes.ts";
@@ -15,8 +16,12 @@ const OLD: Age = { runs: 3_000, former: 300 };
 /** A run's name and its 64 seqs. */
 const BYTES_PER_RUN = 160;
 
-function inOldCluster(past: Age, story: (c: SimCluster, traffic: TrafficCounter) => Promise<void>): Promise<void> {
-  const c = new SimCluster({ seed: 1, nodes: NAMES.map((name) => ({ name, region: "eu" })) });
+function inOldCluster(
+  past: Age,
+  story: (c: SimCluster, traffic: TrafficCounter) => Promise<void>,
+  names = NAMES,
+): Promise<void> {
+  const c = new SimCluster({ seed: 1, nodes: names.map((name) => ({ name, region: "eu" })) });
   const traffic = new TrafficCounter(c.kernel.links);
   return c.kernel.run(async () => {
     await founded(c);
@@ -67,6 +72,31 @@ it("an empty node fetches the runs once, stores them packed, and has them after 
     const expected = vectorsAt(c, "a");
     expect(vectorsAt(c, "c").every((vector, partition) => expected[partition]?.equals(vector))).toBe(true);
   }));
+
+it("an empty node among six neither notes each past run as a gap, nor saves it for each peer", () =>
+  inOldCluster(
+    { runs: 300 },
+    async (c) => {
+      const note = vi.spyOn(Gaps.prototype, "note");
+      onTestFinished(() => note.mockRestore());
+      await c.stop("c");
+      c.restoreImage("c", EMPTY_IMAGE);
+      c.start("c");
+      const knowsItsLag = () =>
+        c
+          .member("c")
+          .running?.replica.status()
+          .peers.some((peer) => peer.behindEntries) ?? false;
+      await c.until(knowsItsLag, 30_000, "it has the vectors of a peer");
+      await c.stop("c");
+      const { acks } = present(c.image("c"), "it has a disk");
+      expect(Math.max(0, ...[...acks.values()].map(({ vector }) => vector.length))).toBeLessThan(500);
+      c.start("c");
+      await c.converged();
+      expect(note.mock.calls.length).toBeLessThan(300);
+    },
+    [...NAMES, "d", "e", "f"],
+  ));
 
 it("a node that is missing entries of earlier runs finds that out, and gets them", () =>
   inOldCluster({ runs: 600, former: 60, behind: "b" }, async (c) => {
