@@ -22,11 +22,14 @@ const NAMES = Array.from({ length: SIZE.nodes }, (_, at) => `starling-${at}`);
 /** As in a cluster of 100 nodes that restarts weekly, and replaces each node four times a year. */
 const SHARE_OF_FORMER_MEMBERS = 1 / 13;
 /** Low enough that nine nodes leave two cores partly idle. On busy cores, both clusters would use the same processor time. */
-const REQUESTS_PER_SECOND = 40;
+const REQUESTS_PER_SECOND = 20;
 const READS = 200;
 const READY_MS = 600_000;
-/** With a log this short, an empty node catches up by snapshots. */
-const SETTINGS = ["--replication.history", "2s"];
+/** With a log this short, an empty node catches up by snapshots. It also makes nodes save a checkpoint twice a second. */
+const SHORT_LOG = ["--replication.history", "2s"];
+
+/** The settings with which nodes start from now on. */
+let settings = SHORT_LOG;
 
 interface Costs {
   readonly startSeconds: number;
@@ -39,7 +42,7 @@ interface Costs {
 }
 
 export async function run(): Promise<Report> {
-  const [young, old] = await withNodes(NAMES, compare, { region: "eu", settings: () => SETTINGS });
+  const [young, old] = await withNodes(NAMES, compare, { region: "eu", settings: () => settings });
   return {
     bench: "aging",
     question: `what does a cluster cost after ${SIZE.runs} runs of its nodes, beside a new one?`,
@@ -71,6 +74,7 @@ async function measure(nodes: readonly BenchNode[], runs: number): Promise<Costs
   if (runs > 0) for (const node of nodes) await addPastRuns(node, runs);
   const diskBytes = statSync(join(first.dataDir, "data.db")).size - bytesBefore;
   step("starts");
+  settings = [];
   await Promise.all(nodes.map(start));
   const starts: number[] = [];
   for (let n = 0; n < SIZE.starts; n++) {
@@ -84,8 +88,11 @@ async function measure(nodes: readonly BenchNode[], runs: number): Promise<Costs
   const readBytes = ((await linkBytes(nodes)) - bytesBeforeReads) / READS;
   const requestSeconds = await secondsOfRequest(nodes);
   const residentBytes = 1024 * Number(/VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${first.pid}/status`, "utf8"))?.[1]);
-  await untilLogsAreCut(nodes);
   step("an empty node");
+  settings = SHORT_LOG;
+  await Promise.all(nodes.map((node) => node.stop()));
+  await Promise.all(nodes.map(start));
+  await untilLogsAreCut(nodes);
   await last.stop();
   rmSync(last.dataDir, { recursive: true });
   const records = await recordsAt(first);

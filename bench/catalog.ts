@@ -68,7 +68,7 @@ export const CATALOG = {
   },
   quorum: { sizes: { seconds: [120, 6], warmUp: [3_000, 300] } },
   aging: {
-    sizes: { runs: [26_000, 1_000], stored: [200_000, 2_000], nodes: [3, 3], starts: [3, 1], seconds: [30, 2] },
+    sizes: { runs: [26_000, 1_000], stored: [200_000, 2_000], nodes: [3, 3], starts: [3, 1], seconds: [60, 2] },
   },
   join: { sizes: { records: [10_000_000, 10_000], warmUp: [10_000, 200] }, options: { data: TEXT } },
   sizing: { sizes: { writes: [10_000, 200], shardsMax: [128, 16], settleSeconds: SETTLE_SECONDS } },
