@@ -58,7 +58,7 @@ it("an empty node fetches the runs once, stores them packed, and has them after 
     await c.converged();
     await c.until(() => isReady(c, "c"), 30_000, "the empty node is ready");
     // The rest is mostly the inventories of 64 snapshots.
-    expect(traffic.take().all.bytes).toBeLessThan(1.2 * BYTES_PER_RUN * OLD.runs + 64 * 24_000);
+    expect(traffic.take().all.bytes).toBeLessThan(1.2 * BYTES_PER_RUN * OLD.runs + 64 * 19_000);
     const counted = c
       .replica("c")
       .status()
