@@ -57,7 +57,7 @@ export class Checkpoint {
     const { peers, owners } = this.#options;
     const writers = [...owners.regions.keys()];
     // Saving the acks of all regions would grow with the square of the number of owners, and nothing needs them before their links are up.
-    // An ack that is far ahead would list all past runs, once for each peer.
+    // The ack of a peer that is far ahead isn't saved either: it would list every past run that this node is missing.
     return partitions.flatMap((p) =>
       [...p.acks].map(([peer, vector]) => ({
         peer,

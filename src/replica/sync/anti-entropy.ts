@@ -60,7 +60,8 @@ export class AntiEntropy {
     }
   }
 
-  /** Is anything missing that no push is delivering? No push delivers whole past runs, so they are not noted as gaps one by one. */
+  /** True if the peer has entries that no push is delivering. That is certain if the peer is far ahead, so no gaps are noted then: an
+   *  empty node in an old cluster would have millions of gaps. */
   needsPull(partition: number, peerVector: VersionVector): boolean {
     if (peerVector.isFarAheadOf(this.#host.partition(partition).state.vector)) return true;
     return (
