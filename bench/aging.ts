@@ -10,7 +10,7 @@ import { type Figure, machineLine, median, type Report } from "./machine.ts";
 import { answers, cpuSecondsOf, sleep, until } from "./member.ts";
 import { type BenchNode, importStored, sumOf, withNodes } from "./nodes.ts";
 import { openLoop } from "./open-loop.ts";
-import { planOf, progress } from "./plan.ts";
+import { planOf, progress, UsageError } from "./plan.ts";
 
 // Question: does a cluster whose nodes have restarted for years cost more than a new one with the same records?
 // Peer: the same nodes before their disks are made old. A past run leaves only its entries in the vectors and floors, once its values
@@ -42,6 +42,7 @@ interface Costs {
 }
 
 export async function run(): Promise<Report> {
+  if (SIZE.nodes < 2) throw new UsageError("--nodes must be at least 2, because an emptied node copies from a peer");
   const [young, old] = await withNodes(NAMES, compare, { region: "eu", settings: () => settings });
   return {
     bench: "aging",
