@@ -1,10 +1,10 @@
-import { spawnSync } from "node:child_process";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
+import { relative } from "node:path";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
 import { BaseSequencer, type TestSpecification } from "vitest/node";
 import { WITHOUT_HOME } from "./test/api/http/in-home/exceptions.ts";
 import { built, IN_DIST } from "./test/built.plugin.ts";
+import { seedOfCommit } from "./test/commit.ts";
+import { cpuTimes } from "./test/cpu-times.ts";
 import { ALONE, ISOLATED, LAST, QUICK } from "./test/tiers.ts";
 import { V8_FLAGS } from "./test/v8-flags.ts";
 
@@ -13,21 +13,14 @@ const ROOT = import.meta.dirname;
 /** Whether tests import dist/ in place of the sources. `npm test` and `npm run test:all` build it first. */
 const IS_BUILT = process.env.TEST_BUILT === "1" || /^test(?::all)?$/.test(process.env.npm_lifecycle_event ?? "");
 
-/** Each commit tries other random cases, and tries the same ones again. Without git, the seed is 1. */
-function seedOfCommit(): string {
-  const { status, stdout } = spawnSync("git", ["rev-parse", "HEAD"], { cwd: ROOT, encoding: "utf8" });
-  return String(status === 0 ? Number.parseInt(stdout.slice(0, 6), 16) : 1);
-}
-process.env.TEST_SEED ??= seedOfCommit();
+// Each commit tries other random cases, and tries the same ones again.
+process.env.TEST_SEED = String(seedOfCommit(ROOT));
 
 /** Starts the most expensive files first, so that no worker waits for another one at the end. */
 class ExpensiveFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rows = readFileSync(join(ROOT, "test/cpu-times.tsv"), "utf8").split("\n");
-    const seconds = new Map(
-      rows.map((row) => row.split("\t")).map(([path = "", cpu]) => [join(ROOT, path), Number(cpu)]),
-    );
-    const cost = (file: TestSpecification): number => seconds.get(file.moduleId) ?? 0;
+    const seconds = cpuTimes(ROOT);
+    const cost = (file: TestSpecification): number => seconds.get(relative(ROOT, file.moduleId)) ?? 0;
     const sorted = await super.sort(files);
     const projects = [...new Set(sorted.map((file) => file.project.name))];
     const place = (file: TestSpecification): number => projects.indexOf(file.project.name);
@@ -43,13 +36,19 @@ const QUICK_WITHOUT_LAWS = QUICK.filter((glob) => !glob.startsWith("test/crdt/la
 /** These would run in the same way as without HTTP_SHARDS. */
 const NOT_IN_A_HOME = process.env.HTTP_SHARDS ? WITHOUT_HOME.map((name) => `test/api/http/${name}.test.ts`) : [];
 
+/** The files that the gate leaves out (test/gate/selection.ts). `.ci/run` sets the variable. */
+const LEFT_OUT = process.env.CI_LEFT_OUT?.split("\n").filter(Boolean) ?? [];
+
 function project(
   name: string,
   include: readonly string[],
   exclude: readonly string[],
   more: TestProjectInlineConfiguration["test"] = {},
 ): TestProjectInlineConfiguration {
-  return { extends: true, test: { name, include: [...include], exclude: [...exclude, ...NOT_IN_A_HOME], ...more } };
+  return {
+    extends: true,
+    test: { name, include: [...include], exclude: [...exclude, ...NOT_IN_A_HOME, ...LEFT_OUT], ...more },
+  };
 }
 
 export default defineConfig({

@@ -3,6 +3,7 @@
 // Newer releases of the same major version are no difference: Debian's packages are not pinned. Each test file writes a record of
 // its own for each client; a client's line joins them, and stays as it is until all files that try the client have run.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { basename } from "node:path";
 
 const PAGE = "docs/protocols/clients.md";
 const RECORDS = "dist/clients";
@@ -18,6 +19,8 @@ The tables are generated from the test results, and CI fails if they are out of 
 const records = existsSync(RECORDS)
   ? readdirSync(RECORDS).map((name) => JSON.parse(readFileSync(`${RECORDS}/${name}`, "utf8")))
   : [];
+/** The test files that the gate has left out, as `triedIn` names them. */
+const leftOut = (process.env.CI_LEFT_OUT?.split("\n").filter(Boolean) ?? []).map((path) => basename(path, ".test.ts"));
 /** Why a client has no new line. */
 const untried = [];
 // No test writes the page's last section.
@@ -45,6 +48,7 @@ function keyOf({ of, name }) {
 function lineOf(key) {
   const ofClient = records.filter((record) => keyOf(record) === key);
   const [{ name, triedIn, differs }] = ofClient;
+  if (triedIn.some((file) => leftOut.includes(file))) return undefined;
   const version = ofClient.find((record) => record.version !== null)?.version;
   if (version === undefined) {
     untried.push(`${name} is not installed`);
@@ -88,9 +92,9 @@ function report() {
   // 1.4 and 1.5 are one major version, 0.27 and 0.31 are two. Chromium has a new one each month, and people have several of Node.js.
   const major = (line) =>
     line?.replace(/^(\| (?:Chromium|Node\.js)[^|]*\| )[\d.]+/, "$1").replace(/^(\|[^|]*\| )(0\.\d+|\d+)[\d.]*/, "$1$2");
-  const differing = [...new Set([...before.keys(), ...now.keys()])].filter(
-    (key) => major(before.get(key)) !== major(now.get(key)),
-  );
+  // Only a run that leaves out no file can tell that the page lists a client which no test tries.
+  const compared = new Set([...(leftOut.length === 0 ? before.keys() : []), ...now.keys()]);
+  const differing = [...compared].filter((key) => major(before.get(key)) !== major(now.get(key)));
   const failures = differing.map(
     (key) =>
       `${PAGE}: ${before.get(key) ?? "nothing"}, but the tests saw: ${now.get(key) ?? "nothing"} (node .ci/clients.mjs --write)`,

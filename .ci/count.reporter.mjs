@@ -16,7 +16,9 @@ export default class CountReporter {
     ];
     const isRun = (test) => ["passed", "failed"].includes(test.result().state);
     const ran = tests.filter(isRun).map(nameOf);
-    const skipped = tests.filter((test) => !isRun(test)).map(nameOf);
+    const skipped = tests
+      .filter((test) => !isRun(test))
+      .map((test) => ({ name: nameOf(test), note: test.result().note }));
     const files = modules.map((module) => ({
       path: module.relativeModuleId,
       ms: timeOf(module.diagnostic()),

@@ -1,24 +1,52 @@
-// node .ci/summary.mjs FOLDER PART…: prints the most expensive files, what failed, and `N passed, N failed` over all parts of a run, and exits
-// as it should. FOLDER/PART is what count.reporter.mjs wrote, and FOLDER/PART.status how the part's command ended. What did not run is a
-// failure: a part, a test file of the repository, or a test that each part has skipped.
+// node .ci/summary.mjs FOLDER PART…: prints the most expensive files, what was left out, what failed, and `N passed, N failed` over all
+// parts of a run, and sets the exit code. FOLDER/PART is what count.reporter.mjs wrote, and FOLDER/PART.status the exit code of the part.
+// A part, a test file or a test that did not run is a failure, with two exceptions that are listed: the files in CI_LEFT_OUT, and tests
+// that need another project's data.
 import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 const PRINTED_FILES = 25;
+/** How the note of a skipped test begins if the test needs data that isn't part of this repository. */
+const NEEDS_DATA = "needs external data:";
+/** What the gate leaves out besides whole files. */
+const ONLY_IN_FULL_RUN = [
+  "most fresh seeds, fuzzer inputs and planted bugs",
+  "upgrades from releases before the newest one",
+  "the installation from git",
+  "the tests that are repeated on Node 20, 22 and 24",
+];
 
 const [folder, ...names] = process.argv.slice(2);
 const parts = names.map(partNamed);
 const files = parts.flatMap((part) => part.files);
-const failures = [...parts.flatMap((part) => part.failures), ...filesLeftOut(), ...testsLeftOut()];
+const leftOut = process.env.CI_LEFT_OUT?.split("\n").filter(Boolean) ?? [];
+const skipped = skippedInAllParts();
+const withoutData = skipped.filter(({ note }) => note?.startsWith(NEEDS_DATA));
+const failures = [
+  ...parts.flatMap((part) => part.failures),
+  ...missingFiles(),
+  ...byFile(skipped.filter((test) => !withoutData.includes(test))).map(
+    (tests) => `${tests.length} tests did not run, such as ${tests[0].name}`,
+  ),
+];
 
 const table = timesTable();
 mkdirSync("dist", { recursive: true });
 writeFileSync("dist/cpu-times.tsv", `${table.join("\n")}\n`);
 console.log("ci: the most expensive files (dist/cpu-times.tsv has all):");
 for (const row of table.slice(0, 1 + PRINTED_FILES)) console.log(`ci: ${row}`);
+if (process.env.TEST_ALL !== "1") {
+  console.log("ci: `.ci/run --all` also runs what this run left out:");
+  for (const what of [...leftOut, ...ONLY_IN_FULL_RUN]) console.log(`ci: left out: ${what}`);
+}
+for (const tests of byFile(withoutData))
+  console.log(`ci: skipped: ${tests.length} tests of ${fileOf(tests[0])}: ${tests[0].note}`);
 console.log(`ci: TEST_SEED=${parts[0].seed} repeats the random cases of this run`);
 for (const failure of failures) console.log(`ci: failed: ${failure.slice(0, 1000)}`);
-console.log(`${parts.reduce((sum, { passed }) => sum + passed, 0)} passed, ${failures.length} failed`);
+const passed = parts.reduce((sum, part) => sum + part.passed, 0);
+console.log(
+  `${passed} passed, ${failures.length} failed${withoutData.length > 0 ? `, ${withoutData.length} skipped` : ""}`,
+);
 process.exitCode = failures.length > 0 ? 1 : 0;
 
 /** A heading, and a row for each file with the sum of all parts that ran it. CPU time includes the file's child processes. */
@@ -46,19 +74,25 @@ function partNamed(name) {
   return part;
 }
 
-function filesLeftOut() {
-  const all = readdirSync("test", { recursive: true }).filter((path) => path.endsWith(".test.ts"));
-  const missing = all.map((path) => `test/${path}`).filter((path) => !files.some((file) => file.path === path));
+function missingFiles() {
+  const missing = readdirSync("test", { recursive: true })
+    .map((path) => `test/${path}`)
+    .filter((path) => path.endsWith(".test.ts") && !leftOut.includes(path))
+    .filter((path) => !files.some((file) => file.path === path));
   return missing.length === 0 ? [] : [`${missing.length} test files did not run: ${missing.sort().join(", ")}`];
 }
 
-/** One line for each file. Some tests need a newer Node, so it is enough that one part has run a test. */
-function testsLeftOut() {
+/** Some tests need a newer Node, so it is enough that one part has run a test. */
+function skippedInAllParts() {
   const ran = new Set(parts.flatMap((part) => part.ran));
-  const skipped = [...new Set(parts.flatMap((part) => part.skipped))].filter((name) => !ran.has(name));
-  const fileOf = (name) => name.split(" > ")[0];
-  return [...new Set(skipped.map(fileOf))].map((file) => {
-    const own = skipped.filter((name) => fileOf(name) === file);
-    return `${own.length} tests did not run, such as ${own[0]}`;
-  });
+  const byName = new Map(parts.flatMap((part) => part.skipped).map((test) => [test.name, test]));
+  return [...byName.values()].filter(({ name }) => !ran.has(name));
+}
+
+function fileOf({ name }) {
+  return name.split(" > ")[0];
+}
+
+function byFile(tests) {
+  return [...new Set(tests.map(fileOf))].map((file) => tests.filter((test) => fileOf(test) === file));
 }

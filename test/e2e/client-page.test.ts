@@ -21,8 +21,9 @@ function record(file: string, works: readonly string[], more: object = {}): void
   writeFileSync(join(folder, `dist/clients/${file}.json`), JSON.stringify({ ...all, ...more }));
 }
 
-const run = (argument: string): string =>
-  spawnSync(process.execPath, [PROGRAM, argument], { cwd: folder, encoding: "utf8" }).stdout;
+function run(argument: string, leftOut = ""): void {
+  spawnSync(process.execPath, [PROGRAM, argument], { cwd: folder, env: { ...process.env, CI_LEFT_OUT: leftOut } });
+}
 
 function written(): string[] {
   run("--write");
@@ -30,8 +31,8 @@ function written(): string[] {
   return page.split("\n").filter((line) => /^\| (?!client)/.test(line));
 }
 
-function failures(): string[] {
-  run("counts");
+function failures(leftOut?: string): string[] {
+  run("counts", leftOut);
   return (JSON.parse(readFileSync(join(folder, "counts"), "utf8")) as { failures: string[] }).failures;
 }
 
@@ -68,6 +69,17 @@ test("a line stays while a test file of its client didn't run, while nothing wor
   expect(failures()).toEqual([expect.stringContaining("pen is not installed")]);
   for (const file of ["one", "two"]) rmSync(join(folder, `dist/clients/${file}.json`));
   expect(written()).toEqual(before);
+});
+
+test("the gate checks a client only if it has run all the client's test files", () => {
+  record("one", ["edits"]);
+  record("two", ["cuts"]);
+  written();
+  record("one", ["less"]);
+  expect(failures("test/e2e/three.test.ts")).toHaveLength(1);
+  rmSync(join(folder, "dist/clients/two.json"));
+  expect(failures("test/e2e/two.test.ts")).toEqual([]);
+  expect(failures("test/e2e/three.test.ts")).not.toEqual([]);
 });
 
 test("a newer Chromium that does the same is no difference, and one that does less is", () => {

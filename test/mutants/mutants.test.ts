@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { afterAll, describe, expect, it } from "vitest";
-import { rngFor, SEED } from "../seed.ts";
+import { IS_FULL_RUN, rngFor, SEED } from "../seed.ts";
 import type { Mutant } from "./mutant.ts";
 import { MODEL_NAMES, MUTANTS } from "./mutants.ts";
 import { ofTheGossip } from "./of-the-gossip.ts";
@@ -9,7 +9,7 @@ import { controlsOf, MutantRunner, patchedSources } from "./runner.ts";
 
 // Each commit tries other planted bugs, chosen by its seed. All of them: npm run -s mutants.
 const rng = rngFor("mutants");
-const SAMPLE = Array.from({ length: 4 }, () => MUTANTS[rng.below(MUTANTS.length)] as Mutant);
+const SAMPLE = Array.from({ length: IS_FULL_RUN ? 4 : 1 }, () => MUTANTS[rng.below(MUTANTS.length)] as Mutant);
 
 describe(`a sample of planted bugs (seed ${SEED})`, { timeout: 900_000 }, () => {
   const runner = new MutantRunner();

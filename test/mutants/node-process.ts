@@ -8,9 +8,10 @@ export interface Ended {
   readonly stderr: string;
 }
 
-/** Runs a program with this Node. The seed is fixed, so that a bug which was found once is found on each commit. */
+/** Runs a program with this Node. The seeds are fixed, so that a bug which was found once is found on each commit. */
 export function runNode(args: readonly string[], cwd: string, timeoutMs: number): Promise<Ended> {
-  const options = { cwd, timeout: timeoutMs, killSignal: "SIGKILL", env: { ...process.env, TEST_SEED: "1" } } as const;
+  const env = { ...process.env, TEST_SEED: "1", TEST_ALL: "0" };
+  const options = { cwd, timeout: timeoutMs, killSignal: "SIGKILL", env } as const;
   return new Promise((resolve) => {
     execFile(process.execPath, [...V8_FLAGS, ...args], options, (error, stdout, stderr) =>
       resolve({ isLate: error?.killed === true, stdout, stderr }),
