@@ -50,8 +50,7 @@ export function firstToAsk(p: PartitionState, actor: ActorId): number | null {
 
 /** Applies the buffered entries that became ready when an entry arrived in partition `from`. */
 function release(partitions: Partitions, from: number): void {
-  const { early, closed } = partitions.stateNow(from);
-  if (early.length === 0 && closed.size === 0) return; // most entries arrive in order
+  if (partitions.stateNow(from).early.length === 0) return; // most entries arrive in order
   const pending = [from];
   for (let at = pending.pop(); at !== undefined; at = pending.pop()) {
     const state = partitions.state(at);

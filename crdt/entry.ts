@@ -178,7 +178,6 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   const { actor, first, group } = entry;
   const adds: Add[] = [];
   const count = input.count(2);
-  // Its last seq stays below the one that a closed actor's vector shows.
   if (first < 1 || count > MAX_ADDS || first + Math.max(1, count) > CLOSED)
     throw new InputError("bad-encoding", "an entry starts at 1 and adds at most 65,536 dots");
   for (let i = 0; i < count; i++) adds.push({ path: readPath(input), content: readContent(input) });

@@ -10,7 +10,7 @@ import { joinCopies, settleCopies } from "./duplicates.ts";
 import type { Entry } from "./entry.ts";
 import { addedCells, lastSeq } from "./entry.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
-import { CLOSED, VersionVector } from "./version-vector.ts";
+import { VersionVector } from "./version-vector.ts";
 
 // The merge rules for one partition, by dots and a version vector and without tombstones (docs/internals/data.md, Data). The caller reads
 // the rows and writes them back in the same transaction. test/crdt tests the rules on random schedules. "Copy" in the names of functions
@@ -26,16 +26,9 @@ export interface PartitionState {
   readonly awaited: Map<DotKey, Dot>;
   /** Entries that wait for earlier ones. They are in memory only, are never acknowledged, and take at most MAX_EARLY places. */
   readonly early: Entry[];
-  /** Verdicts on actors whose run has ended permanently. Copies of the state share this map, so it is replaced and never changed. */
-  closed: ReadonlyMap<ActorId, Verdict>;
   /** Set while a snapshot is adopted leaf by leaf: the vector that each finished leaf covers, before the partition's vector does. The rules
    *  see the rows of such a leaf through `stateOfLeaf`. */
   ahead?: ReadonlyMap<number, VersionVector>;
-}
-
-export interface Verdict {
-  readonly upTo: number;
-  readonly later: readonly Entry[];
 }
 
 /** The capacity of the buffer for early entries, in places. A higher limit absorbs a longer reordering. A lower limit saves memory, but
@@ -46,7 +39,7 @@ export const MAX_EARLY = 1024;
 export const MAX_EARLY_REMOVES = 256;
 
 export function emptyPartition(): PartitionState {
-  return { vector: new VersionVector(), floor: new VersionVector(), awaited: new Map(), early: [], closed: new Map() };
+  return { vector: new VersionVector(), floor: new VersionVector(), awaited: new Map(), early: [] };
 }
 
 export function copyPartition(p: PartitionState): PartitionState {
@@ -55,7 +48,6 @@ export function copyPartition(p: PartitionState): PartitionState {
     floor: p.floor.copy(),
     awaited: copyMap(p.awaited),
     early: [...p.early],
-    closed: p.closed,
   };
   if (p.ahead) copy.ahead = p.ahead;
   return copy;
@@ -127,15 +119,8 @@ export function firstMissing(p: PartitionState, actor: ActorId): number {
   return next;
 }
 
-/** Returns an entry that is ready: a buffered entry whose gap is filled, or an entry that the verdict on a closed actor lets through. */
+/** Takes a buffered entry whose gap is filled out of the buffer. Null if there is none. */
 export function takeReady(p: PartitionState): Entry | null {
-  for (const [actor, { upTo, later }] of p.closed) {
-    const have = p.vector.seq(actor);
-    if (have < upTo || have === CLOSED) continue;
-    const next = later.find((entry) => !includes(p.vector, entry));
-    if (next) return next;
-    p.vector.rise(actor, CLOSED);
-  }
   dropBuffered(p, (entry) => includes(p.vector, entry));
   const next = p.early.find((entry) => isNext(p, entry));
   if (next) dropBuffered(p, (entry) => entry === next);
@@ -147,8 +132,8 @@ function dropBuffered(p: PartitionState, isGone: (entry: Entry) => boolean): voi
   p.early.splice(0, p.early.length, ...kept);
 }
 
-/** Applies the next entry of an actor. For a closed actor, it may be an entry after a gap that nobody can fill. `row` is the row at the
- *  entry's key. `leaf` matters only while a snapshot is adopted (`ahead`). */
+/** Applies the next entry of an actor. `row` is the row at the entry's key. `leaf` matters only while a snapshot is
+ *  adopted (`ahead`). */
 export function applyEntry(p: PartitionState, row: OpenRow, entry: Entry, leaf = 0): void {
   const last = lastSeq(entry);
   assert(p.vector.seq(entry.actor) < entry.first, "an entry is applied once");
@@ -311,11 +296,9 @@ export interface Holdings {
   readonly waiting: readonly Entry[];
 }
 
-/** What this replica has of an actor whose run has ended: its seq in the vector, and the entries that wait for a gap. */
-export function holdings(p: PartitionState, actor: ActorId): Holdings {
-  const have = p.vector.seq(actor);
-  const waiting = [...p.early, ...(p.closed.get(actor)?.later ?? [])];
-  return { have, waiting: waiting.filter((entry) => entry.actor === actor && lastSeq(entry) > have) };
+export interface Verdict {
+  readonly upTo: number;
+  readonly later: readonly Entry[];
 }
 
 /** The verdict on an actor from what all members hold, the same for every member: held entries are applied in order, and the gaps are skipped. */
@@ -327,11 +310,6 @@ export function poolVerdict(all: readonly Holdings[]): Verdict {
     if (lastSeq(entry) > upTo && !overlaps) later.push(entry);
   }
   return { upTo, later: later.sort((a, b) => a.first - b.first) };
-}
-
-/** Closes an actor. The caller then applies what `takeReady` returns, until that is null. */
-export function closeActor(p: PartitionState, actor: ActorId, verdict: Verdict): void {
-  p.closed = copyMap(p.closed).set(actor, verdict);
 }
 
 // ---- reading

@@ -10,7 +10,7 @@ import { hashOfActor, VectorDigest } from "./vector-digest.ts";
 
 // Version vectors: the causal context by which a replica tells a deleted value from one that hasn't arrived (I5).
 
-/** The seq that the vector of a closed actor shows: none of its entries is still to come (docs/internals/data.md, Actors, dots and vectors). */
+/** The seqs of all entries are below this number. */
 export const CLOSED: number = Number.MAX_SAFE_INTEGER;
 
 /** The seqs of an actor after `from`, up to and including `to`. */

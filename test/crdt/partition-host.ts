@@ -9,6 +9,7 @@ import {
   adoptRow,
   adoptVector,
   applyEntry,
+  CLOSED,
   copyHeals,
   copyPartition,
   digestDelta,
@@ -35,7 +36,6 @@ import {
   wantsCopy,
 } from "../../crdt/index.ts";
 import type { Holdings, Verdict } from "../../crdt/partition.ts";
-import { closeActor, holdings } from "../../crdt/partition.ts";
 import { fnv1a } from "../../src/core/kernel/hashing.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 
@@ -95,6 +95,8 @@ export class PartitionHost {
   acks: Map<number, VersionVector> = new Map();
   /** A copy on disk, and its leaves that are still to be adopted. */
   adopting: { readonly copy: Copy; readonly left: readonly number[] } | null = null;
+  /** The verdicts on the actors that were closed here. */
+  closed: Map<ActorId, Verdict> = new Map();
   /** Changes with everything: views of it know when they are old. */
   version = 0;
 
@@ -109,6 +111,7 @@ export class PartitionHost {
     copy.damaged = new Map([...this.damaged].map(([leaf, at]) => [leaf, at.copy()]));
     copy.acks = new Map(this.acks);
     copy.adopting = this.adopting;
+    copy.closed = new Map(this.closed);
     return copy;
   }
 
@@ -169,8 +172,9 @@ export class PartitionHost {
 
   /** Applies what no longer waits. A closed actor's vector may have risen to its end: that folds stubs of any row. */
   drain(): void {
-    for (let next = takeReady(this.state); next; next = takeReady(this.state)) this.#apply(next);
-    if (this.state.closed.size > 0) this.#foldAll();
+    const take = (): Entry | null => this.#takeOfClosed() ?? takeReady(this.state);
+    for (let next = take(); next; next = take()) this.#apply(next);
+    if (this.closed.size > 0) this.#foldAll();
   }
 
   /** What a peer at `vector` lacks, in order, as far as my log reaches. */
@@ -339,14 +343,33 @@ export class PartitionHost {
   }
 
   // ---- closing an actor
+  //
+  // Nodes don't close actors. The schedules and the executable model do, after a fault has destroyed entries: all
+  // members pool what they hold of the actor, and skip the gaps that none can fill. So every stub goes in the end, and
+  // the oracle can treat a stub that stays as a bug.
 
   holdings(actor: ActorId): Holdings {
-    return holdings(this.state, actor);
+    const have = this.state.vector.seq(actor);
+    const waiting = [...this.state.early, ...(this.closed.get(actor)?.later ?? [])];
+    return { have, waiting: waiting.filter((entry) => entry.actor === actor && lastSeq(entry) > have) };
   }
 
   close(actor: ActorId, verdict: Verdict): void {
     this.version += 1;
-    closeActor(this.state, actor, verdict);
+    this.closed.set(actor, verdict);
     this.drain();
+  }
+
+  /** The next entry that a verdict lets through. After an actor's last one, the vector covers all its seqs. */
+  #takeOfClosed(): Entry | null {
+    const { vector } = this.state;
+    for (const [actor, { upTo, later }] of this.closed) {
+      const have = vector.seq(actor);
+      if (have < upTo || have === CLOSED) continue;
+      const next = later.find((entry) => !includes(vector, entry));
+      if (next) return next;
+      vector.rise(actor, CLOSED);
+    }
+    return null;
   }
 }

@@ -1,4 +1,4 @@
-// Laws of the decisions about a partition: what waits, what may be cut, dropped, copied, healed, closed. Each says a rule of
+// Laws of the decisions about a partition: what waits, what may be cut, dropped, copied, healed. Each says a rule of
 // crdt/partition.ts in another way, over a handful of actors and small numbers.
 
 import fc from "fast-check";
@@ -10,7 +10,6 @@ import {
   adoptRow,
   adoptVector,
   applyEntry,
-  CLOSED,
   copyHeals,
   copyPartition,
   dotKey,
@@ -28,7 +27,7 @@ import {
   VersionVector,
   wantsCopy,
 } from "../../crdt/index.ts";
-import { closeActor, holdings, MAX_EARLY, MAX_EARLY_REMOVES, poolVerdict } from "../../crdt/partition.ts";
+import { MAX_EARLY, MAX_EARLY_REMOVES } from "../../crdt/partition.ts";
 import { InternalError } from "../../src/core/kernel/assert.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
@@ -225,87 +224,4 @@ const ofLogs: Law[] = [
   ),
 ];
 
-const ofClosing: Law[] = [
-  law(
-    "closing an actor: everybody ends with all that anybody held of it, in order",
-    [lengths, fc.nat()],
-    (sizes, dice) => {
-      const rng = seededRng(dice);
-      const [gone, other] = ACTORS as [ActorId, ActorId];
-      const entries = chain(gone, sizes);
-      const members = [0, 1, 2].map(() => {
-        const p = emptyPartition();
-        const arriving = entries.filter(() => rng.below(3) > 0);
-        for (const e of shuffle([...arriving, ...arriving], rng)) {
-          const admitted = admitEntry(p, e);
-          if (admitted === "next") applyEntry(p, openRow(EMPTY_ROW), e);
-          else if (admitted === "early") holdEarly(p, e);
-        }
-        holdEarly(p, entryOf(other, 5, 1));
-        return p;
-      });
-      const have = members.map((p) => p.vector.seq(gone));
-      const held = entries.filter(
-        (e, i) => lastSeq(e) <= Math.max(...have) || members.some((p) => p.early.includes(entries[i] as Entry)),
-      );
-      const all = members.map((p) => holdings(p, gone));
-      for (const [i, h] of all.entries()) {
-        same(h.have, have[i], "what I have");
-        same(
-          h.waiting.every((e) => e.actor === gone && lastSeq(e) > h.have),
-          true,
-          "only what waits, only of it",
-        );
-      }
-      const verdict = poolVerdict(all);
-      same(verdict.upTo, Math.max(...have), "up to");
-      same(
-        verdict.later.map((e) => e.first),
-        held.filter((e) => e.first > verdict.upTo).map((e) => e.first),
-        "later",
-      );
-      for (const [i, p] of members.entries()) {
-        closeActor(p, gone, verdict);
-        const applied = drain(p);
-        for (const e of held) {
-          if (e.first > verdict.upTo || admitEntry(p, e) !== "next") continue;
-          applyEntry(p, openRow(EMPTY_ROW), e); // by the log
-          applied.push(e, ...drain(p));
-        }
-        same(
-          applied.map((e) => e.first),
-          held.filter((e) => e.first > (have[i] ?? 0)).map((e) => e.first),
-          "applied",
-        );
-        same(p.vector.seq(gone), CLOSED, "closed");
-        same(
-          p.early.map((e) => e.actor),
-          [other],
-          "what else waits still waits",
-        );
-        for (const e of entries) same(admitEntry(p, e), "known", "refused from then on");
-      }
-    },
-  ),
-  law(
-    "a verdict takes no seq twice",
-    [fc.array(fc.tuple(seq, fc.nat(3)), { maxLength: 6 }), fc.nat(3)],
-    (spans, have) => {
-      const waiting = spans.map(([first, adds]) => entryOf(ACTORS[0] as ActorId, first, adds));
-      const { upTo, later } = poolVerdict([
-        { have, waiting },
-        { have: 0, waiting: [] },
-      ]);
-      same(upTo, have, "up to");
-      for (const [i, e] of later.entries()) {
-        same(lastSeq(e) > have, true, "above");
-        same(i === 0 || lastSeq(later[i - 1] as Entry) < e.first, true, "in order, apart");
-      }
-      const taken = (e: Entry): boolean => later.some((l) => l.first <= lastSeq(e) && e.first <= lastSeq(l));
-      same(waiting.filter((e) => lastSeq(e) > have).every(taken), true, "all that is held");
-      same(poolVerdict([]).upTo, 0, "of nobody");
-    },
-  ),
-];
-
-export const partitionLaws: readonly Law[] = [boundedBuffer, ...ofEntries, ...ofLogs, ...ofClosing];
+export const partitionLaws: readonly Law[] = [boundedBuffer, ...ofEntries, ...ofLogs];
