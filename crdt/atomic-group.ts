@@ -14,6 +14,7 @@ export interface Group {
   readonly elsewhere: readonly Run[];
 }
 
+/** The seqs from `first` to `last`, inclusive, in one partition. */
 export interface Run {
   readonly partition: number;
   readonly first: number;
@@ -26,26 +27,26 @@ export const MAX_GROUP = 256;
 
 export function writeGroup(out: Writer, { first, last, elsewhere }: Group): void {
   out.uint(first).uint(last).uint(elsewhere.length);
-  for (const run of elsewhere) out.uint(run.partition).uint(run.first).uint(run.last);
+  for (const range of elsewhere) out.uint(range.partition).uint(range.first).uint(range.last);
 }
 
 export function readGroup(input: Reader): Group {
   const [first, last] = [input.uint(), input.uint()];
-  mustBeRun(first, last);
+  mustBeRange(first, last);
   const elsewhere: Run[] = [];
   const count = input.count(3);
   if (count >= MAX_GROUP) throw new InputError("bad-encoding", `a group has at most ${MAX_GROUP} entries`);
   for (let left = count; left > 0; left--) {
-    const run = { partition: input.uint(), first: input.uint(), last: input.uint() };
-    mustBeRun(run.first, run.last);
-    if (run.partition <= (elsewhere.at(-1)?.partition ?? -1))
+    const range = { partition: input.uint(), first: input.uint(), last: input.uint() };
+    mustBeRange(range.first, range.last);
+    if (range.partition <= (elsewhere.at(-1)?.partition ?? -1))
       throw new InputError("bad-encoding", "the partitions of a group are not in order");
-    elsewhere.push(run);
+    elsewhere.push(range);
   }
   return { first, last, elsewhere };
 }
 
-function mustBeRun(first: number, last: number): void {
+function mustBeRange(first: number, last: number): void {
   if (first < 1 || last < first || last >= CLOSED)
     throw new InputError("bad-encoding", "a group has an invalid range of seqs");
 }

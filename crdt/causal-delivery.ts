@@ -6,13 +6,14 @@ import { lastSeq } from "./entry.ts";
 import type { PartitionState } from "./partition.ts";
 import { admitEntry, firstMissing, holdEarly, includes, takeReady } from "./partition.ts";
 
-// Causal delivery: an entry that a peer sends is applied, or buffered until its dependencies are here. Entries of a group (atomic-group.ts) are
-// applied in one transaction, or wait.
+// Causal delivery: an entry that a peer sends is applied, or buffered until its dependencies are here. Entries of a
+// group (atomic-group.ts) are applied in one transaction, or wait.
 //
-// Groups can't wait for each other in a cycle, because an entry waits only for entries that its writer's node had committed before it.
-// These are earlier entries of the same actor (whose commits have one order in all partitions), edits that a document's edit extends,
-// increments that a counter sums up, and the copy of a request that is kept when its duplicate is reverted. So among all waiting entries,
-// the entry that was committed first waits only for members of its own group.
+// Groups can't wait for each other in a cycle, because an entry waits only for entries that its writer's node had
+// committed before it. These are earlier entries of the same actor (whose commits have one order in all partitions),
+// edits that a document's edit extends, increments that a counter sums up, and the duplicate of a request that is kept
+// when another is reverted. So among all waiting entries, the entry that was committed first waits only for members of
+// its own group.
 
 /** All partitions of a replica, as seen by the transaction that is being built. */
 export interface Partitions {
@@ -72,10 +73,10 @@ function completeGroup(partitions: Partitions, at: number): readonly Member[] {
   for (const { actor, first, group } of early) {
     if (!group || first !== vector.seq(actor) + 1) continue;
     const members: Member[] = [];
-    const runs = [{ partition: at, first: group.first, last: group.last }, ...group.elsewhere];
-    const isComplete = runs.every((run) => {
-      const buffered = bufferedEntriesOf(partitions.stateNow(run.partition), actor, run);
-      members.push(...(buffered ?? []).map((entry) => ({ partition: run.partition, entry })));
+    const ranges = [{ partition: at, first: group.first, last: group.last }, ...group.elsewhere];
+    const isComplete = ranges.every((range) => {
+      const buffered = bufferedEntriesOf(partitions.stateNow(range.partition), actor, range);
+      members.push(...(buffered ?? []).map((entry) => ({ partition: range.partition, entry })));
       return buffered !== null;
     });
     if (isComplete) return members;
@@ -83,18 +84,18 @@ function completeGroup(partitions: Partitions, at: number): readonly Member[] {
   return [];
 }
 
-/** The entries of a run that are not applied yet. Null if some are missing, or if earlier entries must come first. The list is empty if a
- *  snapshot of the partition has already brought the whole run. */
+/** The entries of a seq range that are not applied yet. Null if some are missing, or if earlier entries must come
+ *  first. The list is empty if a snapshot of the partition has already brought the whole range. */
 function bufferedEntriesOf({ vector, early }: PartitionState, actor: ActorId, { first, last }: Run): Entry[] | null {
   if (vector.seq(actor) < first - 1) return null;
   const buffered = new Map(early.filter((entry) => entry.actor === actor).map((entry) => [entry.first, entry]));
   const reached = vector.copy();
-  const run: Entry[] = [];
+  const entries: Entry[] = [];
   while (reached.seq(actor) < last) {
     const next = buffered.get(reached.seq(actor) + 1);
     if (!next || !hasBase(reached, next)) return null;
-    run.push(next);
+    entries.push(next);
     reached.rise(actor, lastSeq(next));
   }
-  return run;
+  return entries;
 }

@@ -5,7 +5,7 @@ import { parseActorId } from "../src/core/kernel/ids.ts";
 import type { Summarizer } from "./blocks.ts";
 import { readContent, writeContent } from "./content.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
-import { readCopies, withoutDanglingCopies, writeCopies } from "./duplicates.ts";
+import { readDuplicates, withoutDanglingDuplicates, writeDuplicates } from "./duplicates.ts";
 import type { Stamp } from "./hlc.ts";
 import { readStamp, sameIncarnations, writeStamp } from "./hlc.ts";
 import { readPath, writePath } from "./path.ts";
@@ -17,8 +17,8 @@ import { closeRow, largeCells, putCell } from "./row.ts";
 // The format in which replicas store the row of a key. Actors and stamps are listed in tables, in the order in which cells first use them.
 // The cells are sorted by dot. So a row has exactly one encoding, and equal rows have equal bytes.
 const VERSION = 1;
-/** The version of rows that end with copies of values (duplicates.ts). Written from feature level 3 on. */
-export const WITH_COPIES = 2;
+/** The version of rows that end with a record of duplicates (duplicates.ts). Written from feature level 3 on. */
+export const WITH_DUPLICATES = 2;
 
 export function encodeRow(row: Row): Uint8Array {
   const out = new Writer();
@@ -26,7 +26,7 @@ export function encodeRow(row: Row): Uint8Array {
   const actors: ActorId[] = [];
   for (const { dot } of cells) if (dot.actor !== actors.at(-1)) actors.push(dot.actor);
   const stamps = stampTable(cells);
-  out.u8(row.copies ? WITH_COPIES : VERSION).uint(actors.length);
+  out.u8(row.copies ? WITH_DUPLICATES : VERSION).uint(actors.length);
   for (const actor of actors) out.text(actor);
   out.uint(stamps.list.length);
   for (let i = 0; i < stamps.list.length; i++)
@@ -39,13 +39,13 @@ export function encodeRow(row: Row): Uint8Array {
     writeContent(out, content);
   }
   writeDots(out, [...row.stubs.values()]);
-  if (row.copies) writeCopies(out, row.copies);
+  if (row.copies) writeDuplicates(out, row.copies);
   return out.finish();
 }
 
 /** Encodes a row from which some cells may have been filtered out, for example for a reader. */
 export function encodePartialRow(row: Row): Uint8Array {
-  return encodeRow(withoutDanglingCopies(row));
+  return encodeRow(withoutDanglingDuplicates(row));
 }
 
 /** An upper bound of the length of `encodeRow`. For a large row, only blocks of cells whose size isn't memoized yet are encoded. */
@@ -146,14 +146,15 @@ function hasDuplicates(stamps: readonly Stamp[]): boolean {
 export function decodeRow(bytes: Uint8Array, maxStubs?: number): Row {
   const input = new Reader(bytes);
   const version = input.u8();
-  if (version !== VERSION && version !== WITH_COPIES) throw new InputError("bad-encoding", "unknown version of a row");
+  if (version !== VERSION && version !== WITH_DUPLICATES)
+    throw new InputError("bad-encoding", "unknown version of a row");
   const actors = readActors(input);
   const stamps: Stamp[] = [];
   for (let left = input.count(5); left > 0; left--) stamps.push(readStamp(input, stamps.at(-1)));
   const row: OpenRow = { cells: new Map(), stubs: new Map() };
   readCells(input, actors, stamps, row);
   for (const dot of readDots(input, maxStubs)) row.stubs.set(dotKey(dot), dot);
-  if (version === WITH_COPIES) row.copies = readCopies(input, row.cells);
+  if (version === WITH_DUPLICATES) row.copies = readDuplicates(input, row.cells);
   input.end();
   for (const key of row.stubs.keys())
     if (row.cells.has(key)) throw new InputError("bad-encoding", "a dot is both live and removed");

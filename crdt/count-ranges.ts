@@ -29,7 +29,7 @@ export interface RangesContent {
   readonly kind: "ranges";
   /** Counts that a restore had lost, and that their device has sent again. */
   readonly ranges: readonly CountRange[];
-  /** Each list has the copies of one increment that several nodes accepted. Only one of them counts (I14). */
+  /** Each list has the duplicates of one increment that several nodes accepted. Only one of them counts (I14). */
   readonly copies: readonly (readonly CountRange[])[];
 }
 

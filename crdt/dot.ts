@@ -37,7 +37,7 @@ export function compareDots(a: Dot, b: Dot): number {
   return compareText(a.actor, b.actor) || a.seq - b.seq;
 }
 
-/** Writes dots as runs of consecutive numbers for each actor. This form is the same in whatever order the dots come. */
+/** Writes dots as ranges of consecutive numbers for each actor. The result doesn't depend on the order of the dots. */
 export function writeDots(out: Writer, dots: readonly Dot[]): void {
   if (dots.length === 1) {
     // Fast path: most writes list one dot.
@@ -45,60 +45,60 @@ export function writeDots(out: Writer, dots: readonly Dot[]): void {
     out.uint(1).text(actor).uint(1).uint(seq).uint(1);
     return;
   }
-  const parts = runsOf(inOrder(dots));
+  const parts = rangesOf(inOrder(dots));
   out.uint(parts.length);
-  for (const part of parts) writeRuns(out, part);
+  for (const part of parts) writeRanges(out, part);
 }
 
-/** Dots of one actor as runs of consecutive numbers: first, length, first, length … No run touches the next one. */
-export interface DotRuns {
+/** Dots of one actor as ranges of consecutive numbers: first, length, first, length … No range touches the next one. */
+export interface DotRanges {
   readonly actor: ActorId;
-  readonly runs: readonly number[];
+  readonly ranges: readonly number[];
 }
 
-/** Adds a run that doesn't begin before the last one. */
-function addRun(runs: number[], first: number, length: number): void {
-  const last = runs.length - 2;
-  const end = last < 0 ? 0 : (runs[last] as number) + (runs[last + 1] as number);
-  if (last >= 0 && first === end) runs[last + 1] = (runs[last + 1] as number) + length;
-  else if (first > end) runs.push(first, length);
+/** Adds a range that doesn't begin before the last one. */
+function addRange(ranges: number[], first: number, length: number): void {
+  const last = ranges.length - 2;
+  const end = last < 0 ? 0 : (ranges[last] as number) + (ranges[last + 1] as number);
+  if (last >= 0 && first === end) ranges[last + 1] = (ranges[last + 1] as number) + length;
+  else if (first > end) ranges.push(first, length);
 }
 
-function writeRuns(out: Writer, { actor, runs }: DotRuns): void {
-  out.text(actor).uint(runs.length / 2);
-  let above = 0; // each run starts at least two above the end of the one before it: else they were one run
-  for (let i = 0; i < runs.length; i += 2) {
-    const first = runs[i] as number;
-    const length = runs[i + 1] as number;
+function writeRanges(out: Writer, { actor, ranges }: DotRanges): void {
+  out.text(actor).uint(ranges.length / 2);
+  let above = 0; // each range starts at least two above the end of the one before it: else they were one range
+  for (let i = 0; i < ranges.length; i += 2) {
+    const first = ranges[i] as number;
+    const length = ranges[i + 1] as number;
     out.uint(first - above).uint(length);
     above = first + length;
   }
 }
 
-/** The runs of dots that are in order. */
-export function runsOf(dots: readonly Dot[]): DotRuns[] {
-  const result: { actor: ActorId; runs: number[] }[] = [];
+/** The ranges of dots that are in order. */
+export function rangesOf(dots: readonly Dot[]): DotRanges[] {
+  const result: { actor: ActorId; ranges: number[] }[] = [];
   for (const { actor, seq } of dots) {
     let last = result.at(-1);
     if (last?.actor !== actor) {
-      last = { actor, runs: [] };
+      last = { actor, ranges: [] };
       result.push(last);
     }
-    addRun(last.runs, seq, 1);
+    addRange(last.ranges, seq, 1);
   }
   return result;
 }
 
-/** Writes what `writeDots` writes for the dots of all these runs, which come in order. */
-export function writeJoined(out: Writer, parts: readonly DotRuns[]): void {
-  const joined: { actor: ActorId; runs: number[] }[] = [];
-  for (const { actor, runs } of parts) {
+/** Writes what `writeDots` writes for the dots of all these ranges, which come in order. */
+export function writeJoined(out: Writer, parts: readonly DotRanges[]): void {
+  const joined: { actor: ActorId; ranges: number[] }[] = [];
+  for (const { actor, ranges } of parts) {
     const last = joined.at(-1);
-    if (last?.actor !== actor) joined.push({ actor, runs: [...runs] });
-    else for (let i = 0; i < runs.length; i += 2) addRun(last.runs, runs[i] as number, runs[i + 1] as number);
+    if (last?.actor !== actor) joined.push({ actor, ranges: [...ranges] });
+    else for (let i = 0; i < ranges.length; i += 2) addRange(last.ranges, ranges[i] as number, ranges[i + 1] as number);
   }
   out.uint(joined.length);
-  for (const part of joined) writeRuns(out, part);
+  for (const part of joined) writeRanges(out, part);
 }
 
 /** Sorts only if needed. Most lists are already in order, and sorting would be the most expensive step. */
@@ -119,10 +119,10 @@ export function readDots(input: Reader, maxDots: number = MAX_DOTS): Dot[] {
     const actor = parseActorId(input.text());
     if (compareText(previousActor, actor) >= 0) throw new InputError("bad-encoding", "actors of dots are not in order");
     previousActor = actor;
-    const runs = input.count(2);
-    if (runs === 0) throw new InputError("bad-encoding", "an actor without dots");
+    const ranges = input.count(2);
+    if (ranges === 0) throw new InputError("bad-encoding", "an actor without dots");
     let above = 0;
-    for (let i = 0; i < runs; i++) {
+    for (let i = 0; i < ranges; i++) {
       const first = above + input.uint();
       const length = input.uint();
       const touches = i > 0 && first === above;

@@ -2,10 +2,10 @@ import type { SeenSums } from "./count-ranges.ts";
 import { runsOf, sumsKey } from "./counter.ts";
 import type { Row } from "./row.ts";
 
-// Finds the duplicate of an increment that has outlived the delete of its counter. live-counts.ts decides which copy of an increment counts.
+// Finds the duplicate of an increment that has outlived the delete of its counter. duplicates.ts explains duplicates.
 
-/** True if this stretch of a run's sums duplicates an increment whose other copy was deleted. Sums that a later run has taken over don't
- *  count as deleted. */
+/** True if this stretch of a run's sums is a duplicate of an increment, and another of its duplicates was deleted. Sums
+ *  that a later run has taken over don't count as deleted. */
 export function isDeletedDuplicate(row: Row, path: readonly string[], stretch: SeenSums): boolean {
   const at = JSON.stringify(path);
   const cells = [...row.cells.values()].filter((cell) => JSON.stringify(cell.path) === at);

@@ -4,10 +4,10 @@ import { type DotKey, dotKey } from "./dot.ts";
 import { onceOf } from "./hidden-cells.ts";
 import { compareHlc, HLC_ZERO, type Stamp } from "./hlc.ts";
 import { samePath } from "./path.ts";
-import type { Cell, CopiedCount, Row } from "./row.ts";
+import type { Cell, DuplicatedCount, Row } from "./row.ts";
 
-// Reconstructs what a client may have read of a duplicated request. If several nodes accepted the same request, a client may have read the
-// record before all copies were merged (duplicates.ts). A copy that arrives later is not a change for that client.
+// Reconstructs what a client may have read before all duplicates of a request had arrived, because a duplicate that
+// arrives later is not a change for that client. duplicates.ts explains duplicates.
 
 /** How many of the latest entries may be left out. Each additional entry doubles the number of rows. */
 const ENTRIES_MAX = 6;
@@ -15,9 +15,10 @@ const ENTRIES_MAX = 6;
 /** The stamp of sums whose last write is left out. It loses against each real stamp. */
 const UNKNOWN: Stamp = { hlc: HLC_ZERO, suspect: true, author: "" };
 
-/** The row as it may have been before some of its copies arrived. Each of these rows keeps at least one copy of each request. */
+/** The row as it may have been before some of its duplicates arrived. Each of these rows keeps at least one duplicate
+ *  of each request. */
 export function* rowsBeforeCopies(row: Row): Generator<Row, void> {
-  const entries = copyingEntries(row).slice(0, ENTRIES_MAX);
+  const entries = duplicatingEntries(row).slice(0, ENTRIES_MAX);
   for (let choice = 1; choice < 2 ** entries.length; choice++) {
     const absent = new Set(entries.filter((_, i) => (choice >> i) & 1));
     const before = without(row, (cell) => absent.has(entryOf(cell)));
@@ -30,14 +31,16 @@ function entryOf({ dot, stamp: { hlc } }: Cell): string {
   return `${dot.actor} ${hlc.ms} ${hlc.counter}`;
 }
 
-/** The entries that wrote a copy which is still in the row, the latest first. */
-function copyingEntries({ cells, copies }: Row): string[] {
+/** The entries that wrote a duplicate which is still in the row, the latest first. */
+function duplicatingEntries({ cells, copies }: Row): string[] {
   const values = copies?.values.flatMap(({ dots, isOver }) => (isOver ? [] : dots)) ?? [];
   const counts = copies?.counts.flatMap(({ path, stretches }) =>
     stretches.map((stretch) => sumsAt(cells, path, stretch)),
   );
-  const copyCells = [...values.map((dot) => cells.get(dotKey(dot))), ...(counts ?? [])].flatMap((cell) => cell ?? []);
-  return [...new Set(copyCells.sort((a, b) => compareHlc(b.stamp.hlc, a.stamp.hlc)).map(entryOf))];
+  const duplicateCells = [...values.map((dot) => cells.get(dotKey(dot))), ...(counts ?? [])].flatMap(
+    (cell) => cell ?? [],
+  );
+  return [...new Set(duplicateCells.sort((a, b) => compareHlc(b.stamp.hlc, a.stamp.hlc)).map(entryOf))];
 }
 
 /** The cell of a run that has counted nothing since this stretch. */
@@ -51,27 +54,29 @@ function sumsAt(cells: Row["cells"], path: readonly string[], stretch: SeenSums)
   return undefined;
 }
 
-/** The row without the absent copies. Null if no copy of some request would be left, or if a counter's value would change. */
+/** The row without the absent duplicates. Null if no duplicate of some request would be left, or if a counter's value
+ *  would change. */
 function without(row: Row, isAbsent: (cell: Cell) => boolean): Row | null {
   if (!row.copies) return null;
   const cells = new Map(row.cells);
   for (const { dots, isOver } of row.copies.values) {
-    const copies = isOver ? [] : dots.flatMap((dot) => row.cells.get(dotKey(dot)) ?? []);
-    if (!isOver && copies.every(isAbsent)) return null;
-    for (const { dot } of copies.filter(isAbsent)) cells.delete(dotKey(dot));
+    const duplicates = isOver ? [] : dots.flatMap((dot) => row.cells.get(dotKey(dot)) ?? []);
+    if (!isOver && duplicates.every(isAbsent)) return null;
+    for (const { dot } of duplicates.filter(isAbsent)) cells.delete(dotKey(dot));
   }
   const counts = row.copies.counts.map((count) => uncount(row, cells, count, isAbsent));
   const before = { ...row, cells, copies: { ...row.copies, counts } };
   return counts.every(({ path }) => numberAt(before, path) === numberAt(row, path)) ? before : null;
 }
 
-/** Takes the absent copies of an increment out of `cells`. Returns the increment with the copies that are left. */
+/** Takes the absent duplicates of an increment out of `cells`. Returns the increment with the duplicates that are
+ *  left. */
 function uncount(
   row: Row,
   cells: Map<DotKey, Cell>,
-  count: CopiedCount,
+  count: DuplicatedCount,
   isAbsent: (cell: Cell) => boolean,
-): CopiedCount {
+): DuplicatedCount {
   const stretches = count.stretches.filter((stretch) => {
     const cell = sumsAt(row.cells, count.path, stretch);
     if (cell?.content.kind !== "counter" || !isAbsent(cell)) return true;

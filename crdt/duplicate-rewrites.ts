@@ -6,9 +6,11 @@ import { EPOCH_VERSIONS } from "./duplicate-shares.ts";
 import { samePath } from "./path.ts";
 import type { Cell, Copies, Row } from "./row.ts";
 
-// Keeps deduplication correct when a move or an undo rewrites a counter. Both write the counter as readers see it, so its sums already
-// exclude a duplicated request. But the request's receipts outlast the row, and a node that receives them in a sync records the copies
-// again. Those records must not match the rewritten sums, or the node would exclude the request a second time (I14).
+// Keeps a request counted once when a move or an undo rewrites a counter. duplicates.ts explains duplicates.
+//
+// Both write the counter as readers see it, so its sums already exclude the duplicates that don't count. But the
+// request's receipts outlast the row, and a node that receives them in a sync records the duplicates again. Those
+// records must not match the rewritten sums, or the node would exclude the request a second time (I14).
 
 const min = (a: bigint, b: bigint): bigint => (a < b ? a : b);
 const max = (a: bigint, b: bigint): bigint => (a < b ? b : a);
@@ -17,8 +19,9 @@ function combine(join: (a: bigint, b: bigint) => bigint, a: Sums, b: Sums): Sums
   return { plus: join(a.plus, b.plus), minus: join(a.minus, b.minus) };
 }
 
-/** Splits each run's sums after their last duplicated increment. The first part moves to another base and is cancelled under the old base,
- *  so records of copies match nothing that still counts. Both parts only grow, so sums that are written twice are still counted once. */
+/** Splits each run's sums after their last duplicated increment. The first part moves to another base and is cancelled
+ *  under the old base, so records of duplicates match nothing that still counts. Both parts only grow, so sums that are
+ *  written twice are still counted once. */
 export function splitAtCopies(content: Content, path: readonly string[], copies: Copies | undefined): Content {
   if (content.kind !== "past" || !copies) return content;
   const ends = new Map<string, Sums>();
@@ -40,7 +43,7 @@ export function splitAtCopies(content: Content, path: readonly string[], copies:
   return kept.length > 0 ? { kind: "past", runs: kept } : content;
 }
 
-/** Returns the sums as they were before `splitAtCopies`, so that a record keeps its revision when it moves. */
+/** Returns the sums as they were before `splitAtDuplicates`, so that a record keeps its revision when it moves. */
 export function rejoined(content: Content): Content {
   if (content.kind !== "past" || content.runs.every(({ base }) => base < SPLIT_BASE)) return content;
   return { kind: "past", runs: rejoinRuns(content.runs) };
@@ -64,7 +67,7 @@ function rejoinRuns(all: readonly RunSums[]): RunSums[] {
   return [...runs.values()].sort(inOrder);
 }
 
-/** The same as `splitAtCopies`, for a cell that a write removes.
+/** The same as `splitAtDuplicates`, for a cell that a write removes.
  *  @param row as readers saw it before */
 export function splitCell(cell: Cell, row: Pick<Row, "cells">, copies: Copies | undefined): Cell {
   const { path, content } = cell;
@@ -79,6 +82,6 @@ export function splitCell(cell: Cell, row: Pick<Row, "cells">, copies: Copies | 
 
 /** The version with which a share is rewritten. If a duplicated request has changed the share, the version is in the next epoch. */
 export function versionPastCopies(share: Dot, version: number, copies: Copies | undefined): number {
-  const isCopied = copies?.changes?.flat(2).some((change) => compareDots(change.share, share) === 0);
-  return isCopied ? version + EPOCH_VERSIONS : version;
+  const isDuplicated = copies?.changes?.flat(2).some((change) => compareDots(change.share, share) === 0);
+  return isDuplicated ? version + EPOCH_VERSIONS : version;
 }

@@ -14,15 +14,16 @@ import {
   waitingFor,
   writeAmounts,
 } from "./escrow-share.ts";
-import type { Cell, CopiedChange, Row, ShareChange } from "./row.ts";
+import type { Cell, DuplicatedChange, Row, ShareChange } from "./row.ts";
 
-// Deduplication in escrow counters. Several nodes may accept the same request to a counter with bounds, and each applies it to its own
-// shares. Only one of these copies counts: the others are excluded wherever shares are read or checked. No copy counts if a delete has
-// removed a share of any copy. A copy in a merged share always counts, because it can no longer be excluded (escrow-merge.ts).
+// Duplicates in counters with bounds, where each node has applied the request to its own shares. duplicates.ts has the
+// rules. The duplicates that don't count are excluded wherever shares are read or checked. None counts if a delete has
+// removed a share of any of them. One in a merged share always counts, because it can no longer be excluded
+// (escrow-merge.ts).
 //
-// The stored shares don't change, because an amount that was excluded once stays excluded. So a node whose copy doesn't count can reuse
-// what that copy took, and can't use what that copy added. Copies are usually equal. But if one node kept the amount of a hold and another
-// node returned it, the amount counts as kept.
+// The stored shares don't change, because an amount that was excluded once stays excluded. So a node whose duplicate
+// doesn't count can reuse what that duplicate took, and can't use what it added. Duplicates are usually equal. But if
+// one node kept the amount of a hold and another node returned it, the amount counts as kept.
 
 /** The versions of a share fall into epochs of this length. The share's amounts already account for the duplicates of earlier epochs
  *  (duplicate-rewrites.ts). */
@@ -91,33 +92,37 @@ function compareChanges([a]: readonly ShareChange[], [b]: readonly ShareChange[]
   return a && b ? compareDots(a.share, b.share) || a.version - b.version : 0;
 }
 
-function compareCopied([a = []]: CopiedChange, [b = []]: CopiedChange): number {
+function compareDuplicated([a = []]: DuplicatedChange, [b = []]: DuplicatedChange): number {
   return compareChanges(a, b);
 }
 
-/** Records the copies of one more request. Changes whose shares are all gone are dropped. */
+/** Records the duplicates of one more request. Changes whose shares are all gone are dropped. */
 export function withChange(
   row: Pick<Row, "cells">,
-  known: readonly CopiedChange[],
-  change: CopiedChange,
-): readonly CopiedChange[] {
+  known: readonly DuplicatedChange[],
+  change: DuplicatedChange,
+): readonly DuplicatedChange[] {
   const keys = new Set(change.map(changeKey));
-  const isSame = (other: CopiedChange): boolean => other.some((copy) => keys.has(changeKey(copy)));
-  const copies = new Map([...known.filter(isSame).flat(), ...change].map((copy) => [changeKey(copy), copy]));
-  const joined = [...copies.values()].sort(compareChanges);
-  return leftOf(row, [...known.filter((other) => !isSame(other)), joined].sort(compareCopied));
+  const isSame = (other: DuplicatedChange): boolean => other.some((duplicate) => keys.has(changeKey(duplicate)));
+  const duplicates = new Map(
+    [...known.filter(isSame).flat(), ...change].map((duplicate) => [changeKey(duplicate), duplicate]),
+  );
+  const joined = [...duplicates.values()].sort(compareChanges);
+  return leftOf(row, [...known.filter((other) => !isSame(other)), joined].sort(compareDuplicated));
 }
 
 /** The changes of which at least one share still exists. */
-export function leftOf(row: Pick<Row, "cells">, known: readonly CopiedChange[]): readonly CopiedChange[] {
+export function leftOf(row: Pick<Row, "cells">, known: readonly DuplicatedChange[]): readonly DuplicatedChange[] {
   if (known.length === 0) return known;
   const shares = sharesOf(row);
-  return known.filter((copies) => copies.some((copy) => copy.some(({ share }) => shares.has(dotKey(share)))));
+  return known.filter((duplicates) =>
+    duplicates.some((duplicate) => duplicate.some(({ share }) => shares.has(dotKey(share)))),
+  );
 }
 
 /** Returns a row whose shares say which of their amounts don't count. */
-export function withUncounted<T extends Pick<Row, "cells">>(row: T, copied: readonly CopiedChange[]): T {
-  if (copied.length === 0) return row;
+export function withUncounted<T extends Pick<Row, "cells">>(row: T, duplicated: readonly DuplicatedChange[]): T {
+  if (duplicated.length === 0) return row;
   const shares = sharesOf(row);
   const uncounted = new Map<DotKey, Uncounted>();
   const partlyDeleted = new Set<DotKey>();
@@ -128,11 +133,11 @@ export function withUncounted<T extends Pick<Row, "cells">>(row: T, copied: read
   const isThere = ({ share }: ShareChange): boolean => shares.has(dotKey(share));
   const isMerged = (change: ShareChange): boolean =>
     !isThere(change) && merging.some((into) => isMergedInto(change.share, into));
-  for (const copies of copied) {
-    if (copies.flat().some(isSettled)) continue;
-    const areAllThere = copies.flat().every((change) => isThere(change) || isMerged(change));
-    const unmerged = copies.filter((copy) => !copy.some(isMerged));
-    const excluded = areAllThere && unmerged.length === copies.length ? allButLeast(copies) : unmerged;
+  for (const duplicates of duplicated) {
+    if (duplicates.flat().some(isSettled)) continue;
+    const areAllThere = duplicates.flat().every((change) => isThere(change) || isMerged(change));
+    const unmerged = duplicates.filter((duplicate) => !duplicate.some(isMerged));
+    const excluded = areAllThere && unmerged.length === duplicates.length ? allButLeast(duplicates) : unmerged;
     for (const { share, version, ...more } of excluded.flat()) {
       const name = dotKey(share);
       const { versions, ...sum } = uncounted.get(name) ?? { ...NO_AMOUNTS, versions: [] };
@@ -150,11 +155,11 @@ export function withUncounted<T extends Pick<Row, "cells">>(row: T, copied: read
   return { ...row, cells: new Map(cells) };
 }
 
-/** The copies that don't count. The copy that adds least counts, and the first one if there is a tie. */
-function allButLeast(copies: CopiedChange): CopiedChange {
-  const addedBy = (copy: readonly ShareChange[]): bigint => copy.reduce((sum, { value }) => sum + value, 0n);
-  const least = copies.reduce((a, b) => (addedBy(b) < addedBy(a) ? b : a));
-  return copies.filter((copy) => copy !== least);
+/** The duplicates that don't count. The duplicate that adds least counts, and the first one if there is a tie. */
+function allButLeast(duplicates: DuplicatedChange): DuplicatedChange {
+  const addedBy = (duplicate: readonly ShareChange[]): bigint => duplicate.reduce((sum, { value }) => sum + value, 0n);
+  const least = duplicates.reduce((a, b) => (addedBy(b) < addedBy(a) ? b : a));
+  return duplicates.filter((duplicate) => duplicate !== least);
 }
 
 function sumOf(a: Amounts, b: Amounts): Amounts {
@@ -186,24 +191,26 @@ export function readChanges(input: Reader): ShareChange[] {
   });
 }
 
-export function writeCopied(out: Writer, copied: readonly CopiedChange[]): void {
-  out.uint(copied.length);
-  for (const copies of copied) {
-    out.uint(copies.length);
-    for (const changes of copies) writeChanges(out, changes);
+export function writeDuplicatedChanges(out: Writer, duplicated: readonly DuplicatedChange[]): void {
+  out.uint(duplicated.length);
+  for (const duplicates of duplicated) {
+    out.uint(duplicates.length);
+    for (const changes of duplicates) writeChanges(out, changes);
   }
 }
 
-/** Throws InputError on anything but what `writeCopied` makes. */
-export function readCopied(input: Reader): CopiedChange[] {
-  const copied = Array.from({ length: input.count(20) }, () =>
+/** Throws InputError on anything but what `writeDuplicatedChanges` makes. */
+export function readDuplicatedChanges(input: Reader): DuplicatedChange[] {
+  const duplicated = Array.from({ length: input.count(20) }, () =>
     Array.from({ length: input.count(10) }, () => readChanges(input)),
   );
   const isInOrder = <T>(list: readonly T[], compare: (a: T, b: T) => number): boolean =>
     list.every((item, i) => i === 0 || compare(list[i - 1] as T, item) < 0);
-  const isValid = (copies: CopiedChange): boolean =>
-    copies.length > 1 && copies.every((copy) => copy.length > 0) && isInOrder(copies, compareChanges);
-  if (!copied.every(isValid) || !isInOrder(copied, compareCopied))
+  const isValid = (duplicates: DuplicatedChange): boolean =>
+    duplicates.length > 1 &&
+    duplicates.every((duplicate) => duplicate.length > 0) &&
+    isInOrder(duplicates, compareChanges);
+  if (!duplicated.every(isValid) || !isInOrder(duplicated, compareDuplicated))
     throw new InputError("bad-encoding", "malformed copies of a request's changes");
-  return copied;
+  return duplicated;
 }

@@ -2,20 +2,62 @@ import { InputError } from "../src/core/kernel/assert.ts";
 import { compareText, type Reader, toHex, type Writer } from "../src/core/kernel/bytes.ts";
 import type { ActorId } from "../src/core/kernel/ids.ts";
 import { parseActorId } from "../src/core/kernel/ids.ts";
-import { type Content, IS_COPIED } from "./content.ts";
+import { type Content, IS_DUPLICATED } from "./content.ts";
 import type { SeenSums } from "./count-ranges.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
-import { leftOf, readCopied, withChange, withUncounted, writeCopied } from "./duplicate-shares.ts";
+import {
+  leftOf,
+  readDuplicatedChanges,
+  withChange,
+  withUncounted,
+  writeDuplicatedChanges,
+} from "./duplicate-shares.ts";
 import type { Entry } from "./entry.ts";
 import { foldIn, higher, isBefore, type SumsName } from "./fold.ts";
 import { readPath, writePath } from "./path.ts";
-import type { Cell, CopiedChange, CopiedCount, CopiedValue, Copies, OpenRow, Row, ShareChange } from "./row.ts";
+import type { Cell, CopiedValue, Copies, DuplicatedChange, DuplicatedCount, OpenRow, Row, ShareChange } from "./row.ts";
 
-// Deduplication of requests by merging (I14). Two nodes that can't reach each other may both accept a request that its client retries. They
-// then write copies of the same value. A removal that had seen one copy applies to all copies, though each dot is added and removed as
-// usual. So no write has to be reverted, and replicas with the same dots have the same value. A row records copies only if there are
-// several.
+// Duplicates: how a request is applied once although several nodes have accepted it.
+//
+// A client that gets no response from node A retries at node B, with the same idempotency key. If B has A's log entry
+// by then, B writes nothing. Otherwise both nodes write the request, each under its own dots. (A dot, such as A:1,
+// identifies one stored value.) These values are *duplicates* of each other. Neither node can take its write back
+// later, because a client may have replaced or deleted either duplicate meanwhile.
+//
+// So entries add and remove dots as always: a write removes only the dots that its writer saw. A node that has applied
+// several entries of one request records their duplicates in the row, and shows the row by these rules:
+//
+// 1. A register's value, a set's element or a flag shows once, without a conflict, while all its duplicates are live.
+//    If any duplicate was removed or replaced, the value is *superseded*: the other duplicates are hidden, even those
+//    that were written after that removal. Each field and each element of the request is treated separately.
+// 2. An increment counts once. If a reset or a delete has seen any of its duplicates, it doesn't count at all.
+// 3. In a counter with bounds, the duplicate that adds least counts. None counts if the counter was deleted.
+// 4. Two retried requests may replace each other, each at a different node. Rule 1 would hide both values, although
+//    nobody removed both. So both stay visible, as a conflict, until a later write replaces or removes them.
+//
+// The rules never affect what another request wrote, even if it is an equal value. Writes are not duplicates if they
+// have no idempotency key, different keys, or one key with different bodies. Nor are writes whose values depend on what
+// the node has, such as merge patches. Such writes merge like any concurrent writes.
+//
+// For example, A and B can't reach each other, and both accept the request k1, which sets a register to "red":
+//
+//   at A            at B                                     live dots after the sync    readers see
+//   k1 adds A:1     k1 adds B:1                              A:1, B:1                    "red", once
+//   k1 adds A:1     k1 adds B:1, then "blue" replaces it     A:1, B:2                    "blue", no conflict
+//   k1 adds A:1     k1 adds B:1, then a delete removes it    A:1                         nothing
+//   k1 adds A:1     "blue" adds B:1, and k1 never arrives    A:1, B:1                    "red" and "blue"
+//
+// Likewise, both accept k2, which adds 5 to a new counter, and B also accepts k3, which adds 1. Until the sync, A shows
+// 5 and B shows 6. Afterwards both show 6. If A had reset the counter after k2, both would show 1.
+//
+// Invariant (I14): what one request wrote at several nodes is one value. It counts once, and a removal of one duplicate
+// applies to all. Nodes that have the same entries show the same, in whatever order the entries arrived.
+//
+// This file keeps a row's record of duplicates (row.ts has its type), and applies rule 1. Rule 2 is in live-counts.ts
+// and duplicate-counts.ts, and rule 3 in duplicate-shares.ts. src/replica/idempotency/ matches the entries of a
+// request, and decides rule 4. duplicate-reads.ts reconstructs what a client read before the sync, and
+// duplicate-rewrites.ts keeps the rules true through a move or an undo.
 
 /** From this feature level on, all members can read rows that record copies, and entries that say more about them. */
 export const COPIES_LEVEL = 3;
@@ -27,7 +69,7 @@ export interface Taken {
   readonly last: number;
 }
 
-export const NO_COPIES: Copies = { values: [], counts: [] };
+export const NO_DUPLICATES: Copies = { values: [], counts: [] };
 
 /** Records that these entries wrote the same values. All these entries must have been applied here. */
 export function noteCopies(row: OpenRow, taken: readonly Taken[]): void {
@@ -40,9 +82,9 @@ export function noteCopies(row: OpenRow, taken: readonly Taken[]): void {
     else places.set(place, [cell.dot]);
   }
   if (places.size === 0) return;
-  const { values, counts } = row.copies ?? NO_COPIES;
+  const { values, counts } = row.copies ?? NO_DUPLICATES;
   const noted = [...places.values()].map((dots) => ({ dots, isOver: dots.length < taken.length, stands: false }));
-  row.copies = copiesOf(row, joined(values, noted), counts);
+  row.copies = duplicatesOf(row, joined(values, noted), counts);
 }
 
 /** The union of both lists. Two values that share a dot are merged into one. */
@@ -74,46 +116,46 @@ function isOf({ actor, seq }: Dot, { actor: author, first, last }: Taken): boole
 /** Identifies a value within its request: a request writes one value to a register, and each element once. Null for kinds that are counted
  *  or merged in another way. */
 function placeOf({ path, content }: Cell): string | null {
-  if (!IS_COPIED[content.kind]) return null;
+  if (!IS_DUPLICATED[content.kind]) return null;
   if (content.kind === "element") return JSON.stringify([path, toHex(content.element)]);
   return JSON.stringify([path, content.kind]);
 }
 
 /** Records that several runs applied this increment. */
-export function noteCounts(row: OpenRow, count: CopiedCount): void {
-  const { values, counts } = row.copies ?? NO_COPIES;
+export function noteCounts(row: OpenRow, count: DuplicatedCount): void {
+  const { values, counts } = row.copies ?? NO_DUPLICATES;
   const keys = new Set(count.stretches.map(stretchKey));
-  const isKnown = (other: CopiedCount): boolean =>
+  const isKnown = (other: DuplicatedCount): boolean =>
     comparePathsOf(other, count) === 0 && other.stretches.some((stretch) => keys.has(stretchKey(stretch)));
   const known = counts.filter(isKnown).flatMap(({ stretches }) => stretches);
   const all = new Map([...known, ...count.stretches].map((stretch) => [stretchKey(stretch), stretch]));
   const joined = { ...count, stretches: [...all.values()].sort(compareStretches) };
-  row.copies = copiesOf(row, values, [...counts.filter((other) => !isKnown(other)), joined]);
+  row.copies = duplicatesOf(row, values, [...counts.filter((other) => !isKnown(other)), joined]);
 }
 
 /** Records that several nodes changed their shares of one counter with bounds for the same request. */
-export function noteChanges(row: OpenRow, change: CopiedChange): void {
-  const { values, counts, changes = [] } = row.copies ?? NO_COPIES;
-  row.copies = copiesOf(row, values, counts, withChange(row, changes, change));
+export function noteChanges(row: OpenRow, change: DuplicatedChange): void {
+  const { values, counts, changes = [] } = row.copies ?? NO_DUPLICATES;
+  row.copies = duplicatesOf(row, values, counts, withChange(row, changes, change));
 }
 
-/** Forgets all copies that were recorded for these entries, including their sums and their versions of shares. */
+/** Forgets all duplicates that were recorded for these entries, including their sums and their versions of shares. */
 export function forgetCopies(
   row: OpenRow,
   taken: readonly Taken[],
-  stretches: readonly (SeenSums & Pick<CopiedCount, "path">)[],
+  stretches: readonly (SeenSums & Pick<DuplicatedCount, "path">)[],
   shares: readonly Pick<ShareChange, "share" | "version">[],
 ): void {
   if (!row.copies) return;
   const { values, counts, changes = [] } = row.copies;
-  const hasStretch = (count: CopiedCount): boolean =>
+  const hasStretch = (count: DuplicatedCount): boolean =>
     stretches.some(
       (stretch) =>
         comparePathsOf(stretch, count) === 0 && count.stretches.map(stretchKey).includes(stretchKey(stretch)),
     );
   const isOfShares = ({ share, version }: ShareChange): boolean =>
     shares.some((other) => other.version === version && compareDots(other.share, share) === 0);
-  row.copies = copiesOf(
+  row.copies = duplicatesOf(
     row,
     values.filter(({ dots }) => !dots.some((dot) => taken.some((entry) => isOf(dot, entry)))),
     counts.filter((count) => !hasStretch(count)),
@@ -121,8 +163,8 @@ export function forgetCopies(
   );
 }
 
-/** True if this entry continues a run's sums that a concurrent delete has removed. The delete also removed the row's record of copies in
- *  those sums. */
+/** True if this entry continues a run's sums that a concurrent delete has removed. The delete also removed the row's
+ *  record of duplicates in those sums. */
 export function bringsBack({ cells }: Row, { adds, removes }: Pick<Entry, "adds" | "removes">): boolean {
   return adds.some(({ content }) => continuesSums(content)) && removes.some((dot) => !cells.has(dotKey(dot)));
 }
@@ -132,8 +174,9 @@ function continuesSums(content: Content): boolean {
   return content.kind === "past" || (content.kind === "counter" && content.base !== 0);
 }
 
-/** Updates the copies after dots of the row were added or removed: if one copy was removed, the value is superseded (`isOver`). */
-export function settleCopies(row: OpenRow): void {
+/** Updates the duplicates after dots of the row were added or removed: if one duplicate was removed, the value is
+ *  superseded (`isOver`). */
+export function updateDuplicates(row: OpenRow): void {
   if (!row.copies) return;
   const values = row.copies.values.flatMap((value): CopiedValue[] => {
     const dots = value.dots.filter((dot) => row.cells.has(dotKey(dot)));
@@ -143,11 +186,11 @@ export function settleCopies(row: OpenRow): void {
   const folds = new Map<string, SumsName | undefined>();
   for (const { path, content } of [...row.cells.values()].filter(isCounted))
     folds.set(JSON.stringify(path), higher(folds.get(JSON.stringify(path)), foldIn(content)));
-  const isNeeded = ({ path, stretches }: CopiedCount): boolean => {
+  const isNeeded = ({ path, stretches }: DuplicatedCount): boolean => {
     const at = JSON.stringify(path);
     return folds.has(at) && !stretches.every((stretch) => isBefore(stretch, folds.get(at)));
   };
-  row.copies = copiesOf(row, values, row.copies.counts.filter(isNeeded));
+  row.copies = duplicatesOf(row, values, row.copies.counts.filter(isNeeded));
 }
 
 /** True if the cell holds sums of a counter without bounds. */
@@ -155,23 +198,23 @@ export function isCounted({ content }: Cell): boolean {
   return content.kind === "counter" || content.kind === "past";
 }
 
-/** Merges the copies that a peer's row records, as far as their dots are known here. */
-export function joinCopies(row: OpenRow, peerRow: Row, isHere: (dot: Dot) => boolean): void {
+/** Merges the duplicates that a peer's row records, as far as their dots are known here. */
+export function joinDuplicates(row: OpenRow, peerRow: Row, isHere: (dot: Dot) => boolean): void {
   if (!peerRow.copies) return;
-  const { values, counts } = row.copies ?? NO_COPIES;
+  const { values, counts } = row.copies ?? NO_DUPLICATES;
   const known = peerRow.copies.values.flatMap((value): CopiedValue[] => {
     const dots = value.dots.filter(isHere);
     return dots.length === 0 ? [] : [{ ...value, dots }];
   });
-  row.copies = copiesOf(row, joined(values, known), counts);
+  row.copies = duplicatesOf(row, joined(values, known), counts);
   for (const count of peerRow.copies.counts) noteCounts(row, count);
   for (const change of peerRow.copies.changes ?? []) noteChanges(row, change);
 }
 
-function copiesOf(
+function duplicatesOf(
   row: OpenRow,
   values: readonly CopiedValue[],
-  counts: readonly CopiedCount[],
+  counts: readonly DuplicatedCount[],
   changes = leftOf(row, row.copies?.changes ?? []),
 ): Copies | undefined {
   if (values.length + counts.length + changes.length === 0) return undefined;
@@ -216,7 +259,7 @@ export function hiddenDots(row: Row): ReadonlySet<DotKey> {
   return hidden;
 }
 
-/** Returns the row without the copies of superseded values. Its shares say which of their amounts don't count. */
+/** Returns the row without the duplicates of superseded values. Its shares say which of their amounts don't count. */
 export function withoutCopies(row: Row): Row {
   if (!row.copies) return row;
   const hidden = hiddenDots(row);
@@ -225,8 +268,8 @@ export function withoutCopies(row: Row): Row {
   return withUncounted(shown, row.copies.changes ?? []);
 }
 
-/** Drops the copies that refer to a dot which is missing from the row, because `decodeRow` refuses them. */
-export function withoutDanglingCopies(row: Row): Row {
+/** Drops the duplicates that refer to a dot which is missing from the row, because `decodeRow` refuses them. */
+export function withoutDanglingDuplicates(row: Row): Row {
   if (!row.copies) return row;
   const { counts, changes = [] } = row.copies;
   const values = row.copies.values.filter(({ dots }) => dots.every((dot) => row.cells.has(dotKey(dot))));
@@ -234,11 +277,11 @@ export function withoutDanglingCopies(row: Row): Row {
   return { ...row, copies: isEmpty ? undefined : { ...row.copies, values } };
 }
 
-function comparePathsOf(a: Pick<CopiedCount, "path">, b: Pick<CopiedCount, "path">): number {
+function comparePathsOf(a: Pick<DuplicatedCount, "path">, b: Pick<DuplicatedCount, "path">): number {
   return compareText(JSON.stringify(a.path), JSON.stringify(b.path));
 }
 
-function compareCounts(a: CopiedCount, b: CopiedCount): number {
+function compareCounts(a: DuplicatedCount, b: DuplicatedCount): number {
   return comparePathsOf(a, b) || compareStretches(a.stretches[0] as SeenSums, b.stretches[0] as SeenSums);
 }
 
@@ -252,7 +295,7 @@ function compareStretches(a: SeenSums, b: SeenSums): number {
 
 // ---- in the stored row
 
-export function writeCopies(out: Writer, { values, counts, changes = [] }: Copies): void {
+export function writeDuplicates(out: Writer, { values, counts, changes = [] }: Copies): void {
   out.uint(values.length);
   for (const { dots, isOver, stands } of values) {
     out.u8(isOver ? (stands ? 2 : 1) : 0);
@@ -265,18 +308,18 @@ export function writeCopies(out: Writer, { values, counts, changes = [] }: Copie
     for (const stretch of stretches)
       out.text(stretch.actor).uint(stretch.base).bigUint(stretch.plus).bigUint(stretch.minus);
   }
-  writeCopied(out, changes);
+  writeDuplicatedChanges(out, changes);
 }
 
-/** Throws InputError on anything but what `writeCopies` makes of a row. */
-export function readCopies(input: Reader, cells: Row["cells"]): Copies {
+/** Throws InputError on anything but what `writeDuplicates` makes of a row. */
+export function readDuplicates(input: Reader, cells: Row["cells"]): Copies {
   const values = Array.from({ length: input.count(6) }, (): CopiedValue => {
     const state = input.u8();
     const dots = readDots(input, cells.size);
     if (state > 2 || dots.length === 0 || dots.some((dot) => !cells.has(dotKey(dot)))) throw malformed();
     return { dots, isOver: state > 0, stands: state === 2 };
   });
-  const counts = Array.from({ length: input.count(4) }, (): CopiedCount => {
+  const counts = Array.from({ length: input.count(4) }, (): DuplicatedCount => {
     const path = readPath(input);
     const [plus, minus] = [input.bigUint(), input.bigUint()];
     const stretches = Array.from({ length: input.count(5) }, () => ({
@@ -288,7 +331,7 @@ export function readCopies(input: Reader, cells: Row["cells"]): Copies {
     if (stretches.length < 2) throw malformed();
     return { path, plus, minus, stretches };
   });
-  const changes = readCopied(input);
+  const changes = readDuplicatedChanges(input);
   const firsts = values.map(({ dots }) => dots[0] as Dot);
   const all = values.flatMap(({ dots }) => dots.map(dotKey));
   const areInOrder =

@@ -34,14 +34,14 @@ export interface Entry {
   readonly alike?: Alike;
   /** The group of this entry: all its members are applied together. */
   readonly group?: Group;
-  /** Set if this entry reverts a duplicate of a request: a dot of the copy that is kept. The entry waits for that copy, so no replica is
-   *  missing both copies. */
+  /** Set if this entry reverts a duplicate of a request: a dot of the duplicate that is kept. The entry waits for that
+   *  dot, so no replica is missing both. */
   readonly after?: Dot;
   /** The id of the client's request, as it appears in the response and in the node's logs. From feature level 2 on. */
   readonly requestId?: string;
 }
 
-/** Hashes of a request's name and of its content. */
+/** A request's idempotency key: hashes of the request's name and of its content. */
 export interface RequestMark {
   readonly id: Uint8Array;
   readonly body: Uint8Array;

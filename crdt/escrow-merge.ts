@@ -19,16 +19,53 @@ import {
 import { withoutHidden } from "./hidden-cells.ts";
 import { type Cell, findCells, hasKind, type Row } from "./row.ts";
 
-// Merges the shares of one node, which has one for each run that counted while an owner was away (docs/internals/data.md, Shares).
+// Share merges: how a counter with bounds gets back to one share for each node.
 //
-// 1. The node closes each share but its first, and moves the rights to the first. Nobody gives to a closed share, and the other nodes
-//    collect what it gave them.
-// 2. All owners have that state, and this node has everything that they wrote before. So the share's transfers and duplicates are final.
-//    The node adds the share to the one before it, and removes it.
-// 3. All owners have the merge. Each node then drops its moves with the merged share.
+// Such a counter is divided into *shares*. Each holds a part of the value, and *rights*: how far its holder may change
+// that part without asking other nodes. To transfer rights, one share records that it gave them, and the other later
+// records that it collected them. These records are called *moves*. A share's *name* is the dot that began it, so a
+// node's shares sort by age. A node that restarts while an owner (a node that stores the record) is unreachable can't
+// know whether its disk has lost writes. It doesn't spend its old shares then, and begins a new one. So shares pile up.
 //
-// Only neighbours in the order of names merge, so a range of names says exactly which shares were merged. Holds, duplicates and stray
-// records still refer to these names.
+// A node merges only its own shares, once it may spend them again. It works in rounds. Before each round it waits until
+// all owners have what it has, and it has all that they wrote before. So nothing merges while an owner is unreachable.
+// In a round, it takes each of these steps that is possible:
+//
+// 1. It *closes* each share but its first, and moves their free rights to the first. No node that knows this gives to a
+//    closed share. If rights are still on their way there, the closed share collects them in a later round, and passes
+//    them on to the first.
+// 2. It adds a closed share to the share right before it, open or closed, and removes it. For that, the closed share
+//    must be *final*: all owners have its latest state, and all that it gave or was given has been collected. So a
+//    share that is closed or changed in one round merges in the next round at the earliest.
+// 3. Once all owners have the merge, each node replaces its moves with the merged share by their net sum.
+//
+// Only neighbours in the order of names merge. The remaining share keeps its name, and records the last name that it
+// has absorbed. So this range of names tells a merged share from a deleted one, for the holds and duplicates that still
+// refer to it. A share that the node may not spend, or has inherited from another node, stays by itself, and the shares
+// before and after it merge separately. Shares of counters that were created concurrently at one path never merge with
+// each other. A share with a duplicate that doesn't count (duplicates.ts) is never final.
+//
+// For example, a stock of 20 has the lower bound 0, so each share's rights equal its value. Node A has the shares A1,
+// A2 and A3, from oldest to newest, and node B has B1:
+//
+//   at first       A1: 10    A2: 4            A3: 1            B1: 5
+//   A's round 1    A1: 15    A2: 0, closed    A3: 0, closed    B1: 5
+//   A's round 2    A1: 15                                      B1: 5    A1 has absorbed the names up to A3
+//
+// Now suppose that B gives 2 to A2 before it receives round 1. A has that transfer before round 2, so A2 isn't final:
+//
+//   A's round 2    A1: 17    A2: 0, closed                     B1: 3    A2 has passed the 2 on, and absorbed A3
+//   A's round 3    A1: 17                                      B1: 3    A1 has absorbed the names up to A3
+//
+// The stock is 20 throughout. Clients may count at any time: A sells from A1, which doesn't delay the merge. A
+// concurrent delete removes the whole counter, merged or not. If a repair or an old disk brings a merged share back,
+// nobody may spend it.
+//
+// Invariant: a merge changes neither the counter's value, nor its bounds, nor the record's revision. No right is lost,
+// and none can be spent twice.
+//
+// escrow-counter.ts has the counter's operations, escrow-state.ts the arithmetic of transfers, and escrow-share.ts a
+// share's fields. src/replica/escrow/share-merger.ts runs the rounds.
 
 type Named = Share & { readonly name: Dot };
 

@@ -8,7 +8,7 @@ import type { Add } from "./entry.ts";
 import { clientsPartOf } from "./escrow-counter.ts";
 import { foldAmong, isBefore, isSameName } from "./fold.ts";
 import { sealsIn } from "./fold-plan.ts";
-import { planAtSeals } from "./fold-removal.ts";
+import { planAtIntents } from "./fold-removal.ts";
 import { countersAmong, hasId, hidingIn, rangesIn, withoutHidden } from "./hidden-cells.ts";
 import { compareHlc } from "./hlc.ts";
 import { shownRangesOf } from "./live-counts.ts";
@@ -28,8 +28,8 @@ import { EMPTY_TOMBSTONE, namesSomething, type TombstoneContent } from "./tombst
 import { type IdRange, idOfBytes, memberOf, type ValueId } from "./value-id.ts";
 import type { BackOp, Op, Seen } from "./write.ts";
 
-// Makes the removals of a write exact, from IDS_LEVEL on. The ordinary plan of a write removes dots. This file finds the dots of the values
-// that a writer names by id, and adds a tombstone wherever removing dots is not enough (tombstone.ts).
+// Makes the removals of a write exact, from IDS_LEVEL on. The ordinary plan of a write removes dots. This file finds
+// the dots of the values that a writer names by id, and adds the tombstones that tombstone.ts explains.
 
 /** What one operation removes or replaces, besides the dots that its writer saw. */
 export interface Naming {
@@ -108,9 +108,9 @@ export function withTombstones<T extends Plan>(write: ExactWrite, seen: Seen, pl
   for (const op of ops) if ("back" in op) tombstones.release(op);
   const named = tombstones.finish();
   const exact = { adds: [...plan.adds, ...named.adds], removes: [...plan.removes, ...named.removes] };
-  const sealed = planAtSeals(stored, replacingOps(ops), exact, write.actor);
-  const adds = [...named.adds, ...sealed.adds];
-  const removes = [...named.removes, ...sealed.removes];
+  const atIntents = planAtIntents(stored, replacingOps(ops), exact, write.actor);
+  const adds = [...named.adds, ...atIntents.adds];
+  const removes = [...named.removes, ...atIntents.removes];
   if (adds.length + removes.length === 0) return plan;
   // The response to a removal names the entry's last dot, and a later write may remove that dot. So it must not be a tombstone in use.
   const last = plan.adds.length === 0 && adds.length > 0 ? [{ path: [], content: EMPTY_TOMBSTONE }] : [];
@@ -263,15 +263,16 @@ class Tombstones {
     this.#drafts.push({ path, content: { ...EMPTY_TOMBSTONE, ranges: unite(ranges) } });
   }
 
-  /** Drops tombstones from the middle. An unreachable owner can know only the counters of the oldest ones, and the other owners may still
-   *  continue those of the newest. Seals stay, and so do the tombstones of their folds. */
+  /** Drops tombstones from the middle. An unreachable owner can know only the counters of the oldest ones, and the
+   *  other owners may still continue those of the newest. Fold intents stay, and so do the tombstones of their
+   *  folds. */
   #makeRoom(needed: number): void {
     const { inUse } = hidingIn(this.#write.stored);
-    const seals = sealsIn(this.#write.stored);
-    const isOfSeal = ({ content: { seal, ranges } }: TombstoneCell): boolean =>
-      seal !== undefined || seals.some(({ fold }) => ranges.some((range) => isSameName(range, fold)));
+    const intents = sealsIn(this.#write.stored);
+    const isOfIntent = ({ content: { intent, ranges } }: TombstoneCell): boolean =>
+      intent !== undefined || intents.some(({ fold }) => ranges.some((range) => isSameName(range, fold)));
     const idle = this.#existing
-      .filter((tombstone) => !isOfSeal(tombstone))
+      .filter((tombstone) => !isOfIntent(tombstone))
       .filter((tombstone) => !tombstone.content.isLasting && !inUse.has(tombstone) && !this.#replaced.has(tombstone))
       .sort((a, b) => compareHlc(a.stamp.hlc, b.stamp.hlc));
     const excess = Math.min(needed, idle.length + needed - TOMBSTONES_MAX);

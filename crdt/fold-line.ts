@@ -3,24 +3,27 @@ import type { Content } from "./content.ts";
 import { foldIn, higher, isBefore, isFold, type SumsName } from "./fold.ts";
 import { type Cell, largeCells, type Row } from "./row.ts";
 
-// What the folds of a row mean for other sums. Reads and increments ask this of every row, so rows without a fold must cost little.
+// Finds the cutoff of a row's folds, and the sums that lie before it. fold.ts explains folds. Reads and increments ask
+// this of every row, so rows without a fold must cost little.
 
-const lineIn: Summarizer<Cell, SumsName | undefined> = (cells) => lineAmong(cells);
+const cutoffIn: Summarizer<Cell, SumsName | undefined> = (cells) => cutoffAmong(cells);
 
 /** The highest fold that the row stores, announces or has removed. Nothing may be added before it, because that fold may still arrive. */
 export function lineOf(row: Row): SumsName | undefined {
   const large = largeCells(row);
-  return large ? large.each(lineIn).reduce(higher, undefined) : lineAmong(row.cells.values());
+  return large ? large.each(cutoffIn).reduce(higher, undefined) : cutoffAmong(row.cells.values());
 }
 
-export function lineAmong(cells: Iterable<Cell>): SumsName | undefined {
-  let line: SumsName | undefined;
+export function cutoffAmong(cells: Iterable<Cell>): SumsName | undefined {
+  let cutoff: SumsName | undefined;
   for (const { content } of cells) {
-    if (content.kind === "past") line = higher(line, foldIn(content));
+    if (content.kind === "past") cutoff = higher(cutoff, foldIn(content));
     else if (content.kind === "tombstone")
-      line = content.ranges.filter(isFold).reduce<SumsName | undefined>(higher, higher<SumsName>(line, content.seal));
+      cutoff = content.ranges
+        .filter(isFold)
+        .reduce<SumsName | undefined>(higher, higher<SumsName>(cutoff, content.intent));
   }
-  return line;
+  return cutoff;
 }
 
 /** By the JSON of a counter's path: its highest fold, and the sums that a fold would replace first. */

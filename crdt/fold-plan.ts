@@ -6,33 +6,29 @@ import type { Dot } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { foldAmong, foldOf, higher, holdExactly, isBefore, isSameName, type SumsName } from "./fold.ts";
 import { countersIn, garbageIn, hidingIn, onceOf, rangesIn } from "./hidden-cells.ts";
-import { type CopiedRanges, copiedRangesOf, shownRangesOf } from "./live-counts.ts";
+import { copiedRangesOf, type DuplicatedRanges, shownRangesOf } from "./live-counts.ts";
 import { cellsMetBy } from "./names.ts";
 import { samePath } from "./path.ts";
 import { type Cell, findCells, hasKind, isTombstone, type Row } from "./row.ts";
 import { EMPTY_TOMBSTONE } from "./tombstone.ts";
 
-// Plans the two writes that fold a counter. Each follows a round of causal stability (replica/gc/tombstone-gc.ts).
-//
-// 1. A seal announces the fold. A node that has the seal adds nothing before its line, and removes the counts before it all together or not
-//    at all (fold-removal.ts).
-// 2. Once all owners have the seal, and this node has all that they wrote before, the fold replaces these counts, unless they have changed.
+// Plans the two writes that fold a counter: the fold intent, and then the fold. fold.ts explains both steps.
 
 type Path = readonly string[];
 
 /** True if all owners have this dot, and this node has all that they wrote before. */
 type IsStable = (dot: Dot) => boolean;
 
-/** The most seals of one write. The other counters of the record follow later. */
-const SEALS_MAX = 64;
+/** The most fold intents of one write. The other counters of the record follow later. */
+const INTENTS_MAX = 64;
 
-export interface Seal extends Cell {
+export interface FoldIntent extends Cell {
   readonly fold: SeenSums;
 }
 
-export function sealsIn(row: Row): Seal[] {
+export function sealsIn(row: Row): FoldIntent[] {
   return findCells(row, "tombstone").flatMap((cell) =>
-    isTombstone(cell) && cell.content.seal ? { ...cell, fold: cell.content.seal } : [],
+    isTombstone(cell) && cell.content.intent ? { ...cell, fold: cell.content.intent } : [],
   );
 }
 
@@ -47,13 +43,14 @@ export function countsBefore(shown: Row, path: Path, fold: SumsName): CountRange
   return shownRangesOf(counterAt(shown, path)).filter((range) => isBefore(range, fold));
 }
 
-function copiesOf(row: Row, path: Path, cells: readonly Cell[]): CopiedRanges[] {
+function duplicatesOf(row: Row, path: Path, cells: readonly Cell[]): DuplicatedRanges[] {
   return copiedRangesOf(cells, row.copies?.counts.filter((count) => samePath(count.path, path)) ?? []);
 }
 
-/** A fold must not separate the copies of an increment, because it can't tell later which of its counts is the copy. */
-function separates(fold: SumsName, copies: CopiedRanges): boolean {
-  return new Set(copies.map((copy) => isBefore(copy, fold))).size > 1;
+/** A fold must not separate the duplicates of an increment, because it can't tell later which of its counts is the
+ *  duplicate. */
+function separates(fold: SumsName, duplicates: DuplicatedRanges): boolean {
+  return new Set(duplicates.map((duplicate) => isBefore(duplicate, fold))).size > 1;
 }
 
 function namesBefore(cells: readonly Cell[], fold: SumsName | undefined): Set<string> {
@@ -67,45 +64,46 @@ function namesBefore(cells: readonly Cell[], fold: SumsName | undefined): Set<st
 
 export interface FoldTerms {
   readonly lineMs: number;
-  /** A counter folds once so many of its sums lie before the line. */
+  /** A counter folds once so many of its sums lie before the cutoff. */
   readonly leastSums: number;
 }
 
-/** A quick test of one counter, before `planSeals`. */
+/** A quick test of one counter, before `planFoldIntents`. */
 export function mayFold(row: Row, path: Path, { lineMs, leastSums }: FoldTerms): boolean {
   return namesBefore(counterAt(row, path), foldOf(lineMs, [])).size >= leastSums;
 }
 
-/** Seals the counters of a record that have enough sums before the line. A record with a TTL doesn't fold, because an expiry covers dots.
- *  `isPending`: another counter can be sealed after another round. */
+/** Plans a fold intent for each counter of a record that has enough sums before the cutoff. A record with a TTL doesn't
+ *  fold, because an expiry covers dots. `isPending`: another counter can get its fold intent after another round. */
 export function planSeals(row: Row, terms: FoldTerms, isStable: IsStable): { adds: Add[]; isPending: boolean } {
   const plan = { adds: [] as Add[], isPending: false };
   if (hasKind(row, "expiry")) return plan;
-  const [shown, seals, { hidden }] = [onceOf(row), sealsIn(row), hidingIn(row)];
+  const [shown, intents, { hidden }] = [onceOf(row), sealsIn(row), hidingIn(row)];
   for (const cells of countersIn(row)) {
     const { path } = cells[0] as Cell;
-    const lineMs = lineBetween(copiesOf(row, path, cells), terms.lineMs);
-    const [line, fold] = [foldOf(lineMs, []), foldAmong(cells)];
-    if (fold && lineMs <= startOfActor(fold.actor)) continue;
-    const old = cells.filter((cell) => !hidden.has(cell.dot) && namesBefore([cell], line).size > 0);
-    if (namesBefore(old, line).size < terms.leastSums || !old.some(holdsCounts)) continue;
-    const isSealed = seals.some((seal) => samePath(seal.path, path));
-    if (isSealed || plan.adds.length === SEALS_MAX || !old.every(({ dot }) => isStable(dot))) plan.isPending = true;
+    const cutoffMs = cutoffBetween(duplicatesOf(row, path, cells), terms.lineMs);
+    const [cutoff, fold] = [foldOf(cutoffMs, []), foldAmong(cells)];
+    if (fold && cutoffMs <= startOfActor(fold.actor)) continue;
+    const old = cells.filter((cell) => !hidden.has(cell.dot) && namesBefore([cell], cutoff).size > 0);
+    if (namesBefore(old, cutoff).size < terms.leastSums || !old.some(holdsCounts)) continue;
+    const isAnnounced = intents.some((intent) => samePath(intent.path, path));
+    if (isAnnounced || plan.adds.length === INTENTS_MAX || !old.every(({ dot }) => isStable(dot)))
+      plan.isPending = true;
     else {
-      const seal = foldOf(lineMs, countsBefore(shown, path, line));
-      plan.adds.push({ path, content: { ...EMPTY_TOMBSTONE, seal } });
+      const intent = foldOf(cutoffMs, countsBefore(shown, path, cutoff));
+      plan.adds.push({ path, content: { ...EMPTY_TOMBSTONE, intent } });
     }
   }
   return plan;
 }
 
-/** The latest line up to this one that separates no copies. */
-function lineBetween(all: readonly CopiedRanges[], lineMs: number): number {
-  const spans = all.map((copies) => copies.map(({ actor }) => startOfActor(actor)));
-  let line = lineMs;
+/** The latest cutoff up to this one that separates no duplicates. */
+function cutoffBetween(all: readonly DuplicatedRanges[], latestMs: number): number {
+  const spans = all.map((duplicates) => duplicates.map(({ actor }) => startOfActor(actor)));
+  let cutoff = latestMs;
   for (const starts of spans.sort((a, b) => Math.max(...b) - Math.max(...a)))
-    if (Math.max(...starts) >= line) line = Math.min(line, ...starts);
-  return line;
+    if (Math.max(...starts) >= cutoff) cutoff = Math.min(cutoff, ...starts);
+  return cutoff;
 }
 
 function holdsCounts({ content }: Cell): boolean {
@@ -120,24 +118,24 @@ export interface FoldStep {
   readonly replaced: readonly Cell[];
 }
 
-/** Ends the seals that all owners have, and removes the sums that a fold ignores. */
+/** Carries out or drops the fold intents that all owners have, and removes the sums that a fold ignores. */
 export function planFolds(row: Row, isStable: IsStable): FoldStep[] {
   const paths = new Map(garbageIn(row).folding.map(({ path }) => [JSON.stringify(path), path]));
   const [shown, all] = [onceOf(row), sealsIn(row)];
   return [...paths.values()].flatMap((path): FoldStep | [] => {
-    const [cells, seals] = [counterAt(row, path), all.filter((seal) => samePath(seal.path, path))];
+    const [cells, intents] = [counterAt(row, path), all.filter((intent) => samePath(intent.path, path))];
     const stored = foldAmong(cells);
-    const fold = seals.map((seal) => seal.fold).reduce<SeenSums | undefined>(higher, undefined);
+    const fold = intents.map((intent) => intent.fold).reduce<SeenSums | undefined>(higher, undefined);
     if (!fold) return stored ? withoutSumsBefore(stored, row, path, cells) : [];
-    if (!seals.some((seal) => isSameName(seal.fold, fold) && isStable(seal.dot))) return [];
+    if (!intents.some((intent) => isSameName(intent.fold, fold) && isStable(intent.dot))) return [];
     const rest = withoutSumsBefore(fold, row, path, cells);
     const isUnchanged =
       holdExactly([fold], countsBefore(shown, path, fold)) &&
-      !copiesOf(row, path, cells).some((copies) => separates(fold, copies));
+      !duplicatesOf(row, path, cells).some((duplicates) => separates(fold, duplicates));
     const isDue = (!stored || isBefore(stored, fold)) && rest.replaced.some(holdsCounts) && !hasKind(row, "expiry");
-    if (!isUnchanged || !isDue) return { adds: [], removes: seals, replaced: [] };
+    if (!isUnchanged || !isDue) return { adds: [], removes: intents, replaced: [] };
     const content: Content = { kind: "past", runs: [{ ...fold, cancelled: { plus: 0n, minus: 0n } }] };
-    return { ...rest, adds: [{ path, content }, ...rest.adds], removes: [...seals, ...rest.removes] };
+    return { ...rest, adds: [{ path, content }, ...rest.adds], removes: [...intents, ...rest.removes] };
   });
 }
 
@@ -147,7 +145,7 @@ function withoutSumsBefore(fold: SumsName, row: Row, path: Path, cells: readonly
   const removes = cells.filter((cell) => {
     const ranges = rangesIn(cell);
     if (cell.content.kind === "reset") return ranges.length > 0 && ranges.every(isOld);
-    return ranges.some(isOld) || copiedRangesOf([cell], []).some((copies) => copies.every(isOld));
+    return ranges.some(isOld) || copiedRangesOf([cell], []).some((group) => group.every(isOld));
   });
   const { hidden } = hidingIn(row);
   const replaced = removes.filter(({ dot }) => !hidden.has(dot));

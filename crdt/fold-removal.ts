@@ -4,8 +4,8 @@ import { sumsKey } from "./counter.ts";
 import { type Dot, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { foldAmong, foldIn, holdExactly, isBefore, isFold, isSameName, type SumsName } from "./fold.ts";
-import { lineAmong } from "./fold-line.ts";
-import { countsBefore, type Seal, sealsIn } from "./fold-plan.ts";
+import { cutoffAmong } from "./fold-line.ts";
+import { countsBefore, type FoldIntent, sealsIn } from "./fold-plan.ts";
 import { countersAmong, countersIn, onceOf, rangesIn } from "./hidden-cells.ts";
 import { HLC_ZERO } from "./hlc.ts";
 import { shownRangesOf } from "./live-counts.ts";
@@ -15,7 +15,7 @@ import { type Cell, findCells, isTombstone, type Row } from "./row.ts";
 import { EMPTY_TOMBSTONE } from "./tombstone.ts";
 import type { BackOp, Op } from "./write.ts";
 
-// Writes that meet a fold or its seal. A fold doesn't know its single counts, so they are removed all together or not at all.
+// Checks and completes the writes that meet a fold or a fold intent. fold.ts explains their rules.
 
 /** A write needs single counts that a fold has replaced. `removal`: it has seen a part of them, or can't show that it has seen all.
  *  `repeat`: it sends a lost count again. `undo`: it restores counts. */
@@ -35,10 +35,10 @@ interface Rows {
   readonly shown: Row;
 }
 
-function sealsMetBy(ops: readonly Op[], stored: Row): Seal[] {
-  const meets = (op: Op, { path }: Seal): boolean =>
+function intentsMetBy(ops: readonly Op[], stored: Row): FoldIntent[] {
+  const meets = (op: Op, { path }: FoldIntent): boolean =>
     isReset(op) ? samePath(path, op.path) : removesAllBelow(op) && startsWith(path, op.path);
-  return sealsIn(stored).filter((seal) => ops.some((op) => meets(op, seal)));
+  return sealsIn(stored).filter((intent) => ops.some((op) => meets(op, intent)));
 }
 
 const isReset = (op: Op): boolean => "slot" in op && op.slot.op === "reset";
@@ -48,9 +48,9 @@ const isReset = (op: Op): boolean => "slot" in op && op.slot.op === "reset";
 export function namesAcrossFolds({ stored, shown }: Rows, op: Op, names: Names): Names {
   const folds = foldsSeenInParts(shown, op, names.ranges).flatMap((fold) => rangesOfSums(fold));
   const ranges = [...names.ranges, ...folds];
-  const isNamed = ({ fold }: Seal): boolean =>
+  const isNamed = ({ fold }: FoldIntent): boolean =>
     ranges.some((range) => isSameName(range, fold) && (hasCounts(range) || fold.plus + fold.minus === 0n));
-  const parts = sealsMetBy([op], stored)
+  const parts = intentsMetBy([op], stored)
     .filter(isNamed)
     .flatMap(({ path, fold }) => countsBefore(shown, path, fold));
   return { ...names, ranges: [...ranges, ...parts] };
@@ -79,13 +79,13 @@ function foldsSeenInParts(shown: Row, op: Op, ranges: readonly CountRange[]): Se
  *  may have seen these counts under other dots. Throws FoldedCounts. */
 export function mustHaveSeenFolds({ stored, shown }: Rows, ops: readonly Op[], seen: readonly Dot[]): void {
   const known = new Set(seen.map(dotKey));
-  const seals = sealsMetBy(ops, stored);
+  const intents = intentsMetBy(ops, stored);
   for (const cells of countersAmong(ops.flatMap((op) => cellsMetBy(op, shown)))) {
     const { path } = cells[0] as Cell;
     const holders = [
       cells.filter(({ content }) => foldIn(content)),
-      ...seals
-        .filter((seal) => samePath(seal.path, path))
+      ...intents
+        .filter((intent) => samePath(intent.path, path))
         .map(({ fold }) => cells.filter((cell) => rangesIn(cell).some((range) => isBefore(range, fold)))),
     ];
     if (holders.some((all) => all.length > 0 && !all.some(({ dot }) => known.has(dotKey(dot)))))
@@ -98,24 +98,27 @@ interface Plan {
   readonly removes: readonly Dot[];
 }
 
-/** Another owner may be writing the fold of a seal just now. So a removal that takes the counts before the seal also names that fold.
- *  Returns what to add to the plan. Throws FoldedCounts if the removal takes a part of these counts. */
-export function planAtSeals(stored: Row, ops: readonly Op[], plan: Plan, actor: ActorId): Plan {
-  const seals = plan.adds.length + plan.removes.length > 0 ? sealsMetBy(ops, stored) : [];
-  if (seals.length === 0) return { adds: [], removes: [] };
+/** Another owner may be writing the announced fold just now. So a removal that takes the counts before a fold intent
+ *  also names that fold. Returns what to add to the plan. Throws FoldedCounts if the removal takes a part of these
+ *  counts. */
+export function planAtIntents(stored: Row, ops: readonly Op[], plan: Plan, actor: ActorId): Plan {
+  const intents = plan.adds.length + plan.removes.length > 0 ? intentsMetBy(ops, stored) : [];
+  if (intents.length === 0) return { adds: [], removes: [] };
   const rows = [onceOf(stored), onceOf(rowAfter(stored, plan, actor))];
-  const emptied = seals.filter(({ path, fold }) => {
+  const emptied = intents.filter(({ path, fold }) => {
     const [had = 0n, has = 0n] = rows.map((row) => sizeOf(countsBefore(row, path, fold))).map((n) => n.plus + n.minus);
     if (has > 0n && has < had) throw new FoldedCounts("removal");
     return has === 0n;
   });
-  // A counter keeps one such tombstone for each seal, however often it is removed.
+  // A counter keeps one such tombstone for each fold intent, however often it is removed.
   const isRepeated = ({ path, content }: Cell): boolean =>
     content.kind === "tombstone" &&
     content.ranges.length > 0 &&
     content.ids.length === 0 &&
     !content.isLasting &&
-    emptied.some((seal) => samePath(seal.path, path) && content.ranges.every((range) => isSameName(range, seal.fold)));
+    emptied.some(
+      (intent) => samePath(intent.path, path) && content.ranges.every((range) => isSameName(range, intent.fold)),
+    );
   const gone = new Set(plan.removes.map(dotKey));
   return {
     adds: emptied.map(({ path, fold }) => ({ path, content: { ...EMPTY_TOMBSTONE, ranges: rangesOfSums(fold) } })),
@@ -145,6 +148,7 @@ export function mustFollowLine(stored: Row, op: Op | BackOp): void {
   const names: readonly SumsName[] = repeated ?? restored;
   if (names.length === 0) return;
   const applies = (cell: Cell): boolean => (isTombstone(cell) ? startsWith : samePath)(op.path, cell.path);
-  const line = lineAmong(findCells(stored, "past", "tombstone").filter(applies));
-  if (names.some((name) => isFold(name) || isBefore(name, line))) throw new FoldedCounts(repeated ? "repeat" : "undo");
+  const cutoff = cutoffAmong(findCells(stored, "past", "tombstone").filter(applies));
+  if (names.some((name) => isFold(name) || isBefore(name, cutoff)))
+    throw new FoldedCounts(repeated ? "repeat" : "undo");
 }

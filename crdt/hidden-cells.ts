@@ -6,9 +6,9 @@ import { withoutCopies } from "./duplicates.ts";
 import { foldAmong, foldIn, isBefore } from "./fold.ts";
 import { ignoresSums } from "./fold-line.ts";
 import {
-  type CopiedRanges,
   contentForReaders,
   copiedRangesOf,
+  type DuplicatedRanges,
   type LiveSums,
   liveSumsOf,
   sumsKeysOf,
@@ -18,9 +18,8 @@ import { type Cell, filterRow, findCells, hasKind, idOf, isTombstone, type Row, 
 import { LASTING_MS } from "./tombstone.ts";
 import { idOfBytes, memberOf } from "./value-id.ts";
 
-// The one place that decides which stored cells are hidden. A stored row may have tombstones, values that they name, duplicates of
-// retried requests, and sums before a fold. Readers get a row from `onceOf`, and writers from `withoutHidden`. A row with only hidden cells
-// is an absent record.
+// The one place that decides which stored cells are hidden, by the rules in tombstone.ts, duplicates.ts and fold.ts.
+// Readers get a row from `onceOf`, and writers from `withoutHidden`.
 
 /** Returns the row as readers see it: without hidden cells, and with each request applied once. */
 export function onceOf(row: Row): Row {
@@ -84,7 +83,7 @@ export function isPresent(row: Row): boolean {
 interface Counter {
   readonly cells: readonly Cell[];
   readonly sums: ReadonlyMap<string, LiveSums>;
-  readonly copies: readonly CopiedRanges[];
+  readonly duplicates: readonly DuplicatedRanges[];
 }
 
 interface Hiding {
@@ -112,15 +111,15 @@ export function hidingIn(row: Row): Hiding {
     const { path } = cells[0] as Cell;
     const above = tombstones.filter((tombstone) => startsWith(path, tombstone.path));
     const removed = above.flatMap(({ content }) => content.ranges);
-    const copies = copiedRangesOf(cells, row.copies?.counts.filter((count) => samePath(count.path, path)) ?? []);
+    const duplicates = copiedRangesOf(cells, row.copies?.counts.filter((count) => samePath(count.path, path)) ?? []);
     const isPlain = cells.every(({ dot, content }) => content.kind !== "ranges" && !hidden.has(dot));
     const late = withIgnoredSums(cells);
-    if (isPlain && removed.length + copies.length + late.length === 0) return [];
+    if (isPlain && removed.length + duplicates.length + late.length === 0) return [];
     ignored.push(...late);
-    const sums = liveSumsOf(cells, removed, copies);
-    for (const tombstone of above) if (cancels(tombstone.content.ranges, sums, copies)) inUse.add(tombstone);
+    const sums = liveSumsOf(cells, removed, duplicates);
+    for (const tombstone of above) if (cancels(tombstone.content.ranges, sums, duplicates)) inUse.add(tombstone);
     for (const cell of cells) if (isRemovedCounts(cell, sums)) hidden.add(cell.dot);
-    return [{ cells, sums, copies }];
+    return [{ cells, sums, duplicates }];
   });
   const hiding = { tombstones, hidden, counters, ignored, inUse };
   known.set(row, hiding);
@@ -149,7 +148,7 @@ function hideValues(
       inUse.add(tombstone);
     }
   }
-  // The removal of one copy of a request's value applies to all copies (I14).
+  // The removal of one duplicate of a request's value applies to all duplicates (I14).
   for (const { dots } of copies?.values ?? []) {
     const stored = dots.flatMap((dot) => cells.get(dotKey(dot))?.dot ?? []);
     if (stored.some((dot) => hidden.has(dot))) for (const dot of stored) hidden.add(dot);
@@ -189,18 +188,20 @@ export function countersAmong(all: readonly Cell[]): Cell[][] {
 function cancels(
   ranges: readonly CountRange[],
   sums: ReadonlyMap<string, LiveSums>,
-  copies: readonly CopiedRanges[],
+  duplicates: readonly DuplicatedRanges[],
 ): boolean {
   const isStored = (range: CountRange): boolean => sums.has(sumsKey(range));
-  return ranges.some(isStored) || copies.some((group) => group.some(isStored) && intersect(group, ranges).length > 0);
+  return (
+    ranges.some(isStored) || duplicates.some((group) => group.some(isStored) && intersect(group, ranges).length > 0)
+  );
 }
 
 function isRemovedCounts(cell: Cell, sums: ReadonlyMap<string, LiveSums>): boolean {
   const { content } = cell;
   if (content.kind === "reset") return false;
-  // A list of copies is needed as long as one of its sums is.
-  const copies = content.kind === "ranges" ? content.copies.flat().map(sumsKey) : [];
-  return [...sumsKeysOf(cell), ...copies].every((key) => sums.get(key)?.isRemoved ?? true);
+  // A list of duplicates is needed as long as one of its sums is.
+  const duplicates = content.kind === "ranges" ? content.copies.flat().map(sumsKey) : [];
+  return [...sumsKeysOf(cell), ...duplicates].every((key) => sums.get(key)?.isRemoved ?? true);
 }
 
 /** The counts that go with a cell if it is removed: those that it holds, and those that it cancels. */
@@ -219,7 +220,7 @@ export interface Garbage {
   readonly hidden: readonly Cell[];
   /** The tombstones that hide nothing once those cells are removed. */
   readonly idle: readonly TombstoneCell[];
-  /** Seals, and cells with sums that a fold ignores. `planFolds` removes them. */
+  /** Fold intents, and cells with sums that a fold ignores. `planFolds` removes them. */
   readonly folding: readonly Cell[];
 }
 
@@ -228,9 +229,9 @@ const NO_GARBAGE: Garbage = { hidden: [], idle: [], folding: [] };
 export function garbageIn(row: Row): Garbage {
   if (!hasRemovals(row)) return NO_GARBAGE;
   const { hidden, tombstones, counters, ignored, inUse } = hidingIn(row);
-  const folding = [...tombstones.filter(({ content }) => content.seal), ...ignored];
+  const folding = [...tombstones.filter(({ content }) => content.intent), ...ignored];
   const allBut = (used: Hiding["inUse"]): TombstoneCell[] =>
-    tombstones.filter((tombstone) => !used.has(tombstone) && !tombstone.content.seal);
+    tombstones.filter((tombstone) => !used.has(tombstone) && !tombstone.content.intent);
   if (hidden.size === 0) return { hidden: [], idle: allBut(inUse), folding };
   const left = new Set(
     (counters.length > 0 || hasKind(row, "reset") ? countersIn(row).flat() : [])

@@ -13,22 +13,24 @@ import {
 } from "./count-ranges.ts";
 import { runsOf, sumsKey } from "./counter.ts";
 import { foldAmong, isBefore, type SumsName } from "./fold.ts";
-import type { Cell, CopiedCount } from "./row.ts";
+import type { Cell, DuplicatedCount } from "./row.ts";
 
-// Which counts of one counter are live. The stored sums stay as each run wrote them. Three things cancel ranges of them: resets,
-// tombstones, and duplicates. If several nodes accepted the same increment, only one copy counts, and none if a removal has seen any of
-// them (I14).
+// Which counts of one counter are live. The stored sums stay as each run wrote them. Three things cancel ranges of
+// them: resets (counter.ts), tombstones (tombstone.ts) and duplicates (duplicates.ts).
 
 /** One run's sums, as far as all cells of the counter tell. */
 export interface LiveSums extends SeenSums {
   readonly live: readonly CountRange[];
-  /** True if a tombstone names these sums, and they have no live count and no copy of one. Neither readers nor writers see them. */
+  /** True if a tombstone names these sums, and they have no live count and no duplicate of one. Neither readers nor
+   *  writers see them. */
   readonly isRemoved: boolean;
-  /** True if nothing is live but a copy of an increment whose other copy was deleted. Readers don't see these sums. */
+  /** True if nothing is live but a duplicate of an increment whose other duplicate was deleted. Readers don't see these
+   *  sums. */
   readonly isLeftover: boolean;
 }
 
-export type CopiedRanges = readonly CountRange[];
+/** A group: the range of each duplicate of one increment. */
+export type DuplicatedRanges = readonly CountRange[];
 
 /** @param cells the cells of one counter
  *  @param removed the ranges of the tombstones at its path and above
@@ -36,7 +38,7 @@ export type CopiedRanges = readonly CountRange[];
 export function liveSumsOf(
   cells: readonly Cell[],
   removed: readonly CountRange[],
-  copies: readonly CopiedRanges[],
+  groups: readonly DuplicatedRanges[],
 ): Map<string, LiveSums> {
   const fold = foldAmong(cells);
   const counts = (name: SumsName): boolean => !isBefore(name, fold);
@@ -51,11 +53,11 @@ export function liveSumsOf(
     ...removed,
   ];
   const counted = subtract([...runs.flatMap((run) => rangesOfSums(run)), ...apart], cancelled);
-  const { duplicates, ofDeleted } = duplicatesAmong(counted, copies, totals);
-  const counting = subtract(counted, duplicates);
+  const { excluded, ofDeleted } = excludedAmong(counted, groups, totals);
+  const counting = subtract(counted, excluded);
   const live = groupedBySums(counting);
-  // Without one of its copies, a live increment would look like the duplicate of a deleted one.
-  const needed = new Set(withOtherCopies(counting, copies).map(sumsKey));
+  // Without one of its duplicates, a live increment would look like the duplicate of a deleted one.
+  const needed = new Set(withOtherDuplicates(counting, groups).map(sumsKey));
   const [named, leftovers] = [new Set(removed.map(sumsKey)), new Set(ofDeleted.map(sumsKey))];
   return new Map(
     [...totals].map(([key, sums]) => {
@@ -84,27 +86,31 @@ function groupedBySums(ranges: readonly CountRange[]): Map<string, CountRange[]>
   return groups;
 }
 
-/** The copies that must not count, and those among them whose other copy was deleted with its sums. */
-function duplicatesAmong(
+/** The duplicates that must not count, and those among them whose other duplicate was deleted with its sums. */
+function excludedAmong(
   counted: readonly CountRange[],
-  copies: readonly CopiedRanges[],
+  groups: readonly DuplicatedRanges[],
   totals: ReadonlyMap<string, SeenSums>,
-): { duplicates: CountRange[]; ofDeleted: CountRange[] } {
-  const [duplicates, ofDeleted]: [CountRange[], CountRange[]] = [[], []];
+): { excluded: CountRange[]; ofDeleted: CountRange[] } {
+  const [excluded, ofDeleted]: [CountRange[], CountRange[]] = [[], []];
   const bySums = groupedBySums(counted);
   // An undo may bring back the sums that a run had before the request.
-  const isReached = (copy: CountRange): boolean => (totals.get(sumsKey(copy))?.[copy.side] ?? copy.to) >= copy.to;
-  for (const all of copies) {
+  const isReached = (duplicate: CountRange): boolean =>
+    (totals.get(sumsKey(duplicate))?.[duplicate.side] ?? duplicate.to) >= duplicate.to;
+  for (const all of groups) {
     const reached = all.filter(isReached);
-    const counting = reached.filter((copy) => intersect([copy], bySums.get(sumsKey(copy)) ?? []).length > 0);
-    duplicates.push(...(counting.length === reached.length ? counting.slice(1) : counting));
-    if (reached.some((copy) => !totals.has(sumsKey(copy)))) ofDeleted.push(...counting);
+    const counting = reached.filter(
+      (duplicate) => intersect([duplicate], bySums.get(sumsKey(duplicate)) ?? []).length > 0,
+    );
+    excluded.push(...(counting.length === reached.length ? counting.slice(1) : counting));
+    if (reached.some((duplicate) => !totals.has(sumsKey(duplicate)))) ofDeleted.push(...counting);
   }
-  return { duplicates, ofDeleted };
+  return { excluded, ofDeleted };
 }
 
-/** The copies of increments in one counter: those that its row records, and those that came with a move or from a device. */
-export function copiedRangesOf(cells: readonly Cell[], counts: readonly CopiedCount[]): CopiedRanges[] {
+/** The duplicates of increments in one counter: those that its row records, and those that came with a move or from a
+ *  device. */
+export function copiedRangesOf(cells: readonly Cell[], counts: readonly DuplicatedCount[]): DuplicatedRanges[] {
   const recorded = counts.flatMap((count) =>
     SIDES.filter((side) => count[side] > 0n).map((side) =>
       count.stretches.map(({ actor, base, [side]: to }) => ({ actor, base, side, from: to - count[side], to })),
@@ -114,9 +120,9 @@ export function copiedRangesOf(cells: readonly Cell[], counts: readonly CopiedCo
   return [...recorded, ...stored].map((group) => group.toSorted(compareRanges));
 }
 
-/** These ranges, and the other copies of the increments in them. */
-export function withOtherCopies(ranges: readonly CountRange[], copies: readonly CopiedRanges[]): CountRange[] {
-  return [...ranges, ...copies.filter((group) => intersect(group, ranges).length > 0).flat()];
+/** These ranges, and the other duplicates of the increments in them. */
+export function withOtherDuplicates(ranges: readonly CountRange[], groups: readonly DuplicatedRanges[]): CountRange[] {
+  return [...ranges, ...groups.filter((group) => intersect(group, ranges).length > 0).flat()];
 }
 
 /** The sums that a stored cell has a part of. */

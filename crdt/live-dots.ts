@@ -1,19 +1,19 @@
 import type { Writer } from "../src/core/kernel/bytes.ts";
 import type { Summarizer } from "./blocks.ts";
-import type { Dot, DotRuns } from "./dot.ts";
-import { runsOf, writeDots, writeJoined } from "./dot.ts";
+import type { Dot, DotRanges } from "./dot.ts";
+import { rangesOf, writeDots, writeJoined } from "./dot.ts";
 import { compareHlc, HLC_ZERO, type Hlc } from "./hlc.ts";
 import type { Cell, Row } from "./row.ts";
 import { largeCells } from "./row.ts";
 
 // Queries over a row's live dots, which use the memoized summaries of a large row in place of a scan.
 
-const runsIn: Summarizer<Cell, DotRuns[]> = (cells) => runsOf(cells.map(({ dot }) => dot));
+const rangesIn: Summarizer<Cell, DotRanges[]> = (cells) => rangesOf(cells.map(({ dot }) => dot));
 
 /** Writes the dots of a row's cells as `writeDots` does. */
 export function writeLiveDots(out: Writer, row: Row): void {
   const large = largeCells(row);
-  if (large) writeJoined(out, large.each(runsIn).flat());
+  if (large) writeJoined(out, large.each(rangesIn).flat());
   else writeDots(out, dotsOf(row));
 }
 
@@ -34,8 +34,8 @@ export function lastDots(row: Row): Dot[] {
   const large = largeCells(row);
   if (!large) return dotsOf(row);
   return large
-    .each(runsIn)
+    .each(rangesIn)
     .flatMap((parts) =>
-      parts.map(({ actor, runs }) => ({ actor, seq: (runs.at(-2) as number) + (runs.at(-1) as number) - 1 })),
+      parts.map(({ actor, ranges }) => ({ actor, seq: (ranges.at(-2) as number) + (ranges.at(-1) as number) - 1 })),
     );
 }

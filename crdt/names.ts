@@ -4,7 +4,7 @@ import { type CountRange, subtract } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
 import { clientsPartOf } from "./escrow-counter.ts";
 import { countersAmong, hasId, hidingIn } from "./hidden-cells.ts";
-import { shownRangesOf, sumsKeysOf, withOtherCopies } from "./live-counts.ts";
+import { shownRangesOf, sumsKeysOf, withOtherDuplicates } from "./live-counts.ts";
 import { samePath, startsWith } from "./path.ts";
 import { cellsBelow, elementsAt } from "./path-index.ts";
 import { type Cell, idOf, largeCells, type Row } from "./row.ts";
@@ -63,7 +63,8 @@ export function stockKey(share: Cell): string {
   return `${idOf(share)} ${JSON.stringify(share.path)}`;
 }
 
-/** The cells of which the names cover everything. A sum with one unnamed count, or with a copy of one, is not among them.
+/** The cells of which the names cover everything. A sum with one unnamed count, or with a duplicate of one, is not
+ *  among them.
  *  @param cells from a row as readers see it, with all cells of each counter
  *  @param stored the stored row, which knows the duplicates of increments */
 export function namedAmong(cells: readonly Cell[], { ids, ranges }: Names, stored: Row): Cell[] {
@@ -80,11 +81,11 @@ export function namedAmong(cells: readonly Cell[], { ids, ranges }: Names, store
   return named;
 }
 
-/** These ranges, and the other copies of their increments that the stored row knows. */
+/** These ranges, and the other duplicates of their increments that the stored row knows. */
 export function withCopiesIn(stored: Row, ranges: readonly CountRange[]): CountRange[] {
-  return withOtherCopies(
+  return withOtherDuplicates(
     ranges,
-    hidingIn(stored).counters.flatMap(({ copies }) => copies),
+    hidingIn(stored).counters.flatMap(({ duplicates }) => duplicates),
   );
 }
 

@@ -6,15 +6,15 @@ import { compareContent } from "./content.ts";
 import { hasBase } from "./document.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { dotKey } from "./dot.ts";
-import { joinCopies, settleCopies } from "./duplicates.ts";
+import { joinDuplicates, updateDuplicates } from "./duplicates.ts";
 import type { Entry } from "./entry.ts";
 import { addedCells, lastSeq } from "./entry.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
 import { VersionVector } from "./version-vector.ts";
 
-// The merge rules for one partition, by dots and a version vector and without tombstones (docs/internals/data.md, Data). The caller reads
-// the rows and writes them back in the same transaction. test/crdt tests the rules on random schedules. "Copy" in the names of functions
-// means a snapshot of a peer's partition, and V is the vector at which the peer read it.
+// The merge rules for one partition, by dots and a version vector and without tombstones (docs/internals/data.md,
+// Data). The caller reads the rows and writes them back in the same transaction. test/crdt tests the rules on random
+// schedules. A snapshot is a peer's rows of the partition at one vector, which is called V here.
 
 /** The state of a partition besides its rows. */
 export interface PartitionState {
@@ -158,7 +158,7 @@ function applyToRow(p: PartitionState, row: OpenRow, entry: Entry, known: Partit
     const key = dotKey(cell.dot);
     if (!isAwaited(p, row, key)) takeCell(row, key, cell);
   }
-  if (row.copies) settleCopies(row);
+  if (row.copies) updateDuplicates(row);
   foldStubs(known, row);
 }
 
@@ -184,13 +184,6 @@ export function foldStubs(p: PartitionState, row: OpenRow): void {
 export function mayCut(p: PartitionState, entry: Entry, othersAcks: readonly VersionVector[]): boolean {
   const acknowledged = othersAcks.length === 0 || othersAcks.some((ack) => includes(ack, entry));
   return acknowledged && entry.removes.every((dot) => p.vector.covers(dot));
-}
-
-/** May a guest or a removed owner drop the partition? Only when each owner's vector covers the partition's own vector and all that its
- *  leaves hold. */
-export function mayDrop(p: PartitionState, ownersAcks: readonly VersionVector[]): boolean {
-  const held = [p.vector, ...(p.ahead?.values() ?? [])];
-  return ownersAcks.every((ack) => held.every((vector) => ack.reaches(vector)));
 }
 
 // ---- rows from peers
@@ -221,7 +214,7 @@ export function judgeRow(p: PartitionState, local: Row, remote: TravellingRow, r
 export function repairRow(p: PartitionState, row: OpenRow, remote: TravellingRow, removedAbove: RemovedAbove): number {
   const lost = judgeRow(p, row, remote, removedAbove).filter((cell) => p.vector.covers(cell.dot));
   for (const cell of lost) row.cells.set(dotKey(cell.dot), cell);
-  if (lost.length > 0) takeCopies(row, remote, (dot) => p.vector.covers(dot));
+  if (lost.length > 0) takeDuplicates(row, remote, (dot) => p.vector.covers(dot));
   return lost.length;
 }
 
@@ -243,21 +236,21 @@ export function adoptRow(p: PartitionState, row: OpenRow, remote: TravellingRow,
     if (remote.row.stubs.has(key) || (remote.vector.covers(cell.dot) && !remote.row.cells.has(key)))
       row.cells.delete(key);
   for (const cell of take) row.cells.set(dotKey(cell.dot), cell);
-  takeCopies(row, remote, (dot) => p.vector.covers(dot) || remote.vector.covers(dot));
+  takeDuplicates(row, remote, (dot) => p.vector.covers(dot) || remote.vector.covers(dot));
   for (const [key, dot] of remote.row.stubs) row.stubs.set(key, dot);
 }
 
 /** Merges the peer's record of duplicates. Dots that haven't arrived here yet count as neither live nor removed. */
-function takeCopies(row: OpenRow, remote: TravellingRow, isHere: (dot: Dot) => boolean): void {
-  joinCopies(row, remote.row, isHere);
-  if (row.copies) settleCopies(row);
+function takeDuplicates(row: OpenRow, remote: TravellingRow, isHere: (dot: Dot) => boolean): void {
+  joinDuplicates(row, remote.row, isHere);
+  if (row.copies) updateDuplicates(row);
 }
 
 // ---- catch-up and healing
 
 /** Is the snapshot still needed? If the local vector reaches its floor by now, it is discarded, and the log brings the rest. */
-export function wantsCopy(p: PartitionState, floorOfCopy: VersionVector): boolean {
-  return !p.vector.reaches(floorOfCopy);
+export function wantsCopy(p: PartitionState, floorOfSnapshot: VersionVector): boolean {
+  return !p.vector.reaches(floorOfSnapshot);
 }
 
 /** Finishes a snapshot, after all its rows (and all local rows that it doesn't have) were adopted in all leaves. The floor rises only

@@ -1,6 +1,6 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import { Reader } from "../src/core/kernel/bytes.ts";
-import { WITH_COPIES } from "./codec.ts";
+import { WITH_DUPLICATES } from "./codec.ts";
 import { PLAIN_REGISTER } from "./content.ts";
 import { skipStamp } from "./hlc.ts";
 
@@ -19,7 +19,7 @@ export interface PlainValue {
 export function plainValues(row: Uint8Array): readonly PlainValue[] | null {
   const input = new Reader(row);
   const version = input.u8();
-  if (version === WITH_COPIES) return null;
+  if (version === WITH_DUPLICATES) return null;
   if (version !== 1) throw new InputError("bad-encoding", "unknown version of a row");
   for (let actors = input.count(2); actors > 0; actors--) input.pass();
   for (let stamps = input.count(5); stamps > 0; stamps--) skipStamp(input);

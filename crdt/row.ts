@@ -10,8 +10,8 @@ import type { Stamp } from "./hlc.ts";
 import type { TombstoneContent } from "./tombstone.ts";
 import { idOfDot, idOfText, type ValueId } from "./value-id.ts";
 
-// The state of one key. Its causal context is the partition's version vector, so most removals need no tombstone. A row also records
-// which of its values are copies from one request; duplicates.ts has the rules for those.
+// The state of one key. Its causal context is the partition's version vector, so most removals need no tombstone. A row
+// also records which of its values are duplicates, which one request wrote at several nodes (duplicates.ts).
 
 /** One live value: its dot, its path in the row, its content and its writer. */
 export interface Cell {
@@ -65,23 +65,24 @@ export interface Copies {
   /** Sorted by their first dots. */
   readonly values: readonly CopiedValue[];
   /** Sorted by their paths, then by their first stretches. */
-  readonly counts: readonly CopiedCount[];
+  readonly counts: readonly DuplicatedCount[];
   /** Changes of counters with bounds. Absent if there are none. */
-  readonly changes?: readonly CopiedChange[];
+  readonly changes?: readonly DuplicatedChange[];
 }
 
 /** A register's value, an element of a set or a flag that several nodes wrote for one request. */
 export interface CopiedValue {
-  /** The dots of its live copies, in order. */
+  /** The dots of its live duplicates, in order. */
   readonly dots: readonly Dot[];
-  /** True if the value is superseded: another copy was removed or replaced. The value is then hidden, unless `stands` is true. */
+  /** True if the value is superseded: another duplicate was removed or replaced. The value is then hidden, unless
+   *  `stands` is true. */
   readonly isOver: boolean;
   /** True if the superseded value stays visible: two requests replaced each other, each on a different node, and nobody removed both. */
   readonly stands: boolean;
 }
 
 /** An increment that several nodes counted for one request. */
-export interface CopiedCount extends Sums {
+export interface DuplicatedCount extends Sums {
   readonly path: readonly string[];
   /** The sums of each run right after it had counted the request. They are in order, and there are at least two. */
   readonly stretches: readonly SeenSums[];
@@ -94,7 +95,7 @@ export interface ShareChange extends Amounts {
 }
 
 /** What one request changed in one counter: a list for each node that accepted the request, so at least two. Sorted by first share. */
-export type CopiedChange = readonly (readonly ShareChange[])[];
+export type DuplicatedChange = readonly (readonly ShareChange[])[];
 
 export const EMPTY_ROW: Row = { cells: new Map(), stubs: new Map() };
 
@@ -126,7 +127,7 @@ export function findCells(row: Pick<Row, "cells">, ...kinds: readonly Content["k
   return (near ?? [...row.cells.values()]).filter(({ content }) => kinds.includes(content.kind));
 }
 
-/** Returns the row with only the cells that stay, and without its record of copies. */
+/** Returns the row with only the cells that stay, and without its record of duplicates. */
 export function filterRow(row: Row, stays: (cell: Cell) => boolean): Row {
   const { cells, stubs } = row;
   const large = largeCells(row);

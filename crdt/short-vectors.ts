@@ -5,8 +5,47 @@ import type { ActorIndex } from "./actor-index.ts";
 import { VECTOR_DIGEST_BYTES } from "./vector-digest.ts";
 import { VersionVector } from "./version-vector.ts";
 
-// The short form of version vectors, whose size doesn't depend on the cluster's age. It lists the last runs of each owner and leaves out
-// the earlier ones, which the receiver fills in from a vector that it has. A digest of the whole vector proves that the result is exact.
+// Short vectors: how nodes exchange version vectors in a size that doesn't depend on the cluster's age.
+//
+// A version vector says, for each run (a node's process from start to stop), the seq up to which that run's log entries
+// were applied. It keeps each run for ever, so it grows with each restart. But old runs rarely change, and nodes nearly
+// always agree on them. So the *short form* leaves them out, and the receiver fills them in from a vector of its own.
+//
+// The sender divides the runs into groups: one for each owner (a node that stores the data), and one for all other
+// writers together. Of each group it *lists* the two runs that began last, with their seqs, and any run that began in
+// the same millisecond as the earlier of the two. If the group has still earlier runs, they are left out, and the
+// group's *cutoff* is the start of its earliest listed run. Otherwise the cutoff is 0. The sender adds a digest of the
+// whole vector. Several vectors in one message share the cutoffs and the list, which are chosen from the runs that any
+// of them has; each vector has its own seqs and digest.
+//
+// The receiver expands a vector from a *base*, which is usually its own vector of that partition:
+//
+// 1. It keeps the base's runs that began before their group's cutoff, and drops all others.
+// 2. It adds the listed runs with the sender's seqs, whether these are higher or lower than its own.
+// 3. If the result has the sender's digest, it is the sender's vector. Otherwise the receiver tries its next base, and
+//    at last the listed runs alone. If nothing matches, `expand` returns null.
+//
+// For example, the owners are A and B. A's runs A1, A2 and A3 began at the times 10, 20 and 30, and B's runs B1 and B2
+// at 15 and 40. The sender has {A1: 7, A2: 4, A3: 9, B1: 5}. It lists {A2: 4, A3: 9, B1: 5}, with the cutoff 20 for A,
+// and 0 for B and for the other writers.
+//
+//   the receiver's base             it keeps    result
+//   {A1: 7, A2: 3, B1: 6, B2: 1}    A1: 7       the sender's vector: differences from the cutoffs on don't matter
+//   {A1: 6, A2: 4, A3: 9, B1: 5}    A1: 6       null: the receiver is behind in a run that was left out
+//   {A1: 8, A2: 4, A3: 9, B1: 5}    A1: 8       null: being ahead in such a run fails too
+//   {}                              nothing     null: a new node doesn't know A1
+//
+// After null, the receiver fetches the sender's runs in one more exchange, and keeps them as a further base. A caller
+// that needs only a lower bound takes the listed runs instead (`listedOf`). If the sender knows the receiver's base, it
+// also lists each run before the cutoffs in which the two differ, with the seq 0 if only the base has it. The cutoffs
+// stay the same, and the expansion succeeds.
+//
+// Invariant: an expansion gives exactly the sender's vector or fails, barring a collision of the 64-bit digest. So a
+// late entry of an old run costs a request, but is never overlooked. Expanding doesn't change the receiver's own
+// vector.
+//
+// actor-index.ts orders the runs, and vector-digest.ts computes the digest. src/replica/sync/vector-exchange.ts chooses
+// the bases and fetches runs. The form for disks is in packed-vectors.ts.
 
 /** The current run of an owner, and the run before it, whose last entries may still be in flight. */
 const LISTED_RUNS = 2;

@@ -6,12 +6,51 @@ import type { Dot } from "./dot.ts";
 import { readAmount, writeAmount } from "./escrow-share.ts";
 import type { IdRange, ValueId } from "./value-id.ts";
 
-// Tombstones and their encoding. Most removals name dots and leave nothing behind. Two kinds of removal leave a tombstone:
+// Tombstones: how a removal reaches values whose dots it can't list.
 //
-// - The removal of a counter. Another node may concurrently continue one of its sums or shares under a new dot.
-// - The removal of a value by its id, at a node that doesn't have the value. The value may still arrive.
+// A dot, such as A:1, identifies one stored value. Most removals list the dots that their writer saw, and leave nothing
+// behind. But an increment replaces its writer's sum by a new sum under a new dot, so a concurrent increment would
+// bring deleted counts back. And a client may remove a value by its id, a number that doesn't depend on the dot, at a
+// node that doesn't have the value yet.
 //
-// A tombstone is a cell that no reader sees. It hides the values that it names, at its path and below (hidden-cells.ts).
+// These removals leave a *tombstone*: a cell that replicates like a value, but that no reader sees. It hides what it
+// names, at its path and below, whether that arrives before or after the tombstone. It hides nothing else.
+//
+// 1. A counter has a sum of increments and a sum of decrements for each run (a node's process from start to stop). Both
+//    only grow, so each count is a range in its sum: adding 2 to a sum of 3 is the range from 3 to 5. The tombstone of
+//    a deleted counter names the ranges that the delete saw, and all other counts stay. The deleting run's own sums
+//    need no tombstone: only that run could continue them, and it begins new sums instead.
+// 2. A counter with bounds is deleted whole. The tombstone names the id that all its shares (the nodes' parts of it)
+//    have, so concurrent changes are lost with it, and are reported. A counter that is created later has a new id.
+// 3. The removal of an absent value leaves a tombstone with its id, unless the node knows that the value was removed
+//    already. A value from another write has another id and stays, even if it is equal.
+//
+// A row with only tombstones and hidden cells is an absent record. For example, A has added 5 to a counter and B has
+// added 3. Both show 8, and then can't reach each other:
+//
+//   A deletes the counter    removes A:1 and B:1, adds a tombstone for B's range from 0 to 3    A shows nothing
+//   B adds 2                 removes B:1, adds B:2 with the sum 5                               B shows 10
+//   after the sync           B:2 is live, and the tombstone cancels 3 of its 5                  both show 2
+//
+// Without B's increment, the record would be absent. If B too had deleted the counter before it added 2, the result
+// would still be 2: a count that two tombstones name is cancelled once. If the counter had bounds, the record would be
+// absent, whatever B had added or taken.
+//
+// A tombstone is collected in two rounds. First, all owners (the nodes that store the record) have it, and the
+// collecting node has all that they wrote before. That node then removes the hidden cells. Second, all owners have
+// those removals, and the node removes the tombstone. So nothing is collected while an owner is unreachable. A
+// tombstone also stays while it cancels a part of a live sum, as in the example. One that an offline device's edit
+// leaves by rule 3 is *lasting*: it stays for at least 30 days. A row keeps at most 128 ordinary tombstones that hide
+// nothing, and drops those of middle age. Its lasting ones name at most 1,024 ids and ranges; a removal beyond that is
+// refused.
+//
+// Invariant (I4): what a removal has named stays hidden until an undo restores it, in whatever order the entries
+// arrive, and what it hasn't seen stays. The one exception is rule 2. Collecting a tombstone doesn't change what
+// readers see.
+//
+// This file has the content and its encoding. exact-removal.ts writes tombstones, hidden-cells.ts and live-counts.ts
+// apply them, taken-stock.ts finds what rule 2 took, and src/replica/gc/tombstone-gc.ts collects them. A fold intent is
+// stored as a tombstone too, but hides nothing (fold.ts).
 
 export interface TombstoneContent {
   readonly kind: "tombstone";
@@ -24,8 +63,9 @@ export interface TombstoneContent {
   readonly isLasting: boolean;
   /** Present if `ids` names one counter with bounds. */
   readonly stock?: RemovedStock;
-  /** Present if this cell is a seal. It hides nothing, and announces this fold of the counter at its path (fold-plan.ts). */
-  readonly seal?: SeenSums;
+  /** Present if this cell is a fold intent. It hides nothing, and announces this fold of the counter at its path
+   *  (fold.ts). */
+  readonly intent?: SeenSums;
 }
 
 /** What the remover knew of a counter with bounds. It serves to report the concurrent changes that the removal has taken with it. */
@@ -47,22 +87,22 @@ export const EMPTY_TOMBSTONE: TombstoneContent = {
   isLasting: false,
 };
 
-export function namesSomething({ ids, ranges, seal }: TombstoneContent): boolean {
-  return ids.length + ranges.length > 0 || seal !== undefined;
+export function namesSomething({ ids, ranges, intent }: TombstoneContent): boolean {
+  return ids.length + ranges.length > 0 || intent !== undefined;
 }
 
 const LASTING = 1;
 const WITH_STOCK = 2;
-const WITH_SEAL = 4;
+const WITH_INTENT = 4;
 
 export function writeTombstone(out: Writer, content: TombstoneContent): void {
-  const { ids, elements, ranges, isLasting, stock, seal } = content;
-  out.u8((isLasting ? LASTING : 0) | (stock ? WITH_STOCK : 0) | (seal ? WITH_SEAL : 0)).uint(ids.length);
+  const { ids, elements, ranges, isLasting, stock, intent } = content;
+  out.u8((isLasting ? LASTING : 0) | (stock ? WITH_STOCK : 0) | (intent ? WITH_INTENT : 0)).uint(ids.length);
   for (const [first, last] of ids) out.uint(first).uint(last - first);
   out.uint(elements.length);
   for (const element of elements) out.uint(element);
   writeRanges(out, ranges);
-  if (seal) out.text(seal.actor).uint(seal.base).bigUint(seal.plus).bigUint(seal.minus);
+  if (intent) out.text(intent.actor).uint(intent.base).bigUint(intent.plus).bigUint(intent.minus);
   if (!stock) return;
   writeAmount(out, stock.value);
   out.uint(stock.shares.length);
@@ -72,7 +112,7 @@ export function writeTombstone(out: Writer, content: TombstoneContent): void {
 
 export function readTombstone(input: Reader): TombstoneContent {
   const flags = input.u8();
-  if (flags > LASTING + WITH_STOCK + WITH_SEAL) throw malformed();
+  if (flags > LASTING + WITH_STOCK + WITH_INTENT) throw malformed();
   const ids = Array.from({ length: input.count(2) }, (): IdRange => {
     const first = input.uint();
     const last = first + input.uint();
@@ -87,12 +127,12 @@ export function readTombstone(input: Reader): TombstoneContent {
     elements,
     ranges,
     isLasting,
-    ...(flags & WITH_SEAL && { seal: readSeal(input) }),
+    ...(flags & WITH_INTENT && { intent: readIntent(input) }),
     ...(flags & WITH_STOCK && { stock: readStock(input) }),
   };
 }
 
-function readSeal(input: Reader): SeenSums {
+function readIntent(input: Reader): SeenSums {
   return { actor: parseActorId(input.text()), base: input.uint(), plus: input.bigUint(), minus: input.bigUint() };
 }
 

@@ -3,7 +3,7 @@ import type { Dot } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import type { Cell, Row } from "./row.ts";
-import { type End, endCell, type Life, lifeOf, type Mark, markCells, phaseAt } from "./ttl.ts";
+import { type End, type ExpiredSet, endCell, type Life, lifeOf, markCells, phaseAt } from "./ttl.ts";
 import type { BackOp, Op, Seen } from "./write.ts";
 import { planWrite } from "./write.ts";
 
@@ -92,12 +92,12 @@ export function planRecord(
   const covering = known === "blind" || !lifetime ? known : [...known, ...sumsToExtend(lifetime, values, ttl)];
   const end = nextEnd({ life: lifetime, nowMs: ttl.nowMs, left, adds, seen: covering, begins }, ttl);
   const added: Add[] = end ? [endCell(end.atMs, end.covers, adds.length)] : [];
-  const marks = lifetime?.marks ?? [];
-  const isMarked = waiting.every((dot) => marks.some(({ has }) => has(dot)));
-  const addsMark = waiting.length > 0 && adds.length + added.length > 0 && (end !== null || !isMarked);
-  if (addsMark) added.push(...markCells(waiting, left, expired.sureMs));
+  const expiredSets = lifetime?.expiredSets ?? [];
+  const isInExpiredSet = waiting.every((dot) => expiredSets.some(({ has }) => has(dot)));
+  const addsExpiredSet = waiting.length > 0 && adds.length + added.length > 0 && (end !== null || !isInExpiredSet);
+  if (addsExpiredSet) added.push(...markCells(waiting, left, expired.sureMs));
   const gone = [...expired.gone];
-  if (lifetime) gone.push(...endsToRemove(lifetime, { left, covers: end?.covers ?? [], waiting, marksAnew: addsMark }));
+  if (lifetime) gone.push(...endsToRemove(lifetime, { left, covers: end?.covers ?? [], waiting, addsExpiredSet }));
   if (added.length + gone.length === 0) return { adds, removes };
   const isEdit = adds.some(({ content }) => content.kind === "document");
   if (isEdit) return { adds, removes, apart: { adds: added, removes: distinct(gone) } };
@@ -175,8 +175,8 @@ function roughSize({ content }: Cell): number {
   return content.kind === "element" ? 64 + content.element.length : 128;
 }
 
-function endDots({ ends, marks }: Life): Dot[] {
-  return [...ends.map(({ dot }) => dot), ...marks.flatMap(({ dots }) => dots)];
+function endDots({ ends, expiredSets }: Life): Dot[] {
+  return [...ends.map(({ dot }) => dot), ...expiredSets.flatMap(({ dots }) => dots)];
 }
 
 function without(dots: readonly Dot[], hidden: readonly Dot[]): readonly Dot[] {
@@ -191,20 +191,21 @@ interface After {
   /** The values for which this write sets an expiry. */
   readonly covers: readonly Dot[];
   readonly waiting: readonly Dot[];
-  readonly marksAnew: boolean;
+  readonly addsExpiredSet: boolean;
 }
 
-/** The expiries that no longer apply to any value, with their marks. */
-function endsToRemove({ ends, marks }: Life, { left, covers, waiting, marksAnew: addsMark }: After): Dot[] {
+/** The expiries that no longer apply to any value, with their expired sets. */
+function endsToRemove({ ends, expiredSets }: Life, { left, covers, waiting, addsExpiredSet }: After): Dot[] {
   const covered = new Set(covers);
   const others = left.filter((dot) => !covered.has(dot));
   const isNeeded = ({ atMs, covers: holdsFor }: End): boolean =>
     waiting.some(holdsFor) || others.some(atMs === Number.POSITIVE_INFINITY ? () => true : holdsFor);
-  const needed = new Set<Mark | undefined>(ends.filter(isNeeded).map(({ mark }) => mark));
-  const isOld = (mark: Mark): boolean => !waiting.some(mark.has) || (addsMark && !needed.has(mark));
+  const needed = new Set<ExpiredSet | undefined>(ends.filter(isNeeded).map(({ expiredSet }) => expiredSet));
+  const isOld = (expiredSet: ExpiredSet): boolean =>
+    !waiting.some(expiredSet.has) || (addsExpiredSet && !needed.has(expiredSet));
   return [
     ...ends.filter((end) => !isNeeded(end)).map(({ dot }) => dot),
-    ...marks.filter(isOld).flatMap(({ dots }) => dots),
+    ...expiredSets.filter(isOld).flatMap(({ dots }) => dots),
   ];
 }
 
@@ -253,7 +254,7 @@ function nextEnd(
 function endOfAll(lifetime: Life | null, nowMs: number): number | null {
   if (!lifetime) return null;
   const { row, untilMs } = phaseAt(lifetime, nowMs);
-  if (lifetime.marks.length === 0 && lifetime.ends.length === 1)
+  if (lifetime.expiredSets.length === 0 && lifetime.ends.length === 1)
     return Number.isFinite(untilMs) && lifetime.lasting.cells.size === 0 ? untilMs : null;
   const { cells } = row;
   let lastMs = Number.NEGATIVE_INFINITY;

@@ -8,16 +8,18 @@ import { MAX_DEPTH } from "./path.ts";
 import type { Cell, CopiedValue, Row } from "./row.ts";
 import { filterRow, hasKind } from "./row.ts";
 
-// TTLs as a CRDT. A record's expiry ("end" in identifiers) is a cell of its row like any other: one dot, which a later write replaces. It
-// is a delayed removal, and covers only the values that its writer had seen or wrote, so concurrent values stay. If there are concurrent
-// expiries, the latest applies to all values that any of them covers. Operations need that: an increment or an edit replaces the dot that a
-// concurrent write has extended, and carries its content on. A register at the key itself doesn't depend on its siblings, so it expires
-// with the latest of the expiries that cover it.
+// TTLs as a CRDT. A record's expiry ("end" in identifiers) is a cell of its row like any other: one dot, which a later
+// write replaces. It is a delayed removal, and covers only the values that its writer had seen or wrote, so concurrent
+// values stay. If there are concurrent expiries, the latest applies to all values that any of them covers. Operations
+// need that: an increment or an edit replaces the dot that a concurrent write has extended, and carries its content on.
+// A register at the key itself doesn't depend on its siblings, so it expires with the latest of the expiries that cover
+// it.
 //
-// An expired record may be written again before its old values can be removed. The old values then stay, hidden by their own expiry, and
-// the write marks them. An expiry doesn't apply to the values in the mark right after it. Nor does it extend old values because another
-// expiry covers them together with new values: old and new values each expire at their own time. A mark is stored as an expiry with a path.
-// Members that don't know marks read it as a past expiry, and show the old values for as long as the new values.
+// An expired record may be written again before its old values can be removed. The old values then stay, hidden by
+// their own expiry, and the write puts them in an expired set. An expiry doesn't apply to the values in the expired set
+// right after it. Nor does it extend old values because another expiry covers them together with new values: old and
+// new values each expire at their own time. An expired set is stored as an expiry with a path. Members that don't know
+// expired sets read it as a past expiry, and show the old values for as long as the new values.
 
 /** The lifetime of a row that has an expiry. Code that shows, counts or plans values uses one of these rows, which contain no expiries. */
 export interface Life {
@@ -31,7 +33,7 @@ export interface Life {
   /** When a value expires; Infinity means never. */
   readonly untilMs: (dot: Dot) => number;
   readonly ends: readonly End[];
-  readonly marks: readonly Mark[];
+  readonly expiredSets: readonly ExpiredSet[];
 }
 
 export interface Phase {
@@ -44,14 +46,14 @@ export interface End {
   readonly dot: Dot;
   /** Milliseconds of wall-clock time. Infinity: the values never expire, even if a concurrent write sets an expiry. */
   readonly atMs: number;
-  readonly mark: Mark | undefined;
+  readonly expiredSet: ExpiredSet | undefined;
   readonly covers: (dot: Dot) => boolean;
 }
 
 /** The values that had already expired when a write added new values. */
-export interface Mark {
+export interface ExpiredSet {
   readonly dots: readonly Dot[];
-  /** When the mark was written, the time was certainly this or later. */
+  /** When the set was written, the time was certainly this or later. */
   readonly sureMs: number;
   readonly has: (dot: Dot) => boolean;
 }
@@ -62,8 +64,9 @@ function isEnd(cell: Cell | undefined): cell is EndCell {
   return cell?.content.kind === "expiry";
 }
 
-/** Nearly all rows have no expiry, and most of the others have no mark. This scan is cheap compared with other work on a row. */
-function hasMark(row: Row): boolean {
+/** Nearly all rows have no expiry, and most of the others have no expired set. This scan is cheap compared with other
+ *  work on a row. */
+function hasExpiredSet(row: Row): boolean {
   for (const cell of row.cells.values()) if (isEnd(cell) && cell.path.length > 0) return true;
   return false;
 }
@@ -86,12 +89,12 @@ function endsInParts(row: Row): boolean {
 /** Returns null if no value in the row has an expiry. */
 export function lifeOf(row: Row): Life | null {
   if (!hasKind(row, "expiry")) return null;
-  const { ends, marks } = endsIn(row);
+  const { ends, expiredSets } = endsIn(row);
   const values = filterRow(row, (cell) => !isEnd(cell) && cell.content.kind !== "tombstone");
   const lastMs = ends.length === 0 ? NEVER : Math.max(...ends.map(({ atMs }) => atMs));
   const lasting = filterRow(values, ({ dot }) => !ends.some(({ covers }) => covers(dot)));
-  const all = { values, endMs: lastMs === NEVER ? null : lastMs, lasting, ends, marks };
-  if (marks.length > 0 || (ends.length > 1 && endsInParts(row)))
+  const all = { values, endMs: lastMs === NEVER ? null : lastMs, lasting, ends, expiredSets };
+  if (expiredSets.length > 0 || (ends.length > 1 && endsInParts(row)))
     return { ...all, ...timesOf(values, ends, row.copies?.values) };
   const untilMs = (dot: Dot): number => (ends.some(({ covers }) => covers(dot)) ? lastMs : NEVER);
   if (lastMs === NEVER || lasting.cells.size === values.cells.size)
@@ -111,18 +114,18 @@ export function phaseAt({ phases, values }: Life, nowMs: number): Phase {
 const NO_ENDS: readonly number[] = [];
 const NEVER = Number.POSITIVE_INFINITY;
 
-/** The times at which something in the row expires, earliest first. These include expiries and marks that no longer apply to any value,
- *  which concurrent writes leave behind. */
+/** The times at which something in the row expires, earliest first. These include expiries and expired sets that no
+ *  longer apply to any value, which concurrent writes leave behind. */
 export function endsOf(row: Row): readonly number[] {
   if (!hasKind(row, "expiry")) return NO_ENDS;
   if (!endsInParts(row)) return lastEndOf(row);
   const lifetime = lifeOf(row);
   if (!lifetime) return NO_ENDS;
-  const { values, phases, ends, marks } = lifetime;
+  const { values, phases, ends, expiredSets } = lifetime;
   const dots = [...values.cells.values()].map(({ dot }) => dot);
   const idle = [
     ...ends.filter(({ covers }) => !dots.some(covers)).map(({ atMs }) => atMs),
-    ...marks.filter((mark) => !dots.some(mark.has)).map(({ sureMs }) => sureMs),
+    ...expiredSets.filter((expiredSet) => !dots.some(expiredSet.has)).map(({ sureMs }) => sureMs),
   ];
   const times = new Set([...phases.map(({ untilMs }) => untilMs), ...idle].filter(Number.isFinite));
   return [...times].sort((a, b) => a - b);
@@ -147,20 +150,24 @@ export function firstEndOf(row: Row): number | null {
  *  result is the same on all nodes. */
 export function valuesOf(row: Row): Row {
   if (!hasKind(row, "expiry")) return row;
-  if (!hasMark(row)) return filterRow(row, (cell) => !isEnd(cell));
+  if (!hasExpiredSet(row)) return filterRow(row, (cell) => !isEnd(cell));
   const lifetime = lifeOf(row);
   if (!lifetime) return row;
-  const { values, marks, untilMs } = lifetime;
-  return filterRow(values, ({ dot }) => !marks.some((mark) => mark.has(dot) && untilMs(dot) <= mark.sureMs));
+  const { values, expiredSets, untilMs } = lifetime;
+  return filterRow(
+    values,
+    ({ dot }) => !expiredSets.some((expiredSet) => expiredSet.has(dot) && untilMs(dot) <= expiredSet.sureMs),
+  );
 }
 
-function endsIn({ cells }: Row): Pick<Life, "ends" | "marks"> {
-  const marks = new Map<DotKey, Mark>();
-  for (const [key, cell] of cells) if (isEnd(cell) && cell.path.length === 1) marks.set(key, markFrom(cells, cell));
+function endsIn({ cells }: Row): Pick<Life, "ends" | "expiredSets"> {
+  const expiredSets = new Map<DotKey, ExpiredSet>();
+  for (const [key, cell] of cells)
+    if (isEnd(cell) && cell.path.length === 1) expiredSets.set(key, expiredSetFrom(cells, cell));
   const ends: End[] = [];
   for (const cell of cells.values())
-    if (isEnd(cell) && cell.path.length === 0) ends.push(endFrom(cell, marks.get(dotKey(after(cell.dot)))));
-  return { ends, marks: [...marks.values()] };
+    if (isEnd(cell) && cell.path.length === 0) ends.push(endFrom(cell, expiredSets.get(dotKey(after(cell.dot)))));
+  return { ends, expiredSets: [...expiredSets.values()] };
 }
 
 function after({ actor, seq }: Dot): Dot {
@@ -168,11 +175,11 @@ function after({ actor, seq }: Dot): Dot {
 }
 
 /** A writer that had seen a dot had also seen all earlier dots of the same actor that are live or still to be removed. */
-function endFrom({ dot, content }: EndCell, mark: Mark | undefined): End {
+function endFrom({ dot, content }: EndCell, expiredSet: ExpiredSet | undefined): End {
   const seen = coverOf(content);
   const isOwn = ({ actor, seq }: Dot): boolean => dot.actor === actor && seq < dot.seq && seq >= dot.seq - content.own;
-  const covers = (value: Dot): boolean => (seen(value) || isOwn(value)) && !mark?.has(value);
-  return { dot, atMs: content.atMs ?? Number.POSITIVE_INFINITY, mark, covers };
+  const covers = (value: Dot): boolean => (seen(value) || isOwn(value)) && !expiredSet?.has(value);
+  return { dot, atMs: content.atMs ?? Number.POSITIVE_INFINITY, expiredSet, covers };
 }
 
 function coverOf({ seen }: Pick<ExpiryContent, "seen">): (dot: Dot) => boolean {
@@ -180,23 +187,24 @@ function coverOf({ seen }: Pick<ExpiryContent, "seen">): (dot: Dot) => boolean {
   return ({ actor, seq }) => (upTo.get(actor) ?? 0) >= seq;
 }
 
-/** Builds one mark from the consecutive cells that store it. */
-function markFrom(cells: Row["cells"], first: EndCell): Mark {
+/** Builds one expired set from the consecutive cells that store it. */
+function expiredSetFrom(cells: Row["cells"], first: EndCell): ExpiredSet {
   const parts: EndCell[] = [];
   for (let next: Cell | undefined = first; isEnd(next) && next.path.length === parts.length + 1; ) {
     parts.push(next);
     next = cells.get(dotKey(after(next.dot)));
   }
   const covers = parts.map(({ content }) => coverOf(content));
-  const isMarked = (dot: Dot): boolean => covers.filter((isIn) => isIn(dot)).length % 2 === 1;
-  return { dots: parts.map(({ dot }) => dot), sureMs: first.content.atMs ?? 0, has: isMarked };
+  const isInExpiredSet = (dot: Dot): boolean => covers.filter((isIn) => isIn(dot)).length % 2 === 1;
+  return { dots: parts.map(({ dot }) => dot), sureMs: first.content.atMs ?? 0, has: isInExpiredSet };
 }
 
-/** When each value expires. Two expiries are combined, unless the writer of one had marked values as expired that the other covers. */
+/** When each value expires. Two expiries are combined, unless the writer of one had put values that the other covers in
+ *  its expired set. */
 function timesOf(
   values: Row,
   ends: readonly End[],
-  copied: readonly CopiedValue[] = [],
+  duplicated: readonly CopiedValue[] = [],
 ): Pick<Life, "untilMs" | "phases"> {
   const covering = new Map<DotKey, readonly End[]>();
   const apart = new Map(ends.map((end) => [end, new Set<End>()]));
@@ -204,7 +212,7 @@ function timesOf(
     const by = ends.filter(({ covers }) => covers(dot));
     if (by.length > 0) covering.set(key, by);
     for (const end of ends)
-      if (end.mark?.has(dot))
+      if (end.expiredSet?.has(dot))
         for (const other of by) {
           apart.get(end)?.add(other);
           apart.get(other)?.add(end);
@@ -218,8 +226,8 @@ function timesOf(
     const isAlone = endsByItself(values.cells.get(key) as Cell);
     until.set(key, Math.max(...by.map((end) => (isAlone ? end.atMs : (latest.get(end) ?? end.atMs)))));
   }
-  // The removal of one copy would apply to all copies (I14), so the copies of a value expire together.
-  for (const { dots } of copied) {
+  // The removal of one duplicate would apply to all (I14), so the duplicates of a value expire together.
+  for (const { dots } of duplicated) {
     const keys = dots.map(dotKey).filter((key) => until.has(key));
     const lastMs = Math.max(...keys.map((key) => until.get(key) as number));
     for (const key of keys) until.set(key, lastMs);
@@ -245,9 +253,9 @@ function seenOf(dots: readonly Dot[]): ExpiryContent["seen"] {
   return [...seen].map(([actor, seq]) => ({ actor, seq })).sort(compareSeen);
 }
 
-/** Marks the expired values, but not the values that stay. An expiry covers all earlier dots of an actor. So if an actor wrote both kinds
- *  alternately, each cell after the first takes some dots out of the mark again, or puts them back. Dots that the last cell can't express
- *  are in no mark. */
+/** The cells of an expired set that has the expired values, but not the values that stay. An expiry covers all earlier
+ *  dots of an actor. So if an actor wrote both kinds alternately, each cell after the first takes some dots out of the
+ *  expired set again, or puts them back. Dots that the last cell can't express are in no expired set. */
 export function markCells(expired: readonly Dot[], kept: readonly Dot[], sureMs: number): Add[] {
   const sorted = [...expired.map((dot) => ({ dot, isOver: true })), ...kept.map((dot) => ({ dot, isOver: false }))];
   sorted.sort((a, b) => b.dot.seq - a.dot.seq);

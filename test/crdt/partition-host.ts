@@ -22,7 +22,6 @@ import {
   isEmptyRow,
   lastSeq,
   mayCut,
-  mayDrop,
   mayHeal,
   openRow,
   readSum,
@@ -191,8 +190,10 @@ export class PartitionHost {
     return mayCut(this.state, entry, this.#acksOf(owners.filter((id) => id !== self)));
   }
 
+  /** A guest or a removed owner may drop the partition once each owner has all that it holds. */
   mayDrop(owners: readonly number[]): boolean {
-    return mayDrop(this.state, this.#acksOf(owners));
+    const held = [this.state.vector, ...(this.state.ahead?.values() ?? [])];
+    return this.#acksOf(owners).every((ack) => held.every((vector) => ack.reaches(vector)));
   }
 
   /** From its old end: at most `count` entries; what is held back holds back its actor's later ones. Beside sound rows
