@@ -6,15 +6,15 @@ import { compareContent } from "./content.ts";
 import { hasBase } from "./document.ts";
 import type { Dot, DotKey } from "./dot.ts";
 import { dotKey } from "./dot.ts";
-import { joinCopies, settleCopies } from "./duplicates.ts";
+import { joinDuplicates, updateDuplicates } from "./duplicates.ts";
 import type { Entry } from "./entry.ts";
 import { addedCells, lastSeq } from "./entry.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
-import { CLOSED, VersionVector } from "./version-vector.ts";
+import { VersionVector } from "./version-vector.ts";
 
-// The merge rules for one partition, by dots and a version vector and without tombstones (docs/internals/data.md, Data). The caller reads
-// the rows and writes them back in the same transaction. test/crdt tests the rules on random schedules. "Copy" in the names of functions
-// means a snapshot of a peer's partition, and V is the vector at which the peer read it.
+// The merge rules for one partition, by dots and a version vector and without tombstones (docs/internals/data.md,
+// Data). The caller reads the rows and writes them back in the same transaction. test/crdt tests the rules on random
+// schedules. A snapshot is a peer's rows of the partition at one vector, which is called V here.
 
 /** The state of a partition besides its rows. */
 export interface PartitionState {
@@ -26,16 +26,9 @@ export interface PartitionState {
   readonly awaited: Map<DotKey, Dot>;
   /** Entries that wait for earlier ones. They are in memory only, are never acknowledged, and take at most MAX_EARLY places. */
   readonly early: Entry[];
-  /** Verdicts on actors whose run has ended permanently. Copies of the state share this map, so it is replaced and never changed. */
-  closed: ReadonlyMap<ActorId, Verdict>;
   /** Set while a snapshot is adopted leaf by leaf: the vector that each finished leaf covers, before the partition's vector does. The rules
    *  see the rows of such a leaf through `stateOfLeaf`. */
   ahead?: ReadonlyMap<number, VersionVector>;
-}
-
-export interface Verdict {
-  readonly upTo: number;
-  readonly later: readonly Entry[];
 }
 
 /** The capacity of the buffer for early entries, in places. A higher limit absorbs a longer reordering. A lower limit saves memory, but
@@ -46,7 +39,7 @@ export const MAX_EARLY = 1024;
 export const MAX_EARLY_REMOVES = 256;
 
 export function emptyPartition(): PartitionState {
-  return { vector: new VersionVector(), floor: new VersionVector(), awaited: new Map(), early: [], closed: new Map() };
+  return { vector: new VersionVector(), floor: new VersionVector(), awaited: new Map(), early: [] };
 }
 
 export function copyPartition(p: PartitionState): PartitionState {
@@ -55,7 +48,6 @@ export function copyPartition(p: PartitionState): PartitionState {
     floor: p.floor.copy(),
     awaited: copyMap(p.awaited),
     early: [...p.early],
-    closed: p.closed,
   };
   if (p.ahead) copy.ahead = p.ahead;
   return copy;
@@ -127,15 +119,8 @@ export function firstMissing(p: PartitionState, actor: ActorId): number {
   return next;
 }
 
-/** Returns an entry that is ready: a buffered entry whose gap is filled, or an entry that the verdict on a closed actor lets through. */
+/** Takes a buffered entry whose gap is filled out of the buffer. Null if there is none. */
 export function takeReady(p: PartitionState): Entry | null {
-  for (const [actor, { upTo, later }] of p.closed) {
-    const have = p.vector.seq(actor);
-    if (have < upTo || have === CLOSED) continue;
-    const next = later.find((entry) => !includes(p.vector, entry));
-    if (next) return next;
-    p.vector.rise(actor, CLOSED);
-  }
   dropBuffered(p, (entry) => includes(p.vector, entry));
   const next = p.early.find((entry) => isNext(p, entry));
   if (next) dropBuffered(p, (entry) => entry === next);
@@ -147,8 +132,8 @@ function dropBuffered(p: PartitionState, isGone: (entry: Entry) => boolean): voi
   p.early.splice(0, p.early.length, ...kept);
 }
 
-/** Applies the next entry of an actor. For a closed actor, it may be an entry after a gap that nobody can fill. `row` is the row at the
- *  entry's key. `leaf` matters only while a snapshot is adopted (`ahead`). */
+/** Applies the next entry of an actor. `row` is the row at the entry's key. `leaf` matters only while a snapshot is
+ *  adopted (`ahead`). */
 export function applyEntry(p: PartitionState, row: OpenRow, entry: Entry, leaf = 0): void {
   const last = lastSeq(entry);
   assert(p.vector.seq(entry.actor) < entry.first, "an entry is applied once");
@@ -173,7 +158,7 @@ function applyToRow(p: PartitionState, row: OpenRow, entry: Entry, known: Partit
     const key = dotKey(cell.dot);
     if (!isAwaited(p, row, key)) takeCell(row, key, cell);
   }
-  if (row.copies) settleCopies(row);
+  if (row.copies) updateDuplicates(row);
   foldStubs(known, row);
 }
 
@@ -199,13 +184,6 @@ export function foldStubs(p: PartitionState, row: OpenRow): void {
 export function mayCut(p: PartitionState, entry: Entry, othersAcks: readonly VersionVector[]): boolean {
   const acknowledged = othersAcks.length === 0 || othersAcks.some((ack) => includes(ack, entry));
   return acknowledged && entry.removes.every((dot) => p.vector.covers(dot));
-}
-
-/** May a guest or a removed owner drop the partition? Only when each owner's vector covers the partition's own vector and all that its
- *  leaves hold. */
-export function mayDrop(p: PartitionState, ownersAcks: readonly VersionVector[]): boolean {
-  const held = [p.vector, ...(p.ahead?.values() ?? [])];
-  return ownersAcks.every((ack) => held.every((vector) => ack.reaches(vector)));
 }
 
 // ---- rows from peers
@@ -236,7 +214,7 @@ export function judgeRow(p: PartitionState, local: Row, remote: TravellingRow, r
 export function repairRow(p: PartitionState, row: OpenRow, remote: TravellingRow, removedAbove: RemovedAbove): number {
   const lost = judgeRow(p, row, remote, removedAbove).filter((cell) => p.vector.covers(cell.dot));
   for (const cell of lost) row.cells.set(dotKey(cell.dot), cell);
-  if (lost.length > 0) takeCopies(row, remote, (dot) => p.vector.covers(dot));
+  if (lost.length > 0) takeDuplicates(row, remote, (dot) => p.vector.covers(dot));
   return lost.length;
 }
 
@@ -258,21 +236,21 @@ export function adoptRow(p: PartitionState, row: OpenRow, remote: TravellingRow,
     if (remote.row.stubs.has(key) || (remote.vector.covers(cell.dot) && !remote.row.cells.has(key)))
       row.cells.delete(key);
   for (const cell of take) row.cells.set(dotKey(cell.dot), cell);
-  takeCopies(row, remote, (dot) => p.vector.covers(dot) || remote.vector.covers(dot));
+  takeDuplicates(row, remote, (dot) => p.vector.covers(dot) || remote.vector.covers(dot));
   for (const [key, dot] of remote.row.stubs) row.stubs.set(key, dot);
 }
 
 /** Merges the peer's record of duplicates. Dots that haven't arrived here yet count as neither live nor removed. */
-function takeCopies(row: OpenRow, remote: TravellingRow, isHere: (dot: Dot) => boolean): void {
-  joinCopies(row, remote.row, isHere);
-  if (row.copies) settleCopies(row);
+function takeDuplicates(row: OpenRow, remote: TravellingRow, isHere: (dot: Dot) => boolean): void {
+  joinDuplicates(row, remote.row, isHere);
+  if (row.copies) updateDuplicates(row);
 }
 
 // ---- catch-up and healing
 
 /** Is the snapshot still needed? If the local vector reaches its floor by now, it is discarded, and the log brings the rest. */
-export function wantsCopy(p: PartitionState, floorOfCopy: VersionVector): boolean {
-  return !p.vector.reaches(floorOfCopy);
+export function wantsCopy(p: PartitionState, floorOfSnapshot: VersionVector): boolean {
+  return !p.vector.reaches(floorOfSnapshot);
 }
 
 /** Finishes a snapshot, after all its rows (and all local rows that it doesn't have) were adopted in all leaves. The floor rises only
@@ -311,11 +289,9 @@ export interface Holdings {
   readonly waiting: readonly Entry[];
 }
 
-/** What this replica has of an actor whose run has ended: its seq in the vector, and the entries that wait for a gap. */
-export function holdings(p: PartitionState, actor: ActorId): Holdings {
-  const have = p.vector.seq(actor);
-  const waiting = [...p.early, ...(p.closed.get(actor)?.later ?? [])];
-  return { have, waiting: waiting.filter((entry) => entry.actor === actor && lastSeq(entry) > have) };
+export interface Verdict {
+  readonly upTo: number;
+  readonly later: readonly Entry[];
 }
 
 /** The verdict on an actor from what all members hold, the same for every member: held entries are applied in order, and the gaps are skipped. */
@@ -327,11 +303,6 @@ export function poolVerdict(all: readonly Holdings[]): Verdict {
     if (lastSeq(entry) > upTo && !overlaps) later.push(entry);
   }
   return { upTo, later: later.sort((a, b) => a.first - b.first) };
-}
-
-/** Closes an actor. The caller then applies what `takeReady` returns, until that is null. */
-export function closeActor(p: PartitionState, actor: ActorId, verdict: Verdict): void {
-  p.closed = copyMap(p.closed).set(actor, verdict);
 }
 
 // ---- reading

@@ -9,6 +9,7 @@ import {
   adoptRow,
   adoptVector,
   applyEntry,
+  CLOSED,
   copyHeals,
   copyPartition,
   digestDelta,
@@ -21,7 +22,6 @@ import {
   isEmptyRow,
   lastSeq,
   mayCut,
-  mayDrop,
   mayHeal,
   openRow,
   readSum,
@@ -35,7 +35,6 @@ import {
   wantsCopy,
 } from "../../crdt/index.ts";
 import type { Holdings, Verdict } from "../../crdt/partition.ts";
-import { closeActor, holdings } from "../../crdt/partition.ts";
 import { fnv1a } from "../../src/core/kernel/hashing.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 
@@ -95,6 +94,8 @@ export class PartitionHost {
   acks: Map<number, VersionVector> = new Map();
   /** A copy on disk, and its leaves that are still to be adopted. */
   adopting: { readonly copy: Copy; readonly left: readonly number[] } | null = null;
+  /** The verdicts on the actors that were closed here. */
+  closed: Map<ActorId, Verdict> = new Map();
   /** Changes with everything: views of it know when they are old. */
   version = 0;
 
@@ -109,6 +110,7 @@ export class PartitionHost {
     copy.damaged = new Map([...this.damaged].map(([leaf, at]) => [leaf, at.copy()]));
     copy.acks = new Map(this.acks);
     copy.adopting = this.adopting;
+    copy.closed = new Map(this.closed);
     return copy;
   }
 
@@ -169,8 +171,9 @@ export class PartitionHost {
 
   /** Applies what no longer waits. A closed actor's vector may have risen to its end: that folds stubs of any row. */
   drain(): void {
-    for (let next = takeReady(this.state); next; next = takeReady(this.state)) this.#apply(next);
-    if (this.state.closed.size > 0) this.#foldAll();
+    const take = (): Entry | null => this.#takeOfClosed() ?? takeReady(this.state);
+    for (let next = take(); next; next = take()) this.#apply(next);
+    if (this.closed.size > 0) this.#foldAll();
   }
 
   /** What a peer at `vector` lacks, in order, as far as my log reaches. */
@@ -187,8 +190,10 @@ export class PartitionHost {
     return mayCut(this.state, entry, this.#acksOf(owners.filter((id) => id !== self)));
   }
 
+  /** A guest or a removed owner may drop the partition once each owner has all that it holds. */
   mayDrop(owners: readonly number[]): boolean {
-    return mayDrop(this.state, this.#acksOf(owners));
+    const held = [this.state.vector, ...(this.state.ahead?.values() ?? [])];
+    return this.#acksOf(owners).every((ack) => held.every((vector) => ack.reaches(vector)));
   }
 
   /** From its old end: at most `count` entries; what is held back holds back its actor's later ones. Beside sound rows
@@ -339,14 +344,33 @@ export class PartitionHost {
   }
 
   // ---- closing an actor
+  //
+  // Nodes don't close actors. The schedules and the executable model do, after a fault has destroyed entries: all
+  // members pool what they hold of the actor, and skip the gaps that none can fill. So every stub goes in the end, and
+  // the oracle can treat a stub that stays as a bug.
 
   holdings(actor: ActorId): Holdings {
-    return holdings(this.state, actor);
+    const have = this.state.vector.seq(actor);
+    const waiting = [...this.state.early, ...(this.closed.get(actor)?.later ?? [])];
+    return { have, waiting: waiting.filter((entry) => entry.actor === actor && lastSeq(entry) > have) };
   }
 
   close(actor: ActorId, verdict: Verdict): void {
     this.version += 1;
-    closeActor(this.state, actor, verdict);
+    this.closed.set(actor, verdict);
     this.drain();
+  }
+
+  /** The next entry that a verdict lets through. After an actor's last one, the vector covers all its seqs. */
+  #takeOfClosed(): Entry | null {
+    const { vector } = this.state;
+    for (const [actor, { upTo, later }] of this.closed) {
+      const have = vector.seq(actor);
+      if (have < upTo || have === CLOSED) continue;
+      const next = later.find((entry) => !includes(vector, entry));
+      if (next) return next;
+      vector.rise(actor, CLOSED);
+    }
+    return null;
   }
 }
