@@ -148,7 +148,7 @@ export class Swim {
 
   /** Handles updates first and pings second, so that the refutation of a suspicion is sent before the ack to the ping that came
    *  with it. */
-  #packet(messages: readonly Message[], from: Endpoint, sealed: boolean): void {
+  #packet(messages: readonly Message[], from: Endpoint, isEncrypted: boolean): void {
     const { self, fromStranger, leaving } = this.#context;
     const { incarnation } = self;
     for (const message of messages) {
@@ -161,7 +161,7 @@ export class Swim {
     const accused = self.incarnation !== incarnation || messages.some((message) => isAccusation(message, self.name));
     if (accused && !leaving && !fromStranger) this.#updates.defend(from);
     this.#handleProbes(messages, from);
-    for (const message of messages) if (message.type === "user") this.#serf.receive(message.payload, sealed);
+    for (const message of messages) if (message.type === "user") this.#serf.receive(message.payload, isEncrypted);
   }
 
   /** Responds to only one ping in each packet of a stranger: otherwise one packet with a hundred pings would send a hundred

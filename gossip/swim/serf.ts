@@ -312,9 +312,9 @@ export class SerfLayer {
 
   /** Returns true for a new message, and remembers it. */
   #isNew(kind: string, lTime: number, id: string, clock: LamportClock): boolean {
-    const mark = `${kind} ${lTime} ${id}`;
-    if (this.#seen.has(mark) || lTime + LTIME_WINDOW < clock.time) return false;
-    this.#seen.add(mark);
+    const seenKey = `${kind} ${lTime} ${id}`;
+    if (this.#seen.has(seenKey) || lTime + LTIME_WINDOW < clock.time) return false;
+    this.#seen.add(seenKey);
     for (const oldest of this.#seen) {
       if (this.#seen.size <= SEEN_MAX) break;
       this.#seen.delete(oldest);

@@ -1,6 +1,6 @@
 import { InputError } from "../../src/core/kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../src/core/kernel/bytes.ts";
-import { type Keyring, SEAL_BYTES, sealedBytes } from "./keyring.ts";
+import { ENCRYPTION_BYTES, encryptedBytes, type Keyring } from "./keyring.ts";
 import { compress, decompress } from "./lzw.ts";
 import { TYPE } from "./messages.ts";
 import { type MsgpackReader, MsgpackWriter, reject } from "./msgpack.ts";
@@ -55,7 +55,7 @@ export class Envelope {
 
   /** Bytes that label and encryption add to a packet, also if encryption isn't in use yet. */
   get overheadBytes(): number {
-    return this.header.length + (this.keyring ? SEAL_BYTES : 0);
+    return this.header.length + (this.keyring ? ENCRYPTION_BYTES : 0);
   }
 
   get keyring(): Keyring | undefined {
@@ -80,7 +80,7 @@ export class Envelope {
 
   sealedStream(body: Uint8Array): Uint8Array {
     if (!this.#outgoingKeyring) return concatBytes([this.header, body]);
-    const head = streamHead(sealedBytes(body.length));
+    const head = streamHead(encryptedBytes(body.length));
     return concatBytes([this.header, head, this.#outgoingKeyring.seal(body, concatBytes([head, this.#label]))]);
   }
 
@@ -109,26 +109,26 @@ export class Envelope {
    *  encrypted and we have no key, or if it is unencrypted and we require encryption. */
   isSealedStream(type: number): boolean {
     const { keyring } = this.#options;
-    const sealed = type === TYPE.encrypt;
-    if (sealed && !keyring)
+    const isEncrypted = type === TYPE.encrypt;
+    if (isEncrypted && !keyring)
       throw reject("undecipherable", "the stream is encrypted, and this member has no gossip key");
-    if (!sealed && keyring && this.verifyIncoming)
+    if (!isEncrypted && keyring && this.verifyIncoming)
       throw reject("unencrypted", "the stream is not encrypted, but this member requires encrypted gossip");
-    return sealed;
+    return isEncrypted;
   }
 
-  /** @param sealed the bytes after type and length */
-  openStream(sealed: Uint8Array): Uint8Array {
+  /** @param encrypted the bytes after type and length */
+  openStream(encrypted: Uint8Array): Uint8Array {
     const { keyring } = this.#options;
     if (!keyring) throw reject("undecipherable", "this member has no gossip key");
-    return keyring.open(sealed, concatBytes([streamHead(sealed.length), this.#label]));
+    return keyring.open(encrypted, concatBytes([streamHead(encrypted.length), this.#label]));
   }
 }
 
-function streamHead(sealedLength: number): Uint8Array {
+function streamHead(encryptedLength: number): Uint8Array {
   const head = new Uint8Array(STREAM_HEAD_BYTES);
   head[0] = TYPE.encrypt;
-  new DataView(head.buffer).setUint32(1, sealedLength);
+  new DataView(head.buffer).setUint32(1, encryptedLength);
   return head;
 }
 

@@ -3,7 +3,7 @@ import { InputError } from "../../src/core/kernel/assert.ts";
 import { concatBytes, equalBytes } from "../../src/core/kernel/bytes.ts";
 import { reject } from "./msgpack.ts";
 
-// Gossip encryption in memberlist's format, with key rotation.
+// Gossip encryption in memberlist's format, with key rotation. In the library's public names, to "seal" is to encrypt.
 
 /** The maximum number of keys in a keyring. It is low because an unreadable packet is tried with every key. */
 export const KEYS_MAX = 8;
@@ -12,10 +12,10 @@ const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
 const BLOCK_BYTES = 16;
 /** Bytes that encryption adds to a packet: version, nonce and tag. We send version 1, which has no padding. */
-export const SEAL_BYTES: number = 1 + NONCE_BYTES + TAG_BYTES;
+export const ENCRYPTION_BYTES: number = 1 + NONCE_BYTES + TAG_BYTES;
 
 /** Version of memberlist's encryption: 0 pads to AES blocks (its protocol 1), 1 doesn't. */
-export type SealVersion = 0 | 1;
+export type EncryptionVersion = 0 | 1;
 
 /** The keys of a pool (AES-GCM). All of them decrypt; the first one encrypts. To change the key without an interruption, install
  *  the new one on all members, then use it on all of them, then remove the old one. */
@@ -72,19 +72,19 @@ export class Keyring {
     this.#keys = this.#keys.filter((other) => !equalBytes(other, key));
   }
 
-  seal(plain: Uint8Array, associated: Uint8Array, version: SealVersion = 1): Uint8Array {
+  seal(plain: Uint8Array, associated: Uint8Array, version: EncryptionVersion = 1): Uint8Array {
     const key = this.#keys[0] as Uint8Array;
-    const sealed = this.#aead.seal(key, version === 0 ? padded(plain) : plain, associated);
-    return concatBytes([Uint8Array.of(version), sealed]);
+    const encrypted = this.#aead.seal(key, version === 0 ? padded(plain) : plain, associated);
+    return concatBytes([Uint8Array.of(version), encrypted]);
   }
 
   /** Throws InputError "undecipherable" if no key decrypts the bytes. */
-  open(sealed: Uint8Array, associated: Uint8Array): Uint8Array {
-    const version = sealed[0];
-    if (sealed.length < SEAL_BYTES || version === undefined || version > 1)
+  open(encrypted: Uint8Array, associated: Uint8Array): Uint8Array {
+    const version = encrypted[0];
+    if (encrypted.length < ENCRYPTION_BYTES || version === undefined || version > 1)
       throw reject("undecipherable", "the message is too short, or uses an unknown encryption version");
     for (const key of this.#keys) {
-      const plain = this.#aead.open(key, sealed.subarray(1), associated);
+      const plain = this.#aead.open(key, encrypted.subarray(1), associated);
       if (plain) return version === 0 ? unpadded(plain) : plain;
     }
     throw reject("undecipherable", "no installed key decrypts the message");
@@ -96,8 +96,8 @@ export class Keyring {
 }
 
 /** The size of `plainBytes` after encryption. */
-export function sealedBytes(plainBytes: number, version: SealVersion = 1): number {
-  return SEAL_BYTES + plainBytes + (version === 0 ? BLOCK_BYTES - (plainBytes % BLOCK_BYTES) : 0);
+export function encryptedBytes(plainBytes: number, version: EncryptionVersion = 1): number {
+  return ENCRYPTION_BYTES + plainBytes + (version === 0 ? BLOCK_BYTES - (plainBytes % BLOCK_BYTES) : 0);
 }
 
 /** PKCS #7 padding: always 1 to 16 bytes, each of which contains the length of the padding. */

@@ -59,8 +59,8 @@ function writePushPull(out: MsgpackWriter, { join, nodes, userState }: PushPull)
 type Phase =
   | { readonly kind: "label" }
   | { readonly kind: "type" }
-  | { readonly kind: "sealed-length" }
-  | { readonly kind: "sealed" }
+  | { readonly kind: "encrypted-length" }
+  | { readonly kind: "encrypted" }
   | { readonly kind: "compressed" }
   | { readonly kind: "map"; readonly read: (fields: Fields) => StreamMessage }
   | { readonly kind: "push-pull" }
@@ -117,10 +117,10 @@ export class StreamDecoder {
         return this.#readLabel(buffered);
       case "type":
         return this.#readType(buffered[0] as number);
-      case "sealed-length":
-        return this.#readSealedLength(buffered);
-      case "sealed":
-        return this.#readSealed(buffered);
+      case "encrypted-length":
+        return this.#readEncryptedLength(buffered);
+      case "encrypted":
+        return this.#readEncrypted(buffered);
       case "compressed":
         return this.#readCompressed(buffered);
       case "map":
@@ -159,18 +159,18 @@ export class StreamDecoder {
 
   #readType(type: number): undefined {
     const layered = this.#decrypted || this.#decompressed;
-    if (!layered && this.#envelope.isSealedStream(type)) this.#enter({ kind: "sealed-length" }, 1, LENGTH_BYTES);
+    if (!layered && this.#envelope.isSealedStream(type)) this.#enter({ kind: "encrypted-length" }, 1, LENGTH_BYTES);
     else if (type === TYPE.compress && !this.#decompressed) this.#enter({ kind: "compressed" }, 1, 1);
     else this.#enter(phaseOf(type), 1, 1);
   }
 
-  #readSealedLength(buffered: Uint8Array): undefined {
+  #readEncryptedLength(buffered: Uint8Array): undefined {
     const length = new DataView(buffered.buffer, buffered.byteOffset).getUint32(0);
     if (length > this.#limits.messageBytes) throw this.#tooLarge();
-    this.#enter({ kind: "sealed" }, LENGTH_BYTES, length);
+    this.#enter({ kind: "encrypted" }, LENGTH_BYTES, length);
   }
 
-  #readSealed(buffered: Uint8Array): undefined {
+  #readEncrypted(buffered: Uint8Array): undefined {
     this.#decrypted = true;
     this.#restart(this.#envelope.openStream(buffered.subarray(0, this.#neededBytes)));
   }

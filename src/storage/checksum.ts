@@ -5,8 +5,9 @@ import { DamagedError } from "./store-errors.ts";
 
 // End-to-end checksums, against silent corruption by the disk.
 
-// Each row of each table, and each Raft record, ends in a "sealed" column: 4 bytes of CRC-32 (little-endian), then the body. The CRC covers
-// the body and all other columns of the row, so it detects both a changed byte and a body that is stored in the wrong row.
+// Each row of each table, and each Raft record, ends in a checksummed column, stored as `sealed`: 4 bytes of CRC-32
+// (little-endian), then the body. The CRC covers the body and all other columns of the row, so it detects both a
+// changed byte and a body that is stored in the wrong row.
 export const CHECKSUM_BYTES = 4;
 
 const MAX_FIELDS = 16;
@@ -64,32 +65,36 @@ function checksumPiecewise(
   return crc;
 }
 
-/** The sealed column of a row without a body: only its checksum. */
+/** The checksummed column of a row without a body: only its checksum. */
 export function checksumWithoutBody(fields: readonly (number | string)[]): number {
   return checksum(fields, EMPTY_BYTES);
 }
 
-/** Returns the body of a sealed column, or null if its checksum does not match. */
+/** Returns the body of a checksummed column, or null if its checksum does not match. */
 export function verifiedBody(
-  sealed: Uint8Array,
+  checksummed: Uint8Array,
   fields: readonly (number | string)[],
   ...parts: Uint8Array[]
 ): Uint8Array | null {
-  if (sealed.length < CHECKSUM_BYTES) return null;
+  if (checksummed.length < CHECKSUM_BYTES) return null;
   // A plain view: Buffer's own `slice` would not copy as a Uint8Array's does.
-  const body = new Uint8Array(sealed.buffer, sealed.byteOffset + CHECKSUM_BYTES, sealed.length - CHECKSUM_BYTES);
-  const crc = new DataView(sealed.buffer, sealed.byteOffset, CHECKSUM_BYTES).getUint32(0, true);
+  const body = new Uint8Array(
+    checksummed.buffer,
+    checksummed.byteOffset + CHECKSUM_BYTES,
+    checksummed.length - CHECKSUM_BYTES,
+  );
+  const crc = new DataView(checksummed.buffer, checksummed.byteOffset, CHECKSUM_BYTES).getUint32(0, true);
   return checksum(fields, ...parts, body) === crc ? body : null;
 }
 
 /** Like `verifiedBody`, but throws DamagedError. For data that a node can't run without. `what` names the row in the error. */
 export function verifiedBodyOrThrow(
   what: string,
-  sealed: Uint8Array,
+  checksummed: Uint8Array,
   fields: readonly (number | string)[],
   ...parts: Uint8Array[]
 ): Uint8Array {
-  const body = verifiedBody(sealed, fields, ...parts);
+  const body = verifiedBody(checksummed, fields, ...parts);
   if (!body) throw new DamagedError(`${what} is damaged on disk: its checksum does not match`);
   return body;
 }

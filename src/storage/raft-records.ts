@@ -40,14 +40,14 @@ export interface RaftRecords {
   readonly state: Uint8Array | null;
   readonly snapshot: Uint8Array | null;
   /** Sorted by index. */
-  readonly entries: readonly (readonly [index: number, sealed: Uint8Array])[];
+  readonly entries: readonly (readonly [index: number, checksummed: Uint8Array])[];
 }
 
 function withChecksum(name: string, position: number, body: Uint8Array): Uint8Array {
-  const sealed = new Uint8Array(CHECKSUM_BYTES + body.length);
-  new DataView(sealed.buffer).setUint32(0, checksum([name, position], body), true);
-  sealed.set(body, CHECKSUM_BYTES);
-  return sealed;
+  const checksummed = new Uint8Array(CHECKSUM_BYTES + body.length);
+  new DataView(checksummed.buffer).setUint32(0, checksum([name, position], body), true);
+  checksummed.set(body, CHECKSUM_BYTES);
+  return checksummed;
 }
 
 export function encodeStateRecord({
@@ -171,10 +171,10 @@ function readCompleteLog(records: RaftRecords): { readonly state: RaftState; rea
   const snapshot = records.snapshot && verified("snapshot", 0, records.snapshot, "the snapshot", readSnapshot);
   if ((snapshot?.index ?? 0) !== snapshotIndex || (snapshot?.term ?? 0) !== snapshotTerm)
     throw damaged(`its snapshot is not the one after entry ${snapshotIndex} that was saved`);
-  const entries = records.entries.map(([index, sealed], i): Entry => {
+  const entries = records.entries.map(([index, checksummed], i): Entry => {
     const expected = snapshotIndex + 1 + i;
     if (index !== expected) throw damaged(`entry ${expected} of its log is missing`);
-    return verified("entry", index, sealed, `entry ${index} of its log`, (reader) => {
+    return verified("entry", index, checksummed, `entry ${index} of its log`, (reader) => {
       const term = reader.uint();
       return { index, term, payload: readPayload(reader) };
     });
@@ -189,8 +189,14 @@ function readCompleteLog(records: RaftRecords): { readonly state: RaftState; rea
   return { state, saved: { hardState, snapshot, entries } };
 }
 
-function verified<T>(name: string, position: number, sealed: Uint8Array, what: string, read: (reader: Reader) => T): T {
-  const body = verifiedBody(sealed, [name, position]);
+function verified<T>(
+  name: string,
+  position: number,
+  checksummed: Uint8Array,
+  what: string,
+  read: (reader: Reader) => T,
+): T {
+  const body = verifiedBody(checksummed, [name, position]);
   if (!body) throw damaged(`the checksum of ${what} does not match`);
   const reader = new Reader(body);
   const value = read(reader);

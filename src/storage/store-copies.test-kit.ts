@@ -2,30 +2,30 @@ import { describe, expect, it } from "vitest";
 import { commitOf, type SlotPage, type SlotPlace } from "./store.ts";
 import { ALL, rowOf, rowsInSlots, type StoreSubject, withStore } from "./store-subject.test-kit.ts";
 
-/** Conformance tests for a store's snapshots (`openCopy`) and for paging by slot. */
-export function copyClaims(subject: StoreSubject): void {
-  describe("rows", () => inCopies(subject));
+/** Conformance tests for a store's snapshots (`openSnapshot`) and for paging by slot. */
+export function snapshotClaims(subject: StoreSubject): void {
+  describe("rows", () => inSnapshots(subject));
 }
 
-function inCopies(subject: StoreSubject): void {
+function inSnapshots(subject: StoreSubject): void {
   const rows = Array.from({ length: 50 }, (_, i) => rowOf("b", `k${i}`, `value ${i}`, { slot: i * 10 }));
 
-  it("are in a copy as of the commits called before it, not as of later ones", () =>
+  it("are in a snapshot as of the commits called before it, not as of later ones", () =>
     withStore(subject, async (store) => {
       const before = store.commit(commitOf({ rows }));
       const opening = store.openCopy([{ from: 100, to: 300 }]);
       await before;
       const later = { rows: [rowOf("b", "k10", "changed", { slot: 100 }), rowOf("b", "k11", null, { slot: 110 })] };
       await store.commit(commitOf(later));
-      const copy = await opening;
+      const snapshot = await opening;
       await store.commit(commitOf({ rows: [rowOf("b", "new", "", { slot: 150 })] }));
-      expect(copy.rows).toBe(20);
-      expect(await copy.read(0, ALL.maxBytes)).toEqual(rows.slice(10, 30));
-      await copy.close();
+      expect(snapshot.rows).toBe(20);
+      expect(await snapshot.read(0, ALL.maxBytes)).toEqual(rows.slice(10, 30));
+      await snapshot.close();
       expect(await rowsInSlots(store, 100, 120)).toEqual([rowOf("b", "k10", "changed", { slot: 100 })]);
     }));
 
-  it("are in a copy of several ranges as far as its bytes go, the first range at least", () =>
+  it("are in a snapshot of several ranges as far as its bytes go, the first range at least", () =>
     withStore(subject, async (store) => {
       await store.commit(commitOf({ rows }));
       const ranges = [rangeOf(100, 120), rangeOf(0, 20), rangeOf(300, 310)];
@@ -64,36 +64,36 @@ function inCopies(subject: StoreSubject): void {
       expect((await store.pageSlots(rangeOf(490, 491), null, 1)).rows).toEqual([rows[49]]);
     }));
 
-  it("are read from a copy in pieces, at any place, one at least", () =>
+  it("are read from a snapshot in pieces, at any place, one at least", () =>
     withStore(subject, async (store) => {
       await store.commit(commitOf({ rows }));
-      const copy = await store.openCopy([{ from: 0, to: 500 }]);
+      const snapshot = await store.openCopy([{ from: 0, to: 500 }]);
       const pieces = [];
-      while (pieces.length < copy.rows) {
-        const piece = await copy.read(pieces.length, 60);
+      while (pieces.length < snapshot.rows) {
+        const piece = await snapshot.read(pieces.length, 60);
         expect(piece.length).toBeGreaterThan(0);
         expect(piece.length).toBeLessThan(10);
         pieces.push(...piece);
       }
       expect(pieces).toEqual(rows);
-      expect(await copy.read(7, 1)).toEqual(rows.slice(7, 8));
-      expect(await copy.read(50, 1000)).toEqual([]);
-      await copy.close();
-      await copy.close();
+      expect(await snapshot.read(7, 1)).toEqual(rows.slice(7, 8));
+      expect(await snapshot.read(50, 1000)).toEqual([]);
+      await snapshot.close();
+      await snapshot.close();
     }));
 
-  it("are in copies that live side by side, and an empty range gives an empty copy", () =>
+  it("are in snapshots that live side by side, and an empty range gives an empty snapshot", () =>
     withStore(subject, async (store) => {
       await store.commit(commitOf({ rows }));
-      const copies = await Promise.all([
+      const snapshots = await Promise.all([
         store.openCopy([{ from: 0, to: 100 }]),
         store.openCopy([{ from: 0, to: 50 }]),
         store.openCopy([{ from: 1, to: 2 }]),
       ]);
-      expect(copies.map((copy) => copy.rows)).toEqual([10, 5, 0]);
-      expect(await copies[2].read(0, 100)).toEqual([]);
-      await copies[0].close();
-      expect(await copies[1].read(4, 100)).toEqual(rows.slice(4, 5));
+      expect(snapshots.map((snapshot) => snapshot.rows)).toEqual([10, 5, 0]);
+      expect(await snapshots[2].read(0, 100)).toEqual([]);
+      await snapshots[0].close();
+      expect(await snapshots[1].read(4, 100)).toEqual(rows.slice(4, 5));
       // The others are closed with the store.
     }));
 }

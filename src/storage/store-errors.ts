@@ -20,7 +20,7 @@ export function damagedLog(lowPos: number, highPos: number): DamagedError {
   );
 }
 
-export function damagedCopy(bucket: string, key: string): DamagedError {
+export function damagedSnapshot(bucket: string, key: string): DamagedError {
   return new DamagedError(`row ${bucket}/${key} is damaged on disk: no copy can be made of its slots`);
 }
 

@@ -80,7 +80,7 @@ export class NaiveStore {
         maxBytes,
       ),
       slots: inSlots,
-      copied: inSlots,
+      inSnapshot: inSlots,
       buckets: [...BUCKETS]
         .sort()
         .map((each) => ({ bucket: each, rows: this.rows.filter((row) => row.bucket === each).length }))

@@ -46,7 +46,7 @@ interface Step {
   /** Changes only rows, log and vectors. Nearly all commits of a node are like this, so a store may have a fast path for them. */
   readonly isOrdinary: boolean;
   readonly changes: Partial<Commit>;
-  readonly log: readonly { partition: number; actor: ActorId; run: number; awaits: boolean; body: Uint8Array }[];
+  readonly log: readonly { partition: number; actor: ActorId; extraSeqs: number; awaits: boolean; body: Uint8Array }[];
   readonly journal: readonly { key: RowKey; atMs: number; body: Uint8Array }[];
   readonly cutShare: number;
   readonly forget: { deletions: number; journal: number } | null;
@@ -57,7 +57,7 @@ const step: fc.Arbitrary<Step> = fc.record({
   isOrdinary: fc.boolean(),
   changes,
   log: fc.array(
-    fc.record({ partition: small, actor: fc.constantFrom(...ACTORS), run: small, awaits: fc.boolean(), body }),
+    fc.record({ partition: small, actor: fc.constantFrom(...ACTORS), extraSeqs: small, awaits: fc.boolean(), body }),
     {
       maxLength: 3,
     },
@@ -115,12 +115,12 @@ export function randomClaims(subject: StoreSubject): void {
 function makeCommit(each: Step, naive: NaiveStore): Commit {
   let pos = naive.lastPos;
   const nextSeq = new Map<string, number>();
-  const log = each.log.map(({ partition, actor, run, awaits, body: value }): LogRecord => {
-    pos += 1 + (run % 2);
+  const log = each.log.map(({ partition, actor, extraSeqs, awaits, body: value }): LogRecord => {
+    pos += 1 + (extraSeqs % 2);
     const name = `${partition} ${actor}`;
     const first = (nextSeq.get(name) ?? naive.lastSeqOf(partition, actor)) + 1;
-    nextSeq.set(name, first + run);
-    return recordOf(pos, { partition, actor, first, last: first + run, awaits, body: value });
+    nextSeq.set(name, first + extraSeqs);
+    return recordOf(pos, { partition, actor, first, last: first + extraSeqs, awaits, body: value });
   });
   if (each.isOrdinary) {
     const { rows = [], vectors = [] } = each.changes;
@@ -147,16 +147,16 @@ function makeCommit(each: Step, naive: NaiveStore): Commit {
 async function runReads(store: Store, query: Query) {
   const { bucket, prefix, after, limit, maxBytes, slots, partition, actor, seq } = query;
   const everyKey = BUCKETS.flatMap((each) => KEYS.map((key) => ({ bucket: each, key })));
-  const copy = await store.openCopy([{ from: slots[0], to: slots[1] }]);
-  const copied = await copy.read(0, Number.POSITIVE_INFINITY);
-  await copy.close();
+  const snapshot = await store.openCopy([{ from: slots[0], to: slots[1] }]);
+  const inSnapshot = await snapshot.read(0, Number.POSITIVE_INFINITY);
+  await snapshot.close();
   const afterKey = after === undefined ? undefined : { bucket, key: after };
   const range = { bucket, prefix, limit, maxBytes, ...(after === undefined ? {} : { after }) };
   return {
     rows: await store.readRows(everyKey),
     keys: await store.scanKeys(range),
     slots: await rowsInSlots(store, ...slots),
-    copied,
+    inSnapshot,
     buckets: await store.buckets(),
     conflicts: await store.scanConflicts({ limit, maxBytes, ...(afterKey ? { after: afterKey } : {}) }),
     conflictsOfBucket: await store.scanConflicts({ bucket, limit, maxBytes, ...(afterKey ? { after: afterKey } : {}) }),

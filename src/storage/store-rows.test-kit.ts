@@ -12,7 +12,7 @@ import {
   withStore,
 } from "./store-subject.test-kit.ts";
 
-// Conformance tests for a store's rows: writes, key order, limits, slots, conflict marks and damage.
+// Conformance tests for a store's rows: writes, key order, limits, slots, conflict flags and damage.
 
 /** Keys in the order of their UTF-8 bytes; JavaScript's own order differs. */
 const ODD_KEYS = [
@@ -288,7 +288,7 @@ function conflictClaims(subject: StoreSubject): void {
       ).toEqual([]);
     }));
 
-  it("leave the list of conflicts when their mark does, or with the row", () =>
+  it("leave the list of conflicts when their flag does, or with the row", () =>
     withStore(subject, async (store) => {
       await store.commit(commitOf({ rows }));
       await store.commit(commitOf({ rows: [rowOf("a", "\uffff", "1"), rowOf("b", "a", null)] }));
@@ -329,15 +329,15 @@ function damageClaims(subject: StoreSubject): void {
       (dataDir) => subject.damageRow(dataDir, "b", "b", "flip"),
     ));
 
-  it("with a changed byte are in no copy: it is refused, and one of other slots is not", () =>
+  it("with a changed byte are in no snapshot: it is refused, and one of other slots is not", () =>
     withReopened(
       subject,
       write,
       async (store) => {
         await expect(store.openCopy([{ from: 0, to: 3 }])).rejects.toThrow(/row b\/b is damaged/);
-        const copy = await store.openCopy([{ from: 2, to: 3 }]);
-        expect(await copy.read(0, 1000)).toEqual(rows.slice(2));
-        await copy.close();
+        const snapshot = await store.openCopy([{ from: 2, to: 3 }]);
+        expect(await snapshot.read(0, 1000)).toEqual(rows.slice(2));
+        await snapshot.close();
       },
       (dataDir) => subject.damageRow(dataDir, "b", "b", "flip"),
     ));

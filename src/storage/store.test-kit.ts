@@ -1,6 +1,6 @@
 import { describe } from "vitest";
 import { openingClaims } from "./store-conflict-index.test-kit.ts";
-import { copyClaims } from "./store-copies.test-kit.ts";
+import { snapshotClaims } from "./store-copies.test-kit.ts";
 import { logClaims } from "./store-log.test-kit.ts";
 import { randomClaims } from "./store-random.test-kit.ts";
 import { rowClaims } from "./store-rows.test-kit.ts";
@@ -14,7 +14,7 @@ export function describeStore(name: string, subject: StoreSubject): void {
   describe(`${name} store`, () => {
     rowClaims(subject);
     openingClaims(subject);
-    copyClaims(subject);
+    snapshotClaims(subject);
     logClaims(subject);
     stateClaims(subject);
     randomClaims(subject);

@@ -2,7 +2,7 @@ import type { ActorId, NodeId } from "../core/kernel/ids.ts";
 
 // The interface of the storage engine, so that a replica behaves the same on SQLite and in a simulation.
 
-export { DamagedError, damagedCopy, damagedLog, StoreFailedError } from "./store-errors.ts";
+export { DamagedError, damagedLog, damagedSnapshot, StoreFailedError } from "./store-errors.ts";
 
 /** What a node keeps on disk: tables of opaque bodies (crdt/ says what is in them). One writer commits, one transaction at a time. Reads
  *  see the last commit. Each implementation must pass `store.test-kit.ts`. */
@@ -28,7 +28,7 @@ export interface Store {
    *  (core/kernel/device-mark-keys.ts). The counts and the listing are as of the last commit before this call, unless an index is
    *  rebuilt meanwhile. This reads a whole index, so it is not for hot paths, but later commits don't wait for it. */
   buckets(listing?: Listing): Promise<{ bucket: string; rows: number; marks?: number }[]>;
-  /** Returns rows with a conflict mark after the row `after`, sorted by bucket and key. */
+  /** Returns rows with a conflict flag after the row `after`, sorted by bucket and key. */
   scanConflicts(range: ConflictRange): Promise<RowRead[]>;
   countConflicts(): Promise<number>;
   /** Returns the same rows through the conflict index (see `Opening`), which can also sort by age and filter. */
@@ -96,10 +96,11 @@ export interface LogSurvey {
 export type LogSpan = Pick<LogRecord, "partition" | "actor" | "first" | "last">;
 
 export interface StoreCopy {
-  /** Returns rows of the copy in slot order, from row number `offset` on: about `maxBytes` of them, and at least one if there are more. */
+  /** Returns rows of the snapshot in slot order, from row number `offset` on: about `maxBytes` of them, and at least
+   *  one if there are more. */
   read(offset: number, maxBytes: number): Promise<StoredRow[]>;
   readonly rows: number;
-  /** How many of the requested ranges the copy holds. */
+  /** How many of the requested ranges the snapshot holds. */
   readonly ranges: number;
   close(): Promise<void>;
 }
@@ -157,7 +158,7 @@ export interface StoredRow extends RowKey {
   /** The top 32 bits of the key's hash, unsigned: partition bits, then leaf bits, then more. */
   readonly slot: number;
   readonly body: Uint8Array;
-  /** True if the row is in conflict (docs/internals/data.md, Conflicts). The index of conflicts covers this mark. */
+  /** True if the row is in conflict (docs/internals/data.md, Conflicts). The index of conflicts covers this flag. */
   readonly conflict: boolean;
 }
 /** A row as read from the store. `body` is null if the checksum (over bucket, key, slot and body) does not match. */

@@ -5,18 +5,19 @@ import { type ActorId, startOfActor } from "../../core/kernel/ids.ts";
 import { type Lines, type PartitionSeen, randomOfActor, START_BITS_MODULUS, Unavailable } from "../../replica/api.ts";
 import { readSeen, writeSeen } from "./vector-codec.ts";
 
-// The context of a record whose values are from too many runs to list. A line stands for what the earlier runs had written to the
-// record's partition before the record was read. The reader has seen each of those values, or it was removed already.
+// The context of a record whose values are from too many runs to list. A vector summary stands for what the earlier
+// runs had written to the record's partition before the record was read. The reader has seen each of those values, or
+// it was removed already. replica/types/vector-summary.ts explains summaries, with an example.
 
-export type ContextLines = Pick<Lines, "areInUse" | "ofPartition" | "inPartition">;
+export type ContextSummaries = Pick<Lines, "areInUse" | "ofPartition" | "inPartition">;
 
 /** @param read the row's partition, with a vector that covers no write which the row is missing */
-export function writeContextLine(out: Writer, lines: ContextLines, row: Row, read: PartitionSeen): void {
-  const { line, covered } = lines.ofPartition(read);
+export function writeContextSummary(out: Writer, summaries: ContextSummaries, row: Row, read: PartitionSeen): void {
+  const { summary, covered } = summaries.ofPartition(read);
   const listed = new Map<ActorId, number>();
   for (const dot of lastDots(row))
     if (!covered.covers(dot)) listed.set(dot.actor, Math.max(dot.seq, listed.get(dot.actor) ?? 0));
-  writeSeen(out.uint(read.partition), [line]);
+  writeSeen(out.uint(read.partition), [summary]);
   out.uint(listed.size);
   for (const [actor, seq] of listed)
     out
@@ -25,14 +26,14 @@ export function writeContextLine(out: Writer, lines: ContextLines, row: Row, rea
       .uint(seq);
 }
 
-/** Throws Unavailable if this node is missing entries of the line, and InputError `bad-context` if it has others. */
-export function readContextLine(input: Reader, lines: ContextLines): VersionVector {
+/** Throws Unavailable if this node is missing entries of the summary, and InputError `bad-context` if it has others. */
+export function readContextSummary(input: Reader, summaries: ContextSummaries): VersionVector {
   const partition = input.uint();
-  const line = present(readSeen(input)[0], "such a context has a line");
+  const summary = present(readSeen(input)[0], "such a context has a line");
   const listed = Array.from({ length: input.count(3) }, () => {
     return { random: input.uint(), startBits: input.uint(), seq: input.uint() };
   });
-  const vector = lines.inPartition(partition, line, listed);
+  const vector = summaries.inPartition(partition, summary, listed);
   if (vector === "behind")
     throw new Unavailable(
       "catching-up",

@@ -15,7 +15,8 @@ const HEX_DIGITS = utf8("0123456789abcdef");
 /** A hash that identifies a key and its live dots; only nodes of the cluster can compute it. It is the part of the row's digest that is
  *  not added into any sum: an attacker who knew the other part could search for sets of rows whose sums collide. */
 export function rowMark(digest: Digest): string {
-  // Not `toHex`: V8 keeps a text that grew by `+=` as a chain of its parts, and walks that chain for each header that includes the mark.
+  // Not `toHex`: V8 keeps a text that grew by `+=` as a chain of its parts, and walks that chain for each header that
+  // includes the fingerprint.
   const units = new Array<number>(2 * (digest.length - DIGEST_BYTES));
   for (let i = 0; i < units.length; i += 2) {
     const byte = digest[DIGEST_BYTES + (i >> 1)] as number;
@@ -26,30 +27,31 @@ export function rowMark(digest: Digest): string {
 }
 
 /** The tag of a record. It is the same on all nodes that have the same live dots and the same policy. */
-export function recordTag(mark: string, policy: Pick<Policy, "mark">): string {
-  return `${mark}.${policy.mark}`;
+export function recordTag(fingerprint: string, policy: Pick<Policy, "mark">): string {
+  return `${fingerprint}.${policy.mark}`;
 }
 
-/** The inputs from which the marks of one key's record are computed. */
-export interface MarkInputs {
+/** The inputs from which the tags of one key's record are computed. */
+export interface TagInputs {
   readonly sha256: Sha256;
   readonly salt: Uint8Array;
   readonly keyHash: Uint8Array;
 }
 
-/** The tag that responses carry: the record's tag, then the mark of its revision, unless the dots serve as the revision. Caches compare
- *  the whole tag, because some views include dots. Conditional writes compare the revision. Earlier releases parse the revision as the
- *  name of a view, so they accept the tag as long as the dots are the same. */
-export function withRevision(tag: string, { sha256, salt, keyHash }: MarkInputs, row: Row): string {
+/** The tag that responses carry: the record's tag, then the fingerprint of its revision, unless the dots serve as the
+ *  revision. Caches compare the whole tag, because some views include dots. Conditional writes compare the revision.
+ *  Earlier releases parse the revision as the name of a view, so they accept the tag as long as the dots are the
+ *  same. */
+export function withRevision(tag: string, { sha256, salt, keyHash }: TagInputs, row: Row): string {
   const revision = revisionOf(row);
   return revision === null ? tag : `${tag}-${rowMark(digestOfDots(sha256, salt, keyHash, revision))}`;
 }
 
 /** The tag that responses carry for this row; null if the key is absent. */
-export function tagOfRow(marking: MarkInputs, row: Row, policy: Pick<Policy, "mark">): string | null {
+export function tagOfRow(inputs: TagInputs, row: Row, policy: Pick<Policy, "mark">): string | null {
   if (row.cells.size === 0) return null;
-  const { sha256, salt, keyHash } = marking;
-  return withRevision(recordTag(rowMark(rowDigest(sha256, salt, keyHash, row)), policy), marking, row);
+  const { sha256, salt, keyHash } = inputs;
+  return withRevision(recordTag(rowMark(rowDigest(sha256, salt, keyHash, row)), policy), inputs, row);
 }
 
 export function etag(tag: string, view: ViewName): string {

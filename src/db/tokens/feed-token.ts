@@ -19,8 +19,9 @@ import type { Tokens } from "./tokens.ts";
 // called facts here. The token stores them as if they belonged to partitions with numbers that no cluster has. Versions that don't know
 // these facts skip them, so a reader may move between versions while a cluster is upgraded.
 //
-// From feature level 5 on, a line stands for the earlier runs (replica/types/line.ts). Below, a token omits ended runs. With about thirty
-// writers those vectors no longer fit, and a *short* token has one sum for each writer, stored as further facts (replica/read/writer-sums.ts).
+// From feature level 5 on, a vector summary stands for the earlier runs (replica/types/vector-summary.ts). Below, a
+// token omits ended runs. With about thirty writers those vectors no longer fit, and a *short* token has one sum for
+// each writer, stored as further facts (replica/read/writer-sums.ts).
 
 /** More partitions than a cluster can have. */
 const AHEAD = 2 ** 15;
@@ -52,13 +53,13 @@ export function scopeFor(caller: Principal, bucket: string, prefix: string): Sco
 /** The position from which a stream of changes can resume. */
 export interface FeedCheckpoint {
   readonly reached: FeedPosition;
-  /** A mark of the policies under which all records were sent; null if unknown. */
+  /** A hash of the policies under which all records were sent; null if unknown. */
   readonly policies: number | null;
 }
 
 /** A hash of a bucket's policies. Different policies very likely have a different hash. */
-export function policyMark(mark: string): number {
-  return fnv1a(utf8(mark));
+export function policyMark(policyTag: string): number {
+  return fnv1a(utf8(policyTag));
 }
 
 /** Returns null if the token would be too long. */
@@ -69,7 +70,7 @@ export function feedToken(tokens: Pick<Tokens, "feed">, scope: Scope, checkpoint
   ]);
 }
 
-/** The token of a position whose vectors `Lines.shorten` has made. Returns null if it would be too long. */
+/** The token of a position whose vectors `VectorSummaries.shorten` has made. Returns null if it would be too long. */
 export function feedTokenWithLine(
   tokens: Pick<Tokens, "feedOfFacts">,
   scope: Scope,
@@ -97,12 +98,12 @@ export function shortFeedToken(
 
 function besidesSeen(scope: Scope, { reached, policies }: FeedCheckpoint): PartitionSeen[] {
   const facts = [
-    scopeMark(scope),
+    scopeHash(scope),
     reached.endsMs,
     policies === null ? 0 : 1 + policies,
     reached.latestMs,
     rangesMark(scope.ranges),
-    coverageMark(scope),
+    coverageCode(scope),
   ];
   return [
     ...reached.ahead.map(({ partition, vector }) => ({ partition: AHEAD + partition, vector })),
@@ -138,9 +139,9 @@ export function openFeedToken(
   text: string,
 ): FeedCheckpoint & MayBeShort {
   const all = tokens.openFeed(text);
-  const [mark = 0, endsMs = 0, policies = 0, latestMs = 0] = [0, 1, 2, 3].map((i) => factIn(all, FACTS + i));
-  // Tokens of earlier versions have no such mark.
-  if (mark > 0) checkScope(scope, mark);
+  const [hash = 0, endsMs = 0, policies = 0, latestMs = 0] = [0, 1, 2, 3].map((i) => factIn(all, FACTS + i));
+  // Tokens of earlier versions have no hash of their scope.
+  if (hash > 0) checkScope(scope, hash);
   const times = { endsMs: Math.floor(endsMs), latestMs: Math.floor(latestMs) };
   const reached = { seen: between(all, 0, AHEAD), ahead: between(all, AHEAD, FACTS), ...times };
   return { reached, policies: policies > 0 ? policies - 1 : null, sums: sumsIn(all) };
@@ -155,14 +156,14 @@ function between(all: readonly PartitionSeen[], from: number, to: number): Parti
 /** True if the token was made under rules for the same keys as the scope. If not, the reader has records that it must drop, or is
  *  missing some. Throws InputError `bad-feed` if the text is not a token. */
 export function hasSameRanges(tokens: Pick<Tokens, "openFeed" | "openHomeFeed">, scope: Scope, text: string): boolean {
-  const mark = isHomeToken(text)
-    ? marksIn(tokens.openHomeFeed(text.slice(HOME_PREFIX.length))).ranges
+  const hash = isHomeToken(text)
+    ? readHead(tokens.openHomeFeed(text.slice(HOME_PREFIX.length))).ranges
     : factIn(tokens.openFeed(text), FACTS + 4);
-  return mark === rangesMark(scope.ranges);
+  return hash === rangesMark(scope.ranges);
 }
 
 /** 0 for a reader that has not received all records. Otherwise it encodes the prefix's length, so that a writer can omit the prefix. */
-function coverageMark({ prefix, isPartial }: Scope): number {
+function coverageCode({ prefix, isPartial }: Scope): number {
   return isPartial ? 0 : 1 + prefix.length;
 }
 
@@ -181,8 +182,8 @@ export interface TokenCoverage {
 export function openCoverage(tokens: Pick<Tokens, "readFeed" | "openHomeFeed">, text: string): TokenCoverage {
   if (isHomeToken(text)) {
     const inShards = tokens.openHomeFeed(text.slice(HOME_PREFIX.length));
-    const { told, ...marks } = marksIn(inShards);
-    return { ...marks, prefixChars: told - 1, place: { inShards } };
+    const { told, ...hashes } = readHead(inShards);
+    return { ...hashes, prefixChars: told - 1, place: { inShards } };
   }
   const { seen: all, isSure } = tokens.readFeed(text);
   const fact = (i: number): number => factIn(all, FACTS + i);
@@ -193,14 +194,14 @@ export function openCoverage(tokens: Pick<Tokens, "readFeed" | "openHomeFeed">, 
 
 /** True if the token's reader has received all records of a prefix that includes this key. */
 export function isUnder({ scope, prefixChars }: TokenCoverage, { bucket, key }: RowKey): boolean {
-  return prefixChars >= 0 && scope === scopeMark({ bucket, prefix: key.slice(0, prefixChars) });
+  return prefixChars >= 0 && scope === scopeHash({ bucket, prefix: key.slice(0, prefixChars) });
 }
 
 // A token of a bucket in a home says where the reader is in each shard (shard-positions.ts).
 
 /** Base64url doesn't use this character. */
 const HOME_PREFIX = "~";
-/** Added to the mark of the scope if a mark of ranges follows. */
+/** Added to the hash of the scope if a hash of ranges follows. */
 const HAS_RANGES = 2 ** 33;
 
 export function isHomeToken(text: string): boolean {
@@ -209,33 +210,33 @@ export function isHomeToken(text: string): boolean {
 
 /** Returns null if the token would be too long. */
 export function homeToken(tokens: Pick<Tokens, "homeFeed">, scope: Scope, places: Uint8Array): string | null {
-  const marks = new Writer().uint(scopeMark(scope) + (scope.ranges ? HAS_RANGES : 0));
-  if (scope.ranges) marks.uint(rangesMark(scope.ranges));
-  const token = tokens.homeFeed(marks.uint(coverageMark(scope)).raw(places).finish(), HOME_PREFIX.length);
+  const head = new Writer().uint(scopeHash(scope) + (scope.ranges ? HAS_RANGES : 0));
+  if (scope.ranges) head.uint(rangesMark(scope.ranges));
+  const token = tokens.homeFeed(head.uint(coverageCode(scope)).raw(places).finish(), HOME_PREFIX.length);
   return token === null ? null : HOME_PREFIX + token;
 }
 
 /** Returns a reader of the token's shard positions. Throws InputError `bad-feed` if the text is not a token of this stream. */
 export function openHomeToken(tokens: Pick<Tokens, "openHomeFeed">, scope: Scope, text: string): Reader {
   const input = tokens.openHomeFeed(text.slice(HOME_PREFIX.length));
-  checkScope(scope, marksIn(input).scope);
+  checkScope(scope, readHead(input).scope);
   return input;
 }
 
-function marksIn(input: Reader): { readonly scope: number; readonly ranges: number; readonly told: number } {
+function readHead(input: Reader): { readonly scope: number; readonly ranges: number; readonly told: number } {
   const first = input.uint();
   const ranges = first < HAS_RANGES ? 0 : input.uint();
   return { scope: first % HAS_RANGES, ranges, told: input.uint() };
 }
 
-function checkScope(scope: Scope, mark: number): void {
-  if (mark !== scopeMark(scope))
+function checkScope(scope: Scope, hash: number): void {
+  if (hash !== scopeHash(scope))
     throw new InputError(
       "bad-feed",
       "since is the token of a stream with another bucket or prefix: request that stream, or leave out since to start over",
     );
 }
 
-function scopeMark({ bucket, prefix }: Scope): number {
+function scopeHash({ bucket, prefix }: Scope): number {
   return 1 + fnv1a(utf8(`${bucket}\0${prefix}`));
 }

@@ -16,10 +16,12 @@ const HASH_BYTES = 8;
 /** From feature level 5 on, the hash is the vectors' digest, which doesn't visit each run. One more byte tells it from a hash of their bytes. */
 const DIGEST_BYTES = HASH_BYTES + 1;
 
-type PositionLines = Pick<Lines, "areInUse" | "shorten" | "digestOf">;
+type PositionSummaries = Pick<Lines, "areInUse" | "shorten" | "digestOf">;
 
-function hashOf(sha256: Sha256, seen: readonly PartitionSeen[], lines?: PositionLines | false): Uint8Array {
-  return lines ? new Writer().raw(lines.digestOf(seen)).u8(0).finish() : sha256(seenBytes(seen)).slice(0, HASH_BYTES);
+function hashOf(sha256: Sha256, seen: readonly PartitionSeen[], summaries?: PositionSummaries | false): Uint8Array {
+  return summaries
+    ? new Writer().raw(summaries.digestOf(seen)).u8(0).finish()
+    : sha256(seenBytes(seen)).slice(0, HASH_BYTES);
 }
 
 const commonShape = { endsMs: count, latestMs: count, policies: count.nullable() };
@@ -39,12 +41,12 @@ export type Start = z.infer<typeof startSchema>;
 export function shardPositionOf(
   sha256: Sha256,
   { reached, policies }: FeedCheckpoint,
-  lines?: PositionLines,
+  summaries?: PositionSummaries,
 ): ShardPosition {
-  const seen = seenBytes(lines?.shorten(reached.seen) ?? reached.seen);
+  const seen = seenBytes(summaries?.shorten(reached.seen) ?? reached.seen);
   const vectors = new Writer().raw(seen).raw(seenBytes(reached.ahead)).finish();
   const times = { endsMs: Math.floor(reached.endsMs), latestMs: Math.ceil(reached.latestMs) };
-  const short = { dots: dotsIn(reached.seen), hash: hashOf(sha256, reached.seen, lines?.areInUse && lines) };
+  const short = { dots: dotsIn(reached.seen), hash: hashOf(sha256, reached.seen, summaries?.areInUse && summaries) };
   return { ...times, policies, vectors, ...short, isAhead: reached.ahead.length > 0 };
 }
 
@@ -58,10 +60,10 @@ export function fromShort(
   sha256: Sha256,
   place: ShortPosition,
   seen: readonly PartitionSeen[],
-  lines?: PositionLines,
+  summaries?: PositionSummaries,
 ): FeedCheckpoint | null {
   const { hash, endsMs, latestMs, policies } = place;
-  if (!equalBytes(hashOf(sha256, seen, hash.length === DIGEST_BYTES && lines), hash)) return null;
+  if (!equalBytes(hashOf(sha256, seen, hash.length === DIGEST_BYTES && summaries), hash)) return null;
   return { reached: { seen, ahead: [], endsMs, latestMs }, policies };
 }
 
@@ -79,13 +81,13 @@ export function holderMark(node: string): number {
   return fnv1a(utf8(node)) & 0xffff;
 }
 
-/** A position, and the mark of the holder that reported it. */
+/** A position, and the `holderHash` of the holder that reported it. */
 export interface ReportedPosition {
   readonly place: ShardPosition;
   readonly teller: number;
 }
 
-/** Where a stream resumes in one shard. `teller` is the mark of the holder to try first. */
+/** Where a stream resumes in one shard. `teller` is the `holderHash` of the holder to try first. */
 export interface ResumePoint {
   readonly start: Start;
   readonly teller?: number;

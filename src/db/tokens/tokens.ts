@@ -18,7 +18,7 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
 import { type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type ContextLines, readContextLine, writeContextLine } from "./context-line.ts";
+import { type ContextSummaries, readContextSummary, writeContextSummary } from "./context-line.ts";
 import { needsNames, readNames, writeNames } from "./context-names.ts";
 import { rowMark } from "./etag.ts";
 import { withoutStamp } from "./follower-sessions.ts";
@@ -72,6 +72,20 @@ export type CausalContext =
   | { readonly dots: readonly Dot[]; readonly names?: Names; readonly ids?: readonly number[] }
   | { readonly vector: VersionVector };
 
+export interface TokensParts {
+  readonly sha256: Sha256;
+  readonly salt: Uint8Array;
+  readonly clusterId: string;
+  /** Runs that have ended. If absent, tokens name all runs. */
+  readonly endedRuns?: RetiredActors;
+  /** If absent, a record with values of many runs has no context. */
+  readonly lines?: ContextSummaries;
+  /** The shard that creates and reads the tokens. If absent, the tokens are for the data that every node holds. */
+  readonly shard?: { readonly number: number; readonly index: number };
+  /** The cluster's current level. If absent, contexts name no ids. */
+  readonly featureLevel?: () => number;
+}
+
 /** Creates and parses the opaque tokens that clients send back: contexts, sessions, cursors, feed tokens and receipts. Each has a version,
  *  a body and a MAC. The MAC is needed because a forged context could suppress a future write. Every node can read the tokens of the
  *  others, as the MAC's key comes from the cluster's salt. */
@@ -82,32 +96,20 @@ export class Tokens {
   /** The prefixes of the messages from which MACs are computed, by purpose. */
   readonly #macPrefixes: Readonly<Record<Purpose, Uint8Array>>;
   readonly #endedRuns: RetiredActors;
-  readonly #lines: ContextLines | undefined;
+  readonly #summaries: ContextSummaries | undefined;
   /** The number of this replica's first partition in sessions and receipts. */
   readonly #base: number;
   /** The prefix of each context of a home, because a context's dots mean nothing in another home. Only its ids do. */
   readonly #home: string;
   readonly #featureLevel: () => number;
 
-  constructor(parts: {
-    readonly sha256: Sha256;
-    readonly salt: Uint8Array;
-    readonly clusterId: string;
-    /** Runs that have ended. If absent, tokens name all runs. */
-    readonly endedRuns?: RetiredActors;
-    /** If absent, a record with values of many runs has no context. */
-    readonly lines?: ContextLines;
-    /** The shard that creates and reads the tokens. If absent, the tokens are for the data that every node holds. */
-    readonly shard?: { readonly number: number; readonly index: number };
-    /** The cluster's current level. If absent, contexts name no ids. */
-    readonly featureLevel?: () => number;
-  }) {
+  constructor(parts: TokensParts) {
     this.#featureLevel = parts.featureLevel ?? (() => 0);
     const { number = 0, index = 0 } = parts.shard ?? {};
     this.#base = number * SHARD_PARTITIONS;
-    this.#home = number === 0 ? "" : `${number - index}${HOME_MARK}`;
+    this.#home = number === 0 ? "" : `${number - index}${HOME_SEPARATOR}`;
     this.#endedRuns = parts.endedRuns ?? new RetiredActors();
-    this.#lines = parts.lines;
+    this.#summaries = parts.lines;
     this.#sha256 = parts.sha256;
     this.#salt = parts.salt;
     this.#mac = new Mac(parts.sha256, parts.sha256(new Writer().raw(parts.salt).raw(utf8("tokens")).finish()));
@@ -121,27 +123,32 @@ export class Tokens {
     };
   }
 
-  /** A token for what a reader of this row has seen: the row's dots. If there are too many, it holds the greatest sequence number
-   *  of each actor instead: entries of one actor arrive in order, so a lower dot that isn't live was removed before the row was
-   *  read. If there are too many actors, a line stands for the earlier ones. Null if even that is too long.
-   *  @param mark the row's mark, if the row has a live value: it serves as the MAC, and the response needs it anyway
-   *  @param read see `writeContextLine` */
-  context(key: RowKey, row: Row, mark?: string, read?: PartitionSeen): string | null {
-    return this.#withHomePrefix(this.#context(key, row, mark) ?? this.#withLine(key, row, read));
+  /** A token for what a reader of this row has seen: the row's dots. If there are too many, it holds the greatest
+   *  sequence number of each actor instead: entries of one actor arrive in order, so a lower dot that isn't live was
+   *  removed before the row was read. If there are too many actors, a vector summary stands for the earlier ones. Null
+   *  if even that is too long.
+   *  @param fingerprint the row's fingerprint (etag.ts), if the row has a live value: it serves as the MAC, and the
+   *  response needs it anyway
+   *  @param read see `writeContextSummary` */
+  context(key: RowKey, row: Row, fingerprint?: string, read?: PartitionSeen): string | null {
+    return this.#withHomePrefix(this.#context(key, row, fingerprint) ?? this.#withSummary(key, row, read));
   }
 
-  #withLine(key: RowKey, row: Row, read: PartitionSeen | undefined): string | null {
-    const lines = this.#lines;
-    return read && lines?.areInUse ? this.#listed(key, (out) => writeContextLine(out, lines, row, read), LINE) : null;
+  #withSummary(key: RowKey, row: Row, read: PartitionSeen | undefined): string | null {
+    const summaries = this.#summaries;
+    return read && summaries?.areInUse
+      ? this.#listed(key, (out) => writeContextSummary(out, summaries, row, read), SUMMARY)
+      : null;
   }
 
   #withHomePrefix(token: string | null): string | null {
     return token === null || this.#home === "" ? token : this.#home + token;
   }
 
-  #context(key: RowKey, row: Row, mark: string | undefined): string | null {
+  #context(key: RowKey, row: Row, fingerprint: string | undefined): string | null {
     const isPlain = !this.#needsNames(row);
-    const token = isPlain && mark !== undefined ? markedToken(row, mark) : this.#ofCells(key, row, isPlain);
+    const token =
+      isPlain && fingerprint !== undefined ? fingerprintedToken(row, fingerprint) : this.#ofCells(key, row, isPlain);
     if (token !== null) return token;
     const vector = new VersionVector();
     for (const { actor, seq } of lastDots(row)) if (vector.seq(actor) < seq) vector.rise(actor, seq);
@@ -183,24 +190,24 @@ export class Tokens {
 
   /** False for a context that was made while its bucket lived in another home. */
   isOfThisHome(context: string): boolean {
-    return context.slice(0, context.indexOf(HOME_MARK) + 1) === this.#home;
+    return context.slice(0, context.indexOf(HOME_SEPARATOR) + 1) === this.#home;
   }
 
   /** Reads a context token. Throws InputError `bad-context` for anything that no node of this cluster made for this key. */
   openContext(key: RowKey, token: string): CausalContext {
     const isOfHome = this.isOfThisHome(token);
     if (!isOfHome && this.#featureLevel() < IDS_LEVEL) throw new InputError("bad-context", OTHER_HOME);
-    const text = token.slice(token.indexOf(HOME_MARK) + 1);
-    const markAt = text.indexOf(MARK);
-    if (markAt >= 0) {
-      const dots = this.#openMarked(key, text.slice(0, markAt), text.slice(markAt + 1));
+    const text = token.slice(token.indexOf(HOME_SEPARATOR) + 1);
+    const fingerprintAt = text.indexOf(FINGERPRINT_SEPARATOR);
+    if (fingerprintAt >= 0) {
+      const dots = this.#openFingerprinted(key, text.slice(0, fingerprintAt), text.slice(fingerprintAt + 1));
       return isOfHome ? this.#byDots(dots) : byIds(dots);
     }
     const input = this.#open("context", contextScope(key), text, MAX_TOKEN_CHARS);
     const kind = input.u8();
     if (!isOfHome && kind !== DOTS && kind !== NAMED) throw new InputError("bad-context", OTHER_HOME);
     if (kind === VECTOR) return { vector: VersionVector.read(input) };
-    if (kind === LINE) return { vector: readContextLine(input, present(this.#lines, "a replica has lines")) };
+    if (kind === SUMMARY) return { vector: readContextSummary(input, present(this.#summaries, "a replica has lines")) };
     const dots = readDots(input);
     const named = kind === NAMED ? readNames(input, dots) : undefined;
     input.end();
@@ -213,11 +220,11 @@ export class Tokens {
   }
 
   /** The bytes are checked by their hash before they are read, because a few bytes can name a million dots. */
-  #openMarked({ bucket, key }: RowKey, text: string, mark: string): Dot[] {
+  #openFingerprinted({ bucket, key }: RowKey, text: string, fingerprint: string): Dot[] {
     const written = text.length > MAX_TOKEN_CHARS ? EMPTY_BYTES : tryBase64Url(text);
     const keyHash = hashKey(this.#sha256, this.#salt, bucket, key);
     const expected = rowMark(digestOfDots(this.#sha256, this.#salt, keyHash, written));
-    if (!equalMacs(utf8(mark), utf8(expected))) throw new InputError("bad-context", BAD_TOKEN_MESSAGES.context);
+    if (!equalMacs(utf8(fingerprint), utf8(expected))) throw new InputError("bad-context", BAD_TOKEN_MESSAGES.context);
     return readDots(new Reader(written));
   }
 
@@ -415,19 +422,19 @@ export class Tokens {
   }
 }
 
-/** Separates a context's dots (written as the row's digest covers them) from the row's mark. Base64url doesn't use this
- *  character. */
-const MARK = ".";
+/** Separates a context's dots (written as the row's digest covers them) from the row's fingerprint. Base64url doesn't
+ *  use this character. */
+const FINGERPRINT_SEPARATOR = ".";
 
 /** Separates the number of a context's home from the rest. Base64url doesn't use this character. */
-const HOME_MARK = "~";
+const HOME_SEPARATOR = "~";
 const OTHER_HOME =
   "Starling-Context is from another home than this bucket's current one: read the record again, and send the new context";
 
-function markedToken(row: Row, mark: string): string | null {
+function fingerprintedToken(row: Row, fingerprint: string): string | null {
   const out = new Writer();
   writeLiveDots(out, row);
-  const token = `${out.finishInto((bytes) => base64Url(bytes, 0))}${MARK}${mark}`;
+  const token = `${out.finishInto((bytes) => base64Url(bytes, 0))}${FINGERPRINT_SEPARATOR}${fingerprint}`;
   return token.length > MAX_TOKEN_CHARS ? null : token;
 }
 
@@ -445,8 +452,8 @@ const VECTOR = 2;
 const NAMED = 3;
 /** Only the dots of a row whose names don't fit. */
 const DOTS_OF_HOME = 4;
-/** context-line.ts */
-const LINE = 5;
+/** context-summary.ts */
+const SUMMARY = 5;
 
 /** The context for the time after a move, which has given all values new dots. */
 const NO_IDS: readonly number[] = [];

@@ -45,10 +45,10 @@ export function writeSeen(
 ): void {
   const actors = actorsOf(vectors);
   out.uint(actors.length);
-  // Nodes that read lines also read a placeholder as an empty name with its random bytes.
-  const hasLine = seen.some(isLineOfAnyShard);
+  // Nodes that read vector summaries also read a placeholder as an empty name with its random bytes.
+  const hasSummary = seen.some(isLineOfAnyShard);
   for (const actor of actors)
-    if (hasLine && isPlaceholder(actor)) writeRandom(out.text(""), actor);
+    if (hasSummary && isPlaceholder(actor)) writeRandom(out.text(""), actor);
     else out.text(actor);
   writeVectors(out, seen, vectors, actors);
 }

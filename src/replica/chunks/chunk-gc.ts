@@ -12,9 +12,9 @@ import { type ScanParts, scanReferences } from "./reference-scan.ts";
 /** Each sweep reads 1/SCRUB_PARTS of the chunks, to find damage in chunks that no client reads. */
 const SCRUB_PARTS = 32;
 /** 48 bits of a name fit a number, and a million numbers fit a small node's memory. A collision only keeps a chunk too long. */
-const markOf = (name: string): number => Number.parseInt(name.slice(0, 12), 16);
+const prefixOf = (name: string): number => Number.parseInt(name.slice(0, 12), 16);
 /** A Set holds no more than 2^24 numbers. */
-const MARK_SETS = 64;
+const PREFIX_SETS = 64;
 
 const noteSchema = z.object({
   sweeps: z.int().min(0),
@@ -38,8 +38,8 @@ export interface ChunkGcResult {
   readonly removed: number;
 }
 
-/** Deletes this node's copies of chunks that none of this node's records has referenced for some time. No node deletes a chunk on another
- *  node's request, because that node may not have received a record yet. */
+/** Deletes this node's files of chunks that none of this node's records has referenced for some time. No node deletes a
+ *  chunk on another node's request, because that node may not have received a record yet. */
 export class ChunkGc {
   readonly #parts: ChunkGcParts;
   /** The record at which the last sweep gave up, because its list of chunks was unavailable. Any chunk may be on that list. */
@@ -66,7 +66,7 @@ export class ChunkGc {
       const sweepChunk = async (name: string): Promise<void> => {
         const sinceMs = Math.min(previous.unnamed[name] ?? nowMs, nowMs);
         if (isReferenced(name)) {
-          if (markOf(name) % SCRUB_PARTS === note.sweeps % SCRUB_PARTS) await chunkStore.get(name);
+          if (prefixOf(name) % SCRUB_PARTS === note.sweeps % SCRUB_PARTS) await chunkStore.get(name);
         } else if (nowMs - sinceMs >= keepMs() && (await remove(name))) return void swept.removed++;
         else [note.unnamed[name], swept.unnamed] = [sinceMs, swept.unnamed + 1];
         swept.chunks += 1;
@@ -83,15 +83,15 @@ export class ChunkGc {
   }
 
   async #mark(): Promise<(name: string) => boolean> {
-    const marks = Array.from({ length: MARK_SETS }, () => new Set<number>());
-    const setOf = (mark: number): Set<number> => marks[mark % MARK_SETS] as Set<number>;
+    const prefixes = Array.from({ length: PREFIX_SETS }, () => new Set<number>());
+    const setOf = (prefix: number): Set<number> => prefixes[prefix % PREFIX_SETS] as Set<number>;
     this.#checkCaughtUp();
     for await (const { key, bodies } of scanReferences(this.#parts))
       for (const body of bodies)
-        for (const name of await this.#namesOf(key, body)) setOf(markOf(name)).add(markOf(name));
+        for (const name of await this.#namesOf(key, body)) setOf(prefixOf(name)).add(prefixOf(name));
     this.#checkCaughtUp();
     this.stoppedBy = null;
-    return (name) => setOf(markOf(name)).has(markOf(name));
+    return (name) => setOf(prefixOf(name)).has(prefixOf(name));
   }
 
   #checkCaughtUp(): void {

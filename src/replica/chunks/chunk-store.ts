@@ -37,7 +37,7 @@ export class ChunkStore {
   readonly #pinned = new Map<string, number>();
   /** By name: the last pending change of the file. */
   readonly #changing = new Map<string, Promise<unknown>>();
-  /** Files whose bytes don't match their hash. They stay until an intact copy replaces them. */
+  /** Files whose bytes don't match their hash. They stay until an intact file replaces them. */
   readonly #damaged = new Set<string>();
   /** All chunks that were pinned since a sweep began: the sweep may already have passed the record that now references them. */
   #spared: Set<string> | null = null;

@@ -136,7 +136,8 @@ export class Chunks {
     this.#resync.checkAll();
   }
 
-  /** For a new holder that has copied its records: true once it has each of their chunks that most holders have. Poll it. */
+  /** For a new holder that has received its records: true once it has each of their chunks that most holders have. Poll
+   *  it. */
   isCaughtUp(): boolean {
     if (!this.isBegun || this.#parts.replica.owners.others.length === 0) return true;
     const waiting = this.#resync.allWaiting();
@@ -156,9 +157,9 @@ export class Chunks {
     return waiting && [...waiting.values()].filter((key) => key.bucket === bucket).length;
   }
 
-  /** True once other nodes have this node's chunks. Poll it with the same mark. */
-  isHandedOver(mark: unknown): boolean {
-    return this.#unsubscribe === null || this.#handoff.isDone(mark);
+  /** True once other nodes have this node's chunks. Poll it with the same `attempt`. */
+  isHandedOver(attempt: unknown): boolean {
+    return this.#unsubscribe === null || this.#handoff.isDone(attempt);
   }
 
   /** Rejects with Unavailable if this node can't know now which chunks are needed. */

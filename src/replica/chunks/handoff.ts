@@ -6,7 +6,7 @@ import type { ChunkFetcher } from "./fetch.ts";
 import type { ChunkPeers } from "./peers.ts";
 import { type ScanParts, scanReferences, throwIfStopped } from "./reference-scan.ts";
 
-// Handoff of chunks before a node is decommissioned or gives up a shard, because it may have their only copies.
+// Handoff of chunks before a node is decommissioned or gives up a shard, because it may be the only node that has them.
 
 const NAMES_AT_ONCE = 32;
 
@@ -23,22 +23,22 @@ export interface ChunkHandoffParts extends ScanParts {
 export class ChunkHandoff {
   readonly #parts: ChunkHandoffParts;
   #isRunning = false;
-  #doneFor: { readonly mark: unknown; readonly owners: unknown } | null = null;
+  #doneFor: { readonly attempt: unknown; readonly owners: unknown } | null = null;
 
   constructor(parts: ChunkHandoffParts) {
     this.#parts = parts;
   }
 
   /** Starts or continues the handoff. Poll it until it returns true.
-   *  @param mark identifies one attempt to leave */
-  isDone(mark: unknown): boolean {
+   *  @param attempt identifies one attempt to leave */
+  isDone(attempt: unknown): boolean {
     const done = this.#doneFor;
-    if (done && done.mark === mark && done.owners === this.#parts.replica.owners.all) return true;
-    if (!this.#isRunning) void this.#run(mark);
+    if (done && done.attempt === attempt && done.owners === this.#parts.replica.owners.all) return true;
+    if (!this.#isRunning) void this.#run(attempt);
     return false;
   }
 
-  async #run(mark: unknown): Promise<void> {
+  async #run(attempt: unknown): Promise<void> {
     this.#isRunning = true;
     const owners = this.#parts.replica.owners.all;
     try {
@@ -49,7 +49,7 @@ export class ChunkHandoff {
         names = [];
       }
       await this.#push(names);
-      this.#doneFor = { mark, owners };
+      this.#doneFor = { attempt, owners };
     } catch (error) {
       if (!isTransient(error)) throw error;
       this.#parts.env.log.info("chunks.not-handed-over", { reason: error.message });
@@ -73,7 +73,7 @@ export class ChunkHandoff {
     }
   }
 
-  /** The chunks that records reference, and of which this node has an intact copy. */
+  /** The chunks that records reference, and of which this node has an intact file. */
   async *#held(): AsyncGenerator<string> {
     const { chunkStore, fetcher } = this.#parts;
     for await (const { bodies } of scanReferences(this.#parts))

@@ -22,7 +22,7 @@ export interface ChunkLeasesParts {
 
 interface Lease {
   readonly pins: Pins;
-  /** The node that immediately gets a copy of each uploaded chunk. */
+  /** The node that immediately gets each uploaded chunk. */
   neighbour: NodeId | undefined;
   usedMs: number;
 }

@@ -54,8 +54,8 @@ async function isOfObjects(parts: ScanParts, bucket: string): Promise<boolean> {
   ]);
   if (own.cells.size > 0 || (first !== undefined && mayHaveBodies(first.row))) return true;
   // Any record may have a file, so the first upload leaves a marker record in its bucket.
-  const [mark] = await storedRecords.page(bucket, FILES_MARKS, 1);
-  return mark?.key.startsWith(FILES_MARKS) ?? false;
+  const [marker] = await storedRecords.page(bucket, FILES_MARKS, 1);
+  return marker?.key.startsWith(FILES_MARKS) ?? false;
 }
 
 async function pause(parts: ScanParts): Promise<void> {

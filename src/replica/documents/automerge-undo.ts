@@ -170,7 +170,8 @@ class Undoing {
     const undone = marks.filter(({ begin }) => !begin.isKept);
     const names = new Set(undone.map(({ begin }) => begin.op.name));
     const others = marks.filter(({ begin }) => begin.isKept && names.has(begin.op.name));
-    // Of overlapping marks the last one wins. So first the undone marks are removed, then the marks of others are set again.
+    // A "mark" is Automerge's name for the formatting of a span. Of overlapping marks the last one wins. So first the
+    // undone marks are removed, then the marks of others are set again.
     for (const { begin, end } of undone) this.#mark(begin, end, { from: begin.id, to: end.id, value: null });
     for (const { begin, end } of others) this.#mark(begin, end, { from: begin.id, to: end.id, value: begin.op.value });
   }

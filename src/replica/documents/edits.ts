@@ -6,7 +6,7 @@ import type { Engine } from "./engine.ts";
 
 // Batches of document edits, so that fast typing doesn't cost a log entry for each keystroke.
 
-/** The author of an edit. With `mark` the edit is applied only once, and gets a log entry of its own. */
+/** The author of an edit. With an idempotency key the edit is applied only once, and gets a log entry of its own. */
 export type Editor = Pick<
   EditRequest,
   "author" | "reason" | "requestId" | "mark" | "hasOwnValues" | "life" | "isRevival"

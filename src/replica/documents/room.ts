@@ -328,7 +328,7 @@ export class Room {
     const update = await this.engine.merge(updates.splice(0));
     try {
       const result = await this.#commit(memory, update, editor);
-      // The edit was already applied by an earlier request, so this copy of it is only in memory.
+      // The edit was already applied by an earlier request, so this duplicate of it is only in memory.
       if (result.isRepeated) this.#invalidate(memory, "an edit had counted before: open it anew");
       else for (const viewer of this.#viewers) if (from.size > 1 || !from.has(viewer)) viewer.onUpdate(update);
       return result;

@@ -4,7 +4,7 @@ import { commitOf, DiskFullError } from "../../storage/store.ts";
 import { pagesOf, scopesOf } from "../gc/bucket-scopes.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
 import { Unavailable } from "../types/unavailable.ts";
-import { isSealed } from "./envelope.ts";
+import { isEncrypted } from "./envelope.ts";
 
 // Encrypts existing data, because a bucket may already have rows when it gets its key.
 
@@ -23,7 +23,7 @@ export interface OldValues {
 
 /** Encrypts the rows of a bucket that were written before it had a key. Returns false if there are none. Rejects with Unavailable if the
  *  disk is full. */
-export async function sealOldRows({ inner, store, alone, pause }: OldValues, bucket: string): Promise<boolean> {
+export async function encryptOldRows({ inner, store, alone, pause }: OldValues, bucket: string): Promise<boolean> {
   let hadPlain = false;
   for (const scope of scopesOf(bucket))
     for await (const rows of pagesOf(inner, scope)) {
@@ -45,7 +45,7 @@ function asUnavailable(error: unknown): never {
 }
 
 function isPlain({ body }: Pick<RowRead, "body">): boolean {
-  return body !== null && !isSealed(body);
+  return body !== null && !isEncrypted(body);
 }
 
 /** The buckets with plaintext values in the log or the journal, where they can't be encrypted. A bucket may be listed many times. */
@@ -73,10 +73,10 @@ export async function hasOldValues(old: OldValues, bucket: string): Promise<bool
 }
 
 /** Encrypts the old rows of many buckets. Returns the buckets that had plaintext values in their rows, the log or the journal. */
-export async function sealOldBuckets(old: OldValues, isWanted: (bucket: string) => boolean): Promise<Set<string>> {
+export async function encryptOldBuckets(old: OldValues, isWanted: (bucket: string) => boolean): Promise<Set<string>> {
   const withPlain = new Set<string>();
   for (const { bucket } of await old.inner.buckets())
-    if (!isAuxRow({ bucket }) && isWanted(bucket) && (await sealOldRows(old, bucket))) withPlain.add(bucket);
+    if (!isAuxRow({ bucket }) && isWanted(bucket) && (await encryptOldRows(old, bucket))) withPlain.add(bucket);
   for await (const buckets of plainInLogs(old)) for (const bucket of buckets.filter(isWanted)) withPlain.add(bucket);
   return withPlain;
 }

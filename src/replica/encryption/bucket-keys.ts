@@ -9,7 +9,7 @@ import { isTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { OldValues } from "./backfill.ts";
 import { EncryptedStore } from "./encrypted-store.ts";
-import { isSealed, kindOfEntry, kindOfRow, open } from "./envelope.ts";
+import { isEncrypted, kindOfEntry, kindOfRow, open } from "./envelope.ts";
 import { backfill, type KeptKey, plainIsLeftIn, updated } from "./kept-keys.ts";
 import { type Among, KeyRpc, type KeyState, type KeyStateOf } from "./key-rpc.ts";
 import { type AgreedKey, countKeys, KeyWrapping, noKey } from "./key-wrapping.ts";
@@ -86,7 +86,7 @@ export class BucketKeys {
   /** Converts a log entry from a backup, which has the on-disk form, to the form that nodes send. If the bucket's key was destroyed, the
    *  entry has no values. Throws InputError `no-bucket-key`. */
   openEntry(body: Uint8Array): Uint8Array {
-    if (!isSealed(body)) return body;
+    if (!isEncrypted(body)) return body;
     const kind = kindOfEntry(body);
     const decrypted = open(this.#keyring, kind, body);
     if (decrypted) return decrypted;
@@ -95,7 +95,7 @@ export class BucketKeys {
 
   /** Like `openEntry`, for the body of a row. */
   openRow(row: StoredRow): Uint8Array {
-    const kind = isSealed(row.body) && kindOfRow(row);
+    const kind = isEncrypted(row.body) && kindOfRow(row);
     const decrypted = kind ? open(this.#keyring, kind, row.body) : row.body;
     if (decrypted) return decrypted;
     throw noKey(row.bucket, "a record can't be decrypted without the right key");

@@ -14,9 +14,9 @@ import type {
   StoreCopy,
   StoredRow,
 } from "../../storage/store.ts";
-import { damagedCopy, damagedLog } from "../../storage/store.ts";
+import { damagedLog, damagedSnapshot } from "../../storage/store.ts";
 import { decodeRows, encodeRows } from "../snapshot/staged-rows.ts";
-import { isSealed, type Kind, kindOfEntry, kindOfJournal, kindOfRow, open, seal } from "./envelope.ts";
+import { encrypt, isEncrypted, type Kind, kindOfEntry, kindOfJournal, kindOfRow, open } from "./envelope.ts";
 import type { Keyring } from "./keyring.ts";
 
 // Transparent encryption at rest, as a decorator of the store, so that no caller has to know which buckets are encrypted.
@@ -128,7 +128,7 @@ export class EncryptedStore implements Store {
 
   async readDeletion(key: RowKey): Promise<Uint8Array | undefined> {
     const body = await this.#inner.readDeletion(key);
-    return body && isSealed(body) ? (open(this.#keyring, kindOfEntry(body), body) ?? undefined) : body;
+    return body && isEncrypted(body) ? (open(this.#keyring, kindOfEntry(body), body) ?? undefined) : body;
   }
 
   journalSize(afterSeq: number) {
@@ -138,21 +138,21 @@ export class EncryptedStore implements Store {
   async readJournal(filter: Parameters<Store["readJournal"]>[0]): Promise<JournalRecord[]> {
     const records = await this.#inner.readJournal(filter);
     return records.flatMap((record) => {
-      if (!isSealed(record.body)) return [record];
+      if (!isEncrypted(record.body)) return [record];
       const body = open(this.#keyring, kindOfJournal(record), record.body);
       return body ? [{ ...record, body }] : [];
     });
   }
 
   async openCopy(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreCopy> {
-    const copy = await this.#inner.openCopy(slots, maxBytes);
+    const snapshot = await this.#inner.openCopy(slots, maxBytes);
     const read = async (offset: number, limit: number): Promise<StoredRow[]> =>
-      (await copy.read(offset, limit)).map((row) => {
+      (await snapshot.read(offset, limit)).map((row) => {
         const { body } = this.#decryptRow(row);
-        if (!body) throw damagedCopy(row.bucket, row.key);
+        if (!body) throw damagedSnapshot(row.bucket, row.key);
         return { ...row, body };
       });
-    return { rows: copy.rows, ranges: copy.ranges, read, close: () => copy.close() };
+    return { rows: snapshot.rows, ranges: snapshot.ranges, read, close: () => snapshot.close() };
   }
 
   usage() {
@@ -168,7 +168,7 @@ export class EncryptedStore implements Store {
   }
 
   #encrypt(kind: Kind | null, body: Uint8Array): Uint8Array {
-    return kind && this.#keyring.has(kind.bucket) ? seal(this.#keyring, kind, body) : body;
+    return kind && this.#keyring.has(kind.bucket) ? encrypt(this.#keyring, kind, body) : body;
   }
 
   /** Rows of other buckets are passed on as they are, because a large one may not be encoded yet. */
@@ -176,19 +176,19 @@ export class EncryptedStore implements Store {
     const kind = kindOfRow(row);
     if (!kind || !this.#keyring.has(kind.bucket) || !row.body) return row;
     const { bucket, key, slot, conflict } = row;
-    const body = seal(this.#keyring, kind, row.body);
+    const body = encrypt(this.#keyring, kind, row.body);
     return { bucket, key, slot, conflict, body };
   }
 
   #decryptRow<R extends RowKey & Pick<RowRead, "body">>(read: R): R {
     const { body } = read;
-    const kind = body && isSealed(body) ? kindOfRow(read) : null;
+    const kind = body && isEncrypted(body) ? kindOfRow(read) : null;
     return kind && body ? { ...read, body: open(this.#keyring, kind, body) } : read;
   }
 
   #decryptLog(records: readonly LogRecord[]): LogRecord[] {
     return records.map((record) => {
-      if (!isSealed(record.body)) return record;
+      if (!isEncrypted(record.body)) return record;
       const body = open(this.#keyring, kindOfEntry(record.body), record.body);
       if (!body) throw damagedLog(record.pos, record.pos);
       return { ...record, body };

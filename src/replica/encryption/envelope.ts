@@ -24,10 +24,10 @@ import type { Keyring } from "./keyring.ts";
 
 // An encrypted body has three parts: a marker byte that no other body begins with, the part that is readable without the key, and the
 // ciphertext of the complete body. A body that was written after the key was destroyed has no ciphertext.
-const SEALED = 0xe5;
+const ENCRYPTED = 0xe5;
 
-export function isSealed(body: Uint8Array): boolean {
-  return body[0] === SEALED;
+export function isEncrypted(body: Uint8Array): boolean {
+  return body[0] === ENCRYPTED;
 }
 
 /** How to encrypt a body: the bucket whose key is used, and what remains readable without that key. */
@@ -38,10 +38,10 @@ export interface Kind {
   readonly remains: (plain: Uint8Array) => Uint8Array;
 }
 
-export function seal(keyring: Keyring, { bucket, about, remains }: Kind, plain: Uint8Array): Uint8Array {
-  const head = new Writer().u8(SEALED).bytes(remains(plain)).finish();
-  const sealed = keyring.seal(bucket, about, plain);
-  return sealed ? concatBytes([head, sealed]) : head;
+export function encrypt(keyring: Keyring, { bucket, about, remains }: Kind, plain: Uint8Array): Uint8Array {
+  const head = new Writer().u8(ENCRYPTED).bytes(remains(plain)).finish();
+  const ciphertext = keyring.seal(bucket, about, plain);
+  return ciphertext ? concatBytes([head, ciphertext]) : head;
 }
 
 /** The plaintext body, or only its readable part if the key is gone for good. Null if the body was modified or its key is unknown. */
@@ -50,16 +50,16 @@ export function open(
   { bucket, about }: Pick<Kind, "bucket" | "about">,
   body: Uint8Array,
 ): Uint8Array | null {
-  const { remains, sealed } = split(body);
-  if (sealed.length === 0) return remains;
-  return keyring.open(bucket, about, sealed) ?? (keyring.isKeyGone(bucket, sealed) ? remains : null);
+  const { remains, ciphertext } = split(body);
+  if (ciphertext.length === 0) return remains;
+  return keyring.open(bucket, about, ciphertext) ?? (keyring.isKeyGone(bucket, ciphertext) ? remains : null);
 }
 
-function split(body: Uint8Array): { readonly remains: Uint8Array; readonly sealed: Uint8Array } {
+function split(body: Uint8Array): { readonly remains: Uint8Array; readonly ciphertext: Uint8Array } {
   const input = new Reader(body);
   input.u8();
   const remains = input.bytes();
-  return { remains, sealed: body.subarray(body.length - input.left) };
+  return { remains, ciphertext: body.subarray(body.length - input.left) };
 }
 
 /** Null for rows without values. */
@@ -79,7 +79,7 @@ function remainsOfReceipt(plain: Uint8Array): Uint8Array {
   const { mark, copies } = readReceipt(plain);
   return encodeReceipt({
     mark: { ...mark, body: new Uint8Array(mark.body.length) },
-    copies: copies.map((copy) => ({ ...copy, counted: [], changed: [] })),
+    copies: copies.map((duplicate) => ({ ...duplicate, counted: [], changed: [] })),
   });
 }
 
@@ -91,7 +91,7 @@ export function kindOfEntry(body: Uint8Array): Kind {
 
 /** What can be read of a body without the bucket's key. */
 export function readableOf(body: Uint8Array): Uint8Array {
-  return isSealed(body) ? split(body).remains : body;
+  return isEncrypted(body) ? split(body).remains : body;
 }
 
 /** When an entry of the log was written, by its author's clock. This is also readable in encrypted buckets. */

@@ -1,5 +1,5 @@
 import { DEFAULT_KEY, isCovered } from "../../core/metadata/default-key.ts";
-import { hasOldValues, type OldValues, sealOldBuckets, sealOldRows } from "./backfill.ts";
+import { encryptOldBuckets, encryptOldRows, hasOldValues, type OldValues } from "./backfill.ts";
 import type { AgreedKey } from "./key-wrapping.ts";
 
 // The backfill progress that a replica saves with each key. The default key has old values to encrypt in three cases: a bucket that was
@@ -37,8 +37,8 @@ export async function backfill(
   old: OldValues,
   { bucket, exempt, unchecked, hadPlain = [] }: KeptKey,
 ): Promise<Progress> {
-  if (!exempt) return { plainIsLeft: (await sealOldRows(old, bucket)) || (await hasOldValues(old, bucket)) };
-  const withPlain = await sealOldBuckets(old, (name) => unchecked?.includes(name) ?? isCovered(exempt, name));
+  if (!exempt) return { plainIsLeft: (await encryptOldRows(old, bucket)) || (await hasOldValues(old, bucket)) };
+  const withPlain = await encryptOldBuckets(old, (name) => unchecked?.includes(name) ?? isCovered(exempt, name));
   return { unchecked: [], hadPlain: [...new Set([...hadPlain, ...withPlain])] };
 }
 

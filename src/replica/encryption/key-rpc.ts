@@ -12,7 +12,8 @@ import { type AgreedKey, type KeyWrapping, subjectOf, type Wrapped } from "./key
 export interface KeyState {
   /** `encrypting`: the bucket's older data is being encrypted. */
   readonly state: "plain" | "encrypting" | "encrypted" | "destroyed";
-  /** Set if the node forgot the key, but the wrapping key still exists and can unwrap older copies. Says what the operator must do. */
+  /** Set if the node forgot the key, but the wrapping key still exists and can unwrap older copies of the wrapped key.
+   *  Says what the operator must do. */
   readonly keyIsLeft: string | null;
   /** True if the node's log or journal had values from before the bucket was encrypted. */
   readonly plainIsLeft: boolean;

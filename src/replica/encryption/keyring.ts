@@ -9,7 +9,7 @@ export const DATA_KEY_BYTES = 32;
 
 const SALT_BYTES = 16;
 /** A salt begins with so many bytes of the fingerprint of its key. Salts of earlier releases are random throughout. */
-const MARK_BYTES = 4;
+const FINGERPRINT_BYTES = 4;
 /** How many messages one derived key encrypts. Random nonces are safe for 2^32 messages under one key (NIST SP 800-38D), and a busy
  *  cluster writes more. */
 const MESSAGES_MAX = 2 ** 28;
@@ -58,10 +58,13 @@ export class Keyring {
   }
 
   /** True if these bytes, which `open` refuses, aren't damaged: their key was destroyed or released. */
-  isKeyGone(bucket: string, sealed: Uint8Array): boolean {
+  isKeyGone(bucket: string, ciphertext: Uint8Array): boolean {
     const dataKey = this.#keys.get(this.nameOfKey(bucket));
     if (dataKey === null) return true;
-    return this.hasReleased && !(dataKey && equalBytes(this.#markOf(dataKey), sealed.subarray(0, MARK_BYTES)));
+    return (
+      this.hasReleased &&
+      !(dataKey && equalBytes(this.#fingerprintOf(dataKey), ciphertext.subarray(0, FINGERPRINT_BYTES)))
+    );
   }
 
   hold(bucket: string, dataKey: Uint8Array): void {
@@ -88,7 +91,7 @@ export class Keyring {
     let subkey = this.#writing.get(bucket);
     if (!subkey || subkey.messages >= MESSAGES_MAX) {
       const salt = this.#env.secretBytes(SALT_BYTES);
-      salt.set(this.#markOf(dataKey));
+      salt.set(this.#fingerprintOf(dataKey));
       subkey = { salt, key: this.#subkeyOf(bucket, dataKey, salt), messages: 0 };
       this.#writing.set(bucket, subkey, 1);
     }
@@ -97,21 +100,21 @@ export class Keyring {
   }
 
   /** Null if the key was destroyed, or if these bytes were encrypted with another key or other associated data. */
-  open(bucket: string, about: string, sealed: Uint8Array): Uint8Array | null {
+  open(bucket: string, about: string, ciphertext: Uint8Array): Uint8Array | null {
     const dataKey = this.#keys.get(this.nameOfKey(bucket));
-    if (!dataKey || sealed.length < SALT_BYTES) return null;
-    const salt = sealed.subarray(0, SALT_BYTES);
+    if (!dataKey || ciphertext.length < SALT_BYTES) return null;
+    const salt = ciphertext.subarray(0, SALT_BYTES);
     const name = `${bucket} ${toHex(salt)}`;
     let key = this.#subkeys.get(name);
     if (!key) {
       key = this.#subkeyOf(bucket, dataKey, salt);
       this.#subkeys.set(name, key, 1);
     }
-    return this.#env.aead.open(key, sealed.subarray(SALT_BYTES), utf8(about)) ?? null;
+    return this.#env.aead.open(key, ciphertext.subarray(SALT_BYTES), utf8(about)) ?? null;
   }
 
-  #markOf(dataKey: Uint8Array): Uint8Array {
-    return this.#env.sha256(dataKey).subarray(0, MARK_BYTES);
+  #fingerprintOf(dataKey: Uint8Array): Uint8Array {
+    return this.#env.sha256(dataKey).subarray(0, FINGERPRINT_BYTES);
   }
 
   #subkeyOf(bucket: string, held: Uint8Array, salt: Uint8Array): Uint8Array {

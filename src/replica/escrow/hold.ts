@@ -92,7 +92,7 @@ export function isKept({ cells }: Row): boolean {
   return [...cells.values()].some(({ content }) => content.kind === "register" && content.contentType === KEPT_TYPE);
 }
 
-/** The holds in a row. If there are several copies of a hold, it is listed once, with the dots of all. */
+/** The holds in a row. If there are several duplicates of a hold, it is listed once, with the dots of all. */
 export function holdsIn(row: Row): readonly Hold[] {
   const holds = new Map<string, Hold>();
   const { cells: shown } = withoutHidden(row);
@@ -168,12 +168,12 @@ function releaseRequest(
   const { bucket, key, path } = counter;
   const release = { op: "release", by, heldFrom, isKept } as const;
   // This is not a retry of an older request, so it need not wait for writes to the counter that this node is missing.
-  const named = { mark: markOf(id, sha256), hasWaited: true };
+  const named = { mark: idempotencyKeyOf(id, sha256), hasWaited: true };
   return { bucket, key, ops: [{ path, slot: release }], seen: "blind", ...attribution, ...named };
 }
 
-/** The mark is the same whether the hold is kept or given back, so that only one of the two is applied. */
-function markOf(id: string, sha256: Sha256): RequestMark {
+/** The idempotency key is the same whether the hold is kept or given back, so that only one of the two is applied. */
+function idempotencyKeyOf(id: string, sha256: Sha256): RequestMark {
   const name = sha256(utf8(`end of hold ${id}`));
   return {
     id: name.slice(0, REQUEST_ID_BYTES),

@@ -9,17 +9,17 @@ import { Unavailable } from "../types/unavailable.ts";
 
 const MIB = 2 ** 20;
 
-/** A level begins below the smaller of its two marks (docs/internals/storage.md, A full disk). With a share alone, 3 % of a large disk would be
- *  more than a node needs to get out of trouble: a WAL, a checkpoint, and some commits. */
-const MARKS: readonly { readonly level: DiskSpaceLevel; readonly share: number; readonly bytes: number }[] = [
+/** A level begins below the smaller of its two thresholds (docs/internals/storage.md, A full disk). With a share alone,
+ *  3 % of a large disk would be more than a node needs to get out of trouble: a WAL, a checkpoint, and some commits. */
+const THRESHOLDS: readonly { readonly level: DiskSpaceLevel; readonly share: number; readonly bytes: number }[] = [
   { level: "full", share: 0.03, bytes: 128 * MIB },
   { level: "scarce", share: 0.08, bytes: 512 * MIB },
   { level: "low", share: 0.15, bytes: 1024 * MIB },
 ];
 
-/** Below the smaller of these marks, the log is shortened to leave space for records. The marks are well above `low`, because the pages of
- *  a truncated log stay in the file until new records fill them. */
-const SHORT_LOG_MARK = { share: 0.4, bytes: 2048 * MIB };
+/** Below the smaller of these thresholds, the log is shortened to leave space for records. The thresholds are well
+ *  above `low`, because the pages of a truncated log stay in the file until new records fill them. */
+const SHORT_LOG_THRESHOLD = { share: 0.4, bytes: 2048 * MIB };
 /** A shortened log has this fraction of its store's size. So the logs of many shards together take this fraction of their data. */
 const SHORT_LOG_PART = 1 / 32;
 const SHORT_LOG_BYTES_MIN = MIB / 2;
@@ -28,7 +28,7 @@ type Usage = Awaited<ReturnType<Store["usage"]>>;
 
 /** The most bytes that the log may take on this disk; Infinity while there is enough space. */
 export function logRoomOf({ dataBytes, freeBytes, totalBytes }: Usage): number {
-  const isShort = freeBytes < Math.min(SHORT_LOG_MARK.share * totalBytes, SHORT_LOG_MARK.bytes);
+  const isShort = freeBytes < Math.min(SHORT_LOG_THRESHOLD.share * totalBytes, SHORT_LOG_THRESHOLD.bytes);
   return isShort ? Math.max(SHORT_LOG_BYTES_MIN, Math.ceil(SHORT_LOG_PART * dataBytes)) : Number.POSITIVE_INFINITY;
 }
 
@@ -36,7 +36,7 @@ export function logRoomOf({ dataBytes, freeBytes, totalBytes }: Usage): number {
 const POLL_MS = 1_000;
 
 export function levelOf({ freeBytes, totalBytes }: { freeBytes: number; totalBytes: number }): DiskSpaceLevel {
-  return MARKS.find(({ share, bytes }) => freeBytes < Math.min(share * totalBytes, bytes))?.level ?? "ample";
+  return THRESHOLDS.find(({ share, bytes }) => freeBytes < Math.min(share * totalBytes, bytes))?.level ?? "ample";
 }
 
 /** Watches free disk space, and decides which writes are still admitted. */

@@ -20,8 +20,8 @@ export class CatchUpProgress {
   }
 
   /** Undefined if nothing is known to be missing. */
-  text(copies: CatchUpStatus | null): string | undefined {
-    if (copies) return ofCopies(copies, this.#partitions.length);
+  text(snapshots: CatchUpStatus | null): string | undefined {
+    if (snapshots) return ofSnapshots(snapshots, this.#partitions.length);
     const missing = missingInAll(this.#partitions) ?? 0;
     if (missing === 0) return undefined;
     const entries = entriesIn(this.#partitions);
@@ -36,7 +36,7 @@ function entriesIn(partitions: readonly Partition[]): number {
 }
 
 /** Progress as a share of all data, because a node that restarts midway already has what arrived before. */
-function ofCopies({ partitions, leaves, leavesLeft, leftMs, waiting }: CatchUpStatus, inAll: number): string {
+function ofSnapshots({ partitions, leaves, leavesLeft, leftMs, waiting }: CatchUpStatus, inAll: number): string {
   const [first] = waiting;
   const why = first ? `; waits for ${first.for} since ${new Date(first.sinceMs).toISOString()}: ${first.reason}` : "";
   return `${formatProgress(1 - leavesLeft / ((leaves / partitions) * inAll), leftMs)}${why}`;

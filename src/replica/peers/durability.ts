@@ -17,7 +17,7 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { VectorWaiters, Waiters } from "../types/waiters.ts";
 import { isMet, type Level, type Placed } from "../types/write-levels.ts";
 import type { Peers } from "./peers.ts";
-import { SecondCopy } from "./second-copy.ts";
+import { SecondReplica } from "./second-copy.ts";
 
 // Tunable consistency: tracks the owners' acknowledgements, so that a request can wait for its consistency level.
 
@@ -50,7 +50,7 @@ export class Durability {
   readonly #self: NodeId;
   readonly #region: Region;
   /** What a write waits for unless it says otherwise. */
-  readonly secondCopy: SecondCopy;
+  readonly secondCopy: SecondReplica;
   #isStopped = false;
 
   constructor(options: DurabilityOptions) {
@@ -59,7 +59,7 @@ export class Durability {
     this.#region = options.config.node.region;
     const { env, owners, peers, waiters } = options;
     const holders = (seen: readonly PartitionSeen[]): readonly Owner[] => this.holders(seen);
-    this.secondCopy = new SecondCopy({ env, owners, region: this.#region, peers, waiters, holders });
+    this.secondCopy = new SecondReplica({ env, owners, region: this.#region, peers, waiters, holders });
   }
 
   stop(): void {

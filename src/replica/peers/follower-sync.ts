@@ -121,7 +121,8 @@ export class FollowerSync {
     return true;
   }
 
-  /** This follower may have the only copy of an owner's last writes, after a disk loss. No owner dials it, so it must send them itself. */
+  /** This follower may be the only node with an owner's last writes, after a disk loss. No owner dials it, so it must
+   *  send them itself. */
   async #giveBack(ownVectors: readonly VersionVector[]): Promise<void> {
     if (!this.#isStopped && this.#options.peers.nearestFirst().some(({ isUp }) => isUp))
       await this.#options.durability.reach(seenOf(ownVectors), ONE_OWNER, COMPARE_EVERY_MS).catch(ignoreTransient);

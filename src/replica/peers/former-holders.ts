@@ -26,8 +26,9 @@ interface Offer extends WithFeatures {
   readonly timer: Timer;
 }
 
-/** Former holders of a shard that have writes which no holder has, and which they have cut from their logs. A holder copies rows from
- *  them as from another holder. It sends them nothing, so they may drain, or be outside the home's regions. */
+/** Former holders of a shard that have writes which no holder has, and which they have cut from their logs. A holder
+ *  fetches snapshots from them as from another holder. It sends them nothing, so they may drain, or be outside the
+ *  home's regions. */
 export class FormerHolders {
   readonly #host: Host;
   readonly #catchUp: Pick<CatchUp, "offer" | "forget">;

@@ -261,8 +261,9 @@ export class Peers implements PeerHost {
     for (const { stream } of this.#relay.streaming) stream.expedite();
   }
 
-  /** Do all peers that can be reached have everything up to these vectors, and are they at least half of the others? Then this node may
-   *  leave. What other nodes wrote counts as well: its author may be gone, and this copy the only one. */
+  /** Do all peers that can be reached have everything up to these vectors, and are they at least half of the others?
+   *  Then this node may leave. What other nodes wrote counts as well: its author may be gone, and this replica the only
+   *  one that has it. */
   isHandedOver(upTo: readonly VersionVector[]): boolean {
     this.rounds.wantAll();
     const up = this.outgoing.filter(({ isUp }) => isUp);
@@ -471,7 +472,7 @@ export class Peers implements PeerHost {
     return this.#options.owners.isLeft;
   }
 
-  needsCopy(node: NodeId, partition: number, floor: VersionVector): void {
+  needsSnapshot(node: NodeId, partition: number, floor: VersionVector): void {
     this.#options.catchUp.offer(node, partition, floor);
   }
 

@@ -23,7 +23,8 @@ const DOWN_MS = 3_000;
 const DOWN_THOUGH_ALIVE_MS = 15_000;
 /** After this time without snapshot progress, stale data is better than none, provided that no other node is ready. */
 const MAX_WAIT_MS = 10 * 60_000;
-/** The local state has a flag of this name while a replica that started empty is incomplete. */
+/** The local state has a flag of this name while a replica that started empty is incomplete. Stored names call a
+ *  snapshot a "copy". */
 const PARTIAL_NOTE = "copy.partial";
 
 const READY: Ready = { ready: true };
@@ -75,7 +76,7 @@ export class Readiness {
   readonly #wasEmpty: boolean;
   #isPartial: boolean;
   /** What the peers have reported since the last snapshot. `goals` is null once no atomic write can be partly present any more. */
-  #torn: { readonly copiedAtMs: number; readonly goals: Map<NodeId, CatchUpTarget> | null } | null = null;
+  #torn: { readonly snapshotAtMs: number; readonly goals: Map<NodeId, CatchUpTarget> | null } | null = null;
   #startedMs: number;
   #isSettled = false;
 
@@ -136,31 +137,31 @@ export class Readiness {
     return own.ready && together && this.#isTorn() ? { ready: false, warning: "copying what it missed" } : own;
   }
 
-  /** Partitions are copied one after the other, so for a while only part of an atomic write may be here. Everything is here once this node
-   *  has what each reachable peer has reported since the last snapshot. */
+  /** The snapshots of partitions arrive one after the other, so for a while only part of an atomic write may be here.
+   *  Everything is here once this node has what each reachable peer has reported since the last snapshot. */
   #isTorn(): boolean {
-    const copiedAtMs = this.#options.copiedAtMs();
-    if (copiedAtMs === null) return false;
-    if (this.#torn?.copiedAtMs !== copiedAtMs) this.#torn = { copiedAtMs, goals: new Map() };
+    const snapshotAtMs = this.#options.copiedAtMs();
+    if (snapshotAtMs === null) return false;
+    if (this.#torn?.snapshotAtMs !== snapshotAtMs) this.#torn = { snapshotAtMs, goals: new Map() };
     const { goals } = this.#torn;
     if (goals === null) return false;
-    if (!this.peers().some(({ isUp }) => isUp)) return this.#isAloneWithHalf(copiedAtMs);
+    if (!this.peers().some(({ isUp }) => isUp)) return this.#isAloneWithHalf(snapshotAtMs);
     const isComplete = ({ node, isUp, shownSinceMs }: OutboundPeer): boolean => {
       if (!isUp) return true;
-      if (shownSinceMs === null || shownSinceMs <= copiedAtMs) return false;
+      if (shownSinceMs === null || shownSinceMs <= snapshotAtMs) return false;
       const target = goals.get(node) ?? new CatchUpTarget(node, this.#options.partitions);
       goals.set(node, target);
       return target.isReached();
     };
     if (!this.peers().every(isComplete)) return true;
-    this.#torn = { copiedAtMs, goals: null };
+    this.#torn = { snapshotAtMs, goals: null };
     return false;
   }
 
   /** True if all peers became unreachable during the snapshots, or before they reported their vectors. One may have the missing part. */
-  #isAloneWithHalf(copiedAtMs: number): boolean {
-    const wasLeft = this.peers().some(({ brokeAtMs }) => brokeAtMs !== null && brokeAtMs >= copiedAtMs);
-    return wasLeft && this.#env.clock.monotonicMs() - copiedAtMs <= MAX_WAIT_MS;
+  #isAloneWithHalf(snapshotAtMs: number): boolean {
+    const wasLeft = this.peers().some(({ brokeAtMs }) => brokeAtMs !== null && brokeAtMs >= snapshotAtMs);
+    return wasLeft && this.#env.clock.monotonicMs() - snapshotAtMs <= MAX_WAIT_MS;
   }
 
   #check(): Ready {
@@ -197,8 +198,9 @@ export class Readiness {
       : `this node never had all data, and can't reach ${whom.join(", ")}`;
   }
 
-  /** For a node that doesn't own anything yet: has it caught up with every reachable owner, and with at least one? If some owners are
-   *  unreachable, the reachable ones may still be copying too, and have only part of the data. Then one of them must be ready. */
+  /** For a node that doesn't own anything yet: has it caught up with every reachable owner, and with at least one? If
+   *  some owners are unreachable, the reachable ones may still be fetching snapshots too, and have only part of the
+   *  data. Then one of them must be ready. */
   isCaughtUp(): boolean {
     const peers = this.peers();
     if (peers.some((peer) => this.#isWaitedFor(peer))) return false;

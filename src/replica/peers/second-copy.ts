@@ -9,10 +9,10 @@ import type { Waiters } from "../types/waiters.ts";
 // Implements `w=auto`, which waits for a second disk in the region. The writes of one commit share one wait, and the push is flushed at
 // once to only one peer. The other peers get their frames at the usual pace, which hedges against a slow peer.
 
-/** How long a write waits for its second copy. */
+/** How long a write waits for a second replica. */
 const AUTO_MS = 50;
 
-export interface SecondCopyOptions {
+export interface SecondReplicaOptions {
   readonly env: Pick<Env, "clock" | "timers">;
   readonly owners: Pick<ReplicaSet, "self">;
   readonly region: Region;
@@ -28,13 +28,13 @@ interface Group {
   readonly holders: Promise<readonly Owner[] | null>;
 }
 
-export class SecondCopy {
-  readonly #options: SecondCopyOptions;
+export class SecondReplica {
+  readonly #options: SecondReplicaOptions;
   #open: Group | null = null;
   /** The peer that acknowledged the last group first. */
   #fastest: OutboundPeer | undefined;
 
-  constructor(options: SecondCopyOptions) {
+  constructor(options: SecondReplicaOptions) {
     this.#options = options;
   }
 
@@ -88,8 +88,8 @@ export class SecondCopy {
     // Entries are pushed in the order of the log. So the first wait watches one partition, and the second is nearly always over at once.
     for (const seen of [wrote.slice(-1), wrote]) {
       const partitions = seen.map(({ partition }) => partition);
-      const hasSecondCopy = (): boolean => holders(seen).some((owner) => this.#isSecond(owner));
-      if (!(await waiters.until(partitions, hasSecondCopy, untilMs - env.clock.monotonicMs()))) return null;
+      const hasSecondReplica = (): boolean => holders(seen).some((owner) => this.#isSecond(owner));
+      if (!(await waiters.until(partitions, hasSecondReplica, untilMs - env.clock.monotonicMs()))) return null;
     }
     const have = holders(wrote);
     const second = have.find(({ id }) => id === hurried.node) ?? have.find((owner) => this.#isSecond(owner));

@@ -163,8 +163,8 @@ export class ChangedKeys {
   /** A snapshot transfer changes rows without log entries, and raises the floor only after its last leaf. */
   #isInLog(): boolean {
     return this.#options.partitions.every(({ state }, i) => {
-      const copied = [...new Set(state.ahead?.values())].map((vector) => vector.beyond(state.vector));
-      return [state.floor, ...copied].every((vector) => this.#reported[i]?.reaches(vector));
+      const fromSnapshots = [...new Set(state.ahead?.values())].map((vector) => vector.beyond(state.vector));
+      return [state.floor, ...fromSnapshots].every((vector) => this.#reported[i]?.reaches(vector));
     });
   }
 

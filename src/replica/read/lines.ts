@@ -12,31 +12,32 @@ import {
   asPartition,
   type Cut,
   cutOf,
-  drawLine,
   EARLIER,
   filledIn,
   isLine,
-  type Line,
-  type LineDetail,
   laterEntries,
   lineIn,
   matches,
   type Runs,
+  type SummaryDetail,
+  summarize,
   surplusOver,
   tally,
+  type VectorSummary,
 } from "../types/line.ts";
 import { type PartitionSeen, seenOf } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { levelOf } from "../types/write-levels.ts";
 import { type LogEnd, takeBack } from "./log-positions.ts";
 
-// Puts lines (types/line.ts) in place of the earlier runs of a replica's vectors, and checks the lines that come back in tokens.
+// Puts vector summaries in place of the earlier runs of a replica's vectors, and checks the summaries that come back in
+// tokens. types/vector-summary.ts explains summaries, with an example.
 
-/** How many lines of sessions are remembered as met. Any other line is checked again, which may read the log. */
+/** How many summaries of sessions are remembered as met. Any other summary is checked again, which may read the log. */
 const MET_MAX = 256;
 const ALL = present(levelOf("all"), "it is a level");
 
-export interface LinesOptions {
+export interface VectorSummariesOptions {
   readonly env: Pick<Env, "clock" | "timers">;
   readonly owners: Pick<ReplicaSet, "regions" | "featureLevel">;
   readonly partitions: readonly Pick<Partition, "state" | "stable" | "actors">[];
@@ -54,15 +55,16 @@ export interface ListedRun {
 export const START_BITS_MODULUS: number = 2 ** 21;
 
 export class Lines {
-  readonly #options: LinesOptions;
-  /** By `keyOf`: vectors that this replica had, and that cover the line. A replica's vectors never fall, so the line stays met. */
+  readonly #options: VectorSummariesOptions;
+  /** By `keyOf`: vectors that this replica had, and that cover the summary. A replica's vectors never fall, so the
+   *  summary stays met. */
   readonly #met = new LruMap<string, readonly VersionVector[]>(MET_MAX);
 
-  constructor(options: LinesOptions) {
+  constructor(options: VectorSummariesOptions) {
     this.#options = options;
   }
 
-  /** True if all members can read lines. */
+  /** True if all members can read summaries. */
   get areInUse(): boolean {
     return this.#options.owners.featureLevel >= IDS_LEVEL;
   }
@@ -82,24 +84,24 @@ export class Lines {
 
   // ---- positions in the change feed, which are exact
 
-  /** The same vectors as a line and the remaining entries. Unchanged while lines are not in use. */
-  shorten(seen: readonly PartitionSeen[], detail: LineDetail = "exact"): readonly PartitionSeen[] {
+  /** The same vectors as a summary and the remaining entries. Unchanged while summaries are not in use. */
+  shorten(seen: readonly PartitionSeen[], detail: SummaryDetail = "exact"): readonly PartitionSeen[] {
     if (!this.areInUse) return seen;
-    const { line, cut } = drawLine(this.#runsOf(seen), seen, detail);
-    if (line.dots === 0) return seen;
+    const { summary, cut } = summarize(this.#runsOf(seen), seen, detail);
+    if (summary.dots === 0) return seen;
     const left = seen.map(({ partition, vector }) => {
       return { partition, vector: new VersionVector(laterEntries(this.#index, vector, cut)) };
     });
-    return [...left, asPartition(line)];
+    return [...left, asPartition(summary)];
   }
 
-  /** Undoes `shorten` of any replica of this shard. Waits up to `timeoutMs` for entries that the line covers. Null if they don't come, or
-   *  if the log doesn't lead back to the vectors. */
+  /** Undoes `shorten` of any replica of this shard. Waits up to `timeoutMs` for entries that the summary covers. Null
+   *  if they don't come, or if the log doesn't lead back to the vectors. */
   async expand(short: readonly PartitionSeen[], timeoutMs: number): Promise<readonly PartitionSeen[] | null> {
     const carried = short.find(isLine);
     if (!carried) return short;
-    const line = lineIn(carried);
-    const found = (await this.#awaitDots(line, timeoutMs)) && (await this.#find(line));
+    const summary = lineIn(carried);
+    const found = (await this.#awaitDots(summary, timeoutMs)) && (await this.#find(summary));
     if (!found) return null;
     const entries = new Map(short.map(({ partition, vector }) => [partition, vector.entries()]));
     return found.seen.map(({ partition, vector }) => {
@@ -115,42 +117,44 @@ export class Lines {
     return out.finish();
   }
 
-  #awaitDots(line: Line, timeoutMs: number): Promise<boolean> {
+  #awaitDots(summary: VectorSummary, timeoutMs: number): Promise<boolean> {
     const hasDots = (): boolean => {
       const now = this.#now;
-      const cut = cutOf(this.#runsOf(now), line);
-      const isUnknown = cut.named.size < [...line.named.values()].filter((dots) => dots > 0).length;
-      return !isUnknown && [...surplusOver(this.#index, now, line, cut).values()].every((dots) => dots >= 0);
+      const cut = cutOf(this.#runsOf(now), summary);
+      const isUnknown = cut.named.size < [...summary.named.values()].filter((dots) => dots > 0).length;
+      return !isUnknown && [...surplusOver(this.#index, now, summary, cut).values()].every((dots) => dots >= 0);
     };
     return hasDots() ? Promise.resolve(true) : pollUntil(this.#options.env, hasDots, timeoutMs).then(hasDots);
   }
 
-  /** Vectors of this replica that match the line. It takes back the entries that the replica has in addition, the newest first. */
-  async #find(line: Line): Promise<{ readonly seen: readonly PartitionSeen[]; readonly cut: Cut } | null> {
+  /** Vectors of this replica that match the summary. It takes back the entries that the replica has in addition, the
+   *  newest first. */
+  async #find(summary: VectorSummary): Promise<{ readonly seen: readonly PartitionSeen[]; readonly cut: Cut } | null> {
     const [index, now] = [this.#index, this.#now];
-    const cut = cutOf(this.#runsOf(now), line);
+    const cut = cutOf(this.#runsOf(now), summary);
     const floors = seenOf(this.#options.partitions.map(({ state }) => state.floor));
     // Otherwise the whole log would be read in search of records that it has lost.
-    if ([...surplusOver(index, floors, line, cut).values()].some((dots) => dots > 0)) return null;
+    if ([...surplusOver(index, floors, summary, cut).values()].some((dots) => dots > 0)) return null;
     const groupOf = (actor: ActorId): number => {
       const run = index.add(actor);
       return cut.named.has(run) || cut.later.includes(run) ? run : EARLIER;
     };
-    const seen = await takeBack(this.#options.logEnd(), surplusOver(index, now, line, cut), groupOf);
-    return seen && matches(index, seen, line, cut) ? { seen, cut } : null;
+    const seen = await takeBack(this.#options.logEnd(), surplusOver(index, now, summary, cut), groupOf);
+    return seen && matches(index, seen, summary, cut) ? { seen, cut } : null;
   }
 
   // ---- sessions, which may cover more than their client has seen
 
-  /** A session that covers `seen`, with a line of this replica's current vectors. The parts of other replicas stay as they are. */
-  cover(seen: readonly PartitionSeen[], detail: LineDetail): readonly PartitionSeen[] {
+  /** A session that covers `seen`, with a summary of this replica's current vectors. The parts of other replicas stay
+   *  as they are. */
+  cover(seen: readonly PartitionSeen[], detail: SummaryDetail): readonly PartitionSeen[] {
     const now = this.#now;
     if (!seen.some((part) => part.partition < now.length || isLine(part))) return seen;
     const runs = this.#runsOf(now);
-    const { line, cut } = drawLine(runs, now, detail);
-    if (line.dots === 0) return seen;
-    this.#noteMet(line);
-    const isReplaced = (other: Line): boolean => {
+    const { summary, cut } = summarize(runs, now, detail);
+    if (summary.dots === 0) return seen;
+    this.#noteMet(summary);
+    const isReplaced = (other: VectorSummary): boolean => {
       const ofOther = cutOf(runs, other);
       const isMet = this.#met.has(keyOf(other)) || matches(runs.index, now, other, ofOther);
       const hasEntries = (run: number): boolean => now.some(({ vector }) => vector.seqAt(runs.index, run) > 0);
@@ -163,37 +167,37 @@ export class Lines {
       for (const { actor, to } of part.vector.missingFrom(here)) entries.set(actor, to);
       return entries.size === 0 ? [] : [{ partition: part.partition, vector: new VersionVector(entries) }];
     });
-    return [...left, asPartition(line, left)];
+    return [...left, asPartition(summary, left)];
   }
 
-  /** Resolves with those lines of a session that this replica can't show to have within `timeoutMs`. */
-  async unmet(lines: readonly PartitionSeen[], timeoutMs: number): Promise<PartitionSeen[]> {
-    const areMet = await Promise.all(lines.map((carried) => this.#meet(lineIn(carried), timeoutMs)));
-    return lines.filter((_, at) => !areMet[at]);
+  /** Resolves with those summaries of a session that this replica can't show to have within `timeoutMs`. */
+  async unmet(summaries: readonly PartitionSeen[], timeoutMs: number): Promise<PartitionSeen[]> {
+    const areMet = await Promise.all(summaries.map((carried) => this.#meet(lineIn(carried), timeoutMs)));
+    return summaries.filter((_, at) => !areMet[at]);
   }
 
-  async #meet(line: Line, timeoutMs: number): Promise<boolean> {
-    if (this.#met.get(keyOf(line))) return true;
+  async #meet(summary: VectorSummary, timeoutMs: number): Promise<boolean> {
+    if (this.#met.get(keyOf(summary))) return true;
     const { env, durability, partitions } = this.#options;
     const untilMs = env.clock.monotonicMs() + timeoutMs;
-    if (!(await this.#awaitDots(line, timeoutMs))) return false;
-    if (!(await this.#find(line))) {
+    if (!(await this.#awaitDots(summary, timeoutMs))) return false;
+    if (!(await this.#find(summary))) {
       // Entries have arrived in another order, or the log was truncated. Waiting wouldn't change that, but
       // a replica that has all that any owner has can serve every session.
       const leftMs = untilMs - env.clock.monotonicMs();
       if (leftMs <= 0 || (await durability.join([...partitions.keys()], ALL, leftMs)).length > 0) return false;
     }
-    this.#noteMet(line);
+    this.#noteMet(summary);
     return true;
   }
 
-  #noteMet(line: Line): void {
-    if (this.#met.get(keyOf(line))) return;
+  #noteMet(summary: VectorSummary): void {
+    if (this.#met.get(keyOf(summary))) return;
     const vectors = this.#options.partitions.map(({ state }) => state.vector.copy());
-    this.#met.set(keyOf(line), vectors, 1);
+    this.#met.set(keyOf(summary), vectors, 1);
   }
 
-  /** True if this part of a session is a line, and every owner is known to have what it covers. */
+  /** True if this part of a session is a summary, and every owner is known to have what it covers. */
   isEverywhere(part: PartitionSeen): boolean {
     const met = isLine(part) ? this.#met.get(keyOf(lineIn(part))) : undefined;
     return met?.every((vector, at) => this.#options.partitions[at]?.stable?.vector.reaches(vector)) ?? false;
@@ -201,24 +205,25 @@ export class Lines {
 
   // ---- contexts, which must not cover more than their reader has seen
 
-  /** A line for the earlier runs of one partition's vector, and the vector that it stands for. */
-  ofPartition(seen: PartitionSeen): { readonly line: PartitionSeen; readonly covered: VersionVector } {
-    const { line, cut } = drawLine(this.#runsOf([seen]), [seen], "exact");
-    return { line: asPartition(line), covered: filledIn(this.#index, seen.vector, cut, []) };
+  /** A summary for the earlier runs of one partition's vector, and the vector that it stands for. */
+  ofPartition(seen: PartitionSeen): { readonly summary: PartitionSeen; readonly covered: VersionVector } {
+    const { summary, cut } = summarize(this.#runsOf([seen]), [seen], "exact");
+    return { summary: asPartition(summary), covered: filledIn(this.#index, seen.vector, cut, []) };
   }
 
-  /** The vector of such a line together with the listed runs. `behind`: this replica is missing some of the line's entries. `differs`: it
-   *  has other entries of the earlier runs, which the reader may not have seen. */
+  /** The vector of such a summary together with the listed runs. `behind`: this replica is missing some of the
+   *  summary's entries. `differs`: it has other entries of the earlier runs, which the reader may not have seen. */
   inPartition(
     partition: number,
     carried: PartitionSeen,
     listed: readonly ListedRun[],
   ): VersionVector | "behind" | "differs" {
-    const [index, line] = [this.#index, lineIn(carried)];
+    const [index, summary] = [this.#index, lineIn(carried)];
     const { vector } = present(this.#options.partitions[partition], "the context is of this layout").state;
     const here = [{ partition, vector }];
-    const cut = cutOf(this.#runsOf(here), line);
-    if (!matches(index, here, line, cut)) return tally(index, here, cut.later).dots < line.dots ? "behind" : "differs";
+    const cut = cutOf(this.#runsOf(here), summary);
+    if (!matches(index, here, summary, cut))
+      return tally(index, here, cut.later).dots < summary.dots ? "behind" : "differs";
     const entries = listed.flatMap(({ random, startBits, seq }) => {
       const run = runWithRandom(index, random);
       const isKnown = run !== undefined && index.startAt(run) % START_BITS_MODULUS === startBits;
@@ -228,6 +233,6 @@ export class Lines {
   }
 }
 
-function keyOf({ dots, digest }: Line): string {
+function keyOf({ dots, digest }: VectorSummary): string {
   return `${dots} ${digest}`;
 }

@@ -107,10 +107,10 @@ export class RowReader {
   async #readUndamaged(key: RowKey, partition: number, leaf: number): Promise<Row | null> {
     const { pipeline, repair } = this.#options;
     while (!this.#isDamaged(partition, leaf)) {
-      const { markChanges } = repair;
+      const { damageChanges } = repair;
       const row = await pipeline.rows.read(key);
       // The leaf may have been marked, and even healed, during this read. Read again, because only a row that is bad now is damage.
-      if (markChanges !== repair.markChanges) continue;
+      if (damageChanges !== repair.damageChanges) continue;
       // Here, and not in the caller: by then a leaf that was damaged may have healed, and would be marked again.
       if (row === null) repair.quarantine(partition, leaf);
       return row;
@@ -210,7 +210,7 @@ export class RowReader {
     let after = from;
     const isFull = (): boolean => rows.length >= limit || (rows.length > 0 && bytes >= maxBytes);
     for (let scanned = 0; !isFull() && scanned < SCANNED_MAX; ) {
-      const { markChanges } = this.#options.repair;
+      const { damageChanges } = this.#options.repair;
       // One more row tells whether the page is the last. After many rows without a visible value, more are likely to follow, so take
       // larger steps.
       const step = Math.max(limit - rows.length + 1, scanned);
@@ -221,7 +221,7 @@ export class RowReader {
         if (isFull()) return { rows, next: after ?? null };
         after = placeOf(read);
         if (this.#options.owners.destroyed.has(read.bucket) || !this.#options.owners.isListed(read)) continue;
-        const resolving = this.#resolve(read, markChanges);
+        const resolving = this.#resolve(read, damageChanges);
         const result = resolving instanceof Promise ? await resolving : resolving;
         if (result.row.cells.size === 0) continue;
         rows.push(Object.assign(result, after));
@@ -233,8 +233,8 @@ export class RowReader {
   }
 
   /** Returns a promise only if the row must wait for a repair or a commit: waiting for each row would slow down scans.
-   *  @param markChanges its value before the row was read */
-  #resolve(read: RowRead, markChanges: number): (RowKey & ScanResult) | Promise<RowKey & ScanResult> {
+   *  @param damageChanges its value before the row was read */
+  #resolve(read: RowRead, damageChanges: number): (RowKey & ScanResult) | Promise<RowKey & ScanResult> {
     const { bucket, key, slot, body } = read;
     const { layout } = this.#options;
     // The checksum of an intact row covers its slot.
@@ -242,7 +242,7 @@ export class RowReader {
     if (
       body === null ||
       this.#isDamaged(place.partition, place.leaf) ||
-      markChanges !== this.#options.repair.markChanges
+      damageChanges !== this.#options.repair.damageChanges
     )
       return this.read({ bucket, key }).then((result) => ({ bucket, key, ...result }));
     return (
@@ -281,13 +281,13 @@ export class RowReader {
     this.#options.owners.mustServe();
     const slot = slotOf(keyHash);
     const { salt, repair } = this.#options;
-    const { markChanges } = repair;
+    const { damageChanges } = repair;
     const matches = ({ bucket, key }: RowKey): boolean =>
       equalBytes(hashKey(this.#options.env.sha256, salt, bucket, key), keyHash);
     for await (const rows of rowPages(this.#options.store, { from: slot, to: slot + 1 })) {
       const read = rows.find(matches);
       if (read && this.#options.owners.destroyed.has(read.bucket)) return undefined;
-      if (read) return { ...(await this.#resolve(read, markChanges)), keyHash };
+      if (read) return { ...(await this.#resolve(read, damageChanges)), keyHash };
     }
     return undefined;
   }

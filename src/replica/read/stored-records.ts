@@ -17,8 +17,8 @@ export interface StoredRecordsOptions {
   readonly buckets: () => Promise<readonly { readonly bucket: string }[]>;
 }
 
-/** The records on this disk, including those that clients don't get: expired ones, the copy of a bucket that moves, and all of a shard
- *  that comes or goes. Methods reject with Unavailable while storage is damaged. */
+/** The records on this disk, including those that clients don't get: expired ones, those that a move migrates, and all
+ *  of a shard that comes or goes. Methods reject with Unavailable while storage is damaged. */
 export class StoredRecords {
   readonly #options: StoredRecordsOptions;
 

@@ -164,7 +164,7 @@ function keyOf({ bucket, key }: RowKey): RowKey {
   return { bucket, key };
 }
 
-/** The records that have a garbled document part of which no peer has a copy. */
+/** The records that have a garbled document part that no peer has intact. */
 function documentsOf(garbled: readonly GarbledRow[], atPeers: readonly WireRow[]): RowKey[] {
   const peerRowIds = new Set(atPeers.map(rowId));
   const records = new Map<string, RowKey>();

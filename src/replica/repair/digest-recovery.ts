@@ -24,8 +24,9 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 
 // Recovery of Merkle digests that the disk has lost, checked against the log so that damage isn't taken for the truth.
 
-/** A damage mark that wasn't saved because the disk was full. The next commit must write it, before the sums or together with them. */
-export interface UnsavedMark {
+/** A damage record (a leaf's `Damage`) that wasn't saved because the disk was full. The next commit must write it,
+ *  before the sums or together with them. */
+export interface UnsavedDamage {
   readonly partition: number;
   readonly leaf: number;
   readonly vector: VersionVector;
@@ -43,25 +44,25 @@ export interface SumsOptions {
 
 type Context = SumsOptions & { readonly layout: Layout };
 
-/** Recomputes lost sums from the rows at startup. Sums from the rows alone would accept any rows that the same disk lost or kept too long,
- *  so they are trusted only where the log agrees. Any other leaf counts as damaged, whatever its sums are, until it is compared with a
- *  peer (docs/internals/storage.md, Damaged leaves). A node that never had a peer trusts its rows: it has nobody to compare with, and
- *  nobody to whom a wrong row could spread. Returns the marks that could not be saved, because sums that are loaded without their marks
- *  would be trusted. */
+/** Recomputes lost sums from the rows at startup. Sums from the rows alone would accept any rows that the same disk
+ *  lost or kept too long, so they are trusted only where the log agrees. Any other leaf counts as damaged, whatever its
+ *  sums are, until it is compared with a peer (docs/internals/storage.md, Damaged leaves). A node that never had a peer
+ *  trusts its rows: it has nobody to compare with, and nobody to whom a wrong row could spread. Returns the damage
+ *  records that could not be saved, because sums that are loaded without those records would be trusted. */
 export async function recoverDigests(
   options: SumsOptions,
   layout: Layout,
   partitions: readonly Partition[],
   saved: StoreState,
-): Promise<UnsavedMark[]> {
+): Promise<UnsavedDamage[]> {
   const context = { ...options, layout };
   const lost = partitionsWithoutSums(saved, partitions);
-  const unsaved: UnsavedMark[] = [];
+  const unsaved: UnsavedDamage[] = [];
   for (const p of partitions) if (lost.has(p.id)) unsaved.push(...(await restore(p, context, saved.lastPos)));
   return unsaved;
 }
 
-async function restore(p: Partition, context: Context, lastPos: number): Promise<UnsavedMark[]> {
+async function restore(p: Partition, context: Context, lastPos: number): Promise<UnsavedDamage[]> {
   const { owners, env, layout } = context;
   const bad = await addRows(p, context);
   const logged = await sumsOfLog(p, context);
@@ -128,7 +129,8 @@ function agree(a: MerkleDigests, b: MerkleDigests, leaf: number): boolean {
   );
 }
 
-/** Saves sums and marks in one transaction: without the marks, the next start would trust the sums. Returns false if the disk was full. */
+/** Saves sums and damage records in one transaction: without the records, the next start would trust the sums. Returns
+ *  false if the disk was full. */
 async function save(p: Partition, { store }: Context, leaves: readonly number[], lastPos: number): Promise<boolean> {
   const vectorOf = (leaf: number): Uint8Array => stateOfLeaf(p.state, leaf).vector.encode();
   const damaged: Commit["damaged"] = leaves.map((leaf) => ({ partition: p.id, leaf, vector: vectorOf(leaf) }));

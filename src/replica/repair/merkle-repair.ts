@@ -68,7 +68,7 @@ export class MerkleRepair {
   readonly #options: MerkleRepairOptions;
   repairedRows = 0;
   /** Changes when a leaf is found damaged or has healed. A read during which this changed may have returned damaged data. */
-  markChanges = 0;
+  damageChanges = 0;
 
   constructor(options: MerkleRepairOptions) {
     this.#options = options;
@@ -98,10 +98,10 @@ export class MerkleRepair {
   /** Like `scrub`, for callers inside `pipeline.alone`. */
   async scrubNow(p: Partition, leaves: readonly number[] = leavesOf(this.#options.layout)): Promise<number[]> {
     const { sumOf, bad } = await this.#countRows(p, leaves);
-    const changesBefore = this.markChanges;
+    const changesBefore = this.damageChanges;
     for (const leaf of leaves)
       this.#checkLeaf(p, leaf, digestDelta(p.sums.inventoryOf(leaf), sumOf(leaf)), bad.has(leaf));
-    if (this.markChanges !== changesBefore) await this.#options.pipeline.saveDamage();
+    if (this.damageChanges !== changesBefore) await this.#options.pipeline.saveDamage();
     return [...p.damaged.keys()];
   }
 
@@ -124,7 +124,8 @@ export class MerkleRepair {
     return { sumOf: (leaf) => readSum(sums, 4 * leaf), bad };
   }
 
-  /** A marked leaf may be damaged again, and lose writes since the mark. Then only a peer that has those writes, too, may heal it. */
+  /** A marked leaf may be damaged again, and lose writes since it was marked. Then only a peer that has those writes,
+   *  too, may heal it. */
   #checkLeaf(p: Partition, leaf: number, lack: Digest, hasBadRow: boolean): void {
     const known = p.damaged.get(leaf);
     if (known?.lack === null) this.#mark(p, leaf, lack);
@@ -137,8 +138,8 @@ export class MerkleRepair {
     return rowInventory(sha256, salt, locate(this.#options, key).keyHash, row);
   }
 
-  /** Marks a leaf as damaged. It serves no snapshot from now on, and heals as a whole (docs/internals/storage.md, Damaged leaves). The next
-   *  commit writes the mark to disk. */
+  /** Marks a leaf as damaged. It serves no snapshot from now on, and heals as a whole (docs/internals/storage.md,
+   *  Damaged leaves). The next commit writes the damage record to disk. */
   quarantine(partition: number, leaf: number, lack: Digest | null = null): void {
     this.#mark(this.#options.pipeline.partition(partition), leaf, lack);
     this.#options.pipeline.rows.cache.clear(); // rows here may no longer be what the cache remembers of them
@@ -149,7 +150,7 @@ export class MerkleRepair {
   #mark(p: Partition, leaf: number, lack: Digest | null): void {
     const vector = stateOfLeaf(p.state, leaf).vector.copy();
     p.damaged.set(leaf, { vector, lack });
-    this.markChanges += 1;
+    this.damageChanges += 1;
     this.#options.pipeline.noteDamage(p.id, leaf, vector);
   }
 
@@ -181,8 +182,8 @@ export class MerkleRepair {
       if (received.length + large.length === 0) break;
       healed += await this.#compare(peer, partition, received, reply.rows, reply.vector);
       for (const leaf of large) {
-        const copy = await SnapshotReader.open(link, this.#options, { partition, leaves: [leaf] });
-        healed += await this.#compare(peer, partition, [leaf], await copy.all(), copy.opened.vector);
+        const snapshot = await SnapshotReader.open(link, this.#options, { partition, leaves: [leaf] });
+        healed += await this.#compare(peer, partition, [leaf], await snapshot.all(), snapshot.opened.vector);
       }
       left = left.filter((leaf) => !received.includes(leaf) && !large.includes(leaf));
     }
@@ -301,7 +302,7 @@ export class MerkleRepair {
     for (const leaf of leaves) {
       p.damaged.delete(leaf);
       p.failedHeals = 0;
-      this.markChanges += 1;
+      this.damageChanges += 1;
       this.#options.onDamage(p.id, leaf, true);
     }
   }

@@ -10,7 +10,7 @@ import type { MerkleRepair } from "./merkle-repair.ts";
 
 // A full repair on an operator's request, with its progress.
 
-export interface RepairRunOptions {
+export interface RepairPassOptions {
   readonly env: Env;
   readonly partitions: readonly Partition[];
   readonly repair: MerkleRepair;
@@ -22,10 +22,10 @@ export interface RepairRunOptions {
 
 const MAX_PROBLEMS = 100;
 
-/** One run of `POST /cluster/repair`: a check of the indexes and the log, the leaf check over all partitions, damaged leaves healed from
- *  peers, then a round of anti-entropy (vectors, and Merkle where sums differ) with every owner. */
-export class RepairRun {
-  readonly #options: RepairRunOptions;
+/** One pass of `POST /cluster/repair`: a check of the indexes and the log, the leaf check over all partitions, damaged
+ *  leaves healed from peers, then a round of anti-entropy (vectors, and Merkle where sums differ) with every owner. */
+export class RepairPass {
+  readonly #options: RepairPassOptions;
   readonly #id: string;
   readonly #startedMs: number;
   readonly #repairedBefore: number;
@@ -36,7 +36,7 @@ export class RepairRun {
   #healed = 0;
   readonly #problems: string[] = [];
 
-  constructor(options: RepairRunOptions) {
+  constructor(options: RepairPassOptions) {
     this.#options = options;
     const { rng, clock } = options.env;
     this.#id = `repair-${toHex(Uint8Array.from({ length: 8 }, () => rng.below(256)))}`;
@@ -99,10 +99,10 @@ export class RepairRun {
 
 /** The repairs of a whole replica: one runs at a time, and the last one is remembered. */
 export class Repairs {
-  readonly #options: () => RepairRunOptions;
-  #run: RepairRun | null = null;
+  readonly #options: () => RepairPassOptions;
+  #pass: RepairPass | null = null;
 
-  constructor(options: () => RepairRunOptions) {
+  constructor(options: () => RepairPassOptions) {
     this.#options = options;
   }
 
@@ -118,13 +118,13 @@ export class Repairs {
 
   /** Begins a repair, unless one is running. */
   begin(): RepairProgress {
-    if (this.#run?.progress().state === "running") return this.#run.progress();
-    this.#run = new RepairRun(this.#options());
-    void this.#run.start();
-    return this.#run.progress();
+    if (this.#pass?.progress().state === "running") return this.#pass.progress();
+    this.#pass = new RepairPass(this.#options());
+    void this.#pass.start();
+    return this.#pass.progress();
   }
 
   progress(): RepairProgress | null {
-    return this.#run?.progress() ?? null;
+    return this.#pass?.progress() ?? null;
   }
 }

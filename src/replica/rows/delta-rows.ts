@@ -238,12 +238,12 @@ export class DeltaRowStore implements Store {
     const matches = ({ place }: DeferredRow): boolean =>
       slots.some(({ from, to }) => place.slot >= from && place.slot < to);
     if (this.#isIdle) return this.#inner.openCopy(slots, maxBytes);
-    const { copy } = await this.#mutex.run(async () => {
+    const { snapshot } = await this.#mutex.run(async () => {
       await this.#flush(matches);
       // Release the mutex, so that commits continue while the snapshot is made.
-      return { copy: this.#inner.openCopy(slots, maxBytes) };
+      return { snapshot: this.#inner.openCopy(slots, maxBytes) };
     });
-    return copy;
+    return snapshot;
   }
 
   // ---- passed through to the inner store

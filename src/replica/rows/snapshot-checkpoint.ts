@@ -5,6 +5,7 @@ import type { Commit } from "../../storage/store.ts";
 
 // The checkpoint of a snapshot installation, so that it resumes after a crash: the snapshot's vector, and the leaves that are done.
 
+// Stored names call a snapshot a "copy".
 const nameOf = (partition: number): string => `copy/${partition}`;
 /** If this setting has a value, it replaces the vector in the checkpoint. */
 const nameOfVector = (partition: number): string => `copy/${partition}/vector`;

@@ -82,15 +82,15 @@ export class SnapshotFetcher {
       // Of the leaves that an earlier run has staged, nothing more is known than of this node's own.
       const stagedAt = known !== mine && { stagedAt: vectors.encode(this.#peer, kept.staged?.vector ?? askedAt) };
       const request = { known, vector: vectors.encode(this.#peer, askedAt), whole, ...stagedAt };
-      const copy = await SnapshotReader.open(link, this.#options, { partition: this.#partition.id, ...request });
-      const { leaves = this.#leaves, staged = [], more = 0 } = copy.opened;
-      const { vector, floor } = await this.#vectorsOf(copy);
+      const snapshot = await SnapshotReader.open(link, this.#options, { partition: this.#partition.id, ...request });
+      const { leaves = this.#leaves, staged = [], more = 0 } = snapshot.opened;
+      const { vector, floor } = await this.#vectorsOf(snapshot);
       if (!wantsCopy(this.#partition.state, floor)) {
-        copy.close();
+        snapshot.close();
         return null;
       }
       kept.staged = { vector, leaves: new Set(staged) };
-      await this.#stage(copy, leaves, more);
+      await this.#stage(snapshot, leaves, more);
       sent += leaves.length;
       if (more > 0) continue;
       const other = new Set([...leaves, ...staged]);
@@ -106,13 +106,13 @@ export class SnapshotFetcher {
   }
 
   /** Closes the snapshot if its vectors can't be read. */
-  async #vectorsOf(copy: SnapshotReader): Promise<Pick<FetchedSnapshot, "vector" | "floor">> {
+  async #vectorsOf(snapshot: SnapshotReader): Promise<Pick<FetchedSnapshot, "vector" | "floor">> {
     const { vectors } = this.#options;
     try {
-      const vector = await vectors.decode(this.#peer, this.#partition.id, copy.opened.vector);
-      return { vector, floor: vectors.decodeFloors(copy.opened.floor, [vector])[0] as VersionVector };
+      const vector = await vectors.decode(this.#peer, this.#partition.id, snapshot.opened.vector);
+      return { vector, floor: vectors.decodeFloors(snapshot.opened.floor, [vector])[0] as VersionVector };
     } catch (error) {
-      copy.close();
+      snapshot.close();
       throw error;
     }
   }
@@ -134,8 +134,8 @@ export class SnapshotFetcher {
   }
 
   /** Rows come in the order of leaves. */
-  async #stage(copy: SnapshotReader, leaves: readonly number[], more: number): Promise<void> {
-    const expected = new Map(leaves.map((leaf, i) => [leaf, copy.opened.sums && sumAt(copy.opened.sums, i)]));
+  async #stage(snapshot: SnapshotReader, leaves: readonly number[], more: number): Promise<void> {
+    const expected = new Map(leaves.map((leaf, i) => [leaf, snapshot.opened.sums && sumAt(snapshot.opened.sums, i)]));
     const remaining = [...leaves];
     let rows: LocatedRow[] = [];
     let waiting: StagedLeaf[] = [];
@@ -154,7 +154,7 @@ export class SnapshotFetcher {
       waiting = [];
       bytes = 0;
     };
-    for await (const page of copy.rows()) {
+    for await (const page of snapshot.rows()) {
       this.#progress.received(page.reduce((sum, { body }) => sum + body.length, 0));
       for (const row of page) {
         const place = locate(this.#options, row);

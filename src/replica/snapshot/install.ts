@@ -28,7 +28,7 @@ import { decodeRows } from "./staged-rows.ts";
 // Installs a staged snapshot of a partition by merging it, without stopping the replica.
 
 /** A leaf of the snapshot: its rows by id, "alike" if it equals the local leaf, or "lost" if its staged data is gone. */
-type Copied = ReadonlyMap<string, PeerRow> | "alike" | "lost";
+type SnapshotLeaf = ReadonlyMap<string, PeerRow> | "alike" | "lost";
 
 interface Plan {
   readonly vector: VersionVector;
@@ -98,8 +98,8 @@ export class SnapshotInstaller {
   }
 
   /** The leaves that the peer did not send. Nearly all are unchanged since the request. */
-  async #unsent(p: Partition, { unsent, askedAt, sums }: FetchedSnapshot): Promise<Map<number, Copied>> {
-    const chosen = new Map<number, Copied>(unsent.map((leaf) => [leaf, "alike"]));
+  async #unsent(p: Partition, { unsent, askedAt, sums }: FetchedSnapshot): Promise<Map<number, SnapshotLeaf>> {
+    const chosen = new Map<number, SnapshotLeaf>(unsent.map((leaf) => [leaf, "alike"]));
     const changed = unsent.filter((leaf) => !equalBytes(p.sums.inventoryOf(leaf), sums(leaf)));
     for (const leaf of changed) {
       const localRows = await this.#repair.readLeaves(p, [leaf]);
@@ -117,7 +117,11 @@ export class SnapshotInstaller {
   }
 
   /** Adds as many staged leaves from disk as fit in one transaction, and at least one. */
-  async #withStaged(p: Partition, { left, beside }: Plan, chosen: Map<number, Copied>): Promise<Map<number, Copied>> {
+  async #withStaged(
+    p: Partition,
+    { left, beside }: Plan,
+    chosen: Map<number, SnapshotLeaf>,
+  ): Promise<Map<number, SnapshotLeaf>> {
     let bytes = 0;
     for (const leaf of left) {
       if (chosen.has(leaf)) continue;
@@ -133,11 +137,11 @@ export class SnapshotInstaller {
   async #adopt(
     p: Partition,
     { vector, removals, left, beside }: Plan,
-    chosen: ReadonlyMap<number, Copied>,
+    chosen: ReadonlyMap<number, SnapshotLeaf>,
   ): Promise<void> {
     const { pipeline } = this.#options;
     pipeline.admitEntries();
-    const touched = [...chosen].filter(([, copied]) => typeof copied !== "string").map(([leaf]) => leaf);
+    const touched = [...chosen].filter(([, content]) => typeof content !== "string").map(([leaf]) => leaf);
     // Below, a garbled row is treated as absent. Its leaf must be marked as damaged first, or the sums would still include the row.
     await this.#repair.scrubNow(p, touched);
     const garbled: GarbledRow[] = [];
@@ -167,7 +171,7 @@ export class SnapshotInstaller {
     }
     for (const leaf of heals) resum(p, leaf, batch.rows.values());
     await syncAuxRows(this.#options, batch, beside, garbled);
-    const lost = [...chosen].filter(([, copied]) => copied === "lost").map(([leaf]) => leaf);
+    const lost = [...chosen].filter(([, content]) => content === "lost").map(([leaf]) => leaf);
     const floors = state.floor
       .missingFrom(p.state.floor)
       .map(({ actor, to: seq }) => ({ partition: p.id, actor, seq }));
@@ -193,10 +197,10 @@ export class SnapshotInstaller {
 function rowsOf(
   hashing: Hashing,
   localRows: ReadonlyMap<string, StoredState>,
-  chosen: ReadonlyMap<number, Copied>,
+  chosen: ReadonlyMap<number, SnapshotLeaf>,
 ): Map<string, PeerRow> {
   const rows = new Map([...localRows].map(([id, { key }]) => [id, { key: locate(hashing, key), row: EMPTY_ROW }]));
-  for (const copied of chosen.values())
-    if (typeof copied !== "string") for (const [id, incoming] of copied) rows.set(id, incoming);
+  for (const content of chosen.values())
+    if (typeof content !== "string") for (const [id, incoming] of content) rows.set(id, incoming);
   return rows;
 }

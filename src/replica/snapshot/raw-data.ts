@@ -20,7 +20,7 @@ import { Unavailable } from "../types/unavailable.ts";
 
 const MIB = 2 ** 20;
 /** The most disk space that one snapshot takes on this node. A larger partition gets a snapshot of its own. */
-const COPY_BYTES = 256 * MIB;
+const SNAPSHOT_BYTES = 256 * MIB;
 /** The space that a snapshot leaves free: a share of the disk, or a fixed amount if that is less. Imports have the same thresholds. */
 const FREE_SHARE = 0.15;
 const FREE_BYTES = 1024 * MIB;
@@ -99,7 +99,7 @@ export class RawData {
     }
   }
 
-  /** The number of partitions whose copy fits on the disk, by their average size. */
+  /** The number of partitions whose snapshot fits on the disk, by their average size. */
   async #countFitting(): Promise<number> {
     const { dataBytes, freeBytes, totalBytes } = await this.#options.store.usage();
     const partitionBytes = Math.max(1, dataBytes / this.#options.partitions.length);
@@ -109,11 +109,11 @@ export class RawData {
         "disk-full",
         `a backup needs ${Math.ceil(partitionBytes / MIB)} MiB on this node for a snapshot of part of the data, and there is not enough disk space`,
       );
-    return Math.max(1, Math.floor(Math.min(availableBytes, COPY_BYTES) / partitionBytes));
+    return Math.max(1, Math.floor(Math.min(availableBytes, SNAPSHOT_BYTES) / partitionBytes));
   }
 }
 
-interface CopiedPartition {
+interface CapturedPartition {
   readonly id: number;
   readonly vector: VersionVector;
   /** What its rows must add up to. */
@@ -121,7 +121,7 @@ interface CopiedPartition {
   readonly found: MerkleDigests;
 }
 
-function capture({ id, state, sums }: Partition): CopiedPartition {
+function capture({ id, state, sums }: Partition): CapturedPartition {
   const found = new MerkleDigests(sums.recordCounts.length);
   return { id, vector: state.vector.copy(), inventories: sums.allInventories(), found };
 }
@@ -129,13 +129,13 @@ function capture({ id, state, sums }: Partition): CopiedPartition {
 /** Rows as they are stored, of several partitions as of one commit. */
 export class RawRows {
   readonly #options: StoredOptions;
-  readonly #copy: StoreCopy;
-  readonly #partitions: ReadonlyMap<number, CopiedPartition>;
+  readonly #snapshot: StoreCopy;
+  readonly #partitions: ReadonlyMap<number, CapturedPartition>;
   #read = 0;
 
-  constructor(options: StoredOptions, copy: StoreCopy, partitions: readonly CopiedPartition[]) {
+  constructor(options: StoredOptions, snapshot: StoreCopy, partitions: readonly CapturedPartition[]) {
     this.#options = options;
-    this.#copy = copy;
+    this.#snapshot = snapshot;
     this.#partitions = new Map(partitions.map((partition) => [partition.id, partition]));
   }
 
@@ -147,18 +147,18 @@ export class RawRows {
   /** Returns the next rows in slot order, and none at the end. Rejects with Unavailable at the end if this disk has lost rows, because in a
    *  backup they would look deleted. */
   async next(maxBytes: number): Promise<readonly StoredRow[]> {
-    if (this.#read >= this.#copy.rows) {
+    if (this.#read >= this.#snapshot.rows) {
       await this.#check();
       return [];
     }
-    const rows = await this.#copy.read(this.#read, maxBytes);
+    const rows = await this.#snapshot.read(this.#read, maxBytes);
     this.#read += rows.length;
     for (const row of rows) if (!isAuxRow(row)) this.#count(row);
     return rows;
   }
 
   close(): Promise<void> {
-    return this.#copy.close();
+    return this.#snapshot.close();
   }
 
   #count(row: StoredRow): void {

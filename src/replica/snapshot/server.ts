@@ -5,7 +5,7 @@ import type { Timer } from "../../runtime/env/env.ts";
 import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import { DamagedError, type StoreCopy, type StoredRow } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
-import type { CopiedRows, CopyOpen, CopyOpened, CopyRead } from "../sync/messages.ts";
+import type { SnapshotOpen, SnapshotOpened, SnapshotRead, SnapshotRows } from "../sync/messages.ts";
 import type { WithFeatures } from "../sync/vector-exchange.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { IdempotentLeaves } from "./idempotent-leaves.ts";
@@ -22,13 +22,13 @@ export function sumAt(sums: Uint8Array, index: number): Uint8Array {
 /** No leaf has this inventory, so a leaf for which a peer reports it is always sent. */
 export const UNKNOWN_SUM: Uint8Array = new Uint8Array(SUM_BYTES).fill(0xff);
 
-const MAX_COPIES = 4;
+const MAX_SNAPSHOTS = 4;
 const IDLE_MS = 60_000;
 /** The size of a response if the request names none. */
 const READ_BYTES = 2 ** 20;
 
-interface OpenCopy {
-  readonly copy: StoreCopy;
+interface OpenSnapshot {
+  readonly snapshot: StoreCopy;
   timer: Timer;
   /** A row that is being sent in pieces, cached so that it is read only once. */
   large: { readonly offset: number; readonly row: StoredRow } | null;
@@ -40,7 +40,7 @@ export class SnapshotServer {
   readonly #options: MerkleRepairOptions;
   readonly #repair: MerkleRepair;
   readonly #receiptLeaves: IdempotentLeaves;
-  readonly #copies = new Map<number, OpenCopy>();
+  readonly #snapshots = new Map<number, OpenSnapshot>();
   #opening = 0;
   #nextId = 1;
   /** How often a peer was told to use another owner or to retry later. */
@@ -54,11 +54,11 @@ export class SnapshotServer {
 
   /** The number of snapshots that peers are fetching now. */
   get served(): number {
-    return this.#copies.size + this.#opening;
+    return this.#snapshots.size + this.#opening;
   }
 
-  async open(request: CopyOpen, caller: WithFeatures): Promise<CopyOpened> {
-    if (this.served >= MAX_COPIES) {
+  async open(request: SnapshotOpen, caller: WithFeatures): Promise<SnapshotOpened> {
+    if (this.served >= MAX_SNAPSHOTS) {
       this.refused += 1;
       throw new Unavailable("busy", "this node is serving its maximum number of snapshots; use another owner");
     }
@@ -69,16 +69,16 @@ export class SnapshotServer {
       if (!request.known && !request.leaves) await this.#repair.scrub(request.partition);
       // The snapshot is of the last commit, and no other commit may come between it and the vector. The slow copying is awaited outside.
       const begun = await this.#options.pipeline.alone(() => this.#begin(request));
-      const copy = await begun.opening;
+      const snapshot = await begun.opening;
       const id = this.#nextId++;
-      this.#copies.set(id, { copy, timer: this.#idleTimer(id), large: null });
+      this.#snapshots.set(id, { snapshot, timer: this.#idleTimer(id), large: null });
       const { staged } = begun;
       const vector = this.#options.vectors.encode(caller, begun.vector);
       const floor = this.#options.vectors.encode(caller, begun.floor, begun.vector);
-      const leaves = begun.leaves.slice(0, copy.ranges);
+      const leaves = begun.leaves.slice(0, snapshot.ranges);
       const more = begun.leaves.length - leaves.length;
       const sums = concatBytes(leaves.map((leaf) => sumAt(begun.sums, leaf)));
-      return { id, rows: copy.rows, vector, floor, leaves, sums, staged, more };
+      return { id, rows: snapshot.rows, vector, floor, leaves, sums, staged, more };
     } catch (error) {
       if (!(error instanceof DamagedError)) throw error;
       await this.#repair.scrub(request.partition);
@@ -88,7 +88,7 @@ export class SnapshotServer {
     }
   }
 
-  async #begin(request: CopyOpen): Promise<{
+  async #begin(request: SnapshotOpen): Promise<{
     readonly opening: Promise<StoreCopy>;
     readonly leaves: readonly number[];
     readonly staged: number[];
@@ -131,14 +131,14 @@ export class SnapshotServer {
     return (leaf) => receiptLeaves.hasAbove(first + leaf, above);
   }
 
-  async read({ id, offset, maxBytes, skip = 0 }: CopyRead): Promise<CopiedRows> {
-    const open = this.#copies.get(id);
+  async read({ id, offset, maxBytes, skip = 0 }: SnapshotRead): Promise<SnapshotRows> {
+    const open = this.#snapshots.get(id);
     if (!open) throw new InputError("unknown-copy", "this snapshot is closed; open a new one");
     open.timer.cancel();
     open.timer = this.#idleTimer(id);
-    if (maxBytes === undefined) return { rows: (await open.copy.read(offset, READ_BYTES)).map(wholeRow) };
+    if (maxBytes === undefined) return { rows: (await open.snapshot.read(offset, READ_BYTES)).map(wholeRow) };
     const bytes = Math.min(maxBytes, this.#options.sizes.answerBytes);
-    const rows = open.large?.offset === offset ? [open.large.row] : await open.copy.read(offset, bytes);
+    const rows = open.large?.offset === offset ? [open.large.row] : await open.snapshot.read(offset, bytes);
     const [first] = rows;
     if (!first || (skip === 0 && first.body.length <= bytes)) return { rows: rows.map(toWireRow) };
     open.large = { offset, row: first };
@@ -147,10 +147,10 @@ export class SnapshotServer {
   }
 
   async close(id: number): Promise<void> {
-    const open = this.#copies.get(id);
-    this.#copies.delete(id);
+    const open = this.#snapshots.get(id);
+    this.#snapshots.delete(id);
     open?.timer.cancel();
-    await open?.copy.close();
+    await open?.snapshot.close();
   }
 
   #idleTimer(id: number): Timer {
@@ -158,7 +158,7 @@ export class SnapshotServer {
   }
 
   async stop(): Promise<void> {
-    for (const id of [...this.#copies.keys()]) await this.close(id);
+    for (const id of [...this.#snapshots.keys()]) await this.close(id);
   }
 }
 
@@ -184,10 +184,10 @@ function compareLeaves(
   return { differing, staged };
 }
 
-const toWireRow = ({ bucket, key, body }: StoredRow): CopiedRows["rows"][number] => ({ bucket, key, body });
+const toWireRow = ({ bucket, key, body }: StoredRow): SnapshotRows["rows"][number] => ({ bucket, key, body });
 
 /** For a peer whose version can't receive a row in pieces. */
-function wholeRow(row: StoredRow): CopiedRows["rows"][number] {
+function wholeRow(row: StoredRow): SnapshotRows["rows"][number] {
   if (row.body.length > MAX_FRAME_BYTES - READ_BYTES)
     throw new InputError(
       "row-too-large",

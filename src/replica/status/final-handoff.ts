@@ -21,10 +21,10 @@ export async function finalHandoff(env: Env, replica: Replica, why: string): Pro
     return condition();
   };
   const isWritten = await waitUntil(() => replica.status().queueDepth === 0);
-  // Later entries are stored at their writers. Without this mark, the wait would never end under load.
-  const mark = replica.written();
+  // Later entries are stored at their writers. Without this fixed target, the wait would never end under load.
+  const target = replica.written();
   void replica.syncNow(); // the next scheduled round may be too late to learn what the peers have
-  if (!isWritten || !(await waitUntil(() => replica.isHandedOver(mark))))
+  if (!isWritten || !(await waitUntil(() => replica.isHandedOver(target))))
     env.log.error("node.not-handed-over", {
       detail: "the data directory may have writes that no other node has: keep it",
     });

@@ -82,7 +82,7 @@ export interface PeerHost {
   /** Does this node's replica of these partitions count towards a read's consistency level? */
   countsIn(partitions: readonly number[]): boolean;
   /** Called when this peer's log begins above this node's vector. */
-  needsCopy(node: NodeId, partition: number, floor: VersionVector): void;
+  needsSnapshot(node: NodeId, partition: number, floor: VersionVector): void;
   compareLeaves(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<void>;
   isOwner(node: NodeId): boolean;
   /** False while this node joins: it gets entries only by pulling them. */

@@ -74,7 +74,8 @@ export const ROWS = defineRpc("rows", rowsBody, rowsReply);
 
 const leafList = z.array(count).max(65_536);
 
-const copyOpenBody = z.object({
+// On the wire, a snapshot is called a "copy".
+const snapshotOpenBody = z.object({
   partition: count,
   /** Send exactly these leaves, whatever the caller has. */
   leaves: leafList.optional(),
@@ -88,8 +89,8 @@ const copyOpenBody = z.object({
   /** If true, the snapshot has all leaves that differ, however large they are. Otherwise it has as many as fit in one part. */
   whole: z.boolean().optional(),
 });
-export type CopyOpen = z.infer<typeof copyOpenBody>;
-const copyOpenReply = z.object({
+export type SnapshotOpen = z.infer<typeof snapshotOpenBody>;
+const snapshotOpenReply = z.object({
   id: count,
   rows: count,
   vector: bytes,
@@ -102,20 +103,20 @@ const copyOpenReply = z.object({
   /** How many of the caller's missing leaves are not in this part. */
   more: count.optional(),
 });
-export type CopyOpened = z.infer<typeof copyOpenReply>;
-export const COPY_OPEN = defineRpc("copy-open", copyOpenBody, copyOpenReply);
+export type SnapshotOpened = z.infer<typeof snapshotOpenReply>;
+export const COPY_OPEN = defineRpc("copy-open", snapshotOpenBody, snapshotOpenReply);
 /** A row larger than `maxBytes` is sent in pieces; `skip` is the offset of the next piece. Without `maxBytes`, rows are never split. */
-const copyReadBody = z.object({
+const snapshotReadBody = z.object({
   id: count,
   offset: count,
   maxBytes: count.optional(),
   skip: count.optional(),
 });
-export type CopyRead = z.infer<typeof copyReadBody>;
+export type SnapshotRead = z.infer<typeof snapshotReadBody>;
 /** `left`: the remaining bytes of a row that is sent in pieces. Such a row is the only one in its response. */
-const copyReadReply = z.object({ rows: z.array(wireRow), left: count.optional() });
-export type CopiedRows = z.infer<typeof copyReadReply>;
-export const COPY_READ = defineRpc("copy-read", copyReadBody, copyReadReply);
+const snapshotReadReply = z.object({ rows: z.array(wireRow), left: count.optional() });
+export type SnapshotRows = z.infer<typeof snapshotReadReply>;
+export const COPY_READ = defineRpc("copy-read", snapshotReadBody, snapshotReadReply);
 export const COPY_CLOSE = defineRpc("copy-close", z.object({ id: count }), z.null());
 /** A former holder offers its rows: the floor of its log in each partition. */
 export const COPY_OFFER = defineRpc("copy-offer", z.object({ floors: z.array(bytes).max(MAX_PARTITIONS) }), z.null());

@@ -398,7 +398,7 @@ export class OutboundPeer implements BulkSource {
         pulls.push(() => this.antiEntropy.level(effect.partition, effect.vector, eager));
         return;
       case "catch-up":
-        this.#host.needsCopy(this.node, effect.partition, effect.floor);
+        this.#host.needsSnapshot(this.node, effect.partition, effect.floor);
         return;
       case "compare-leaves":
         pulls.push(() => this.#host.compareLeaves(this, effect.partition, effect.leaves));
@@ -428,14 +428,14 @@ export class OutboundPeer implements BulkSource {
 
   view(): Omit<PeerSync, "lagEntries" | "behindEntries"> {
     const address = this.#host.addressOf(this.node);
-    const copies = this.#bulk.waiting;
+    const bulkBackoff = this.#bulk.waiting;
     return {
       node: this.node,
       region: this.region,
       link: this.#state,
       ...(this.#reason !== undefined && { reason: this.#reason }),
       sinceMs: this.#sinceMs,
-      ...(copies && { copies }),
+      ...(bulkBackoff && { copies: bulkBackoff }),
       address: address ? formatAddress(address) : null,
       lastSyncMs: this.#lastSync?.atMs ?? null,
       differences: this.#lastSync?.differences ?? 0,

@@ -19,8 +19,8 @@ const SLOW_MS_MIN = 50;
 const SILENT_AFTER = 3;
 const SAMPLES_MAX = 100;
 const RECENT_SAMPLES = 5;
-/** The smallest deviation, as a part of the time between heartbeats. Intervals on a quiet line hardly vary, and the first late packet
- *  must not raise an alarm. */
+/** The smallest deviation, as a part of the time between heartbeats. Intervals on a quiet link hardly vary, and the
+ *  first late packet must not raise an alarm. */
 const DEVIATION_PART_MIN = 1 / 4;
 
 /** Tracks one peer's heartbeat responses: how overdue the next one is, and how slow they have become. This steers traffic

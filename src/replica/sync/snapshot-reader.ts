@@ -7,9 +7,9 @@ import {
   COPY_CLOSE,
   COPY_OPEN,
   COPY_READ,
-  type CopiedRows,
-  type CopyOpen,
-  type CopyOpened,
+  type SnapshotOpen,
+  type SnapshotOpened,
+  type SnapshotRows,
   type WireRow,
 } from "./messages.ts";
 
@@ -50,10 +50,10 @@ export class SnapshotReader {
   readonly #link: Link;
   readonly #clock: Clock;
   readonly #maxBytes: number;
-  readonly #opened: CopyOpened;
+  readonly #opened: SnapshotOpened;
   #bytes: number;
 
-  private constructor(link: Link, { env, sizes }: ReadingOptions, opened: CopyOpened) {
+  private constructor(link: Link, { env, sizes }: ReadingOptions, opened: SnapshotOpened) {
     this.#link = link;
     this.#clock = env.clock;
     this.#maxBytes = sizes.answerBytes;
@@ -62,12 +62,12 @@ export class SnapshotReader {
   }
 
   /** Rejects with LinkError if the peer can't serve the snapshot. */
-  static async open(link: Link, options: ReadingOptions, request: CopyOpen): Promise<SnapshotReader> {
+  static async open(link: Link, options: ReadingOptions, request: SnapshotOpen): Promise<SnapshotReader> {
     const opened = await callRpc(link, COPY_OPEN, request, OPEN_TIMEOUT_MS);
     return new SnapshotReader(link, options, opened);
   }
 
-  get opened(): CopyOpened {
+  get opened(): SnapshotOpened {
     return this.#opened;
   }
 
@@ -124,7 +124,7 @@ export class SnapshotReader {
     return [{ ...first, body: concatBytes(pieces) }];
   }
 
-  async #requestPage(offset: number, skip: number): Promise<CopiedRows> {
+  async #requestPage(offset: number, skip: number): Promise<SnapshotRows> {
     const body = { id: this.#opened.id, offset, maxBytes: this.#bytes, skip };
     const sentMs = this.#clock.monotonicMs();
     const response = await callRpc(this.#link, COPY_READ, body, READ_TIMEOUT_MS);

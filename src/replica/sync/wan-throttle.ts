@@ -2,7 +2,7 @@ import type { Env, Timer } from "../../runtime/env/env.ts";
 
 // A rate limiter with priorities for traffic between regions, so that a bulk transfer doesn't starve new writes.
 
-/** Pushes carry new writes, so they are sent before snapshots and other responses. */
+/** Pushes carry new writes, so they are sent before snapshots and other responses ("copy", as on the wire). */
 export type Urgency = "push" | "copy";
 
 interface Waiting {
@@ -13,7 +13,7 @@ interface Waiting {
 }
 
 /** The longest that snapshot data waits behind pushes. Its receiver times out after 30 s. */
-const COPY_WAIT_MS_MAX = 5_000;
+const SNAPSHOT_WAIT_MS_MAX = 5_000;
 /** The longest that one large response may delay later messages. It caps the token debt at what the limit allows in this time. */
 const DEBT_MS = 5_000;
 const SECOND_MS = 1_000;
@@ -70,7 +70,7 @@ export class WanThrottle {
 
   #next(nowMs: number): Waiting {
     const [first] = this.#waiting as [Waiting];
-    const isLate = first.urgency === "copy" && nowMs - first.sinceMs >= COPY_WAIT_MS_MAX;
+    const isLate = first.urgency === "copy" && nowMs - first.sinceMs >= SNAPSHOT_WAIT_MS_MAX;
     return isLate ? first : (this.#waiting.find(({ urgency }) => urgency === "push") ?? first);
   }
 }

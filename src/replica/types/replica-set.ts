@@ -31,8 +31,8 @@ export class ReplicaSet {
   #regionNames: readonly Region[] = [];
   /** The agreed feature level, which all owners can read (`starling upgrade finalize`). */
   featureLevel = 1;
-  /** True if all owners can read rows and receipts that mention copies of a value. Also true before anything was agreed: all owners have
-   *  the same version then. */
+  /** True if all owners can read rows and receipts that mention duplicates of a value. Also true before anything was
+   *  agreed: all owners have the same version then. */
   mayNoteCopies = true;
   /** By bucket: how long records live if their writers set no time, in ms. The cluster agreed on this, too. */
   ttls: ReadonlyMap<string, number> = new Map();
@@ -61,7 +61,8 @@ export class ReplicaSet {
   fence: ((request: WriteRequest) => void) | null = null;
   /** May this node send the replica's records to that node? */
   maySendTo: (node: string) => boolean = () => true;
-  /** Buckets of which this replica has a copy that a move fills or deletes. Lists of buckets, conflicts and changes leave them out. */
+  /** Buckets whose rows a move is transferring to this replica, or deleting from it. Lists of buckets, conflicts and
+   *  changes leave them out. */
   hidden: ReadonlySet<string> | null = null;
 
   constructor(self: NodeId, all: readonly Owner[]) {

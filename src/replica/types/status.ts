@@ -39,9 +39,10 @@ export interface ReplicaStatus {
   /** Size of the old values that the journal keeps, as last measured. */
   readonly journalBytes: number;
   readonly clock: ClockStatus;
-  /** Snapshots that peers are fetching from this node, and how many were refused because the limit was reached. */
+  /** Snapshots that peers are fetching from this node, and how many were refused because the limit was reached. The
+   *  status calls snapshots `copies`. */
   readonly copies: { readonly served: number; readonly refused: number };
-  /** Absent if no partition is being copied from a peer. */
+  /** Absent if no snapshot is being fetched from a peer. */
   readonly catchUp?: CatchUpStatus;
   /** How far catching up has come, in a few words. */
   readonly progress?: string;

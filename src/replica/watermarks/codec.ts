@@ -3,8 +3,8 @@ import { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { type NodeId, nodeOfActor, parseActorId } from "../../core/kernel/ids.ts";
 import type { RunSeqs } from "../rows/run-table.ts";
 
-// A watermark on the wire: what its writer had committed at one moment. It names only what has changed since the last one on the same
-// link, so an idle node sends three bytes.
+// A watermark on the wire: what its writer had committed at one moment. It names only what has changed since the last
+// one on the same link, so an idle node sends three bytes. watermarks.ts explains watermarks, with an example.
 //
 // It has the exact seqs of the writer's current run, not their sum. The receiver can therefore check it against its own vectors, and it
 // holds however the entries arrived: pushed, relayed, pulled partition by partition, or in a snapshot.

@@ -2,9 +2,9 @@ import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
 import { addDigests, digestOfText, type RunTable } from "../rows/run-table.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// Digests of the entries for which a watermark has no seqs. Their runs have ended, so all nodes soon have the same entries, and a receiver
-// only compares digests. Each digest includes the owners' names: two nodes that disagree on the owners might each expect the other to cover
-// a third node.
+// Digests of the entries for which a watermark has no seqs. Their runs have ended, so all nodes soon have the same
+// entries, and a receiver only compares digests. Each digest includes the owners' names: two nodes that disagree on the
+// owners might each expect the other to cover a third node. watermarks.ts explains watermarks, with an example.
 
 export class PastDigests {
   readonly #runs: RunTable;

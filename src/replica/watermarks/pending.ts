@@ -1,7 +1,7 @@
 import type { Instant } from "../../runtime/transport/instant.ts";
 import type { Watermark } from "./codec.ts";
 
-// The watermarks of one writer that wait for their entries.
+// The watermarks of one writer that wait for their entries. watermarks.ts explains watermarks, with an example.
 
 /** Beyond this limit, a new watermark replaces the last one in the queue. A backlog then advances the watermark in larger steps. */
 const PENDING_MAX = 16;

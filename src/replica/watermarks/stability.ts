@@ -6,8 +6,9 @@ import type { Partition } from "../rows/partitions.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Watermarks } from "./watermarks.ts";
 
-// Causal stability from watermarks: finds the entries that every owner has, without any owner's vector. Each watermark says up to when its
-// writer had everything. What this node had before the earliest of those times had been written by then, so every owner has it.
+// Causal stability from watermarks: finds the entries that every owner has, without any owner's vector. Each watermark
+// says up to when its writer had everything. What this node had before the earliest of those times had been written by
+// then, so every owner has it. watermarks.ts explains watermarks, with an example.
 
 /** How many earlier states of the vectors are kept. An owner that lags by more leaves decisions to the rounds of anti-entropy. */
 const SNAPSHOTS_MAX = 40;

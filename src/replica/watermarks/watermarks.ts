@@ -10,8 +10,50 @@ import { WATERMARKS_LEVEL, type Watermark } from "./codec.ts";
 import { PastDigests } from "./digests.ts";
 import { PendingWatermarks, type TimedWatermark } from "./pending.ts";
 
-// Tracks a watermark for each other owner: a time on this node's own clock such that all that the owner had written by then is here. It is
-// measured from a ping that this node sent, so it doesn't depend on any other node's wall clock (I15).
+// Watermarks. A read with bounded staleness must include all writes that are older than its bound, whichever owner (a
+// node with a replica of this data) accepted them. Silence proves nothing, because an idle owner looks like one that is
+// cut off, and the clocks of other nodes can't be trusted (I15). So this node pings each other owner once a second. The
+// pong carries a watermark: the seqs that the owner's current run (its process since the last start) has committed in
+// each partition, and a digest of the rest that the owner vouches for. That rest is its entries of its own earlier runs
+// and of nodes that aren't owners, and the names of the owners.
+//
+// 1. A watermark's time, `made`, is when this node sent the ping, by its own clock. It is not when the pong arrived. A
+//    watermark with an earlier time than the owner's newest one is ignored, as is one of a node that isn't an owner.
+// 2. A watermark is reached once this node has at least those seqs, and computes the same digest from its own data. So
+//    it may have more of that run, but not more or less of the owner's other runs, or a different list of owners.
+// 3. Until then it is pending, and is checked after each commit. An owner's reached time is the time of its newest
+//    reached watermark. Older pending ones are dropped. At most 16 are pending: a further one replaces the newest.
+// 4. The staleness is the age of the earliest reached time of all other owners. It is null (unknown) while one of them
+//    has no reached time, for example a new owner. It is 0 if there is no other owner.
+// 5. A read's bound is measured from the start of the read. An owner is late unless its reached time is then less than
+//    `maxMs` old, or is after that start. The read waits until at most `without` owners are late, or until its timeout.
+//    While it waits, it pings the late owners at once, except those whose pending watermark would be recent enough.
+// 6. When an owner is removed, nobody has vouched yet for its last entries. So each reached time is lowered to that
+//    owner's if it is later, or is forgotten if that owner had none. All pending watermarks are dropped.
+//
+// Example at node a, with the other owners b and c. Times are ms on a's clock, and "7/3" means seq 7 in partition 0 and
+// seq 3 in partition 1. At first, a has 7/2 of b's current run, and 4/0 of c's. The digests are equal.
+//
+//   time  event                                   reached b  reached c  staleness
+//   1000  a pings b and c                         none       none       null
+//   1040  b's pong says 7/3, and is pending       none       none       null
+//   1080  c's pong says 4/0, and is reached       none       1000       null
+//   1300  a commits b's entries up to 7/3         1000       1000       300
+//   2000  a pings b and c, but c is unreachable   1000       1000       1000
+//   2040  b's pong says 9/3, and is pending       1000       1000       1040
+//   2100  a commits b's entries up to 10/3        2000       1000       1100
+//
+// At 2500, the staleness is 1500. A read with `maxMs` 2000 is served at once. With `maxMs` 1500, c is late, so the read
+// pings c and waits; with `without` 1 as well, it is served at once and reports c as late. If c is now removed, b's
+// reached time falls to 1000, and the staleness stays 1500 until a newer watermark of b is reached.
+//
+// Invariant: this node has all that an owner had written before its reached time, unless the owner's disk had lost it.
+// So the staleness may be overestimated, but never underestimated. For the same reason, an age is the larger of those
+// by this node's monotonic clock, which stops while the machine is suspended, and by its wall clock.
+//
+// codec.ts has the wire format, digests.ts the digests, and pending.ts the queue. stability.ts derives which entries
+// all owners have. relay/source-link.ts receives watermarks, and gives a relayed one the earliest time at which it can
+// have been made. db/consistency/staleness.ts makes reads wait. Below feature level 4, see `noteRound`.
 
 export interface WatermarksOptions {
   readonly env: Pick<Env, "clock" | "timers">;

@@ -134,8 +134,8 @@ export const helloBody = z.object({
   proof: bytes,
   node: text,
   region: text,
-  /** The kind of traffic on this connection. Each kind has its own, so that a bulk copy never delays a push, and a push never
-   *  delays a vote. */
+  /** The kind of traffic on this connection. Each kind has its own, so that a bulk transfer never delays a push, and a
+   *  push never delays a vote. */
   traffic: z.enum(["control", "delta", "bulk", "security", "client", "shard-delta", "shard-bulk"]),
   /** The number of the shard that a link is for. Shard links have their own traffic kinds, which earlier versions refuse: those versions
    *  would ignore this field, and mistake the shard's entries for their own. */

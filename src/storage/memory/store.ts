@@ -26,7 +26,7 @@ import type {
   StoreState,
 } from "../store.ts";
 import { DiskFullError, type PackedVectors, withoutPackedEntries } from "../store.ts";
-import { damagedCopy, storeClosed, unknownState } from "../store-errors.ts";
+import { damagedSnapshot, storeClosed, unknownState } from "../store-errors.ts";
 import { MemoryConflictIndex } from "./conflict-index.ts";
 import { EMPTY_IMAGE, type MemoryRow, type StoreImage } from "./image.ts";
 import { LazySorted } from "./lazy-sorted.ts";
@@ -389,7 +389,7 @@ export class MemoryStore implements Store {
       if (ranges > 0 && bytes > maxBytes) return { rows, ranges };
       for (const entry of entries) {
         const { isSound, ...row } = entry.row;
-        if (!isSound) throw damagedCopy(row.bucket, row.key);
+        if (!isSound) throw damagedSnapshot(row.bucket, row.key);
         rows.push(row);
       }
     }

@@ -12,8 +12,9 @@ import { decodeRow, type RowColumns } from "./row-codec.ts";
 // The conflict index: the table `openings`, which is used to list conflicts. Like an index, it holds only data derived from the rows. So it
 // has no checksums, unlike all other tables, and missing entries are rebuilt from the rows.
 
-/** Not a numbered migration, so that versions that don't know this table still open the file, and ignore the table. Their changes are
- *  visible in the journal or in the rows' conflict marks. The affected entries are deleted here, and rebuilt later. */
+/** Not a numbered migration, so that versions that don't know this table still open the file, and ignore the table.
+ *  Their changes are visible in the journal or in the rows' conflict flags. The affected entries are deleted here, and
+ *  rebuilt later. */
 const PREPARE = `
   CREATE TABLE IF NOT EXISTS openings (bucket TEXT, key BLOB, opened REAL NOT NULL, journal INTEGER NOT NULL,
     regions TEXT NOT NULL, tags TEXT NOT NULL, PRIMARY KEY (bucket, key)) STRICT, WITHOUT ROWID;

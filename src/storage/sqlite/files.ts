@@ -13,8 +13,8 @@ export interface DataFiles {
   /** The write counter of `data` (write-counter.ts). It is named so that no glob for the other files matches it. */
   readonly counter: string;
   readonly lock: string;
-  /** The folder of snapshots that are served to peers. */
-  readonly copies: string;
+  /** The folder of snapshots that are served to peers. Its name on disk is `copies`. */
+  readonly snapshots: string;
   /** The folder of data that came from peers and isn't part of this node's data yet. */
   readonly staged: string;
 }
@@ -32,9 +32,13 @@ export async function prepareDataDir(dataDir: string): Promise<DataFiles> {
   return dataFilesIn(dataDir);
 }
 
-export function raftFilesIn(dataDir: string): { readonly log: string; readonly draft: string; readonly mark: string } {
+export function raftFilesIn(dataDir: string): {
+  readonly log: string;
+  readonly draft: string;
+  readonly counter: string;
+} {
   const log = join(dataDir, "consensus.sqlite");
-  return { log, draft: `${log}.new`, mark: join(dataDir, "consensus.mark") };
+  return { log, draft: `${log}.new`, counter: join(dataDir, "consensus.mark") };
 }
 
 export function dataFilesIn(dataDir: string): DataFiles {
@@ -43,7 +47,7 @@ export function dataFilesIn(dataDir: string): DataFiles {
     data: dataFileIn(dataDir),
     counter: join(dataDir, "writes.mark"),
     lock: join(dataDir, "lock.db"),
-    copies: join(dataDir, "copies"),
+    snapshots: join(dataDir, "copies"),
     staged: join(dataDir, "staged"),
   };
 }
@@ -95,9 +99,9 @@ export async function lockDataDir(files: Pick<DataFiles, "dataDir" | "lock">): P
 
 /** Creates or empties the folder for snapshots, where a crash may have left files. The folder itself is kept, because a full disk may have
  *  no space to recreate it. */
-export async function emptyCopies(files: DataFiles): Promise<void> {
-  await mkdir(files.copies, { recursive: true, mode: 0o700 });
-  for (const leftover of await readdir(files.copies)) await removePath(join(files.copies, leftover));
+export async function emptySnapshots(files: DataFiles): Promise<void> {
+  await mkdir(files.snapshots, { recursive: true, mode: 0o700 });
+  for (const leftover of await readdir(files.snapshots)) await removePath(join(files.snapshots, leftover));
 }
 
 /** The bytes that the data uses on its disk. */

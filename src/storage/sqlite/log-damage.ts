@@ -1,21 +1,21 @@
 import type { LogSpan, LogSurvey } from "../store.ts";
 import type { Connection } from "./connection.ts";
-import { COLUMNS, type RunColumns, soundBodyOf } from "./log.ts";
+import { COLUMNS, type GroupColumns, soundBodyOf } from "./log.ts";
 import { nameOf, placeName, spansOf } from "./log-codec.ts";
 import type { LogPart } from "./write-behind/memtable.ts";
 import type { Counters, WriterState } from "./writer-state.ts";
 
-// Finds and removes corrupt parts of the replication log. Damage may lie in any column of a run, and in the indexes of the log. So runs
-// are found by their ids alone here.
+// Finds and removes corrupt parts of the replication log. Damage may lie in any column of a group, and in the indexes
+// of the log. So groups are found by their ids alone here.
 
-const PAGE_RUNS = 1_024;
+const PAGE_GROUPS = 1_024;
 const PAGE_BYTES = 2 ** 20;
 
 const SQL = {
-  /** The runs after id ?1 that begin within PAGE_BYTES. */
+  /** The groups after id ?1 that begin within PAGE_BYTES. */
   page: `SELECT ${COLUMNS} FROM log WHERE id IN (SELECT id FROM (
       SELECT id, sum(size) OVER (ORDER BY id) - size AS before FROM (
-        SELECT id, length(sealed) AS size FROM log WHERE id > ?1 ORDER BY id LIMIT ${PAGE_RUNS})
+        SELECT id, length(sealed) AS size FROM log WHERE id > ?1 ORDER BY id LIMIT ${PAGE_GROUPS})
     ) WHERE before < ${PAGE_BYTES}) ORDER BY id`,
   one: `SELECT ${COLUMNS} FROM log WHERE id = ?1`,
   remove: "DELETE FROM log WHERE id = ?1",
@@ -38,7 +38,7 @@ export async function surveyLog(
     actor,
     first,
     last,
-  }: Pick<RunColumns, "partition" | "actor" | "first" | "last">): void => {
+  }: Pick<GroupColumns, "partition" | "actor" | "first" | "last">): void => {
     const previous = newest.get(placeName(partition, actor));
     if (previous?.last === first - 1) {
       previous.last = last;
@@ -52,25 +52,25 @@ export async function surveyLog(
   for (const { log } of unflushed) for (const record of spansOf(log)) addSpan(record);
   for (let afterId: number | undefined = 0; afterId !== undefined; ) {
     const after: number = afterId;
-    const runs = await readOn((connection) => connection.all<RunColumns>(SQL.page, after));
-    for (const run of runs)
-      if (soundBodyOf(run, actorNames)) addSpan(run);
-      else damaged.push(run.id);
-    afterId = runs.at(-1)?.id;
+    const groups = await readOn((connection) => connection.all<GroupColumns>(SQL.page, after));
+    for (const group of groups)
+      if (soundBodyOf(group, actorNames)) addSpan(group);
+      else damaged.push(group.id);
+    afterId = groups.at(-1)?.id;
   }
   return { sound, damaged };
 }
 
-/** Removes damaged runs, in a flush's transaction. Returns the size of the log that is left. */
-export async function dropRuns(
+/** Removes damaged groups, in a flush's transaction. Returns the size of the log that is left. */
+export async function dropGroups(
   connection: Connection,
   { actorNames }: WriterState,
   ids: readonly number[],
 ): Promise<Pick<Counters, "logRecords" | "logBytes">> {
   for (const id of ids) {
-    const [run] = await connection.all<RunColumns>(SQL.one, id);
-    // Truncation may have removed the run since the check, and another run may have its id now.
-    if (run && !soundBodyOf(run, actorNames)) await connection.run(SQL.remove, id);
+    const [group] = await connection.all<GroupColumns>(SQL.one, id);
+    // Truncation may have removed the group since the check, and another group may have its id now.
+    if (group && !soundBodyOf(group, actorNames)) await connection.run(SQL.remove, id);
   }
   return connection.one(SQL.size);
 }

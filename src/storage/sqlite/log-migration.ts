@@ -4,13 +4,13 @@ import { CHECKSUM_BYTES, checksum } from "../checksum.ts";
 import type { LogRecord } from "../store.ts";
 import { damagedLog } from "../store-errors.ts";
 import type { Connection } from "./connection.ts";
-import { LOG_SQL, sortedRuns } from "./log.ts";
+import { LOG_SQL, sortedGroups } from "./log.ts";
 import { encodeRecords, spansOf } from "./log-codec.ts";
 
 // The schema migration of the replication log, so that files of the first version open.
 
-// Schema version 1 kept a row for each log record. Its sealed column: CRC-32 (little-endian, like all fields), atMs (double), slot
-// (32 bits), recordDelta (a signed byte), two deltas, the body.
+// Schema version 1 kept a row for each log record. Its checksummed column: CRC-32 (little-endian, like all fields),
+// atMs (double), slot (32 bits), recordDelta (a signed byte), two deltas, the body.
 const HEAD_BYTES = 8 + 4 + 1 + 2 * DELTA_BYTES;
 /** Records per read. A body has up to a MiB, and all bodies of one read are in memory together. */
 const READ_RECORDS = 256;
@@ -38,8 +38,8 @@ export async function moveOldLog(connection: Connection): Promise<void> {
     if (!last) return;
     const names = new Map(oldRows.map(({ name, number }) => [number, name]));
     const numbers = new Map(oldRows.map(({ name, number }) => [name, number]));
-    const runs = sortedRuns(names, spansOf(encodeRecords(oldRows.map(recordOf), numbers)));
-    await runs.run(connection, LOG_SQL.insert);
+    const groups = sortedGroups(names, spansOf(encodeRecords(oldRows.map(recordOf), numbers)));
+    await groups.run(connection, LOG_SQL.insert);
     after = last.pos;
   }
 }

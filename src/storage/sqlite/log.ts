@@ -17,15 +17,16 @@ import {
 import type { LogPart } from "./write-behind/memtable.ts";
 import type { WriterState } from "./writer-state.ts";
 
-// The replication log on disk, as sorted runs into which the memtables (write-behind/memtable.ts) are flushed.
+// The replication log on disk, as sorted groups into which the memtables (write-behind/memtable.ts) are flushed.
 
-// The table has runs of one actor's records in one partition, one row each. Records that were flushed together form
+// The table has groups of one actor's records in one partition, one row each. Records that were flushed together form
 // blocks of consecutive positions, so that a reader by position needs one block at a time.
 export const BLOCK_RECORDS = 1_024;
 const BLOCK_BYTES = 1 << 20;
 
-/** Runs per read. If all partitions are written to, a run has a few dozen records. A run has at most BLOCK_BYTES. */
-const RUNS_AT_ONCE = 16;
+/** Groups per read. If all partitions are written to, a group has a few dozen records. A group has at most
+ *  BLOCK_BYTES. */
+const GROUPS_AT_ONCE = 16;
 
 export const COLUMNS = "id, partition, actor, first, last, low, high, block, records, bytes, awaits, sealed";
 
@@ -33,14 +34,14 @@ export const LOG_SQL = {
   insert: `INSERT INTO log (partition, actor, first, last, low, high, block, records, bytes, awaits, sealed)
     SELECT m.value ->> 1, m.value ->> 2, m.value ->> 3, m.value ->> 4, m.value ->> 5, m.value ->> 6, m.value ->> 7,
       m.value ->> 8, m.value ->> 9, m.value ->> 10, substr(?2, m.value ->> 0, m.value ->> 11) FROM jsonb_each(?1) m`,
-  /** The runs that a truncation up to seq ?3 affects. Bodies are read only for runs that extend beyond that seq. */
+  /** The groups that a truncation up to seq ?3 affects. Bodies are read only for groups that extend beyond that seq. */
   toCut: `SELECT id, partition, actor, first, last, low, high, block, records, bytes, awaits,
       CASE WHEN last > ?3 THEN sealed END AS sealed FROM log WHERE partition = ?1 AND actor = ?2 AND first <= ?3`,
   remove: `DELETE FROM log WHERE id IN (SELECT value FROM json_each(?1))`,
-  /** The runs of the first block that has a record above position ?1. */
+  /** The groups of the first block that has a record above position ?1. */
   after: `SELECT ${COLUMNS} FROM log WHERE high > ?1 AND block =
     (SELECT block FROM log WHERE block > ?1 AND high > ?1 AND block <= ?2 ORDER BY block LIMIT 1)`,
-  // One actor's runs don't overlap: the first that reaches ?3 is the last one to begin at or before it, or the next.
+  // One actor's groups don't overlap: the first that reaches ?3 is the last one to begin at or before it, or the next.
   of: `SELECT ${COLUMNS} FROM log WHERE partition = ?1 AND actor = ?2 AND first >= coalesce(
       (SELECT max(first) FROM log WHERE partition = ?1 AND actor = ?2 AND first <= ?3), ?3)
     AND last >= ?3 AND block <= ?4 ORDER BY first LIMIT ?5`,
@@ -49,7 +50,7 @@ export const LOG_SQL = {
   awaiting: `SELECT ${COLUMNS} FROM log INDEXED BY log_awaiting WHERE awaits = 1`,
 };
 
-export interface RunColumns {
+export interface GroupColumns {
   readonly id: number;
   readonly partition: number;
   readonly actor: number;
@@ -67,23 +68,23 @@ export interface RunColumns {
   readonly sealed: Buffer;
 }
 
-type Run = Omit<RunColumns, "id" | "sealed">;
+type Group = Omit<GroupColumns, "id" | "sealed">;
 
-function fieldsOf(run: Run, actor: string): (number | string)[] {
-  const { partition, first, last, low, high, block, records, bytes, awaits } = run;
+function fieldsOf(group: Group, actor: string): (number | string)[] {
+  const { partition, first, last, low, high, block, records, bytes, awaits } = group;
   return [partition, first, last, low, high, block, records, bytes, awaits, actor];
 }
 
 // ---- writing
 
-/** Turns records, sorted by position, into the runs that LOG_SQL.insert puts into the table. */
-export function sortedRuns(names: ActorNames, records: readonly RecordSpan[]): Batch {
-  const runs = new Batch();
+/** Turns records, sorted by position, into the groups that LOG_SQL.insert puts into the table. */
+export function sortedGroups(names: ActorNames, records: readonly RecordSpan[]): Batch {
+  const groups = new Batch();
   for (const block of blocksOf(records)) {
     const high = block.at(-1)?.pos ?? 0;
-    for (const run of runsOf(block)) addRun(runs, run, high, names);
+    for (const group of groupsOf(block)) addGroup(groups, group, high, names);
   }
-  return runs;
+  return groups;
 }
 
 function* blocksOf(records: readonly RecordSpan[]): Generator<readonly RecordSpan[]> {
@@ -100,25 +101,25 @@ function* blocksOf(records: readonly RecordSpan[]): Generator<readonly RecordSpa
   if (start < records.length) yield records.slice(start);
 }
 
-function runsOf(records: readonly RecordSpan[]): Iterable<readonly RecordSpan[]> {
-  const runs = new Map<number, RecordSpan[]>();
+function groupsOf(records: readonly RecordSpan[]): Iterable<readonly RecordSpan[]> {
+  const groups = new Map<number, RecordSpan[]>();
   for (const record of records) {
     const name = placeName(record.partition, record.actor);
-    const run = runs.get(name);
-    if (run) run.push(record);
-    else runs.set(name, [record]);
+    const group = groups.get(name);
+    if (group) group.push(record);
+    else groups.set(name, [record]);
   }
-  return runs.values();
+  return groups.values();
 }
 
-function addRun(batch: Batch, records: readonly RecordSpan[], block: number, names: ActorNames): void {
+function addGroup(batch: Batch, records: readonly RecordSpan[], block: number, names: ActorNames): void {
   const isNext = ({ first }: RecordSpan, i: number): boolean => i === 0 || first > (records[i - 1]?.last ?? 0);
   assert(records.every(isNext), "an actor's records come in the order of their seqs, each once (I2)");
   const [lowest] = records;
   const highest = records.at(-1);
   if (!lowest || !highest) return;
   const { partition, actor, first, pos: low } = lowest;
-  const run: Run = {
+  const group: Group = {
     partition,
     actor,
     first,
@@ -131,8 +132,8 @@ function addRun(batch: Batch, records: readonly RecordSpan[], block: number, nam
     awaits: Number(records.some(({ awaits }) => awaits)),
   };
   const body = concatRecords(records);
-  const crc = checksum(fieldsOf(run, nameOf(actor, names)), body);
-  batch.add([crc, body], ...Object.values(run), CHECKSUM_BYTES + body.length);
+  const crc = checksum(fieldsOf(group, nameOf(actor, names)), body);
+  batch.add([crc, body], ...Object.values(group), CHECKSUM_BYTES + body.length);
 }
 
 function bodyBytes({ bodyAt, end }: RecordSpan): number {
@@ -161,14 +162,14 @@ export async function cutLog(
 ): Promise<{ records: number; bytes: number }> {
   const number = actorNumbers.get(actor);
   if (number === undefined) return { records: 0, bytes: 0 };
-  const touched = await connection.all<RunColumns>(LOG_SQL.toCut, partition, number, seq);
+  const touched = await connection.all<GroupColumns>(LOG_SQL.toCut, partition, number, seq);
   const cut = { records: 0, bytes: 0 };
   const remainders = new Batch();
-  for (const run of touched) {
-    const kept = run.last > seq ? spansOf(bodyOf(run, actorNames)).filter(({ last }) => last > seq) : [];
-    cut.records += run.records - kept.length;
-    cut.bytes += run.bytes - totalBytes(kept);
-    addRun(remainders, kept, run.block, actorNames);
+  for (const group of touched) {
+    const kept = group.last > seq ? spansOf(bodyOf(group, actorNames)).filter(({ last }) => last > seq) : [];
+    cut.records += group.records - kept.length;
+    cut.bytes += group.bytes - totalBytes(kept);
+    addGroup(remainders, kept, group.block, actorNames);
   }
   await connection.run(LOG_SQL.remove, JSON.stringify(touched.map(({ id }) => id)));
   await remainders.run(connection, LOG_SQL.insert);
@@ -178,26 +179,26 @@ export async function cutLog(
 // ---- reading
 
 /** Null if the checksum does not match. */
-export function soundBodyOf(run: RunColumns, names: ActorNames): Uint8Array | null {
-  const actor = names.get(run.actor);
-  return actor === undefined ? null : verifiedBody(run.sealed, fieldsOf(run, actor));
+export function soundBodyOf(group: GroupColumns, names: ActorNames): Uint8Array | null {
+  const actor = names.get(group.actor);
+  return actor === undefined ? null : verifiedBody(group.sealed, fieldsOf(group, actor));
 }
 
 /** Throws DamagedError if the checksum does not match. */
-function bodyOf(run: RunColumns, names: ActorNames): Uint8Array {
-  const body = soundBodyOf(run, names);
-  if (!body) throw damagedLog(run.low, run.high);
+function bodyOf(group: GroupColumns, names: ActorNames): Uint8Array {
+  const body = soundBodyOf(group, names);
+  if (!body) throw damagedLog(group.low, group.high);
   return body;
 }
 
-function recordsOf(run: RunColumns, names: ActorNames): LogRecord[] {
-  return decodeRecords(bodyOf(run, names), names);
+function recordsOf(group: GroupColumns, names: ActorNames): LogRecord[] {
+  return decodeRecords(bodyOf(group, names), names);
 }
 
 /** The file's undamaged records that removed a dot which the vector did not cover, sorted by position. */
 export async function awaitingRecords(connection: Connection, names: ActorNames): Promise<LogRecord[]> {
-  const runs = (await connection.all<RunColumns>(LOG_SQL.awaiting)).filter((run) => soundBodyOf(run, names));
-  const records = runs.flatMap((run) => recordsOf(run, names)).filter(({ awaits }) => awaits);
+  const groups = (await connection.all<GroupColumns>(LOG_SQL.awaiting)).filter((group) => soundBodyOf(group, names));
+  const records = groups.flatMap((group) => recordsOf(group, names)).filter(({ awaits }) => awaits);
   return records.sort((a, b) => a.pos - b.pos);
 }
 
@@ -216,12 +217,14 @@ export class LogView {
   async after(connection: Connection, pos: number, limit: number, maxBytes: number): Promise<LogRecord[]> {
     const page = new BoundedRecords(limit, maxBytes);
     for (let from = pos; !page.isFull; ) {
-      const runs = await connection.all<RunColumns>(LOG_SQL.after, from, this.#flushedPos);
-      const [run] = runs;
-      if (!run) break;
-      const records = runs.flatMap((blockRun) => recordsOf(blockRun, this.#names)).filter((record) => record.pos > pos);
+      const groups = await connection.all<GroupColumns>(LOG_SQL.after, from, this.#flushedPos);
+      const [group] = groups;
+      if (!group) break;
+      const records = groups
+        .flatMap((blockGroup) => recordsOf(blockGroup, this.#names))
+        .filter((record) => record.pos > pos);
       page.add(records.sort((a, b) => a.pos - b.pos));
-      from = run.block;
+      from = group.block;
     }
     return page.add(this.#unflushedAfter(pos)).records;
   }
@@ -234,14 +237,21 @@ export class LogView {
   ): Promise<LogRecord[]> {
     const { partition, number, fromSeq } = of;
     const page = new BoundedRecords(limit, maxBytes);
-    const runsAtOnce = Math.min(RUNS_AT_ONCE, Math.ceil(limit / RUNS_AT_ONCE));
+    const groupsAtOnce = Math.min(GROUPS_AT_ONCE, Math.ceil(limit / GROUPS_AT_ONCE));
     for (let from = fromSeq; !page.isFull; ) {
-      const runs = await connection.all<RunColumns>(LOG_SQL.of, partition, number, from, this.#flushedPos, runsAtOnce);
-      const last = runs.at(-1);
+      const groups = await connection.all<GroupColumns>(
+        LOG_SQL.of,
+        partition,
+        number,
+        from,
+        this.#flushedPos,
+        groupsAtOnce,
+      );
+      const last = groups.at(-1);
       if (!last) break;
-      for (const run of runs) {
+      for (const group of groups) {
         if (page.isFull) break;
-        page.add(recordsOf(run, this.#names).filter((record) => record.last >= fromSeq));
+        page.add(recordsOf(group, this.#names).filter((record) => record.last >= fromSeq));
       }
       from = last.last + 1;
     }
@@ -250,9 +260,9 @@ export class LogView {
 
   async oldest(connection: Connection): Promise<LogRecord | null> {
     for (let damaged = 0; ; damaged++) {
-      const [run] = await connection.all<RunColumns>(LOG_SQL.oldest, damaged);
-      if (run && !soundBodyOf(run, this.#names)) continue;
-      const [oldest = null] = run ? recordsOf(run, this.#names) : this.#unflushedAfter(0);
+      const [group] = await connection.all<GroupColumns>(LOG_SQL.oldest, damaged);
+      if (group && !soundBodyOf(group, this.#names)) continue;
+      const [oldest = null] = group ? recordsOf(group, this.#names) : this.#unflushedAfter(0);
       return oldest;
     }
   }

@@ -61,11 +61,11 @@ export function lostWrites({ counter }: DataFiles, fault: string): LostFileError
 }
 
 async function checkRaftFiles({ dataDir, counter }: DataFiles): Promise<void> {
-  const { log, draft, mark } = raftFilesIn(dataDir);
+  const { log, draft, counter: raftCounter } = raftFilesIn(dataDir);
   // The replacement of a damaged log raises the counter first, and a crash may have interrupted it.
   if ((await sizeOf(draft)) !== null) return;
   const { isClosed } = await StoreWriteCounter.read(counter);
-  const writes = (await readCounter(mark)) ?? 0;
+  const writes = (await readCounter(raftCounter)) ?? 0;
   const fault = await findFault({ path: log, writes, isClosed, readWrites: readRaftWrites });
   // Only the check uses this file. The Raft store keeps its WAL's index in memory.
   await removePath(`${log}-shm`);

@@ -20,11 +20,11 @@ export class OpenSnapshots {
     const opening = make(join(this.#folder, `${this.#created}.db`));
     this.#open.add(opening);
     try {
-      const copy = await opening;
+      const snapshot = await opening;
       return {
-        ...copy,
+        ...snapshot,
         close: async () => {
-          await copy.close();
+          await snapshot.close();
           this.#open.delete(opening);
         },
       };
@@ -36,7 +36,7 @@ export class OpenSnapshots {
 
   /** Waits for the snapshots that are being created. Returns the functions that close all snapshots. */
   async closers(): Promise<Closer[]> {
-    const copies = await Promise.allSettled(this.#open);
-    return copies.flatMap((opened) => (opened.status === "fulfilled" ? [() => opened.value.close()] : []));
+    const snapshots = await Promise.allSettled(this.#open);
+    return snapshots.flatMap((opened) => (opened.status === "fulfilled" ? [() => opened.value.close()] : []));
   }
 }

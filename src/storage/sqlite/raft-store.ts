@@ -64,13 +64,13 @@ interface Row {
 export async function openSqliteRaft(dataDir: string): Promise<RaftStore> {
   await prepareDataDir(dataDir);
   const files = raftFilesIn(dataDir);
-  const mark = await RaftWriteCounter.open(files.mark);
+  const counter = await RaftWriteCounter.open(files.counter);
   try {
-    const store = new SqliteRaftStore(files.log, mark);
+    const store = new SqliteRaftStore(files.log, counter);
     await store.open();
     return store;
   } catch (error) {
-    await closeAll([() => mark.close()], [error]);
+    await closeAll([() => counter.close()], [error]);
     throw error;
   }
 }
@@ -88,9 +88,9 @@ class SqliteRaftStore implements RaftStore {
   /** Pages written to the WAL since the last checkpoint. */
   #pages = 0;
 
-  constructor(file: string, mark: RaftWriteCounter) {
+  constructor(file: string, counter: RaftWriteCounter) {
     this.#file = file;
-    this.#counter = mark;
+    this.#counter = counter;
   }
 
   async open(): Promise<void> {
@@ -228,9 +228,9 @@ class SqliteRaftStore implements RaftStore {
     await this.#runExclusive(() =>
       this.#inTransaction(afterCompact(present(this.#state, "it was loaded"), snapshot), async (connection) => {
         await connection.run("DELETE FROM entries WHERE id <= ?1", snapshot.index);
-        const sealed = encodeSnapshotRecord(snapshot);
-        await connection.run("INSERT OR REPLACE INTO snapshot VALUES (0, ?1)", sealed);
-        return sealed.length;
+        const checksummed = encodeSnapshotRecord(snapshot);
+        await connection.run("INSERT OR REPLACE INTO snapshot VALUES (0, ?1)", checksummed);
+        return checksummed.length;
       }),
     );
   }
@@ -343,11 +343,11 @@ async function writeDraft(draft: string, state: RaftState, saved: Saved): Promis
 /** Writes a save atomically, in one transaction. When this resolves, the whole save is durable.
  *  @returns how many bytes the snapshot and the entries took */
 export async function saveAtOnce(connection: Connection, state: RaftState, change: RaftSave): Promise<number> {
-  const sealed = change.entries.map(encodeEntryRecord);
-  const entries = Buffer.concat(sealed);
+  const checksummed = change.entries.map(encodeEntryRecord);
+  const entries = Buffer.concat(checksummed);
   const snapshot = change.snapshot && encodeSnapshotRecord(change.snapshot);
   let start = 1;
-  const places = sealed.map(({ length }) => {
+  const places = checksummed.map(({ length }) => {
     start += length;
     return [start - length, length];
   });

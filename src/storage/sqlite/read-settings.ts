@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { peekCommits } from "./commit-log/open.ts";
 import { Connection } from "./connection.ts";
 import { dataFileIn } from "./files.ts";
-import { loadMark, loadSettings } from "./load.ts";
+import { loadFlushPosition, loadSettings } from "./load.ts";
 import { decodeCommit } from "./write-behind/commit-codec.ts";
 
 // Reads a store's settings, for CLI commands that may run while the node is running.
@@ -17,9 +17,9 @@ export async function peekSettings(dataDir: string): Promise<ReadonlyMap<string,
   try {
     await connection.run("BEGIN");
     const settings = await loadSettings(connection);
-    const mark = await loadMark(connection);
+    const position = await loadFlushPosition(connection);
     for (const { stream, seq, payload } of commits)
-      if (stream === mark?.stream && seq > mark.seq)
+      if (stream === position?.stream && seq > position.seq)
         for (const { name, value } of decodeCommit(payload).rest?.settings ?? []) settings.set(name, value);
     return settings;
   } finally {

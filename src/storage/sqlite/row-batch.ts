@@ -56,8 +56,8 @@ export class RowBatch {
         bytes.set(body, at);
         at += body.length;
       }
-      const sealedBytes = body ? CHECKSUM_BYTES + body.length : 0;
-      return `"${key.length * 2 ** 33 + slot * 2 + Number(conflict)}":${start * 2 ** 30 + sealedBytes}`;
+      const checksummedBytes = body ? CHECKSUM_BYTES + body.length : 0;
+      return `"${key.length * 2 ** 33 + slot * 2 + Number(conflict)}":${start * 2 ** 30 + checksummedBytes}`;
     });
     return [`{${members.join()}}`, bytes, bucket];
   }

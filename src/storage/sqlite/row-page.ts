@@ -15,9 +15,10 @@ export interface PageRange {
 }
 
 export interface PageColumns {
-  /** Five numbers for each row, with commas between all of them: slot, conflict, and the bytes of bucket, key and sealed. */
+  /** Five numbers for each row, with commas between all of them: slot, conflict, and the bytes of bucket, key and
+   *  `sealed`. */
   readonly heads: string | null;
-  /** Bucket, key and sealed of each row. */
+  /** Bucket, key and `sealed` of each row. */
   readonly bytes: Buffer | null;
 }
 
@@ -48,15 +49,15 @@ export function decodePage({ heads, bytes }: PageColumns): RowRead[] {
   for (let head = 0, at = 0; head < numbers.length; head += HEAD_NUMBERS) {
     const [slot, conflict] = [numbers[head] as number, numbers[head + 1] as number];
     const keyAt = at + (numbers[head + 2] as number);
-    const sealedAt = keyAt + (numbers[head + 3] as number);
-    const end = sealedAt + (numbers[head + 4] as number);
+    const checksumAt = keyAt + (numbers[head + 3] as number);
+    const end = checksumAt + (numbers[head + 4] as number);
     // Most rows have the bucket of the row before them.
     if (!isAt(page, at, keyAt, bucketBytes))
       [bucket, bucketBytes] = [page.toString("utf8", at, keyAt), page.subarray(at, keyAt)];
-    const key = new Uint8Array(buffer, byteOffset + keyAt, sealedAt - keyAt);
-    const sealed = new Uint8Array(buffer, byteOffset + sealedAt, end - sealedAt);
-    const body = verifiedBody(sealed, rowFields({ bucket, slot, conflict }), key);
-    rows.push({ bucket, key: page.toString("utf8", keyAt, sealedAt), slot, conflict: conflict === 1, body });
+    const key = new Uint8Array(buffer, byteOffset + keyAt, checksumAt - keyAt);
+    const checksummed = new Uint8Array(buffer, byteOffset + checksumAt, end - checksumAt);
+    const body = verifiedBody(checksummed, rowFields({ bucket, slot, conflict }), key);
+    rows.push({ bucket, key: page.toString("utf8", keyAt, checksumAt), slot, conflict: conflict === 1, body });
     at = end;
   }
   return rows;

@@ -46,7 +46,8 @@ const MIGRATIONS: readonly string[] = [
   CREATE TABLE settings (name BLOB PRIMARY KEY, sealed BLOB NOT NULL) STRICT, WITHOUT ROWID;
   CREATE TABLE counters (name TEXT PRIMARY KEY, value INTEGER NOT NULL, sealed BLOB NOT NULL) STRICT, WITHOUT ROWID;
   `,
-  // Stores the log as runs instead of single records, and the latest commits in `recent` (log.ts, write-behind/recent-migration.ts).
+  // Stores the log as groups of records instead of single records, and the latest commits in `recent` (log.ts,
+  // write-behind/recent-migration.ts).
   `
   ALTER TABLE log RENAME TO old_log;
   DROP INDEX log_by_actor;

@@ -2,17 +2,18 @@ import { removePath } from "../../platform.ts";
 import { CHECKSUM_BYTES } from "../checksum.ts";
 import { Mutex } from "../mutex.ts";
 import type { SlotRange, StoreCopy, StoredRow } from "../store.ts";
-import { damagedCopy } from "../store-errors.ts";
+import { damagedSnapshot } from "../store-errors.ts";
 import { Connection } from "./connection.ts";
 import { decodePage, pageSql } from "./row-page.ts";
 
-// Snapshots of rows in separate database files, which a slow peer can read without holding a transaction open in the store.
+// Snapshots of rows in separate database files, which a slow peer can read without holding a transaction open in the
+// store. In SQL, that file is attached as `copy`.
 
 // Rows and bytes read at a time while a snapshot is verified. These limit its memory use.
 const READ_ROWS_MAX = 1024;
 const CHECK_BYTES = 1 << 20;
 
-const READ_COPY = pageSql({ from: "FROM copy.rows r WHERE n > ?3", order: "n" });
+const READ_SNAPSHOT = pageSql({ from: "FROM copy.rows r WHERE n > ?3", order: "n" });
 
 /** The most rows that are measured for a snapshot with a size limit. The snapshot ends before the range in which this count is reached. */
 const MEASURED_ROWS_MAX = 2 ** 19;
@@ -20,8 +21,8 @@ const MEASURED_ROWS_MAX = 2 ** 19;
 /** The rows of the slot ranges in the JSON array ?1. */
 const IN_RANGES = `FROM json_each(?1) m CROSS JOIN main.rows r INDEXED BY rows_by_slot
   ON r.slot >= m.value ->> 0 AND r.slot < m.value ->> 1`;
-// The rows of a slot range are scattered over the table. This statement visits them in the order of the file, so a store that is not in
-// the kernel's cache is read ahead sequentially, and the copy finds its pages there.
+// The rows of a slot range are scattered over the table. This statement visits them in the order of the file, so a
+// store that is not in the kernel's cache is read ahead sequentially, and COPY_RANGE finds its pages there.
 const SIZES_OF_RANGES = `SELECT i.ordinal, count(*) AS rows, total(length(key) + length(sealed) - ${CHECKSUM_BYTES}) AS size
   FROM (SELECT * FROM (SELECT m.key AS ordinal, r.id ${IN_RANGES} LIMIT ?2) ORDER BY id LIMIT ?2) i
   CROSS JOIN main.rows USING (id) GROUP BY i.ordinal ORDER BY i.ordinal`;
@@ -32,22 +33,22 @@ const COPY_RANGE = `INSERT INTO copy.rows (bucket, key, slot, conflict, sealed)
  *  transaction that is open for minutes keeps the WAL from being reused. */
 export async function openCopy(
   dataFile: string,
-  copyFile: string,
+  snapshotFile: string,
   slots: readonly SlotRange[],
   maxBytes: number,
   inTurn: (begin: () => Promise<Connection>) => Promise<Connection>,
 ): Promise<StoreCopy> {
   // Queue for the writer immediately, so that the snapshot includes commits called before this call and excludes later commits.
-  const connection = await inTurn(() => beginCopy(dataFile, copyFile));
+  const connection = await inTurn(() => beginSnapshot(dataFile, snapshotFile));
   const release = async (): Promise<void> => {
     await connection.close();
-    await removePath(copyFile);
+    await removePath(snapshotFile);
   };
   try {
     const copied = await copyRanges(connection, slots, maxBytes);
     await connection.run("COMMIT");
     await checkRows(connection, copied.rows);
-    return toStoreCopy(connection, copied, release);
+    return toStoreSnapshot(connection, copied, release);
   } catch (error) {
     await release();
     throw error;
@@ -91,11 +92,11 @@ function joined(slots: readonly SlotRange[]): SlotRange[] {
 }
 
 /** A connection in a transaction that sees the last commit. */
-async function beginCopy(dataFile: string, copyFile: string): Promise<Connection> {
+async function beginSnapshot(dataFile: string, snapshotFile: string): Promise<Connection> {
   // "create" is needed for the attached snapshot file. The data file already exists.
   const connection = await Connection.open(dataFile, "create");
   try {
-    await connection.run("ATTACH ?1 AS copy", copyFile);
+    await connection.run("ATTACH ?1 AS copy", snapshotFile);
     // A file that a crash leaves behind is removed at the next start: it needs neither journal nor fsync.
     await connection.exec(`PRAGMA copy.journal_mode = OFF; PRAGMA copy.synchronous = OFF; PRAGMA temp_store = MEMORY;
       CREATE TABLE copy.rows (n INTEGER PRIMARY KEY, bucket TEXT, key BLOB, slot INTEGER, conflict INTEGER, sealed BLOB);
@@ -103,17 +104,17 @@ async function beginCopy(dataFile: string, copyFile: string): Promise<Connection
     return connection;
   } catch (error) {
     await connection.close();
-    await removePath(copyFile);
+    await removePath(snapshotFile);
     throw error;
   }
 }
 
-function toStoreCopy(connection: Connection, copied: Copied, release: () => Promise<void>): StoreCopy {
+function toStoreSnapshot(connection: Connection, copied: Copied, release: () => Promise<void>): StoreCopy {
   const calls = new Mutex();
   let closing: Promise<void> | undefined;
   return {
     ...copied,
-    read: (offset, maxBytes) => calls.run(() => readCopied(connection, offset, maxBytes)),
+    read: (offset, maxBytes) => calls.run(() => readSnapshot(connection, offset, maxBytes)),
     close: () => {
       closing ??= calls.run(release);
       return closing;
@@ -122,13 +123,13 @@ function toStoreCopy(connection: Connection, copied: Copied, release: () => Prom
 }
 
 async function checkRows(connection: Connection, rows: number): Promise<void> {
-  for (let checked = 0; checked < rows; ) checked += (await readCopied(connection, checked, CHECK_BYTES)).length;
+  for (let checked = 0; checked < rows; ) checked += (await readSnapshot(connection, checked, CHECK_BYTES)).length;
 }
 
-async function readCopied(connection: Connection, offset: number, maxBytes: number): Promise<StoredRow[]> {
+async function readSnapshot(connection: Connection, offset: number, maxBytes: number): Promise<StoredRow[]> {
   const bound = Math.min(maxBytes, Number.MAX_SAFE_INTEGER);
-  const rows = decodePage(await connection.one(READ_COPY, READ_ROWS_MAX, bound, offset));
+  const rows = decodePage(await connection.one(READ_SNAPSHOT, READ_ROWS_MAX, bound, offset));
   const damaged = rows.find(({ body }) => body === null);
-  if (damaged) throw damagedCopy(damaged.bucket, damaged.key);
+  if (damaged) throw damagedSnapshot(damaged.bucket, damaged.key);
   return rows as StoredRow[];
 }

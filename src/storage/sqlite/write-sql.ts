@@ -1,5 +1,5 @@
 import { BOUND } from "./row-batch.ts";
-import { MARK_COUNTERS } from "./writer-state.ts";
+import { POSITION_COUNTERS } from "./writer-state.ts";
 
 // The SQL of a flush. Each statement writes many rows at once (batch.ts, row-batch.ts).
 
@@ -58,7 +58,7 @@ export const WRITE_SQL = {
   counters: `INSERT INTO counters (name, value, sealed)
     SELECT m.value ->> 1, m.value ->> 2, substr(?2, m.value ->> 0, 4) FROM jsonb_each(?1) m WHERE true
     ON CONFLICT (name) DO UPDATE SET value = excluded.value, sealed = excluded.sealed`,
-  forgetMark: `DELETE FROM counters WHERE name IN ('${MARK_COUNTERS.stream}', '${MARK_COUNTERS.seq}')`,
+  forgetPosition: `DELETE FROM counters WHERE name IN ('${POSITION_COUNTERS.stream}', '${POSITION_COUNTERS.seq}')`,
 };
 
 function vectorSql(table: "vectors" | "floors"): string {

@@ -1,6 +1,6 @@
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { HighWater } from "../check-commit.ts";
-import type { FlushMark } from "./commit-log/streams.ts";
+import type { FlushPosition } from "./commit-log/streams.ts";
 
 // The writer's cached state, in a file of its own so that the modules that share it form no cycle.
 
@@ -18,7 +18,7 @@ export interface FileState {
   /** The number of actors in the file. */
   readonly actors: number;
   /** Null if the file contains all commits, and so needs no commit log. */
-  readonly mark: FlushMark | null;
+  readonly position: FlushPosition | null;
   /** The schema version in the file's header. */
   readonly version: number;
   /** The number of flushes so far (write-counter.ts). */
@@ -33,5 +33,5 @@ export interface Counters extends HighWater {
 export const COUNTERS = ["lastPos", "lastJournalSeq", "logRecords", "logBytes"] as const;
 /** The row of the table `counters` that counts the flushes. Earlier releases leave it as it is. */
 export const WRITES_COUNTER = "writes";
-/** The two rows of the table `counters` that hold the mark. */
-export const MARK_COUNTERS = { stream: "markStream", seq: "markSeq" } as const;
+/** The two rows of the table `counters` that hold the flush position. Their stored names call it a "mark". */
+export const POSITION_COUNTERS = { stream: "markStream", seq: "markSeq" } as const;

@@ -8,7 +8,7 @@ import { dataFileIn, sizeOf } from "../files.ts";
 import { writeCounter } from "../write-counter.ts";
 import type { LogEntry } from "./frames.ts";
 import { OpenSegment, randomId, type Segment } from "./segment.ts";
-import { damagedCommitLog, type FlushMark, isCompleteAfter, type Stream, trim } from "./streams.ts";
+import { damagedCommitLog, type FlushPosition, isCompleteAfter, type Stream, trim } from "./streams.ts";
 
 // A write-ahead log that all stores of a node share, as in Cassandra: their commits become durable together, in one sequential write.
 //
@@ -90,18 +90,19 @@ export class CommitLog {
     return [...this.#streams.values()].some((stream) => stream.folder === folder);
   }
 
-  /** Called by a store that opens. Returns the stream that the store's mark names, with the commits after the mark; null if there is
-   *  nothing to replay. The mark must be durable. Throws DamagedError if commits are missing. */
-  claim(folder: string, mark: FlushMark | null, flushSoon: () => void): Stream | null {
-    const stream = (mark && this.#streams.get(mark.stream)) ?? null;
+  /** Called by a store that opens. Returns the stream that the store's flush position names, with the commits after the
+   *  flush position; null if there is nothing to replay. The flush position must be durable. Throws DamagedError if
+   *  commits are missing. */
+  claim(folder: string, position: FlushPosition | null, flushSoon: () => void): Stream | null {
+    const stream = (position && this.#streams.get(position.stream)) ?? null;
     // The log has each commit before the file does. Only its last frame may have been dropped as torn.
-    if (mark && stream && stream.lastSeq < mark.seq - 1)
+    if (position && stream && stream.lastSeq < position.seq - 1)
       throw damagedCommitLog(
         this.#options.folder,
         `it is older than ${dataFileIn(join(this.#options.nodeDir, folder))}`,
       );
-    if (mark && stream) trim(stream, mark.seq);
-    if (mark && !(stream ? isCompleteAfter(stream, mark.seq) : this.#isDiscarded))
+    if (position && stream) trim(stream, position.seq);
+    if (position && !(stream ? isCompleteAfter(stream, position.seq) : this.#isDiscarded))
       throw damagedCommitLog(
         this.#options.folder,
         `it lacks commits of ${dataFileIn(join(this.#options.nodeDir, folder))}`,
@@ -110,7 +111,7 @@ export class CommitLog {
     return stream && Object.assign(stream, { folder, flushSoon });
   }
 
-  /** Resolves when a new stream is declared on disk. Only then may a mark name it. Rejects like `append`. */
+  /** Resolves when a new stream is declared on disk. Only then may a flush position name it. Rejects like `append`. */
   async begin(folder: string, flushSoon: () => void): Promise<Stream> {
     const stream: Stream = { id: randomId(), folder, lastSeq: 0, unflushed: [], flushSoon };
     await this.#enqueue(stream, null);
@@ -129,7 +130,7 @@ export class CommitLog {
     this.#collect();
   }
 
-  /** To be called when no durable mark names the stream any more. */
+  /** To be called when no durable flush position names the stream any more. */
   end(stream: Stream): void {
     this.#streams.delete(stream.id);
     this.#collect();

@@ -3,8 +3,9 @@ import type { RecoveredSegment, Segment } from "./segment.ts";
 
 // The streams of the commit log, one for each store, and their recovery from the segments of an earlier run.
 
-/** The last commit of a stream that the store's file contains. Each flush saves this mark in the file, in the same transaction. */
-export interface FlushMark {
+/** The last commit of a stream that the store's file contains. Each flush saves this flush position in the file, in the
+ *  same transaction. */
+export interface FlushPosition {
   readonly stream: number;
   readonly seq: number;
 }

@@ -1,11 +1,13 @@
 import { compareUtf8 } from "../../key-order.ts";
 
-// The keys of a memtable in order, as two sorted runs. Only a scan fills and sorts them, so a write pays nothing for them.
+// The keys of a memtable in order, as two sorted lists. Only a scan fills and sorts them, so a write pays nothing for
+// them.
 
-/** The short run is merged into the long one beyond this length. More: each scan sorts more; fewer: the long run is copied more often. */
-const SHORT_RUN_MAX = 256;
+/** The short list is merged into the long one beyond this length. More: each scan sorts more; fewer: the long list is
+ *  copied more often. */
+const SHORT_LIST_MAX = 256;
 
-/** The keys of a sorted run from `at` on. */
+/** The keys of a sorted list from `at` on. */
 export interface KeyCursor {
   readonly keys: readonly string[];
   at: number;
@@ -27,9 +29,9 @@ export class SortedKeys {
   /** Returns cursors at the first keys for which `isPast` holds. They are valid until the next `add`. */
   cursors(isPast: (key: string) => boolean): KeyCursor[] {
     // The built-in sort is several times faster, and leaves the list almost in UTF-8 order for the second sort.
-    if (this.#short.length > 2 * SHORT_RUN_MAX) this.#short.sort();
+    if (this.#short.length > 2 * SHORT_LIST_MAX) this.#short.sort();
     this.#short.sort(compareUtf8);
-    if (this.#short.length > SHORT_RUN_MAX) this.#merge();
+    if (this.#short.length > SHORT_LIST_MAX) this.#merge();
     return [this.#long, this.#short].map((keys) => ({ keys, at: firstIndex(keys, 0, isPast) }));
   }
 

@@ -2,7 +2,7 @@ import type { ActorId } from "../../../core/kernel/ids.ts";
 import type { HighWater } from "../../check-commit.ts";
 import { type Commit, DiskFullError, withoutPackedEntries } from "../../store.ts";
 import { type CommitLog, LogUnavailableError } from "../commit-log/commit-log.ts";
-import type { FlushMark, Stream } from "../commit-log/streams.ts";
+import type { FlushPosition, Stream } from "../commit-log/streams.ts";
 import type { Failure } from "../failure.ts";
 import { FIRST_LOG_VERSION } from "../schema.ts";
 import type { FileState, WriterState } from "../writer-state.ts";
@@ -25,7 +25,7 @@ export interface FlushTarget {
   /** Runs a job (a "turn") with exclusive use of the writer, in the order of the calls. */
   inTurn<T>(job: () => Promise<T>): Promise<T>;
   /** Writes one durable transaction. Must run in a turn. Rejects like `Store.commit`. */
-  write(memtable: Memtable, mark: FlushMark | null): Promise<FileState>;
+  write(memtable: Memtable, position: FlushPosition | null): Promise<FileState>;
   /** Runs a checkpoint if the WAL has reached its limit. Must run in a turn. */
   catchUp(): Promise<void>;
   /** Whether the disk has space for flushes, with a wide margin. */
@@ -69,7 +69,7 @@ export class WriteBehind {
    *  @param recent commits of a version without a commit log */
   recover(recent: readonly Commit[]): void {
     const { log, folder, state } = this.#options;
-    this.#stream = log.claim(folder, state.file.mark, () => void this.flush());
+    this.#stream = log.claim(folder, state.file.position, () => void this.flush());
     for (const commit of recent) this.#replay(this.#encode(commit), 0);
     this.#active.hasRecent = recent.length > 0;
     for (const { payload, seq } of this.#stream?.unflushed ?? []) this.#replay(decodeCommit(payload), seq);
@@ -78,7 +78,7 @@ export class WriteBehind {
   #replay(commit: EncodedCommit, seq: number): void {
     this.#numberActors(commit.rest?.actors ?? []);
     this.#add(commit, seq);
-    if (this.#active.hasRemovals) this.#seal();
+    if (this.#active.hasRemovals) this.#freeze();
   }
 
   get highWater(): HighWater {
@@ -173,7 +173,8 @@ export class WriteBehind {
     this.#timer ??= setTimeout(() => void this.flush(), this.#options.limits.afterMs).unref();
   }
 
-  /** The order matters: the log declares the stream, then the file's mark names it, and only then does the log get its first commit. */
+  /** The order matters: the log declares the stream, then the file's flush position names it, and only then does the
+   *  log get its first commit. */
   async #beginStream(): Promise<Stream> {
     const { log, folder, file, state } = this.#options;
     const stream = await log.begin(folder, () => void this.flush());
@@ -194,7 +195,7 @@ export class WriteBehind {
   #raiseVersion(): Promise<void> {
     const { file, state } = this.#options;
     return file.inTurn(async () => {
-      state.file = await file.write(new Memtable(), state.file.mark);
+      state.file = await file.write(new Memtable(), state.file.position);
     });
   }
 
@@ -208,7 +209,7 @@ export class WriteBehind {
       memtable.add(commit);
       this.#directWrites += 1;
       try {
-        state.file = await file.write(memtable, this.#stream && state.file.mark);
+        state.file = await file.write(memtable, this.#stream && state.file.position);
       } finally {
         this.#directWrites += 1;
       }
@@ -235,12 +236,12 @@ export class WriteBehind {
 
   /** Runs a job in a turn in which the file has exactly the commits so far, unless the flush has failed. */
   afterFlush<T>(job: (isFlushed: boolean) => Promise<T>): Promise<T> {
-    const end = this.#seal();
+    const end = this.#freeze();
     return this.#options.file.inTurn(async () => job(await this.#flushUpTo(end)));
   }
 
   /** Returns the memtable that takes the commits from now on. */
-  #seal(): Memtable {
+  #freeze(): Memtable {
     clearTimeout(this.#timer);
     this.#timer = undefined;
     if (this.#active.commits === 0) return this.#active;
@@ -270,15 +271,15 @@ export class WriteBehind {
     const { log, file, state } = this.#options;
     const memtable = this.#oldest;
     const stream = this.#stream;
-    const mark = stream && { stream: stream.id, seq: memtable.seq };
+    const position = stream && { stream: stream.id, seq: memtable.seq };
     // These change together, so that no reader counts a record twice.
-    state.file = await file.write(memtable, mark);
+    state.file = await file.write(memtable, position);
     this.#oldest = memtable.next ?? this.#active;
     if (stream) log.flushed(stream, memtable.seq);
   }
 
-  /** Flushes everything and removes the mark, so that the file stands alone and earlier versions open it. If that fails, the commit log
-   *  keeps the commits for the next start. */
+  /** Flushes everything and removes the flush position, so that the file stands alone and earlier versions open it. If
+   *  that fails, the commit log keeps the commits for the next start. */
   async close(): Promise<void> {
     const { log, file, state, failure } = this.#options;
     this.#isClosing = true;
@@ -286,7 +287,7 @@ export class WriteBehind {
     await this.afterFlush(async (isFlushed) => {
       const stream = this.#stream;
       if (stream) stream.flushSoon = null;
-      if (!isFlushed || failure.hasHappened || !state.file.mark) return;
+      if (!isFlushed || failure.hasHappened || !state.file.position) return;
       try {
         state.file = await file.write(new Memtable(), null);
         if (stream) log.end(stream);
