@@ -17,11 +17,6 @@ export function removes(op: Op): boolean {
   return onlyRemoves(op) || placeOf(op)[0].op === "assign";
 }
 
-/** True if the operation assigns a register or enables a flag, as an approval does. */
-export function setsValue(op: Op): boolean {
-  return /assign|enable/.test(placeOf(op)[0].op);
-}
-
 /** True if `path` is at or below `above`. */
 export function isInside(path: Path, above: Path): boolean {
   return above.every((field, at) => field === path[at]);

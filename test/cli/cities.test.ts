@@ -8,7 +8,6 @@ import {
   loadSample,
   nearestRegion,
   REGION_SITES,
-  SAMPLE_SIZE,
   sampleCities,
 } from "../../src/cli/demo/cities.ts";
 
@@ -109,7 +108,7 @@ test("a sample is spread over the list, has no place twice, and is the beginning
 });
 
 test("what comes with Starling is a sample of the whole list (vitest -u makes it anew)", async () => {
-  const sample = new Set(sampleCities(cities, SAMPLE_SIZE));
+  const sample = new Set(sampleCities(cities, 10_000));
   const places = cities.filter((place) => sample.has(place));
   const lines = places.map((c) => `${[c.country, c.admin1, c.admin2, c.name, c.lat, c.lng].join("\t")}\n`);
   await expect(lines.join("")).toMatchFileSnapshot("../../assets/places.tsv");

@@ -69,10 +69,6 @@ function conflictsAt(cells: readonly Cell[], path: readonly string[], policy: Po
   return conflicts;
 }
 
-export function isConflict(row: Row): boolean {
-  return conflictsOf(row).length > 0;
-}
-
 /** Base64url may begin with a dash, which command lines take for an option. */
 const ID_PREFIX = "c";
 

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { isConflict } from "../../../src/core/conflicts/conflict.ts";
+import { conflictsOf } from "../../../src/core/conflicts/conflict.ts";
 import { present } from "../../../src/core/kernel/assert.ts";
 import { isReceipt } from "../../../src/replica/idempotency/receipts.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
@@ -163,7 +163,7 @@ describe("a garbled row that was in conflict", () => {
       await cluster.until(() => cluster.member("ap").running !== null, 20_000, "ap is up");
       // As the API lists them: what was garbled may have healed to what is settled.
       const { rows } = await cluster.replica("ap").conflicts({ ...PAGE, order: "key", tags: [] });
-      expect(rows.filter(({ row }) => isConflict(row))).toEqual([]);
+      expect(rows.filter(({ row }) => conflictsOf(row).length > 0)).toEqual([]);
       expect(await cluster.getJson("ap", "/v1/kv/b/register")).toBe("settled");
     });
   });

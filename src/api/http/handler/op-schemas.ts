@@ -5,9 +5,6 @@ import type { OpJson } from "../../../db/api.ts";
 // The schemas of the operations in request bodies.
 
 const base64 = z.string().openapi({ description: "base64, standard or URL alphabet" });
-export const bytesSchema = z
-  .strictObject({ $b64: base64, contentType: z.string().optional() })
-  .openapi("Bytes", { description: "bytes that are no JSON" });
 /** Any JSON is a value, so nothing more is checked. */
 export const valueSchema = z.unknown().openapi({ description: "any JSON; bytes as {$b64, contentType}" });
 
