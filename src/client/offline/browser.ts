@@ -1,4 +1,4 @@
-// The device of a browser: IndexedDB, a Web Lock and a BroadcastChannel, all under the name of the copy.
+// The device of a browser: IndexedDB, a Web Lock and a BroadcastChannel, all under the name of the local store.
 
 import { refused } from "../json.ts";
 import type { Device, Edit, News, Stored } from "./device.ts";
@@ -7,7 +7,7 @@ import type { OfflineStorage } from "./storage/types.ts";
 const TABLES = ["copy", "queue"];
 const NO_BROWSER = "a copy needs a storage, or a browser with https or localhost";
 
-/** The default storage of copies. */
+/** The default storage of local stores. */
 export const browserStorage: OfflineStorage = {
   open: openBrowser,
   async names() {

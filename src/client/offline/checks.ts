@@ -1,10 +1,10 @@
-// Refuses keys and edits that a copy can't serve.
+// Refuses keys and edits that a local store can't serve.
 
 import { refused } from "../json.ts";
 import { joined } from "./batch.ts";
 import type { Part } from "./device.ts";
 
-/** Throws if the key is outside the copy's prefix. */
+/** Throws if the key is outside the local store's prefix. */
 export function checkKey(key: string, prefix = ""): void {
   if (typeof key !== "string") throw refused("a key must be a string", "bad-key");
   if (!key.startsWith(prefix)) throw refused(`${key} has another prefix`, "not-seen");

@@ -18,7 +18,7 @@ const TOKEN_MS = 60_000;
 /** The reason for closing a connection that must be reopened at once, as when a new token has other rights than its stream. */
 export const RECONNECT: symbol = Symbol();
 
-/** The requests of one copy. A request is sent only if its token belongs to the copy's user. */
+/** The requests of one local store. A request is sent only if its token belongs to the local store's user. */
 export class Link {
   declare readonly nodes: readonly string[];
   declare readonly bucket: string;

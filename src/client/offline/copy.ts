@@ -155,7 +155,7 @@ export class Copy {
       for (const edit of this.queue) this.#index(edit);
     }
     this.version++;
-    // An error of the application must not end the work of the copy, so each listener runs by itself.
+    // An error of the application must not end the work of the local store, so each listener runs by itself.
     for (const listener of this.listeners) void (async () => listener(news))();
   }
 
@@ -187,7 +187,7 @@ export class Copy {
     }
   }
 
-  /** Notes that the copy is about to ask the nodes again, if none has responded so far. */
+  /** Notes that the local store is about to ask the nodes again, if none has responded so far. */
   noteRetry(): void {
     const [status, why] = this.link;
     if (status === "offline") this.link = [status, why, true];

@@ -1,5 +1,5 @@
-// What an offline copy needs of the device on which it runs, and what it stores there. browser.ts provides this in browsers;
-// tests provide it in virtual time.
+// What a local store needs of the device on which it runs, and what it stores there. browser.ts provides this in
+// browsers; tests provide it in virtual time.
 
 import type { Op } from "../op.ts";
 import type { Path } from "../places.ts";
@@ -9,7 +9,7 @@ import type { LegacyEdit, LegacySaw, LegacySending } from "./legacy/types.ts";
 
 export type { FileBytes, Path };
 
-/** The surroundings of one tab. All tabs of a copy share one disk, one lock and one channel. */
+/** The surroundings of one tab. All tabs of a local store share one disk, one lock and one channel. */
 export interface Device {
   /** Returns all values of both tables as of one moment, each in the order of its keys. */
   read(): Promise<readonly [copy: readonly Stored[], queue: readonly Edit[]]>;
@@ -18,7 +18,8 @@ export interface Device {
   /** Writes all changes or none. Resolves, once they are durable, with the key of the first one.
    *  @param ifQueued unless the queue has the edit with this number, nothing is written, and the result is null */
   write(changes: readonly Change[], ifQueued?: number): Promise<unknown>;
-  /** Deletes both tables unless `check` rejects, and closes the copy in all other tabs. A write that comes after the check rejects. */
+  /** Deletes both tables unless `check` rejects, and closes the local store in all other tabs. A write that comes after
+   *  the check rejects. */
   remove(check: () => Promise<void>): Promise<unknown>;
   /** Later reads and writes reject. */
   close(): void;
@@ -48,7 +49,8 @@ export type Change =
   | readonly [table: "copy", key?: "state" | undefined, value?: Stored]
   | readonly [table: "queue", n: number | undefined, value?: Omit<Edit, "n">];
 
-/** The values of the table `copy`: blocks of records, of which later ones replace earlier ones, and the state. */
+/** The values of the table `copy` (its stored name): blocks of records, of which later ones replace earlier ones,
+ *  and the state. */
 export type Stored = Pick<News, "records" | "isWhole" | "place" | "sending">;
 
 /** A record as the change feed has sent it. Without a type, its node has none. */
@@ -120,7 +122,7 @@ export interface Place {
 
 /** How far the queue was sent. */
 export interface Sending extends LegacySending {
-  /** The name of this copy at the nodes. */
+  /** The name of this local store at the nodes. */
   readonly device: string;
   /** The number of the last edit that was taken or refused. */
   readonly answered: number;
@@ -244,8 +246,9 @@ export interface Refusal {
   readonly warning?: string | undefined;
 }
 
-/** `live`: a node sends changes and accepts edits. `offline`: no node does. `sign-in`: the copy needs a valid token of its user.
- *  `forbidden`: the user may not read these records. `full`: the disk refused the last write. `closed`: the copy was closed. */
+/** `live`: a node sends changes and accepts edits. `offline`: no node does. `sign-in`: the local store needs a valid
+ *  token of its user. `forbidden`: the user may not read these records. `full`: the disk refused the last write.
+ *  `closed`: the local store was closed. */
 export type Status = "live" | "offline" | "sign-in" | "forbidden" | "full" | "closed";
 
 /** `isUntried` lasts until a node is live, or each one has failed once. */

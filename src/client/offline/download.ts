@@ -9,7 +9,7 @@ import type { Copy } from "./copy.ts";
 
 /** @param link used only for this download, because any tab may download and only the leader has a link */
 export async function download(
-  copy: Pick<Copy, "unsent" | "refused" | "device">,
+  store: Pick<Copy, "unsent" | "refused" | "device">,
   link: Link,
   key: string,
   file: AttachedFile,
@@ -17,7 +17,7 @@ export async function download(
 ): Promise<Response> {
   const { path, from, to, headers } = downloadOf(link.bucket, key, file, options);
   const { signal } = options;
-  const bytes = [...copy.unsent, ...copy.refused].map(({ files }) => files?.[file.$file]).find(Boolean);
+  const bytes = [...store.unsent, ...store.refused].map(({ files }) => files?.[file.$file]).find(Boolean);
   throwIfAborted(signal);
   if (bytes) {
     let at = from;
@@ -35,7 +35,7 @@ export async function download(
       status: range ? 206 : 200,
       headers: { "content-type": file.type, "content-length": `${to - from}`, ...range },
     };
-    return copy.device.responseOf?.(body, init) ?? new Response(body, init);
+    return store.device.responseOf?.(body, init) ?? new Response(body, init);
   }
   // An error response from one node is more useful than no response from another.
   let lastError = new StarlingError("no-answer", "this file is not on the device, and no node answers", 0);

@@ -13,7 +13,7 @@ import {
   withNews,
 } from "./journal.ts";
 
-// Turns the events of the change feed between two tokens into one change of the copy.
+// Turns the events of the change feed between two tokens into one change of the local store.
 
 export interface FeedGroup {
   readonly records: Map<string, FeedRecord>;
@@ -35,60 +35,60 @@ export interface FeedGroup {
 }
 
 export function newsOf(
-  copy: Copy,
+  store: Copy,
   group: FeedGroup,
   position: Pick<Place, "token" | "needsAnswer" | "valueBytesMax">,
 ): News {
-  const { place, sending } = copy;
+  const { place, sending } = store;
   const { records: synced, batches, isWhole = false, isRenamed, isForbidden, home, rights } = group;
   const events = isRenamed ? [] : group.marks;
   const marks = isRenamed ? {} : marksAfter(place.marks, events, isWhole);
   const numbers = events.flatMap((mark) => mark.batches.flatMap(({ edits }) => edits.map(({ n }) => n)));
   const counted = Math.max(
     place.counted,
-    isRenamed || isForbidden ? sending.answered : copy.lastMarked(batches),
+    isRenamed || isForbidden ? sending.answered : store.lastMarked(batches),
     ...numbers,
   );
-  const settled = copy.refused.filter(({ refusal }) => batches.includes(refusal?.batch as string)).map(confirmed);
+  const settled = store.refused.filter(({ refusal }) => batches.includes(refusal?.batch as string)).map(confirmed);
 
   const isMove = Boolean(place.home && home && place.home !== home);
-  const isRestored = !place.token && copy.records.size + copy.journal.chars > 0;
+  const isRestored = !place.token && store.records.size + store.journal.chars > 0;
   const why = isRestored ? (isForbidden ? MAYBE_LOST : RESTORED) : NODE_LOST;
   const isLoss = isWhole && (isRestored || group.isLost);
   const sharded = (group.shards?.length ?? 0) > 1 ? synced : undefined;
   // After a loss or a move, the edits that are missing from the marks are listed. Otherwise they are still on their way to this node.
   const mayList = isWhole && (isLoss || isMove);
-  const lost = mayList ? lostEdits(copy, { why, isMove: !isLoss, marks, batches, counted, sharded }) : [];
+  const lost = mayList ? lostEdits(store, { why, isMove: !isLoss, marks, batches, counted, sharded }) : [];
 
   // Other rights come with a snapshot. No value of a record that the user may no longer read stays on the disk.
   const mayBeUnreadable = (edit: Edit): unknown =>
-    (isForbidden || isInMark(copy, edit, marks) !== false) &&
+    (isForbidden || isInMark(store, edit, marks) !== false) &&
     edit.parts.some(({ key, ops }) => !synced.get(key)?.type && ops[0]?.op !== "delete");
   const { gone, dropped } =
     lost.length > 0
       ? { gone: [], dropped: undefined }
-      : dropping(copy, isWhole && !isLoss && !(rights && rights === place.rights) ? mayBeUnreadable : undefined);
+      : dropping(store, isWhole && !isLoss && !(rights && rights === place.rights) ? mayBeUnreadable : undefined);
 
   if (isWhole)
-    for (const { key } of [...copy.records.values(), ...copy.journal.all().flatMap(({ parts }) => parts)])
+    for (const { key } of [...store.records.values(), ...store.journal.all().flatMap(({ parts }) => parts)])
       if (!synced.has(key)) synced.set(key, { key });
   const records = [...synced.values()]
     .map((record) => {
-      const without = copy.journal
+      const without = store.journal
         .on(record.key)
         .flatMap(({ edit }) =>
-          !mayList && !isForbidden && isInMark(copy, edit, marks) === false ? (edit.id as number) : [],
+          !mayList && !isForbidden && isInMark(store, edit, marks) === false ? (edit.id as number) : [],
         );
       return without.length > 0 ? { ...record, without } : record;
     })
     .filter((record) => {
-      const old = copy.records.get(record.key);
+      const old = store.records.get(record.key);
       return old ? JSON.stringify(record) !== JSON.stringify(old) : exists(record);
     });
   return {
     records,
     isWhole,
-    edits: [...settled, ...withNews(copy, events, marks), ...lost],
+    edits: [...settled, ...withNews(store, events, marks), ...lost],
     gone,
     place: {
       ...position,

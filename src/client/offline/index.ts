@@ -16,11 +16,11 @@ export type { OfflineStorage } from "./storage/types.ts";
 export type * from "./types.ts";
 
 export interface OpenOptions extends OfflineOptions {
-  /** Where the copy is kept, such as `await openSqlite(database)`. The default is the browser's IndexedDB. */
+  /** Where the local store is kept, such as `await openSqlite(database)`. The default is the browser's IndexedDB. */
   readonly storage?: OfflineStorage | Promise<OfflineStorage> | undefined;
 }
 
-/** Opens the user's copy of a bucket. Resolves when the disk is read; it waits for no node. */
+/** Opens the user's local store of a bucket. Resolves when the disk is read; it waits for no node. */
 export async function openOffline<S>(bucket: NamedBucket<S>, options: OpenOptions): Promise<Offline<S>> {
   const { person, issuer = "", prefix = "", storage } = options;
   if (!person) throw refused("a copy needs a person");

@@ -57,24 +57,24 @@ export function marksAfter(before: Marks = {}, events: readonly MarkEvent[], isW
 
 /** Returns the edits about which the marks report something new. A listed edit that a node has after all joins the journal, and so does
  *  an edit that waits to be sent again. */
-export function withNews(copy: Copy, events: readonly MarkEvent[], marks: Marks): Edit[] {
+export function withNews(store: Copy, events: readonly MarkEvent[], marks: Marks): Edit[] {
   const changed = new Map<string, Edit>();
-  const byId = new Map(copy.queue.map((edit) => [edit.id, edit]));
+  const byId = new Map(store.queue.map((edit) => [edit.id, edit]));
   for (const { index, batches } of events)
     for (const { id, n, counts = [] } of batches.flatMap(({ edits }) => edits)) {
-      const edit = byId.get(id) ?? copy.journal.withId(id);
+      const edit = byId.get(id) ?? store.journal.withId(id);
       if (!edit) continue;
       const taken = {
-        at: distinct([...(edit.taken?.at ?? []), [copy.sending.device, index, n] as const]),
+        at: distinct([...(edit.taken?.at ?? []), [store.sending.device, index, n] as const]),
         counts: edit.parts.map((_, at) => distinct<Count>([...(edit.taken?.counts[at] ?? []), ...(counts[at] ?? [])])),
       };
       byId.set(id, { ...edit, taken });
       if (JSON.stringify(taken) !== JSON.stringify(edit.taken)) changed.set(edit.name, { ...edit, taken });
     }
-  for (const queued of copy.queue) {
+  for (const queued of store.queue) {
     const edit = changed.get(queued.name) ?? queued;
-    const isIdle = edit.refusal || (edit.isAsked && edit.n > copy.sentTo && edit.n < Infinity);
-    if (isIdle && isInMark(copy, edit, marks)) changed.set(edit.name, confirmed(edit));
+    const isIdle = edit.refusal || (edit.isAsked && edit.n > store.sentTo && edit.n < Infinity);
+    if (isIdle && isInMark(store, edit, marks)) changed.set(edit.name, confirmed(edit));
   }
   return [...changed.values()];
 }
@@ -103,14 +103,14 @@ export interface Loss {
 }
 
 /** Returns the confirmed edits that the cluster has lost, and the waiting edits that depend on them. All have their refusal. */
-export function lostEdits(copy: Copy, { why, isMove, marks, batches, counted, sharded }: Loss): Edit[] {
+export function lostEdits(store: Copy, { why, isMove, marks, batches, counted, sharded }: Loss): Edit[] {
   const lastBatch = Math.max(0, ...batches.map(numberIn).filter(Boolean));
   const hasChanged = ({ key }: { key: string }): unknown =>
-    sharded && sharded.get(key)?.revision !== copy.records.get(key)?.revision;
-  const lost = copy.journal.all().flatMap((edit): Edit[] => {
-    const isThere = isInMark(copy, edit, marks);
+    sharded && sharded.get(key)?.revision !== store.records.get(key)?.revision;
+  const lost = store.journal.all().flatMap((edit): Edit[] => {
+    const isThere = isInMark(store, edit, marks);
     if (isThere ?? (isMove || (!edit.taken && edit.n <= lastBatch && !edit.parts.some(hasChanged)))) return [];
-    const warning = edit.taken ? (wasRemoved(copy, edit) ? WAS_REMOVED : undefined) : WITHOUT_NAMES;
+    const warning = edit.taken ? (wasRemoved(store, edit) ? WAS_REMOVED : undefined) : WITHOUT_NAMES;
     const hasFile = edit.parts.some(({ ops }) => ops.some((op) => placeOf(op)[0].upload));
     const { slug, detail } = isThere === undefined && (edit.taken || edit.n <= lastBatch) ? MAYBE_LOST : why;
     const notes = [detail, warning, hasFile && "the device no longer has its file"].filter(Boolean);
@@ -118,22 +118,24 @@ export function lostEdits(copy: Copy, { why, isMove, marks, batches, counted, sh
     return [{ ...edit, id, isConfirmed: false, isLost: true, refusal: { slug, detail: notes.join("; "), warning } }];
   });
   const [, n] =
-    Object.entries(copy.place.dropped ?? {}).find(([index, last]) =>
+    Object.entries(store.place.dropped ?? {}).find(([index, last]) =>
       Number(index) === LEGACY_MARK ? !isMove && last > lastBatch : !has(marks, index, last),
     ) ?? [];
-  const { prefix: key = "", version } = copy.options;
-  const entry = { name: `dropped-${n}`, seen: "", counted: 0, atMs: copy.device.nowMs(), version, repeats: [] };
+  const { prefix: key = "", version } = store.options;
+  const entry = { name: `dropped-${n}`, seen: "", counted: 0, atMs: store.device.nowMs(), version, repeats: [] };
   const forgotten = n ? [{ ...entry, n, parts: [{ key, ops: [] }], refusal: FORGOTTEN }] : [];
   // An edit that was sent waits, too, until the feed confirms it. But a batch without names can only be sent again unchanged.
-  const { sent } = copy.sending.taken ?? copy.sending;
-  const waiting = copy.queue.filter(({ n, refusal }) => !refusal && n > counted && (sent?.isNamed || n > copy.sentTo));
+  const { sent } = store.sending.taken ?? store.sending;
+  const waiting = store.queue.filter(
+    ({ n, refusal }) => !refusal && n > counted && (sent?.isNamed || n > store.sentTo),
+  );
   return [...lost, ...forgotten, ...dependentsOf(lost, waiting, why)];
 }
 
 /** True if the device has seen that others removed a value of this edit. */
-function wasRemoved(copy: Copy, edit: Edit): boolean {
+function wasRemoved(store: Copy, edit: Edit): boolean {
   return partsOf(edit).some((part) => {
-    const synced = copy.synced(part.key);
+    const synced = store.synced(part.key);
     if (synced?.without?.includes(edit.id as number)) return false;
     const items = itemsOf(synced);
     const ranges = rangesIn(items.flatMap(({ names }) => names));
@@ -145,16 +147,16 @@ function wasRemoved(copy: Copy, edit: Edit): boolean {
         (item) =>
           item.element === element && `${item.path}` === `${path}` && item.names.some((name) => idIn(name) === edit.id),
       );
-    return !withPart([], { ...part, onlyIf: undefined }, copy.work(part.key)).every(isStill);
+    return !withPart([], { ...part, onlyIf: undefined }, store.work(part.key)).every(isStill);
   });
 }
 
 /** Returns the edits that leave the journal, and `Place.dropped` after that.
  *  @param mustGo true for an edit whose values may no longer stay on the disk */
-export function dropping(copy: Copy, mustGo?: (edit: Edit) => unknown): { gone: Edit[]; dropped: Place["dropped"] } {
-  const dropped = { ...copy.place.dropped };
-  let excess = copy.journal.chars - JOURNAL_CHARS_MAX;
-  const gone = (excess > 0 || mustGo ? copy.journal.all() : []).filter((edit) => {
+export function dropping(store: Copy, mustGo?: (edit: Edit) => unknown): { gone: Edit[]; dropped: Place["dropped"] } {
+  const dropped = { ...store.place.dropped };
+  let excess = store.journal.chars - JOURNAL_CHARS_MAX;
+  const gone = (excess > 0 || mustGo ? store.journal.all() : []).filter((edit) => {
     if (excess <= 0 && !mustGo?.(edit)) return false;
     excess -= JSON.stringify(edit).length;
     const [, index, n] = edit.taken?.at.at(-1) ?? ["", LEGACY_MARK, edit.n];

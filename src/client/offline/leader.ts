@@ -29,7 +29,7 @@ function emptyGroup(): FeedGroup {
 /** The work of the one tab that connects to the cluster. It follows the feed of one node, and sends the queue to that node once
  *  the feed has reported which of this device's edits the node has. */
 export class Leader {
-  readonly #copy: Copy;
+  readonly #store: Copy;
   readonly #link: Link;
   readonly #save: Save;
   readonly #sender: Sender;
@@ -44,34 +44,35 @@ export class Leader {
   #lastRead = 0;
   #valueBytesMax: number | undefined;
   #needsAnswer: boolean | undefined;
-  /** True while the copy needs a snapshot, because its records have no names and the cluster now sends them. */
+  /** True while the local store needs a snapshot, because its records have no names and the cluster now sends them. */
   #needsNames = false;
   #isWoken = false;
   #wake?: () => void;
 
-  constructor(copy: Copy, link: Link) {
-    this.#copy = copy;
+  constructor(store: Copy, link: Link) {
+    this.#store = store;
     this.#link = link;
-    this.#save = makeSave(copy);
-    this.#sender = new Sender(copy, link, this.#save);
+    this.#save = makeSave(store);
+    this.#sender = new Sender(store, link, this.#save);
   }
 
-  /** Resolves when the copy is closed. */
+  /** Resolves when the local store is closed. */
   async run(): Promise<void> {
-    const copy = this.#copy;
+    const store = this.#store;
     const { nodes } = this.#link;
-    copy.listeners.add((news) => this.#onNews(news));
-    if (!copy.link[2]) copy.share({ link: UNTRIED });
-    if (!copy.sending.device) await this.#save(() => ({ sending: { ...copy.sending, device: copy.device.newName() } }));
+    store.listeners.add((news) => this.#onNews(news));
+    if (!store.link[2]) store.share({ link: UNTRIED });
+    if (!store.sending.device)
+      await this.#save(() => ({ sending: { ...store.sending, device: store.device.newName() } }));
     // An error from one node is more useful than no response from another.
     let lastError: StarlingError | undefined;
     let wasRefused = false;
-    while (!copy.isClosed) {
-      const { token } = copy.place;
+    while (!store.isClosed) {
+      const { token } = store.place;
       const error = await this.#connect(nodes[this.#failures % nodes.length] as string, wasRefused);
       if (
         error === RECONNECT ||
-        (token && (error as StarlingError | undefined)?.slug === "bad-feed" && !copy.place.token)
+        (token && (error as StarlingError | undefined)?.slug === "bad-feed" && !store.place.token)
       )
         continue;
       if (error instanceof StarlingError && (error.status || !lastError)) lastError = error;
@@ -85,15 +86,15 @@ export class Leader {
       if (rounds % 1 > 0) continue;
       if (rounds > 0) await this.#failed(lastError).catch(() => {}); // the next round reads the disk again
       lastError = undefined;
-      const wasWoken = await this.#pause(Math.min(PAUSE_MAX_MS, 1_000 * (2 ** rounds - copy.device.random())));
+      const wasWoken = await this.#pause(Math.min(PAUSE_MAX_MS, 1_000 * (2 ** rounds - store.device.random())));
       // Each edit starts a round at once. Such rounds must not lengthen the backoff.
       if (wasWoken && rounds > 0) this.#failures -= nodes.length;
     }
   }
 
   #onNews({ wake, edits, gone, isClosed, sending }: News): void {
-    if (wake === "anew") this.#copy.noteRetry();
-    if (wake) this.#copy.device.tell({ link: this.#copy.link });
+    if (wake === "anew") this.#store.noteRetry();
+    if (wake) this.#store.device.tell({ link: this.#store.link });
     if (wake === "anew" || isClosed) this.#end.abort(RECONNECT);
     if (!(wake || isClosed || gone?.length || (edits?.length && !sending))) return;
     this.#isWoken = true;
@@ -102,9 +103,9 @@ export class Leader {
 
   /** Resolves with true if a notification has ended the pause. */
   async #pause(ms: number): Promise<boolean> {
-    if (!this.#isWoken && !this.#copy.isClosed)
+    if (!this.#isWoken && !this.#store.isClosed)
       await new Promise<void>((resolve) => {
-        const cancel = this.#copy.device.after(ms, resolve);
+        const cancel = this.#store.device.after(ms, resolve);
         this.#wake = () => resolve(cancel());
       });
     const wasWoken = this.#isWoken;
@@ -113,8 +114,8 @@ export class Leader {
   }
 
   #setStatus(status: Status, why?: string): void {
-    const { link } = this.#copy;
-    if (link[0] !== status || link[1] !== why || link[2]) this.#copy.share({ link: [status, why] });
+    const { link } = this.#store;
+    if (link[0] !== status || link[1] !== why || link[2]) this.#store.share({ link: [status, why] });
   }
 
   /** No node worked. */
@@ -125,7 +126,7 @@ export class Leader {
       await this.#sender.refuse({ slug: lastError.slug, detail: lastError.message });
       await this.#keep({ ...emptyGroup(), isWhole: true, isForbidden: true }, "");
     } else {
-      const edits = await this.#copy.readQueue(Math.max(this.#lastRead, this.#copy.sending.answered));
+      const edits = await this.#store.readQueue(Math.max(this.#lastRead, this.#store.sending.answered));
       this.#lastRead = edits.at(-1)?.n ?? this.#lastRead;
     }
     const status = isForbidden ? "forbidden" : lastError?.status === 401 ? "sign-in" : "offline";
@@ -162,9 +163,9 @@ export class Leader {
 
   async #send(node: string, end: AbortController): Promise<void> {
     while (!end.signal.aborted) {
-      const { answered } = this.#copy.sending;
+      const { answered } = this.#store.sending;
       const isBusy = await this.#sender.step(node, end);
-      if (!isBusy || this.#copy.sending.answered > answered) {
+      if (!isBusy || this.#store.sending.answered > answered) {
         this.#failures = -1;
         const why = this.#sender.unconfirmedMs >= POLL_MS ? UNCONFIRMED : undefined;
         if (why !== this.#whyStuck) this.#setStatus("live", why);
@@ -178,7 +179,7 @@ export class Leader {
   }
 
   async #follow(request: Requester, end: AbortController, onLive: () => void): Promise<void> {
-    const [link, copy] = [this.#link, this.#copy];
+    const [link, store] = [this.#link, this.#store];
     const { body, headers } = await this.#openFeed(request, end);
     const home = headers.get("starling-ids") ?? undefined;
     this.#valueBytesMax = Number(headers.get("starling-value-bytes-max")) || undefined;
@@ -204,7 +205,7 @@ export class Leader {
         await this.#keep({ ...group, home, rights: headers.get("starling-rights") ?? undefined, isRenamed }, token);
         // The stream has the marks of the device's old name.
         if (isRenamed) return;
-        this.#needsNames = Boolean(home && !copy.place.home);
+        this.#needsNames = Boolean(home && !store.place.home);
         // Names in a stream without a home mean that the feature level has risen since it began.
         const hasRisen = !home && [...group.records.values()].some(({ names }) => names);
         if (this.#needsNames || hasRisen) throw RECONNECT;
@@ -215,7 +216,7 @@ export class Leader {
   }
 
   async #openFeed(request: Requester, end: AbortController): Promise<Response> {
-    const { place, sending, options } = this.#copy;
+    const { place, sending, options } = this.#store;
     const query = new URLSearchParams({
       bucket: this.#link.bucket,
       prefix: options.prefix ?? "",
@@ -233,14 +234,14 @@ export class Leader {
 
   /** Stores in one step what belongs together: the records, the token, and which edits they contain. */
   async #keep(group: FeedGroup, token: string): Promise<boolean> {
-    const copy = this.#copy;
-    if (copy.place.losses === undefined && copy.place.counted > 0) {
+    const store = this.#store;
+    if (store.place.losses === undefined && store.place.counted > 0) {
       const { adoptedWork } = await import("./legacy/wire.ts");
-      await this.#save(() => adoptedWork(copy));
+      await this.#save(() => adoptedWork(store));
     }
     return this.#save(() => {
-      const needsAnswer = this.#needsAnswer ?? copy.place.needsAnswer;
-      return newsOf(copy, group, { token, needsAnswer, valueBytesMax: this.#valueBytesMax });
+      const needsAnswer = this.#needsAnswer ?? store.place.needsAnswer;
+      return newsOf(store, group, { token, needsAnswer, valueBytesMax: this.#valueBytesMax });
     });
   }
 }

@@ -19,12 +19,12 @@ import { sightAgain, sightOf } from "./sight.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 import { isOfUpgrade, upgraded } from "./upgrade.ts";
 
-// For this long after a token of the feed, the copy counts as up to date.
+// For this long after a token of the feed, the local store counts as up to date.
 const FRESH_MS = 1_000;
 
 type Change = (at: (key: string, options?: OfflineEditOptions) => never) => unknown;
 
-/** Opens a copy on any device. Resolves when the disk is read; it waits for no node. */
+/** Opens a local store on any device. Resolves when the disk is read; it waits for no node. */
 export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options: OfflineOptions): Promise<Offline<S>> {
   const { version = 0 } = options;
   // Without a version, no edit would ever be older, and so none would be rewritten.
@@ -32,36 +32,36 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
     device.close();
     throw refused("version must be a whole number, and upgrade needs one", "bad-option");
   }
-  const copy = new Copy(device, options);
+  const store = new Copy(device, options);
   const newLink = (): Link => new Link(device, bucket.source(), options);
   let isLeading = false;
   // Notifications wait while the disk is read. Otherwise the older state of the disk would replace their changes.
-  let turn = copy.load();
+  let turn = store.load();
   const onNews = async (news: News): Promise<void> => {
     // The changes of an earlier leader are on the disk, which this leader has read.
     if (isLeading && (news.place ?? news.sending ?? news.link)) return;
-    if (news.place && news.place.serial !== copy.place.serial + 1) await copy.load();
-    else copy.take(news);
+    if (news.place && news.place.serial !== store.place.serial + 1) await store.load();
+    else store.take(news);
   };
-  const close = (): void => copy.take({ isClosed: true });
-  copy.listeners.add(({ isClosed }) => isClosed && device.close());
+  const close = (): void => store.take({ isClosed: true });
+  store.listeners.add(({ isClosed }) => isClosed && device.close());
   device.listen((news) => {
     turn = turn.then(() => onNews(news)).catch(close);
   });
   await turn;
   device.lock(async () => {
-    if (copy.isClosed) return;
-    turn = turn.then(() => copy.load()).catch(close);
+    if (store.isClosed) return;
+    turn = turn.then(() => store.load()).catch(close);
     isLeading = true;
     await turn;
-    await new Leader(copy, newLink()).run();
+    await new Leader(store, newLink()).run();
   });
   device.tell({ wake: "now" });
-  return new OfflineCopy(copy, newLink) as unknown as Offline<S>;
+  return new OpenStore(store, newLink) as unknown as Offline<S>;
 }
 
-class OfflineCopy {
-  readonly #copy: Copy;
+class OpenStore {
+  readonly #store: Copy;
   readonly #newLink: () => Link;
   /** The refused edits that `arrived` has reported, or that an earlier run of the application has left. */
   #reported: readonly Edit[];
@@ -76,51 +76,51 @@ class OfflineCopy {
   /** The calls of `arrived` that wait. They run before the application's listeners, which may dismiss a refused edit at once. */
   readonly #waiting = new Set<() => void>();
 
-  constructor(copy: Copy, newLink: () => Link) {
-    this.#copy = copy;
+  constructor(store: Copy, newLink: () => Link) {
+    this.#store = store;
     this.#newLink = newLink;
-    copy.listeners.add(() => {
+    store.listeners.add(() => {
       for (const check of this.#waiting) check();
     });
-    this.#reported = this.#rejected = copy.refused.filter(({ refusal }) => !isOfUpgrade(refusal as Refusal));
+    this.#reported = this.#rejected = store.refused.filter(({ refusal }) => !isOfUpgrade(refusal as Refusal));
   }
 
   get version(): number {
-    return this.#copy.version;
+    return this.#store.version;
   }
 
   get status(): Status {
-    const { diskError, link } = this.#copy;
+    const { diskError, link } = this.#store;
     return diskError && /live|offline/.test(link[0]) ? "full" : link[0];
   }
 
   get why(): string | undefined {
-    return this.status === "full" ? this.#copy.diskError : this.#copy.link[1];
+    return this.status === "full" ? this.#store.diskError : this.#store.link[1];
   }
 
   get isLoaded(): boolean {
-    return !this.#copy.isClosed && this.#copy.place.token !== "";
+    return !this.#store.isClosed && this.#store.place.token !== "";
   }
 
   get unsent(): UnsentEdit[] {
-    return this.#copy.unsent.map(viewOf);
+    return this.#store.unsent.map(viewOf);
   }
 
   get refused(): RefusedEdit[] {
     // Work that a restore has lost joins the queue after the edits that build on it.
-    const edits = [...this.#copy.refused].sort((a, b) => a.atMs - b.atMs);
+    const edits = [...this.#store.refused].sort((a, b) => a.atMs - b.atMs);
     return edits.map((edit) => {
       const { slug, detail, field } = edit.refusal as Refusal;
       const end = async (isAgain: boolean): Promise<void> => {
         // A second click finds it gone.
-        const now = this.#copy.queue.find(({ name }) => name === edit.name);
+        const now = this.#store.queue.find(({ name }) => name === edit.name);
         if (!now && isAgain && this.#dismissed.has(edit.name)) throw refused("this edit is dismissed", "dismissed");
         if (!now) return;
         // This entry stands for lost work that the device no longer has.
         if (isAgain && now.repeats?.length === 0) throw refused(detail, slug);
         if (!isAgain) this.#dismissed.add(edit.name);
         const { refusal: _, ...bare } = now;
-        const { refusal, ...next } = upgraded(bare, this.#copy.options);
+        const { refusal, ...next } = upgraded(bare, this.#store.options);
         if (isAgain && refusal) throw refused(refusal.detail, refusal.slug);
         await this.#write(isAgain ? next.parts : [], now.files, { ...now, ...next });
       };
@@ -130,29 +130,29 @@ class OfflineCopy {
 
   at(key: string, ...more: unknown[]): object {
     checkNoMore(more);
-    const copy = this.#copy;
+    const store = this.#store;
     const edit = (
       change: (value: { set(value: unknown): void; delete(): void }) => unknown,
       options?: OfflineEditOptions,
     ) => this.edit((at) => checkFunction(change)(at(key, checkObject(options))));
     return {
       get shown() {
-        return copy.shown(key);
+        return store.shown(key);
       },
       get now() {
-        const { value, error } = copy.shown(key);
+        const { value, error } = store.shown(key);
         if (error) throw error;
         return value;
       },
       get siblings() {
-        return copy.shown(key).siblings;
+        return store.shown(key).siblings;
       },
       edit,
       set: (value: unknown, options?: OfflineEditOptions) => edit((it) => it.set(value), options),
       delete: (options?: OfflineEditOptions) => edit((it) => it.delete(), options),
       download: async (file: AttachedFile, options: DownloadOptions = {}) => {
-        if (copy.isClosed) throw closed();
-        return download(copy, this.#newLink(), key, file, options);
+        if (store.isClosed) throw closed();
+        return download(store, this.#newLink(), key, file, options);
       },
     };
   }
@@ -160,18 +160,18 @@ class OfflineCopy {
   entries(prefix = "", misplaced?: object): unknown[] {
     checkPrefix(prefix);
     checkNames(misplaced, "");
-    const entries = this.#keys(prefix).map((key) => [key, this.#copy.shown(key).value]);
+    const entries = this.#keys(prefix).map((key) => [key, this.#store.shown(key).value]);
     return entries.filter(([, value]) => value !== undefined);
   }
 
   unreadable(prefix = ""): string[] {
-    return this.#keys(prefix).filter((key) => this.#copy.shown(key).error);
+    return this.#keys(prefix).filter((key) => this.#store.shown(key).error);
   }
 
   #keys(prefix: string): string[] {
-    const copy = this.#copy;
-    if (!copy.options.prefix?.startsWith(prefix)) checkKey(prefix, copy.options.prefix);
-    return [...new Set([...copy.records.keys(), ...copy.pending.keys()])]
+    const store = this.#store;
+    if (!store.options.prefix?.startsWith(prefix)) checkKey(prefix, store.options.prefix);
+    return [...new Set([...store.records.keys(), ...store.pending.keys()])]
       .filter((key) => key.startsWith(prefix))
       .sort();
   }
@@ -187,7 +187,7 @@ class OfflineCopy {
           parts.push({ key, ops, ttl, onlyIf });
           return edit;
         }),
-      this.#copy.device,
+      this.#store.device,
     );
     // The TTL of the whole edit is not meant for the records that it deletes.
     const all = parts.map((part) => (part.ops[0]?.op === "delete" ? part : { ...part, ttl: part.ttl ?? options.ttl }));
@@ -200,46 +200,46 @@ class OfflineCopy {
   arrived(options?: object): Promise<void> {
     // As a handler of clicks, it gets an event.
     if (options) checkPlainOptions(Object(options), "");
-    const copy = this.#copy;
+    const store = this.#store;
     // A refusal may come before the call, and must not pass for an arrival. An edit that only a response has confirmed is unsent again
     // after a restore.
-    const names = new Set(copy.queue.map(({ name }) => name));
+    const names = new Set(store.queue.map(({ name }) => name));
     const reported = new Set(this.#reported.map(({ name }) => name));
     const isMine = ({ name, isLost, repeats }: Edit): unknown =>
       (names.has(name) || isLost || repeats) && !reported.has(name);
-    this.#reported = this.#rejected = copy.refused;
-    const { serial } = copy.place;
+    this.#reported = this.#rejected = store.refused;
+    const { serial } = store.place;
     // A connection may have died unnoticed, as when the device slept, and the cluster may have been restored since.
     const mustReconnect =
-      copy.link[0] === "live" && copy.unsent.length === 0 && copy.device.nowMs() - copy.syncedMs > FRESH_MS;
+      store.link[0] === "live" && store.unsent.length === 0 && store.device.nowMs() - store.syncedMs > FRESH_MS;
     if (mustReconnect && this.#reconnectedAt !== serial) {
       this.#reconnectedAt = serial;
-      copy.share({ wake: "anew" });
+      store.share({ wake: "anew" });
     }
-    // Nodes may be back, and restored, while the copy waits out its backoff.
-    if (copy.link[0] === "offline" && !copy.link[2] && copy.unsent.length === 0) {
+    // Nodes may be back, and restored, while the local store waits out its backoff.
+    if (store.link[0] === "offline" && !store.link[2] && store.unsent.length === 0) {
       const reconnect = (): void => {
-        this.#retriedMs = copy.device.nowMs();
-        if (copy.link[0] === "offline") copy.share({ wake: "anew" });
+        this.#retriedMs = store.device.nowMs();
+        if (store.link[0] === "offline") store.share({ wake: "anew" });
       };
-      copy.noteRetry();
+      store.noteRetry();
       // A program may call this whenever the status changes, and so after each failed round.
-      if (copy.device.nowMs() - this.#retriedMs < FRESH_MS) copy.device.after(FRESH_MS, reconnect);
+      if (store.device.nowMs() - this.#retriedMs < FRESH_MS) store.device.after(FRESH_MS, reconnect);
       else reconnect();
     }
     return new Promise((resolve, reject) => {
       const check = (): void => {
-        const refusal = copy.refused.find(isMine)?.refusal;
+        const refusal = store.refused.find(isMine)?.refusal;
         if (refusal) {
-          this.#rejected = copy.refused;
+          this.#rejected = store.refused;
           reject(new StarlingError(refusal.slug, refusal.detail, 0));
-        } else if (copy.isClosed) reject(closed());
-        // Only a node can tell a copy whether a restore has lost its work.
-        else if (copy.link[2] && copy.sentTo > 0) return;
-        else if (mustReconnect && copy.link[0] === "live" && (copy.place.serial === serial || !copy.place.token))
+        } else if (store.isClosed) reject(closed());
+        // Only a node can tell a local store whether a restore has lost its work.
+        else if (store.link[2] && store.sentTo > 0) return;
+        else if (mustReconnect && store.link[0] === "live" && (store.place.serial === serial || !store.place.token))
           return;
         // A node of an earlier release sends no clock. Only its response, and not its feed, reports that removals had no effect.
-        else if ((copy.sending.sent && !copy.sending.clock ? copy.queue : copy.unsent).some(isMine)) return;
+        else if ((store.sending.sent && !store.sending.clock ? store.queue : store.unsent).some(isMine)) return;
         resolve();
         this.#waiting.delete(check);
       };
@@ -250,24 +250,24 @@ class OfflineCopy {
 
   onChange(listener: () => void): () => void {
     const own = (): void => listener();
-    this.#copy.listeners.add(own);
-    return () => this.#copy.listeners.delete(own);
+    this.#store.listeners.add(own);
+    return () => this.#store.listeners.delete(own);
   }
 
   retry(): void {
-    this.#copy.share({ wake: "now" });
+    this.#store.share({ wake: "now" });
   }
 
   close(): void {
-    this.#copy.take({ isClosed: true });
+    this.#store.take({ isClosed: true });
   }
 
   async remove({ evenIfUnsent = false } = {}): Promise<void> {
-    const copy = this.#copy;
-    if (copy.isClosed) throw closed();
-    await copy.device.remove(async () => {
-      await copy.readQueue(copy.sending.answered);
-      if (evenIfUnsent !== true && copy.unsent.length + copy.refused.length > 0)
+    const store = this.#store;
+    if (store.isClosed) throw closed();
+    await store.device.remove(async () => {
+      await store.readQueue(store.sending.answered);
+      if (evenIfUnsent !== true && store.unsent.length + store.refused.length > 0)
         throw new StarlingError("unsent", "this copy has unsent or refused edits", 0);
       this.close();
     });
@@ -275,22 +275,22 @@ class OfflineCopy {
 
   /** @param old a refused edit, which leaves the queue in the same step */
   async #write(given: readonly Part[], files: Files = {}, old?: Edit): Promise<void> {
-    const copy = this.#copy;
-    if (copy.isClosed) throw closed();
+    const store = this.#store;
+    if (store.isClosed) throw closed();
     this.#reported = this.#rejected;
     const after = new Map<string, Typed | undefined>();
-    checkParts(given, copy.options.prefix);
+    checkParts(given, store.options.prefix);
     for (const { key, ops, onlyIf } of given) {
-      if (onlyIf && !copy.typed(key)) throw refused(`there is no record ${key}`, "precondition-failed");
+      if (onlyIf && !store.typed(key)) throw refused(`there is no record ${key}`, "precondition-failed");
       // A removal takes only what the device shows, and this one has seen nothing of a record that may well exist.
-      if (!copy.place.token && !copy.typed(key) && ops.every(onlyRemoves) && !after.get(key))
+      if (!store.place.token && !store.typed(key) && ops.every(onlyRemoves) && !after.get(key))
         throw refused(`this copy has not loaded ${key}`, "not-loaded");
       // The limit may have been raised since: `again` lets the node judge.
-      if (!old) checkSizes(ops, copy.place.valueBytesMax);
-      after.set(key, applied(after.has(key) ? after.get(key) : copy.typed(key), ops));
+      if (!old) checkSizes(ops, store.place.valueBytesMax);
+      after.set(key, applied(after.has(key) ? after.get(key) : store.typed(key), ops));
     }
     const empties = [...after.values()].includes(undefined);
-    const version = old?.version ?? copy.options.version;
+    const version = old?.version ?? store.options.version;
     // The parts of a stored edit must keep their positions.
     const parts = old ? given : joined([{ parts: given }]);
     const edit = {
@@ -298,10 +298,10 @@ class OfflineCopy {
       empties,
       ...(version && { version }),
       ...(Object.keys(files).length > 0 && { files }),
-      ...(old && parts.length > 0 ? sightAgain(copy, old) : sightOf(copy, parts)),
+      ...(old && parts.length > 0 ? sightAgain(store, old) : sightOf(store, parts)),
     };
-    await copy.change(parts.length > 0 ? [edit] : [], old).catch((error: unknown) => {
-      throw copy.isClosed ? closed() : error;
+    await store.change(parts.length > 0 ? [edit] : [], old).catch((error: unknown) => {
+      throw store.isClosed ? closed() : error;
     });
   }
 }

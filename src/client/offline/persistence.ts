@@ -12,47 +12,47 @@ const LOOSE_MAX = 2_000;
  *  @param make is called when all earlier steps are done */
 export type Save = (make: () => News) => Promise<boolean>;
 
-export function makeSave(copy: Copy): Save {
+export function makeSave(store: Copy): Save {
   // What the disk has refused so far: the next step writes it, too.
   let owed: Change[] = [];
   let turn = Promise.resolve(true);
   const save = async (news: News): Promise<boolean> => {
-    const { gone = [], place = copy.place, sending = copy.sending } = news;
+    const { gone = [], place = store.place, sending = store.sending } = news;
     const { sent, answered } = sending;
     const changed = new Map(news.edits?.map((edit) => [edit.name, edit]));
     // An edit joins the journal once the feed has confirmed it, and no response to its batch is awaited.
-    const ended = copy.queue
+    const ended = store.queue
       .map((edit) => changed.get(edit.name) ?? edit)
       .filter(({ n, refusal }) => !refusal && n <= place.counted && !(sent && n > answered));
     for (const edit of ended) changed.set(edit.name, confirmed(edit));
     for (const { name } of gone) changed.delete(name);
     const edits = [...changed.values()];
     let { records = [] } = news;
-    copy.loose += records.length;
+    store.loose += records.length;
     // A record that a snapshot leaves out must not stay on the disk: the user may have lost the right to read it.
-    const isWhole = records.length > 0 && (news.isWhole || copy.loose > LOOSE_MAX);
+    const isWhole = records.length > 0 && (news.isWhole || store.loose > LOOSE_MAX);
     if (isWhole) {
-      const byKey = new Map([...copy.records, ...records.map((record) => [record.key, record] as const)]);
+      const byKey = new Map([...store.records, ...records.map((record) => [record.key, record] as const)]);
       records = [...byKey.values()].filter(exists);
       owed = [...owed.filter(([table]) => table === "queue"), ["copy"]];
-      copy.loose = 0;
+      store.loose = 0;
     }
     for (let at = 0; at < records.length; at += BLOCK_RECORDS)
       owed.push(["copy", undefined, { records: records.slice(at, at + BLOCK_RECORDS), isWhole }]);
     for (const { n } of gone) owed.push(["queue", n]);
     for (const edit of edits) owed.push(["queue", edit.n, edit]);
     try {
-      await copy.device.write([...owed, ["copy", "state", { place, sending }]]);
+      await store.device.write([...owed, ["copy", "state", { place, sending }]]);
       owed = [];
-      copy.diskError = undefined;
+      store.diskError = undefined;
       return true;
     } catch (error) {
-      copy.diskError = `${error}`;
+      store.diskError = `${error}`;
       // A full disk still deletes, which makes room.
-      await copy.device.write([...ended, ...gone].map(({ n }): Change => ["queue", n])).catch(() => {});
+      await store.device.write([...ended, ...gone].map(({ n }): Change => ["queue", n])).catch(() => {});
       return false;
     } finally {
-      copy.share({ ...news, edits });
+      store.share({ ...news, edits });
     }
   };
   return (make) => {

@@ -1,5 +1,5 @@
-// `starlingdb/client/offline/react`: React hooks for a copy on the device. Without a copy, on a server, and while a page is
-// hydrated, they return the state of a copy that is not loaded yet.
+// `starlingdb/client/offline/react`: React hooks for a local store on the device. Without a local store, on a server,
+// and while a page is hydrated, they return the state of a local store that is not loaded yet.
 
 import { useCallback, useMemo, useRef, useSyncExternalStore } from "react";
 import type { Entry, Under, ValueOf } from "../types.ts";
@@ -13,20 +13,20 @@ const NO_ENTRIES: readonly never[] = [];
 const NOT_LOADED: Sync = { status: "offline", why: undefined, isLoaded: false, unsent: [], refused: [] };
 
 /** Returns one record. The component renders again when the record changes in any tab or at a node. */
-export function useOffline<S, K extends keyof S & string>(copy: Offline<S> | undefined, key: K): Shown<ValueOf<S[K]>> {
-  return useRead(copy, (open) => open.at(key).shown as Shown<ValueOf<S[K]>>, NO_RECORD);
+export function useOffline<S, K extends keyof S & string>(store: Offline<S> | undefined, key: K): Shown<ValueOf<S[K]>> {
+  return useRead(store, (open) => open.at(key).shown as Shown<ValueOf<S[K]>>, NO_RECORD);
 }
 
 /** Returns the records whose keys begin with the prefix, in key order, or filtered and sorted by the selection.
  *  The array stays the same while its records do, even if each render passes new functions in the selection. */
 export function useEntries<S, P extends string = string>(
-  copy: Offline<S> | undefined,
+  store: Offline<S> | undefined,
   prefix?: P,
   selection?: Selection<Entry<Under<S, P>>>,
 ): readonly Entry<Under<S, P>>[] {
   type Entries = readonly Entry<Under<S, P>>[];
   const read = useCallback((open: Offline<S>): Entries => entriesOf(open, prefix), [prefix]);
-  const all = useVersioned(copy, read, NO_ENTRIES);
+  const all = useVersioned(store, read, NO_ENTRIES);
   const now = useMemo(() => (selection ? select(all, selection) : all), [all, selection]);
   const last = useRef(now);
   const isSame = ([key, value]: Entries[number], at: number): boolean =>
@@ -35,15 +35,15 @@ export function useEntries<S, P extends string = string>(
   return last.current;
 }
 
-/** Returns the state of the copy, and its unsent and refused edits. */
-export function useSync<S>(copy: Offline<S> | undefined): Sync {
-  return useVersioned(copy, syncOf, NOT_LOADED);
+/** Returns the state of the local store, and its unsent and refused edits. */
+export function useSync<S>(store: Offline<S> | undefined): Sync {
+  return useVersioned(store, syncOf, NOT_LOADED);
 }
 
-/** When a page switches to another prefix, it renders with the old copy until the new one is open. */
-function entriesOf<S, P extends string>(copy: Offline<S>, prefix: P | undefined): readonly Entry<Under<S, P>>[] {
+/** When a page switches to another prefix, it renders with the old local store until the new one is open. */
+function entriesOf<S, P extends string>(store: Offline<S>, prefix: P | undefined): readonly Entry<Under<S, P>>[] {
   try {
-    return copy.entries(prefix);
+    return store.entries(prefix);
   } catch (error) {
     if ((error as { slug?: string }).slug === "not-seen") return NO_ENTRIES;
     throw error;
@@ -54,18 +54,18 @@ function syncOf({ status, why, isLoaded, unsent, refused }: Sync): Sync {
   return { status, why, isLoaded, unsent, refused };
 }
 
-/** @param read may return a new object each time: it is called once for each version of the copy */
-function useVersioned<S, T>(copy: Offline<S> | undefined, read: (copy: Offline<S>) => T, nothing: T): T {
-  const version = useRead<S, number | undefined>(copy, (open) => open.version, undefined);
-  return useMemo(() => (copy && version !== undefined ? read(copy) : nothing), [copy, version, read, nothing]);
+/** @param read may return a new object each time: it is called once for each version of the local store */
+function useVersioned<S, T>(store: Offline<S> | undefined, read: (store: Offline<S>) => T, nothing: T): T {
+  const version = useRead<S, number | undefined>(store, (open) => open.version, undefined);
+  return useMemo(() => (store && version !== undefined ? read(store) : nothing), [store, version, read, nothing]);
 }
 
-function useRead<S, T>(copy: Offline<S> | undefined, read: (copy: Offline<S>) => T, nothing: T): T {
-  const subscribe = useCallback((onChange: () => void) => copy?.onChange(onChange) ?? (() => {}), [copy]);
+function useRead<S, T>(store: Offline<S> | undefined, read: (store: Offline<S>) => T, nothing: T): T {
+  const subscribe = useCallback((onChange: () => void) => store?.onChange(onChange) ?? (() => {}), [store]);
   return useSyncExternalStore(
     subscribe,
-    () => (copy ? read(copy) : nothing),
-    // The server had no copy, and hydration must give the same markup.
+    () => (store ? read(store) : nothing),
+    // The server had no local store, and hydration must give the same markup.
     () => nothing,
   );
 }

@@ -1,4 +1,4 @@
-// `starlingdb/client/offline/select`: filters and order on the records of a copy.
+// `starlingdb/client/offline/select`: filters and order on the records of a local store.
 
 import { StarlingError } from "../errors.ts";
 
@@ -16,8 +16,8 @@ export interface Selection<E extends Pair> {
 
 const KINDS = ["boolean", "number", "string"];
 
-/** Filters and sorts entries, such as those of `copy.entries(prefix)`. Equal entries keep their order, and entries without a
- *  value to sort by come last. */
+/** Filters and sorts entries, such as those of `store.entries(prefix)`. Equal entries keep their order, and entries
+ *  without a value to sort by come last. */
 export function select<E extends Pair>(entries: Iterable<E>, selection: Selection<E>): E[] {
   checkSelection(selection);
   const { where, orderBy = (_, key) => key, descending } = selection;

@@ -35,7 +35,7 @@ interface Attempt {
 
 /** Sends the queue, one batch at a time, to the node whose feed is live. */
 export class Sender {
-  readonly #copy: Copy;
+  readonly #store: Copy;
   readonly #link: Link;
   readonly #save: Save;
   #legacyWire?: Wire;
@@ -53,8 +53,8 @@ export class Sender {
   /** How often nodes have reported missing parts of the first edit's files. */
   #timesIncomplete = 0;
 
-  constructor(copy: Copy, link: Link, save: Save) {
-    this.#copy = copy;
+  constructor(store: Copy, link: Link, save: Save) {
+    this.#store = store;
     this.#link = link;
     this.#save = save;
   }
@@ -66,14 +66,14 @@ export class Sender {
 
   /** How long the queue has waited for the feed to confirm a batch that was taken. NaN if it doesn't wait for that. */
   get unconfirmedMs(): number {
-    return this.#copy.device.nowMs() - (this.#sinceMs.taken ?? Number.NaN);
+    return this.#store.device.nowMs() - (this.#sinceMs.taken ?? Number.NaN);
   }
 
   /** Notes a node's response headers when its feed begins. */
   async begin(headers: Headers): Promise<void> {
     this.#headers = headers;
     const nodeMs = Number(headers.get("starling-clock"));
-    const { sending, device } = this.#copy;
+    const { sending, device } = this.#store;
     const { caller = this.#caller } = sending;
     if (nodeMs)
       await this.#note({ caller, clock: { nodeMs, deviceMs: device.nowMs(), monotonicMs: device.monotonicMs?.() } });
@@ -87,27 +87,28 @@ export class Sender {
   /** The cluster was restored. Edits that the feed has confirmed are listed if they are lost, so they must not be sent again. Edits that
    *  only a response has confirmed are unsent again. */
   async noteRestore(): Promise<void> {
-    const { sending, place } = this.#copy;
+    const { sending, place } = this.#store;
     const { sent, taken, answered, clock } = sending;
     if (sent && sent.to <= place.counted) await this.#note({ sent: undefined, answered: sent.to });
     else if (taken && answered > place.counted) await this.#save(() => ({ sending: { ...taken, clock } }));
   }
 
-  /** Looks for edits in the marks that this disk has never sent. Then the disk was restored from a backup, or copied, and the other disk
-   *  may have sent the waiting edits up to that number. The copy continues under a new name, and the result is true. It does the same if
-   *  nodes have another name for the user, because they would apply an edit again that they have taken. */
+  /** Looks for edits in the marks that this disk has never sent. Then the disk was restored from a backup, or copied,
+   *  and the other disk may have sent the waiting edits up to that number. The local store continues under a new name,
+   *  and the result is true. It does the same if nodes have another name for the user, because they would apply an edit
+   *  again that they have taken. */
   async noteMarks({ marks, batches }: FeedGroup): Promise<boolean> {
-    const copy = this.#copy;
-    const { queue, sending, place, device } = copy;
+    const store = this.#store;
+    const { queue, sending, place, device } = store;
     const named = marks.flatMap((mark) => mark.batches.flatMap(({ edits }) => edits));
     const foreign = [
-      ...named.filter(({ id }) => !queue.some((edit) => edit.id === id) && !copy.journal.withId(id)).map(({ n }) => n),
+      ...named.filter(({ id }) => !queue.some((edit) => edit.id === id) && !store.journal.withId(id)).map(({ n }) => n),
       ...batches.filter((batch) => !queue.some(({ name }) => batch.endsWith(name))).map(numberIn),
     ].filter((n) => n > Math.max(sending.answered, place.counted));
     const caller = this.#caller ?? sending.caller;
     const isRenamed = foreign.length > 0 || caller !== sending.caller;
-    const last = isRenamed ? Math.max(...foreign, sending.sent?.to ?? 0) : copy.lastMarked(batches);
-    if (!isRenamed && last <= copy.sentTo) return false;
+    const last = isRenamed ? Math.max(...foreign, sending.sent?.to ?? 0) : store.lastMarked(batches);
+    if (!isRenamed && last <= store.sentTo) return false;
     // Otherwise a mark names a batch without names, which a full disk couldn't note before its tab ended.
     const edits = (await this.waiting()).filter(({ n }) => n <= last);
     const ending = edits[0] && (await this.#wireFor(edits[0])).ended?.(edits, undefined, !isRenamed);
@@ -122,40 +123,40 @@ export class Sender {
 
   /** Returns the edits that have no response. */
   async waiting(): Promise<readonly Edit[]> {
-    const copy = this.#copy;
-    const { sent, answered } = copy.sending;
-    const edits = await copy.readQueue(sent ? answered : Math.max(answered, copy.place.counted));
+    const store = this.#store;
+    const { sent, answered } = store.sending;
+    const edits = await store.readQueue(sent ? answered : Math.max(answered, store.place.counted));
     return edits.filter(({ refusal }) => !refusal);
   }
 
   /** Moves all edits that wait to the refused ones. */
   async refuse(refusal: Refusal): Promise<void> {
     const edits = await this.waiting();
-    const sent = edits.filter(({ n }) => n <= (this.#copy.sending.sent?.to ?? 0));
+    const sent = edits.filter(({ n }) => n <= (this.#store.sending.sent?.to ?? 0));
     await this.#end(sent, { ...UNKNOWN, batch: nameOf(sent) });
     await this.#end(edits.slice(sent.length), refusal);
   }
 
   async #wireFor({ id }: Edit): Promise<Wire> {
-    const [copy, { bucket }] = [this.#copy, this.#link];
-    const { sent } = copy.sending;
-    if (id && (sent ? sent.isNamed : true) && this.#headers?.has("starling-ids")) return namedWire(copy, bucket);
+    const [store, { bucket }] = [this.#store, this.#link];
+    const { sent } = store.sending;
+    if (id && (sent ? sent.isNamed : true) && this.#headers?.has("starling-ids")) return namedWire(store, bucket);
     const { LegacyWire } = await import("./legacy/wire.ts");
-    this.#legacyWire ??= new LegacyWire(copy, bucket, () => !this.#headers?.has("starling-clock"));
+    this.#legacyWire ??= new LegacyWire(store, bucket, () => !this.#headers?.has("starling-clock"));
     return this.#legacyWire;
   }
 
   /** Sends the next batch. Returns false if there is none. Throws if it should go to another node, or later. */
   async step(node: string, end: AbortController): Promise<boolean> {
-    const copy = this.#copy;
-    const { taken } = copy.sending;
+    const store = this.#store;
+    const { taken } = store.sending;
     // The next batch waits: its mark would end the edits of this one, which a disk may have lost.
-    if (taken && copy.sending.answered > copy.place.counted) {
-      this.#sinceMs.taken ??= copy.device.nowMs();
-      return this.#isOver("taken") && this.#save(() => ({ sending: { ...taken, clock: copy.sending.clock } }));
+    if (taken && store.sending.answered > store.place.counted) {
+      this.#sinceMs.taken ??= store.device.nowMs();
+      return this.#isOver("taken") && this.#save(() => ({ sending: { ...taken, clock: store.sending.clock } }));
     }
     delete this.#sinceMs.taken;
-    const before = copy.sending.sent;
+    const before = store.sending.sent;
     const waiting = (await this.#upgraded(await this.waiting())).filter(({ n }) => n <= (before?.to ?? Infinity));
     const [first] = waiting;
     if (!first) return before ? this.#note({ sent: undefined, answered: before.to }) : false;
@@ -163,9 +164,9 @@ export class Sender {
     const edits = before && wire.isFixed ? waiting : wire.firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax);
     const others = before?.nodes.filter((other) => other !== node) ?? [];
     const attempt = { edits, wire, before, others };
-    const isOld = before && Math.abs(copy.device.nowMs() - before.atMs) > RECEIPT_MS;
+    const isOld = before && Math.abs(store.device.nowMs() - before.atMs) > RECEIPT_MS;
     // A response says whether a level was met, and has contexts for later edits without names.
-    if (this.#isConfirmed(edits) && (isOld || !(wire.isFixed || copy.place.needsAnswer)))
+    if (this.#isConfirmed(edits) && (isOld || !(wire.isFixed || store.place.needsAnswer)))
       return this.#endConfirmed(attempt);
     // Nodes have forgotten their receipts, and this one has no such mark. Only the nodes that got the batch know whether it was applied.
     if (isOld && others.length > 0) return this.#doubt(attempt);
@@ -176,17 +177,17 @@ export class Sender {
   }
 
   async #send(node: string, end: AbortController, attempt: Attempt, firstSentMs?: number): Promise<boolean> {
-    const copy = this.#copy;
+    const store = this.#store;
     const { wire, before, others } = attempt;
     let { edits } = attempt;
     const request = await this.#link.to(node, end);
     // Noted before it is sent, so that the next tab knows which edits may have been applied.
     const begin = (): Promise<boolean> => {
-      const { answered } = copy.sending;
-      const first = { to: lastOf(edits), version: copy.options.version, isNamed: !wire.isFixed };
-      const sent = { ...(before ?? first), atMs: firstSentMs ?? copy.device.nowMs(), nodes: [...others, node] };
-      const change = { taken: undefined, answered: before ? answered : Math.max(answered, copy.place.counted), sent };
-      return this.#save(() => ({ sending: { ...copy.sending, ...change } }));
+      const { answered } = store.sending;
+      const first = { to: lastOf(edits), version: store.options.version, isNamed: !wire.isFixed };
+      const sent = { ...(before ?? first), atMs: firstSentMs ?? store.device.nowMs(), nodes: [...others, node] };
+      const change = { taken: undefined, answered: before ? answered : Math.max(answered, store.place.counted), sent };
+      return this.#save(() => ({ sending: { ...store.sending, ...change } }));
     };
     // Without such a note, only a single edit without names has the same batch in every tab.
     if (!(await begin()) && !before && wire.isFixed) {
@@ -194,7 +195,7 @@ export class Sender {
       await begin();
     }
     // The next tab knows nothing of this batch, and an application's `fetch` may send it despite its aborted signal.
-    if (copy.isClosed) return false;
+    if (store.isClosed) return false;
     try {
       const { headers, body } = wire.requestOf(edits, this.#isOver("missing"));
       const init = {
@@ -222,15 +223,15 @@ export class Sender {
 
   /** Rewrites the edits of older versions on the disk, and returns those that can be sent. */
   async #upgraded(stored: readonly Edit[]): Promise<readonly Edit[]> {
-    const copy = this.#copy;
-    const { sent } = copy.sending;
+    const store = this.#store;
+    const { sent } = store.sending;
     // A batch that another version may have sent stays as it is. One of this version is still old on a disk that was full.
-    if (sent && sent.version !== copy.options.version) return stored;
-    const all = upgradedQueue(stored, copy.options, copy.journal);
+    if (sent && sent.version !== store.options.version) return stored;
+    const all = upgradedQueue(stored, store.options, store.journal);
     const changed = all.filter((edit, at) => edit !== stored[at]);
     // An edit that was dismissed meanwhile must not come back. With `sending`, the notification doesn't wake the sender again.
     if (changed.length > 0)
-      await this.#save(() => ({ edits: changed.filter(({ name }) => copy.has(name)), sending: copy.sending }));
+      await this.#save(() => ({ edits: changed.filter(({ name }) => store.has(name)), sending: store.sending }));
     return all.filter(({ refusal }) => !refusal);
   }
 
@@ -254,7 +255,7 @@ export class Sender {
   }
 
   #taken({ edits, wire }: Attempt, response: unknown): Promise<boolean> {
-    const { sending, queue } = this.#copy;
+    const { sending, queue } = this.#store;
     this.#editsMax = Math.min(EDITS_MAX, 2 * this.#editsMax);
     // As long as the node is missing writes, the next batch would only wait again. The edits behind this batch have waited, too.
     const isStillMissing =
@@ -267,7 +268,7 @@ export class Sender {
   async #notTaken(attempt: Attempt, error: StarlingError, isFinal = false): Promise<boolean> {
     const { edits, wire, before, others } = attempt;
     const { slug, status, message: detail, problem } = error;
-    if (slug === "session-not-met") this.#sinceMs.missing ??= this.#copy.device.nowMs();
+    if (slug === "session-not-met") this.#sinceMs.missing ??= this.#store.device.nowMs();
     const isRefusal = (status >= 400 && status < 500) || /quota/.test(slug);
     const mayPass = !isRefusal || [401, 408, 421, 429].includes(status) || /in-progress|level-not-final/.test(slug);
     if (mayPass && !isFinal) throw error;
@@ -300,7 +301,7 @@ export class Sender {
   }
 
   #isConfirmed(edits: readonly Edit[]): boolean {
-    return lastOf(edits) <= this.#copy.place.counted;
+    return lastOf(edits) <= this.#store.place.counted;
   }
 
   /** Ends a batch that the feed has confirmed, without its response. */
@@ -314,36 +315,36 @@ export class Sender {
       const { refused = [] } = wire.ended?.(edits, undefined, true) ?? {};
       return this.#end(edits, { ...UNKNOWN, batch: nameOf(edits) }, { refused });
     }
-    this.#sinceMs.doubt ??= this.#copy.device.nowMs();
-    const { sent } = this.#copy.sending;
+    this.#sinceMs.doubt ??= this.#store.device.nowMs();
+    const { sent } = this.#store.sending;
     await this.#note({ sent: sent && { ...sent, nodes } });
     throw new StarlingError(UNKNOWN.slug, UNKNOWN.detail, 0);
   }
 
   #isOver(what: "missing" | "doubt" | "taken"): boolean {
-    return this.#copy.device.nowMs() - (this.#sinceMs[what] ?? Number.NaN) >= WAIT_MAX_MS;
+    return this.#store.device.nowMs() - (this.#sinceMs[what] ?? Number.NaN) >= WAIT_MAX_MS;
   }
 
   /** Notes that these edits are taken or refused.
    *  @param mayArrive an earlier request with these edits may still be on its way */
   async #end(edits: readonly Edit[], refusal?: Refusal, ending: Ending = {}, mayArrive = false): Promise<boolean> {
-    const copy = this.#copy;
+    const store = this.#store;
     const isAsked = mayArrive || refusal?.slug === UNKNOWN.slug;
     this.#timesIncomplete = 0;
     this.#sinceMs = { missing: this.#sinceMs.missing };
     await this.#save(() => {
-      const { sent, inDoubt } = copy.sending;
-      const answered = edits.at(-1)?.n ?? copy.sending.answered;
-      const open = refusal ? edits.filter(({ n, name }) => n > copy.place.counted && copy.has(name)) : [];
+      const { sent, inDoubt } = store.sending;
+      const answered = edits.at(-1)?.n ?? store.sending.answered;
+      const open = refusal ? edits.filter(({ n, name }) => n > store.place.counted && store.has(name)) : [];
       const listed = open.map((edit) => ({ ...edit, refusal, isAsked: edit.isAsked || isAsked }));
-      const behind = refusal ? dependentsOf(listed, copy.unsent, refusal) : [];
+      const behind = refusal ? dependentsOf(listed, store.unsent, refusal) : [];
       const change = {
         sent: sent && edits.length > 0 && sent.to > answered ? sent : undefined,
         answered,
         inDoubt: refusal?.slug === UNKNOWN.slug ? answered : inDoubt,
       };
       return {
-        sending: { ...copy.sending, ...change, ...ending.sending },
+        sending: { ...store.sending, ...change, ...ending.sending },
         edits: [...listed, ...(ending.refused ?? []), ...behind],
       };
     });
@@ -351,7 +352,7 @@ export class Sender {
   }
 
   async #note(change: Partial<Sending>): Promise<boolean> {
-    await this.#save(() => ({ sending: { ...this.#copy.sending, ...change } }));
+    await this.#save(() => ({ sending: { ...this.#store.sending, ...change } }));
     return true;
   }
 }

@@ -25,41 +25,42 @@ const OLD = "it is over 30 days old, and may bring back what was removed since";
 type Sight = Omit<Edit, "n" | "parts">;
 
 /** Returns what a new edit with these parts stores beside them. */
-export function sightOf(copy: Copy, parts: readonly Part[]): Sight {
-  const id = copy.newId();
-  const { place, sending, device } = copy;
+export function sightOf(store: Copy, parts: readonly Part[]): Sight {
+  const id = store.newId();
+  const { place, sending, device } = store;
   const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, losses: place.losses };
-  const saw = parts.map((part) => sawOf(copy, part, id));
+  const saw = parts.map((part) => sawOf(store, part, id));
   const hasNames = ({ key }: Part): unknown =>
-    (copy.synced(key)?.names !== undefined || !copy.synced(key)?.type) && copy.onTop(key).every(({ edit }) => edit.id);
+    (store.synced(key)?.names !== undefined || !store.synced(key)?.type) &&
+    store.onTop(key).every(({ edit }) => edit.id);
   if ((place.home || !place.token) && parts.every(hasNames))
     return { ...made, id, seen: place.token, counted: Math.min(place.counted, sending.answered), saw };
   const withoutNames = saw.map(({ names, shown, own, incarnations, ...rest }) => rest);
-  return { ...made, ...legacySight(copy, parts, withoutNames as Saw[]) };
+  return { ...made, ...legacySight(store, parts, withoutNames as Saw[]) };
 }
 
 /** Returns what a listed edit stores when it is sent again. It has a refusal if it must return to the list. */
-export function sightAgain(copy: Copy, old: Edit): Sight {
+export function sightAgain(store: Copy, old: Edit): Sight {
   const { n: _, parts, refusal, ...kept } = old;
   const { slug, detail, warning } = refusal as Refusal;
   const same = {
     ...kept,
-    name: copy.device.newName(),
-    saw: old.saw && partsOf(old).map((part) => withNewOwnIds(copy, part)),
+    name: store.device.newName(),
+    saw: old.saw && partsOf(old).map((part) => withNewOwnIds(store, part)),
   };
-  const reason = warning ?? (old.isLost && copy.device.nowMs() - old.atMs > LASTING_MS && OLD);
+  const reason = warning ?? (old.isLost && store.device.nowMs() - old.atMs > LASTING_MS && OLD);
   if (reason) return { ...same, refusal: { ...refusal, slug, detail: `${reason}: decide again`, warning: "" } };
-  const earlier = copy.refused.filter(({ id }) => old.saw?.some((saw) => sawEdit(saw, id)));
+  const earlier = store.refused.filter(({ id }) => old.saw?.some((saw) => sawEdit(saw, id)));
   if (dependentsOf(earlier, [{ ...old, n: Number.MAX_VALUE }], { slug, detail }, whileListed).length > 0)
     return { ...same, refusal };
   // After these refusals, the user decides on what shows now.
   const usesCurrentValues = old.id
     ? /seen-lost|precondition/.test(slug)
     : old.isLost || old.repeats || /seen-lost|restored|own-edit-away/.test(slug);
-  if (!old.id) return usesCurrentValues ? sightOf(copy, parts) : same;
+  if (!old.id) return usesCurrentValues ? sightOf(store, parts) : same;
   const formerIds = [...(old.formerIds ?? []), old.id];
-  if (!usesCurrentValues) return old.isAsked ? same : { ...withNewId(same, copy.newId()), formerIds };
-  const now = { ...sightOf(copy, parts), formerIds };
+  if (!usesCurrentValues) return old.isAsked ? same : { ...withNewId(same, store.newId()), formerIds };
+  const now = { ...sightOf(store, parts), formerIds };
   if (!old.isAsked || !now.id) return now;
   // What the old edit has named may still come back, and must stay removed. No one token covers all that the new edit names.
   const saw = now.saw?.map((part, at): Saw => {
@@ -76,10 +77,10 @@ function withNewId(sight: Sight, id: number): Sight {
 }
 
 /** The author may have seen edits that were refused, too, and have been sent again under new ids. */
-function withNewOwnIds(copy: Copy, { key, saw }: Pending): Saw {
+function withNewOwnIds(store: Copy, { key, saw }: Pending): Saw {
   const own = [...(saw?.own ?? [])];
   const newIds = new Map<number, number>();
-  for (const { edit } of copy.work(key))
+  for (const { edit } of store.work(key))
     for (const id of edit.formerIds ?? [])
       if (edit.id && (sawEdit(saw, id) || saw?.names?.flat().includes(`${id}`))) {
         own.push([id, id], [edit.id, edit.id]);
@@ -95,9 +96,9 @@ function withNewOwnIds(copy: Copy, { key, saw }: Pending): Saw {
   };
 }
 
-function sawOf(copy: Copy, part: Part, id: number): Saw {
+function sawOf(store: Copy, part: Part, id: number): Saw {
   const { key, ops, ttl, onlyIf } = part;
-  const [synced, onTop, shown] = [copy.synced(key), copy.onTop(key), copy.items(key)];
+  const [synced, onTop, shown] = [store.synced(key), store.onTop(key), store.items(key)];
   // A waiting edit may hide a received value. If that edit is refused, this one must still remove the value.
   const received = ops.some((op) => !/crement|take|give/.test(placeOf(op)[0].op)) ? [...itemsOf(synced), ...shown] : [];
   const names = ops.map((op) => namesOf([...received.filter(meets(op)), ...stocksAt(op, shown)]));
@@ -110,12 +111,12 @@ function sawOf(copy: Copy, part: Part, id: number): Saw {
   ]);
   return {
     revision: synced?.type ? (synced.revision ?? "") : null,
-    expires: copy.hides(key) ? undefined : expiresOf(copy, part),
+    expires: store.hides(key) ? undefined : expiresOf(store, part),
     isNew,
-    changed: ops.map((op) => changedBy(copy, part, op)),
+    changed: ops.map((op) => changedBy(store, part, op)),
     unseen: unseenBy(part, shown),
     ...(fits && { names, shown: all }),
-    own: ownIds(copy, key),
+    own: ownIds(store, key),
     incarnations: isNew ? [id] : [...incarnations],
   };
 }
@@ -159,10 +160,10 @@ function unseenBy(part: Part, shown: readonly Item[]): Saw["unseen"] {
 }
 
 /** A tab gives its edits consecutive ids, so one range normally covers all that show on top of a record. */
-function ownIds(copy: Copy, key: string): [number, number][] {
+function ownIds(store: Copy, key: string): [number, number][] {
   const ranges: [number, number][] = [];
-  const listed = copy.refused;
-  const ids = copy.onTop(key).map(({ edit }) => edit.id ?? 0);
+  const listed = store.refused;
+  const ids = store.onTop(key).map(({ edit }) => edit.id ?? 0);
   for (const id of ids.sort((a, b) => a - b)) {
     const last = ranges.at(-1);
     const isNext =
@@ -174,8 +175,8 @@ function ownIds(copy: Copy, key: string): [number, number][] {
 }
 
 /** Returns the expiry time that a node must compare with that of its record. Undefined if the edit is meant for any. */
-function expiresOf(copy: Copy, { key, ops, ttl, onlyIf }: Part): Saw["expires"] {
-  const [synced, waiting] = [copy.records.get(key), copy.pending.get(key)];
+function expiresOf(store: Copy, { key, ops, ttl, onlyIf }: Part): Saw["expires"] {
+  const [synced, waiting] = [store.records.get(key), store.pending.get(key)];
   // An edit that needs its record is meant to expire with it. A TTL is meant for values whose earlier expiry time the author saw.
   const mayEnd = (ttl ? synced?.until : onlyIf) || waiting?.some((part) => part.ttl);
   if (!mayEnd) return synced?.expires ?? null;
@@ -184,11 +185,11 @@ function expiresOf(copy: Copy, { key, ops, ttl, onlyIf }: Part): Saw["expires"] 
   return ttl || isClaim ? synced?.expires : undefined;
 }
 
-function changedBy(copy: Copy, { key }: Part, outer: Op): Path[] | undefined {
+function changedBy(store: Copy, { key }: Part, outer: Op): Path[] | undefined {
   const [{ value }, path] = placeOf(outer);
-  if (value === undefined || copy.shown(key).error) return undefined;
+  if (value === undefined || store.shown(key).error) return undefined;
   // Not the value that shows: the application may have changed that one in place.
-  const record = copy.typed(key);
+  const record = store.typed(key);
   const before = path.reduce(memberOf, record && plain(record, key));
   return before === undefined ? before : differences(before, value, []);
 }

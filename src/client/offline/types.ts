@@ -17,9 +17,10 @@ export type { AttachedFile, Attachment, AttachOptions, DownloadOptions } from ".
 export type { Op, Part };
 
 export interface OfflineOptions {
-  /** The copy has the records whose keys begin with this. The default is everything that the user may read. */
+  /** The local store has the records whose keys begin with this. The default is everything that the user may read. */
   readonly prefix?: string;
-  /** The user who owns the copy: the `sub` of a JWT, or the label of an API token. The copy never uses another user's token. */
+  /** The user who owns the local store: the `sub` of a JWT, or the label of an API token. The local store never uses
+   *  another user's token. */
   readonly person: string;
   /** The `iss` of the user's JWT. Set it if users sign in at several issuers, because two issuers may use the same `sub`. */
   readonly issuer?: string;
@@ -109,10 +110,10 @@ export interface RefusedEdit extends UnsentEdit {
   dismiss(): Promise<void>;
 }
 
-/** The state of a copy. */
+/** The state of a local store. */
 export interface Sync {
   readonly status: Status;
-  /** Why the copy is not live, or why its edits are stuck. */
+  /** Why the local store is not live, or why its edits are stuck. */
   readonly why: string | undefined;
   /** False until the device has received all records once. */
   readonly isLoaded: boolean;
@@ -144,8 +145,9 @@ export interface Offline<S> extends Sync {
   onChange(listener: () => void): () => void;
   /** Tries the nodes now instead of after the backoff, for example after a sign-in. */
   retry(): void;
-  /** Ends this tab's use of the copy. Records and edits stay on the device. */
+  /** Ends this tab's use of the local store. Records and edits stay on the device. */
   close(): void;
-  /** Deletes the copy from the device, and closes it in all tabs. Rejects with `unsent` while edits are waiting or refused. */
+  /** Deletes the local store from the device, and closes it in all tabs. Rejects with `unsent` while edits are waiting
+   *  or refused. */
   remove(options?: { readonly evenIfUnsent?: boolean }): Promise<void>;
 }

@@ -97,7 +97,7 @@ function missesOlder(edit: Edit, queue: readonly Edit[], { version = 0 }: Offlin
   return [...queue, ...journal.all()].some((one) => one.n > counted && one.n < n && (one.version ?? 0) < own);
 }
 
-/** Such a refusal may have come about when the copy was opened, before the application could listen for it. */
+/** Such a refusal may have come about when the local store was opened, before the application could listen for it. */
 export function isOfUpgrade({ slug, detail }: Refusal): boolean {
   return slug === "upgrade-failed" || detail === MOVED.detail;
 }

@@ -12,13 +12,13 @@ import { meets, ownCounts, withPart } from "./values.ts";
 // Batches of edits that name their values. Each part of an edit is one item. An edit is applied once by its id, so edits may be grouped
 // differently when they are sent again.
 
-export function namedWire(copy: Copy, bucket: string): Wire {
+export function namedWire(store: Copy, bucket: string): Wire {
   return {
     firstBatch,
     requestOf(edits, isLate) {
-      const { device, inDoubt } = copy.sending;
-      const items = edits.flatMap(partsOf).map((part) => ({ ...itemOf(bucket, part), ...editMembersOf(copy, part) }));
-      const body = { seen: edits[0]?.seen, edits: { device, marks: copy.place.marks ?? {}, inDoubt }, items };
+      const { device, inDoubt } = store.sending;
+      const items = edits.flatMap(partsOf).map((part) => ({ ...itemOf(bucket, part), ...editMembersOf(store, part) }));
+      const body = { seen: edits[0]?.seen, edits: { device, marks: store.place.marks ?? {}, inDoubt }, items };
       return { body: { ...body, late: isLate || undefined } };
     },
   };
@@ -41,15 +41,15 @@ function firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[] {
 }
 
 /** Returns the members `offline` and `edit` of an item. */
-function editMembersOf(copy: Copy, part: Pending): object {
+function editMembersOf(store: Copy, part: Pending): object {
   const { edit, key, ops, onlyIf, saw, counts } = part;
-  const { place, sending, device } = copy;
-  const listed = copy.refused.flatMap((other) => (other.isAsked ? partsOf(other) : []));
-  const work = [...copy.work(key), ...listed.filter((other) => other.key === key)];
+  const { place, sending, device } = store;
+  const listed = store.refused.flatMap((other) => (other.isAsked ? partsOf(other) : []));
+  const work = [...store.work(key), ...listed.filter((other) => other.key === key)];
   // The node must hide the values of these edits if they arrive later.
   const missing = work.filter(
     ({ edit: other }) =>
-      other.isAsked && (!other.isConfirmed || isInMark(copy, other) === false) && sawEdit(saw, other.id),
+      other.isAsked && (!other.isConfirmed || isInMark(store, other) === false) && sawEdit(saw, other.id),
   );
   const missingAt = ops.map((op) =>
     missing

@@ -31,7 +31,7 @@ const SETTINGS = [
 
 export type Sql = <Row = never>(text: string, ...params: SqlValue[]) => Promise<readonly Row[]>;
 
-/** The connection, which all copies of the file share. */
+/** The connection, which all local stores of the file share. */
 export interface Database {
   /** Runs one statement, outside any transaction. */
   readonly sql: Sql;
@@ -96,7 +96,7 @@ async function reopenJournal(sql: Sql): Promise<void> {
   await sql(`PRAGMA ${JOURNAL}`);
 }
 
-/** Throws unless the file is empty, or has copies that this version can read. */
+/** Throws unless the file is empty, or has local stores that this version can read. */
 async function isNew(sql: Sql): Promise<boolean> {
   const [{ id, format, tables }] = (await sql(
     `SELECT application_id AS id, user_version AS format, (SELECT count(*) FROM main.sqlite_master) AS tables

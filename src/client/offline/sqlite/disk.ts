@@ -1,4 +1,4 @@
-// The two tables of one copy, as rows of the file's tables.
+// The two tables of one local store, as rows of the file's tables.
 
 import type { Change, Edit, Stored } from "../device.ts";
 import { decode, encode } from "../storage/encoding.ts";
@@ -18,7 +18,7 @@ interface Row {
 type StoredEdit = Omit<Edit, "files"> & { readonly files?: Readonly<Record<string, number>> };
 
 export async function openDisk(database: Database, name: string): Promise<Disk> {
-  const copy = await database.transaction(async (sql) => {
+  const storeId = await database.transaction(async (sql) => {
     const find = (): Promise<readonly { id: number }[]> => sql("SELECT id FROM copies WHERE name = ?", name);
     if ((await find()).length === 0) await sql("INSERT INTO copies (name) VALUES (?)", name);
     const id = Number((await find())[0]?.id);
@@ -27,41 +27,46 @@ export async function openDisk(database: Database, name: string): Promise<Disk> 
     return id;
   });
   const rows = (table: string, after: number): Promise<readonly Row[]> =>
-    database.sql(`SELECT n, value FROM ${table} WHERE copy = ? AND n > ? ORDER BY n`, copy, after);
+    database.sql(`SELECT n, value FROM ${table} WHERE copy = ? AND n > ? ORDER BY n`, storeId, after);
   const editOf = ({ n, value }: Row): Edit => {
     const { files, ...edit } = { ...(decode(value) as StoredEdit), n: Number(n) };
-    return files ? { ...edit, files: mapped(files, (size, upload) => storedFile(database, copy, upload, size)) } : edit;
+    return files
+      ? { ...edit, files: mapped(files, (size, upload) => storedFile(database, storeId, upload, size)) }
+      : edit;
   };
   const queued = async (after: number): Promise<Edit[]> => (await rows("edits", after)).map(editOf);
   return {
     read: async () => [(await rows("blocks", 0)).map(({ value }) => decode(value) as Stored), await queued(0)],
     queued,
     async write(changes, ifQueued) {
-      if (ifQueued && (await database.sql("SELECT 1 FROM edits WHERE copy = ? AND n = ?", copy, ifQueued)).length === 0)
+      if (
+        ifQueued &&
+        (await database.sql("SELECT 1 FROM edits WHERE copy = ? AND n = ?", storeId, ifQueued)).length === 0
+      )
         return null;
       const files = changes.flatMap((change) => Object.entries(filesOf(change) ?? {}));
       try {
-        for (const [upload, file] of files) await storeFile(database, copy, upload, file);
-        return await database.transaction((sql) => apply(sql, copy, changes));
+        for (const [upload, file] of files) await storeFile(database, storeId, upload, file);
+        return await database.transaction((sql) => apply(sql, storeId, changes));
       } catch (error) {
         // If this fails, too, the next open deletes the pieces.
-        if (files.length > 0) await sweepFiles(database.sql, copy).catch(() => {});
+        if (files.length > 0) await sweepFiles(database.sql, storeId).catch(() => {});
         throw error;
       }
     },
     remove: () =>
       database.transaction(async (sql) => {
         for (const table of ["blocks", "edits", "attachments", "pieces"])
-          await sql(`DELETE FROM ${table} WHERE copy = ?`, copy);
-        await sql("DELETE FROM copies WHERE id = ?", copy);
+          await sql(`DELETE FROM ${table} WHERE copy = ?`, storeId);
+        await sql("DELETE FROM copies WHERE id = ?", storeId);
       }),
   };
 }
 
 /** Returns the key of the first change. */
-async function apply(sql: Sql, copy: number, changes: readonly Change[]): Promise<unknown> {
-  const [counter] = await sql<{ last: number }>("SELECT last_number AS last FROM copies WHERE id = ?", copy);
-  const [attached] = await sql("SELECT 1 FROM attachments WHERE copy = ? LIMIT 1", copy);
+async function apply(sql: Sql, storeId: number, changes: readonly Change[]): Promise<unknown> {
+  const [counter] = await sql<{ last: number }>("SELECT last_number AS last FROM copies WHERE id = ?", storeId);
+  const [attached] = await sql("SELECT 1 FROM attachments WHERE copy = ? LIMIT 1", storeId);
   const before = Number(counter?.last);
   let last = before;
   const keys: unknown[] = [];
@@ -76,8 +81,8 @@ async function apply(sql: Sql, copy: number, changes: readonly Change[]): Promis
     const target = table === "copy" ? "blocks" : "edits";
     const drop = (from: string): Promise<unknown> =>
       n === undefined
-        ? sql(`DELETE FROM ${from} WHERE copy = ?`, copy)
-        : sql(`DELETE FROM ${from} WHERE copy = ? AND n = ?`, copy, n);
+        ? sql(`DELETE FROM ${from} WHERE copy = ?`, storeId)
+        : sql(`DELETE FROM ${from} WHERE copy = ? AND n = ?`, storeId, n);
     if (table === "queue" && attached) await drop("attachments");
     if (!value || n === undefined) {
       await drop(target);
@@ -85,14 +90,14 @@ async function apply(sql: Sql, copy: number, changes: readonly Change[]): Promis
     }
     const files = filesOf(change);
     const text = encode(files ? { ...value, files: mapped(files, ({ size }) => size) } : value);
-    await sql(`INSERT OR REPLACE INTO ${target} VALUES (?, ?, ?)`, copy, n, text);
+    await sql(`INSERT OR REPLACE INTO ${target} VALUES (?, ?, ?)`, storeId, n, text);
     for (const upload of Object.keys(files ?? {}))
-      await sql("INSERT OR IGNORE INTO attachments VALUES (?, ?, ?)", copy, n, upload);
+      await sql("INSERT OR IGNORE INTO attachments VALUES (?, ?, ?)", storeId, n, upload);
     if (table === "queue") last = Math.max(last, n);
   }
-  if (last > before) await sql("UPDATE copies SET last_number = ? WHERE id = ?", last, copy);
+  if (last > before) await sql("UPDATE copies SET last_number = ? WHERE id = ?", last, storeId);
   // This comes last, because one write may move a file from one edit to another.
-  if (attached && changes.some(([table]) => table === "queue")) await sweepFiles(sql, copy);
+  if (attached && changes.some(([table]) => table === "queue")) await sweepFiles(sql, storeId);
   return keys[0];
 }
 

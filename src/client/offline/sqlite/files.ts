@@ -7,27 +7,29 @@ import type { Database, Sql } from "./database.ts";
 // This size is part of the file format.
 const PIECE_BYTES = 1 << 20;
 
-/** Copies a file, unless an edit of the copy has it already. Each piece is a transaction, so that other copies aren't blocked. */
-export async function storeFile({ sql }: Database, copy: number, upload: string, file: FileBytes): Promise<void> {
-  if ((await sql("SELECT 1 FROM attachments WHERE copy = ? AND upload = ? LIMIT 1", copy, upload)).length > 0) return;
+/** Copies a file, unless an edit of the local store has it already. Each piece is a transaction, so that other local
+ *  stores aren't blocked. */
+export async function storeFile({ sql }: Database, storeId: number, upload: string, file: FileBytes): Promise<void> {
+  if ((await sql("SELECT 1 FROM attachments WHERE copy = ? AND upload = ? LIMIT 1", storeId, upload)).length > 0)
+    return;
   for (let from = 0; from < file.size; from += PIECE_BYTES) {
     const to = Math.min(file.size, from + PIECE_BYTES);
     const bytes = new Uint8Array(await file.slice(from, to).arrayBuffer());
     if (bytes.length !== to - from)
       throw new StarlingError("bad-value", `the file doesn't have the ${file.size} bytes that its size says`, 0);
-    await sql("INSERT OR REPLACE INTO pieces VALUES (?, ?, ?, ?)", copy, upload, from / PIECE_BYTES, bytes);
+    await sql("INSERT OR REPLACE INTO pieces VALUES (?, ?, ?, ?)", storeId, upload, from / PIECE_BYTES, bytes);
   }
 }
 
 /** Returns a file that reads its pieces on demand. */
-export function storedFile({ sql }: Database, copy: number, upload: string, size: number): FileBytes {
+export function storedFile({ sql }: Database, storeId: number, upload: string, size: number): FileBytes {
   const read = async (from: number, to: number): Promise<ArrayBuffer> => {
     const bytes = new Uint8Array(Math.max(0, to - from));
     for (let at = from; at < to; ) {
       const n = Math.floor(at / PIECE_BYTES);
       const [row] = await sql<{ bytes: ArrayLike<number> }>(
         "SELECT bytes FROM pieces WHERE copy = ? AND upload = ? AND n = ?",
-        copy,
+        storeId,
         upload,
         n,
       );
@@ -41,11 +43,11 @@ export function storedFile({ sql }: Database, copy: number, upload: string, size
   return { size, slice: (from, to) => ({ arrayBuffer: () => read(from, Math.min(to, size)) }) };
 }
 
-/** Deletes the files of a copy that no edit attaches. */
-export async function sweepFiles(sql: Sql, copy: number): Promise<void> {
+/** Deletes the files of a local store that no edit attaches. */
+export async function sweepFiles(sql: Sql, storeId: number): Promise<void> {
   await sql(
     "DELETE FROM pieces WHERE copy = ? AND upload NOT IN (SELECT upload FROM attachments WHERE copy = ?)",
-    copy,
-    copy,
+    storeId,
+    storeId,
   );
 }

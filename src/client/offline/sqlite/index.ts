@@ -1,4 +1,4 @@
-// `starlingdb/client/offline/sqlite`: offline copies in a file, for Node and React Native.
+// `starlingdb/client/offline/sqlite`: local stores in a file, for Node and React Native.
 
 import { storageOn } from "../storage/one-process.ts";
 import type { OfflineStorage } from "../storage/types.ts";

@@ -1,4 +1,4 @@
-// The values of a copy as text. It is JSON, in which `{"$": KIND, "v": …}` stands for what JSON can't hold.
+// The values of a local store as text. It is JSON, in which `{"$": KIND, "v": …}` stands for what JSON can't hold.
 
 type Tagged =
   | { readonly $: "undefined" }

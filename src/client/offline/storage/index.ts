@@ -1,4 +1,4 @@
-// `starlingdb/client/offline/storage`: for applications that keep copies in their own store.
+// `starlingdb/client/offline/storage`: for applications that keep local stores in their own database.
 
 export { fileOf, responseOf } from "../../portable-files.ts";
 export { browserStorage } from "../browser.ts";

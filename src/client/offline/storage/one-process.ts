@@ -1,4 +1,4 @@
-// The lock, the channel and the timers of copies whose store only one process uses.
+// The lock, the channel and the timers of local stores whose database only one process uses.
 
 import { StarlingError } from "../../errors.ts";
 import { fileOf, responseOf } from "../../portable-files.ts";
@@ -7,7 +7,7 @@ import { checkRuntime } from "./runtime.ts";
 import { type InTurn, makeTurns } from "./turns.ts";
 import type { Disk, Disks, OfflineStorage } from "./types.ts";
 
-/** One open instance of a copy. */
+/** One open instance of a local store. */
 interface Tab {
   hear?: (news: News) => void;
   readonly timers: Set<ReturnType<typeof setTimeout>>;
@@ -15,7 +15,7 @@ interface Tab {
   unlock?: () => void;
 }
 
-/** What all open instances of a copy share. */
+/** What all open instances of a local store share. */
 interface Shared {
   readonly tabs: Set<Tab>;
   readonly withLock: InTurn;
@@ -27,29 +27,30 @@ interface Shared {
   disk?: Disk | undefined;
 }
 
-/** Creates a storage from a store that no other process uses. A copy can be open several times in this process. */
+/** Creates a storage from a database that no other process uses. A local store can be open several times in this
+ *  process. */
 export function storageOn(disks: Disks): Required<OfflineStorage> {
-  const copies = new Map<string, Shared>();
+  const stores = new Map<string, Shared>();
   let closing: Promise<void> | undefined;
   const checkOpen = (): void => {
     if (closing) throw new StarlingError("closed", "this storage is closed", 0);
   };
   const close = async (): Promise<void> => {
-    for (const shared of copies.values()) endAll(shared);
-    for (const { inTurn } of copies.values()) await inTurn(() => {});
+    for (const shared of stores.values()) endAll(shared);
+    for (const { inTurn } of stores.values()) await inTurn(() => {});
     await disks.close?.();
   };
   return {
     async open(name, options) {
       checkOpen();
       checkRuntime(options);
-      const shared = copies.get(name) ?? {
+      const shared = stores.get(name) ?? {
         tabs: new Set(),
         onDisk: makeTurns(),
         withLock: makeTurns(),
         inTurn: makeTurns(),
       };
-      copies.set(name, shared);
+      stores.set(name, shared);
       return shared.inTurn(async () => {
         shared.disk ??= await disks.open(name);
         checkOpen();

@@ -1,4 +1,5 @@
-// The features that a copy needs from the JavaScript runtime. Without one of them, the copy would just appear to be offline.
+// The features that a local store needs from the JavaScript runtime. Without one of them, the local store would just
+// appear to be offline.
 
 import { StarlingError } from "../../errors.ts";
 import type { Options } from "../../transport.ts";

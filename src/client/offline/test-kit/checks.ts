@@ -1,4 +1,4 @@
-// The guarantees that a copy needs from its storage, with one check for each.
+// The guarantees that a local store needs from its storage, with one check for each.
 
 import { blobOf, type FileSource } from "../../recorder.ts";
 import type { Link } from "../connection.ts";
@@ -7,11 +7,11 @@ import { download } from "../download.ts";
 import { rejects, same } from "./expect.ts";
 
 export interface Trial {
-  /** A new copy. */
+  /** A new local store. */
   readonly device: Device;
-  /** Opens the copy again. With a suffix, it opens another copy. */
+  /** Opens the local store again. With a suffix, it opens another local store. */
   open(suffix?: string): Promise<Device>;
-  /** Closes all copies, restarts the storage, and opens the copy. */
+  /** Closes all local stores, restarts the storage, and opens the local store. */
   restart(): Promise<Device>;
   isListed(): Promise<boolean>;
 }
@@ -147,10 +147,10 @@ export const CHECKS: Readonly<Record<string, (trial: Trial) => Promise<void>>> =
     const sources = { view: bytes, buffer: bytes.slice().buffer, blob: new Blob([text]) };
     for (const [name, source] of Object.entries(sources))
       await device.write([add(name, { files: { [name]: attached(device, source) } })]);
-    const copy = { device, unsent: [...(await device.queued(0))], refused: [] };
+    const store = { device, unsent: [...(await device.queued(0))], refused: [] };
     for (const $file of Object.keys(sources)) {
       const file = { $file, size: bytes.length, type: "text/plain" };
-      const response = await download(copy, WITHOUT_NODES, "a", file, {});
+      const response = await download(store, WITHOUT_NODES, "a", file, {});
       same(await response.text(), text, `the download of the ${$file}`);
     }
   },

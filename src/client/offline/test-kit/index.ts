@@ -12,8 +12,8 @@ export interface Failure {
   readonly error: unknown;
 }
 
-/** Resolves with the names of the checks, if all pass. Otherwise it rejects with an error whose `failures` lists the failed ones.
- *  It creates its own copies, and removes them.
+/** Resolves with the names of the checks, if all pass. Otherwise it rejects with an error whose `failures` lists the
+ *  failed ones. It creates its own local stores, and removes them.
  *  @param start opens the storage, each time on the same data. It is called again after each `close` of the storage. */
 export async function checkStorage(start: () => OfflineStorage | Promise<OfflineStorage>): Promise<string[]> {
   const failures: Failure[] = [];
