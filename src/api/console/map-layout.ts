@@ -65,8 +65,9 @@ export function shortName(region: string): string {
 export interface Curve {
   /** For an SVG path. */
   readonly path: string;
-  /** Returns an SVG transform that puts a mark at this fraction of the curve, and rotates it in the curve's direction. */
-  markAt(share: number): string;
+  /** Returns an SVG transform that puts an arrow at this fraction of the curve, and rotates it in the curve's
+   *  direction. */
+  arrowAt(share: number): string;
 }
 
 /** How far a curve's control point lies towards the centre. A straight line between near regions would touch those between them. */
@@ -78,7 +79,7 @@ export function curveBetween(from: Point, to: Point, isBent: boolean): Curve {
   const control = between(middle, { x: 0, y: 0 }, isBent ? Math.min(0.6, bendPx / Math.hypot(middle.x, middle.y)) : 0);
   return {
     path: `M${from.x} ${from.y}Q${control.x} ${control.y} ${to.x} ${to.y}`,
-    markAt(share: number): string {
+    arrowAt(share: number): string {
       const [a, b] = [between(from, control, share), between(control, to, share)];
       const { x, y } = between(a, b, share);
       return `translate(${x} ${y}) rotate(${(Math.atan2(b.y - a.y, b.x - a.x) * 180) / Math.PI})`;

@@ -11,7 +11,7 @@ export { ANSWER_BYTES_MAX } from "../../replica/api.ts";
 /** No path of the HTTP API has this prefix, and clients can't send requests over these links. */
 const PREFIX = "/$gateway/";
 /** The header that marks a gateway's response. A node that doesn't run the gateway returns 404, as for any unknown path. */
-const MARK = "starling-gateway";
+const GATEWAY_HEADER = "starling-gateway";
 
 /** Handles a request from another node. If it returns null, the calling node proceeds as if it had got no response. */
 export type RpcHandler = (path: string, headers: ReadRequest["headers"]) => Promise<BufferedResponse | null>;
@@ -37,7 +37,7 @@ export class GatewayRpc {
   /** Returns the response of a node that is ready, or null as soon as this node can respond itself. Throws 503 `catching-up`. */
   whileBehind(path: string, headers: ReadRequest["headers"] = {}): Promise<BufferedResponse | null> {
     const request = this.#requestOf(path, headers);
-    return this.#db.rows.everywhere.untilReadable(async () => unmarkResponse(await this.#others.read(request)));
+    return this.#db.rows.everywhere.untilReadable(async () => withoutGatewayHeader(await this.#others.read(request)));
   }
 
   /** Null if the node can't be reached, or doesn't run this gateway. */
@@ -48,7 +48,7 @@ export class GatewayRpc {
     timeoutMs?: number,
   ): Promise<BufferedResponse | null> {
     try {
-      return unmarkResponse(await this.#others.askNode(node, this.#requestOf(path, headers), timeoutMs));
+      return withoutGatewayHeader(await this.#others.askNode(node, this.#requestOf(path, headers), timeoutMs));
     } catch (error) {
       if (error instanceof LinkError || error instanceof InputError) return null;
       throw error;
@@ -60,9 +60,9 @@ export class GatewayRpc {
   }
 }
 
-function unmarkResponse(response: BufferedResponse | null): BufferedResponse | null {
-  if (response?.headers[MARK] === undefined) return null;
-  const { [MARK]: _, ...headers } = response.headers;
+function withoutGatewayHeader(response: BufferedResponse | null): BufferedResponse | null {
+  if (response?.headers[GATEWAY_HEADER] === undefined) return null;
+  const { [GATEWAY_HEADER]: _, ...headers } = response.headers;
   return { ...response, headers };
 }
 
@@ -74,9 +74,12 @@ export function answerOthers(
   if (!target.startsWith(PREFIX)) return null;
   const [gateway = ""] = target.slice(PREFIX.length).split("/", 1);
   const response = handlers.get(gateway)?.(target.slice(PREFIX.length + gateway.length + 1), headers);
-  const marked = (buffered: BufferedResponse): BufferedResponse => ({
+  const withGatewayHeader = (buffered: BufferedResponse): BufferedResponse => ({
     ...buffered,
-    headers: { ...buffered.headers, [MARK]: gateway },
+    headers: { ...buffered.headers, [GATEWAY_HEADER]: gateway },
   });
-  return response?.then((buffered) => (buffered ? marked(buffered) : { status: 503, headers: {}, body: null })) ?? null;
+  return (
+    response?.then((buffered) => (buffered ? withGatewayHeader(buffered) : { status: 503, headers: {}, body: null })) ??
+    null
+  );
 }

@@ -84,8 +84,8 @@ export function openBufferedCall(
 /** Splits path and query, and copies the path out of the URL. The key in the path stays in memory with its row, and a mere slice would
  *  keep the whole URL alive. */
 export function cutTarget(url: string, start: number, end: number): Pick<HttpRequest, "path" | "search"> {
-  const mark = url.indexOf("?", start);
-  const pathEnd = mark < 0 || mark > end ? end : mark;
+  const queryStart = url.indexOf("?", start);
+  const pathEnd = queryStart < 0 || queryStart > end ? end : queryStart;
   const path = pathEnd === start ? "/" : url.slice(start, pathEnd);
   return { path: path.length === url.length ? path : ownText(path), search: url.slice(pathEnd + 1, end) };
 }

@@ -42,7 +42,7 @@ export function translate(
 ): Translation {
   const rewriter = new Rewriter(tokens);
   // Other statements don't read; the query engine refuses them.
-  if (!rewriter.isWord(0, "select", "with", "values") && !rewriter.isMark(0, "("))
+  if (!rewriter.isWord(0, "select", "with", "values") && !rewriter.isSymbol(0, "("))
     return { sql: rewriter.text(0, tokens.length), params: [], more: [], columns: null, edges: null };
   const isCatalogue = tokens.some(({ kind, value }) => kind !== "text" && /^(?:pg_|information_schema$)/.test(value));
   const { columns, edges, params } = new Statements(rewriter, sent, FUNCTIONS, namesOf(tables), isCatalogue).read();

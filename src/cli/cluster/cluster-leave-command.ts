@@ -1,6 +1,6 @@
 import { Command } from "commander";
 import { NAME } from "../../core/kernel/ids.ts";
-import { COPIES_USUAL } from "../../core/metadata/removal-checks.ts";
+import { REPLICAS_USUAL } from "../../core/metadata/removal-checks.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import { type Context, contextOf, DEFAULT_NODE, withExamples } from "../framework/context.ts";
 import { CliError, EXIT } from "../framework/exit.ts";
@@ -66,7 +66,7 @@ async function leave({ client, out }: Context, node: string, options: Options): 
   const staying = nodes.filter(
     ({ id, memberState }) => id !== node && (memberState === "active" || memberState === "maintenance"),
   );
-  const fewerCopies = view?.owner === true && staying.length < COPIES_USUAL;
+  const fewerCopies = view?.owner === true && staying.length < REPLICAS_USUAL;
   // The leaving node can't report that it has left, so watch it from another node.
   const witness = view?.self ? await findWitness(client, staying) : client;
   const request = { node, cluster, ...(fewerCopies && { fewerCopies }) };

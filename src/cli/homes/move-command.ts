@@ -121,7 +121,7 @@ function phaseOf({ phase, progress, from, to }: Move): string | null {
   if (phase === "cancelling") return `clients use ${from}, and ${to} deletes its copy`;
   if (phase === "closing") return "writes wait for the switch";
   if (phase !== "copying" || !progress || progress.total === null) return phase;
-  // Records that are written during the move are copied, too, and some of them twice.
+  // Records that are written during the move are migrated, too, and some of them twice.
   const total = Math.max(progress.done, progress.total);
   return `copying, ${formatCount(progress.done)} of about ${formatCount(total)} records`;
 }

@@ -155,8 +155,8 @@ async function bringBack(
   await catchUp(job);
   const wasEmpty = !(await hasRecords(past.lines(), options));
   if (wasEmpty) await mustAllowEmpty(job, asOf);
-  const sealing = new BodyEncryptor();
-  const noting = { bodyFor: sealing.note.bind(sealing) };
+  const encryptor = new BodyEncryptor();
+  const noting = { bodyFor: encryptor.note.bind(encryptor) };
   const named = await fetchLiveSets(client);
   let { changes, objects, members, versioning, s3Settings } = await compare(
     job,
@@ -167,20 +167,20 @@ async function bringBack(
   );
   const hasPlain = objects.some(({ bodies }) => bodies.some(({ key }) => key === undefined));
   const isEncrypting = hasPlain && (await isEncryptedNow(client, bucket, options));
-  if (isEncrypting) sealing.mustBePossible();
+  if (isEncrypting) encryptor.mustBePossible();
   const isOfOtherCluster = await confirmOtherCluster(job, changes);
   await confirmNewestBackup(job, changes, asOf, isOfOtherCluster);
   const isWriting = changes.counts["bring back"] + changes.counts["set back"] > 0;
   const exposure = isWriting ? await confirmExposure(job, { bucket, home: job.home }, options) : {};
   const rights = await confirmMemberships(job, members, named, options);
   if (isWriting && !dryRun) await reopenIfDropped(client, bucket);
-  const incomplete = await sendChunks(job, objects, isEncrypting ? sealing : null);
+  const incomplete = await sendChunks(job, objects, isEncrypting ? encryptor : null);
   if (incomplete.length > 0 || (isEncrypting && !dryRun)) {
     // No record is written whose chunks the cluster doesn't hold.
     const leftOut = new Set(past.objects);
     for (const object of objects) leftOut.delete(object);
     for (const object of incomplete) leftOut.add(object);
-    const bodyFor = isEncrypting ? sealing.sealed.bind(sealing) : undefined;
+    const bodyFor = isEncrypting ? encryptor.encryptedBody.bind(encryptor) : undefined;
     const final = await compare(job, past, join(dir, "final-lines"), named, { leftOut, bodyFor });
     // Sending chunks can take long, and the operator hasn't agreed to undo removals that happened meanwhile.
     if (named && final.members.count > members.count)
@@ -238,7 +238,7 @@ function adviseEarlierTime({ out, options }: Job, { counts, kept }: Changes, was
 async function sendChunks(
   { restoring, client, options, out }: Job,
   objects: readonly ObjectRecord[],
-  sealing: BodyEncryptor | null,
+  encryptor: BodyEncryptor | null,
 ): Promise<readonly ObjectRecord[]> {
   if (options.dryRun) {
     if (objects.length > 0)
@@ -248,10 +248,10 @@ async function sendChunks(
     return [];
   }
   const ask = requestSenderOf(client);
-  if (!sealing) return restoring.chunks(objects, ask);
+  if (!encryptor) return restoring.chunks(objects, ask);
   const incomplete = [
     ...(await restoring.chunks(objects.map(withoutPlainBodies), ask)),
-    ...(await sealing.send(restoring.env, ask)),
+    ...(await encryptor.send(restoring.env, ask)),
   ];
   const keys = new Set(incomplete.map(({ key }) => key));
   return objects.filter(({ key }) => keys.has(key));

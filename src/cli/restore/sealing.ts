@@ -61,7 +61,7 @@ export class BodyEncryptor {
   }
 
   /** Returns the body that the restored record must refer to instead of `body`. */
-  sealed(object: ObjectRecord, body: Body): Body {
+  encryptedBody(object: ObjectRecord, body: Body): Body {
     const encrypted = isPlainBodyOf(object, body) ? this.#encrypted.get(object)?.get(body.pieces) : body;
     if (encrypted) return encrypted;
     throw new CliError(

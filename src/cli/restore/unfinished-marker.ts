@@ -7,9 +7,9 @@ import { mustBeFresh, readIfThere, writeSecretFile } from "../node/cluster-file.
 // While a restore writes to a data directory, a file there says so. If the restore is interrupted, no node starts on the directory, and the
 // restore can be repeated.
 
-const MARK = "restore-unfinished";
+const MARKER_FILE = "restore-unfinished";
 
-interface Mark {
+interface Marker {
   /** The id of the restoring process. */
   readonly process: number;
   /** What was in the directory before; null: there was no directory. */
@@ -18,7 +18,7 @@ interface Mark {
 
 /** Throws a CliError if a restore into this directory has begun and not ended. */
 export function mustNotBePartlyRestored(dataDir: string): void {
-  if (readIfThere(join(dataDir, MARK)) === null) return;
+  if (readIfThere(join(dataDir, MARKER_FILE)) === null) return;
   throw new CliError(
     EXIT.failed,
     `${dataDir} has only a part of its data, because a restore was interrupted: repeat that \`starling restore\`, or empty the directory`,
@@ -27,35 +27,35 @@ export function mustNotBePartlyRestored(dataDir: string): void {
 
 /** Marks an empty data directory. A directory in which a restore was interrupted is emptied first. */
 export function beginRestore(dataDir: string): void {
-  const mark = markIn(dataDir);
-  if (mark === null) mustBeFresh(dataDir, "to restore, use an empty data directory");
-  else if (mark.process !== process.pid && isProcessAlive(mark.process))
+  const marker = markerIn(dataDir);
+  if (marker === null) mustBeFresh(dataDir, "to restore, use an empty data directory");
+  else if (marker.process !== process.pid && isProcessAlive(marker.process))
     throw new CliError(
       EXIT.failed,
-      `process ${mark.process} is restoring into ${dataDir}: wait for it, or use another directory`,
+      `process ${marker.process} is restoring into ${dataDir}: wait for it, or use another directory`,
     );
-  else empty(dataDir, mark.others ?? []);
-  const others = mark ? mark.others : existsSync(dataDir) ? readdirSync(dataDir) : null;
-  writeSecretFile(join(dataDir, MARK), `${JSON.stringify({ process: process.pid, others } satisfies Mark)}\n`);
+  else empty(dataDir, marker.others ?? []);
+  const others = marker ? marker.others : existsSync(dataDir) ? readdirSync(dataDir) : null;
+  writeSecretFile(join(dataDir, MARKER_FILE), `${JSON.stringify({ process: process.pid, others } satisfies Marker)}\n`);
 }
 
 export function endRestore(dataDir: string): void {
-  rmSync(join(dataDir, MARK));
+  rmSync(join(dataDir, MARKER_FILE));
 }
 
 /** Returns the directory to its state before the restore. */
 export function undoRestore(dataDir: string): void {
-  const { others = [] } = markIn(dataDir) ?? {};
+  const { others = [] } = markerIn(dataDir) ?? {};
   empty(dataDir, others ?? []);
   endRestore(dataDir);
   if (others === null) rmdirSync(dataDir);
 }
 
-function markIn(dataDir: string): Mark | null {
-  const text = readIfThere(join(dataDir, MARK));
+function markerIn(dataDir: string): Marker | null {
+  const text = readIfThere(join(dataDir, MARKER_FILE));
   if (text === null) return null;
   try {
-    const { process: pid, others } = JSON.parse(text) as Partial<Mark>;
+    const { process: pid, others } = JSON.parse(text) as Partial<Marker>;
     return { process: Number(pid), others: others === undefined ? [] : others };
   } catch {
     return { process: 0, others: [] }; // it was being written
@@ -64,5 +64,5 @@ function markIn(dataDir: string): Mark | null {
 
 function empty(dataDir: string, others: readonly string[]): void {
   for (const name of readdirSync(dataDir))
-    if (name !== MARK && !others.includes(name)) rmSync(join(dataDir, name), { recursive: true, force: true });
+    if (name !== MARKER_FILE && !others.includes(name)) rmSync(join(dataDir, name), { recursive: true, force: true });
 }

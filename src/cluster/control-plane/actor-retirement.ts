@@ -36,7 +36,7 @@ export class ActorRetirementProposer {
   }
 
   async tick(): Promise<void> {
-    const { config, env, owners, copy } = this.#options;
+    const { config, env, owners, copy: replica } = this.#options;
     const state = this.#options.state();
     if (state === null || state.featureLevel < 3) return;
     owners.endedRuns.agree(state.endedRuns);
@@ -44,13 +44,13 @@ export class ActorRetirementProposer {
     if (env.clock.monotonicMs() < this.#notBeforeMs) return;
     const me = state.members.get(config.node.id);
     if (me?.state !== "active" && me?.state !== "maintenance") return;
-    const runs = (await copy.actorRetirement.own()) ?? this.#former(state);
+    const runs = (await replica.actorRetirement.own()) ?? this.#former(state);
     if (runs) await this.#propose(runs);
   }
 
   /** Checks one former member at each call: there may be hundreds. */
   #former({ removed, members, endedRuns }: ControlState): RunsToEnd | null {
-    const { env, copy, isLeader } = this.#options;
+    const { env, copy: replica, isLeader } = this.#options;
     if (removed.ids.size === 0 || !isLeader()) return null;
     const dueMs = env.clock.wallMs() - FORMER_MS;
     const hasRoom = endedRuns.size < MAX.endedRuns;
@@ -58,7 +58,7 @@ export class ActorRetirementProposer {
       ({ id, atMs }) => atMs <= dueMs && !members.has(id) && (hasRoom || endedRuns.has(id)),
     );
     const next = former[this.#nextFormer++ % former.length];
-    return next ? copy.actorRetirement.former(next.id) : null;
+    return next ? replica.actorRetirement.former(next.id) : null;
   }
 
   async #propose(runs: RunsToEnd): Promise<void> {

@@ -10,30 +10,30 @@ import type { CommandRequest } from "./api.ts";
 // The life cycle of this node as a member, from joining to decommissioning.
 
 /** Progress of this node's replica. */
-export interface CopyProgress {
+export interface ReplicaProgress {
   /** True once this node has everything that the reachable owners had at the start; false while none was reached. */
   isCaughtUp(): boolean;
   /** True once other nodes hold this node's shares of counters with bounds, or no node accepts them. The first call begins the
    *  handover. Keep calling until the node leaves. */
   hasHandedOn(): boolean;
-  /** Marks what has been written here so far. Clients that don't check readiness keep writing. */
-  written(): CopyMark;
-  /** True once more than half of the other owners, and all reachable ones, have everything that was here at that mark, whoever
-   *  wrote it. */
-  isHandedOver(upTo: CopyMark): boolean;
+  /** The position of what has been written here so far. Clients that don't check readiness keep writing. */
+  written(): ReplicaPosition;
+  /** True once more than half of the other owners, and all reachable ones, have everything that was here at that
+   *  position, whoever wrote it. */
+  isHandedOver(upTo: ReplicaPosition): boolean;
 }
 
 /** A position in the replica's writes. It is opaque to the control plane. */
-export type CopyMark = Parameters<Replica["isHandedOver"]>[0];
+export type ReplicaPosition = Parameters<Replica["isHandedOver"]>[0];
 
 export interface MemberLifecycleOptions {
   readonly self: string;
   readonly env: Env;
-  readonly copy: CopyProgress;
+  readonly copy: ReplicaProgress;
   /** True while this node has a shard's folder, or the placement table assigns it a shard. */
   readonly hasShards: () => boolean;
-  /** The files of this node's objects. Keep calling with the same mark. */
-  readonly chunks?: { isHandedOver(mark: CopyMark): boolean } | undefined;
+  /** The files of this node's objects. Keep calling with the same position. */
+  readonly chunks?: { isHandedOver(position: ReplicaPosition): boolean } | undefined;
   readonly state: () => ControlState | null;
   /** True if the cluster has committed the instance of this node's Raft log, or if the node doesn't wait for that. */
   readonly isSettled: () => boolean;
@@ -61,7 +61,7 @@ const NEEDED_MS_MAX = 15_000;
 export class MemberLifecycle {
   readonly #options: MemberLifecycleOptions;
   #drainingSinceMs: number | null = null;
-  #toHandOver: CopyMark | undefined;
+  #toHandOver: ReplicaPosition | undefined;
   #notBeforeMs = 0;
   #wasMember = false;
   #isGone = false;
@@ -112,8 +112,8 @@ export class MemberLifecycle {
   }
 
   async #activate(): Promise<void> {
-    const { self, copy, isSettled } = this.#options;
-    if (!copy.isCaughtUp()) this.why = "copying the data before it owns any";
+    const { self, copy: replica, isSettled } = this.#options;
+    if (!replica.isCaughtUp()) this.why = "copying the data before it owns any";
     else if (!isSettled()) this.why = "its membership is not committed yet";
     else await this.#propose({ kind: "activate", member: self, by: self, reason: "it has caught up", ifVersion: null });
   }
@@ -121,15 +121,15 @@ export class MemberLifecycle {
   /** Leaves only after the group no longer depends on this node's vote. Otherwise the group might lose its quorum, because no node
    *  calls a former member. */
   async #leave(cluster: string, { role }: Readonly<Member>, drainingMs: number): Promise<void> {
-    const { self, copy } = this.#options;
+    const { self, copy: replica } = this.#options;
     const isDrainNoticed = drainingMs >= DRAIN_MS_MIN;
-    if (isDrainNoticed && !this.#options.hasShards() && copy.hasHandedOn()) this.#toHandOver ??= copy.written();
-    // Writes after the mark are handed over once the node has left and accepts no more.
+    if (isDrainNoticed && !this.#options.hasShards() && replica.hasHandedOn()) this.#toHandOver ??= replica.written();
+    // Writes after that position are handed over once the node has left and accepts no more.
     if (!isDrainNoticed) this.why = "giving load balancers time to notice that it isn't ready";
     else if (this.#options.hasShards())
       this.why = "other nodes have to take its shards: see `starling rebalance status`";
     else if (this.#toHandOver === undefined) this.why = "handing over its shares of counters with bounds";
-    else if (!copy.isHandedOver(this.#toHandOver)) this.why = "handing over the writes that other nodes are missing";
+    else if (!replica.isHandedOver(this.#toHandOver)) this.why = "handing over the writes that other nodes are missing";
     else if (this.#options.chunks?.isHandedOver(this.#toHandOver) === false)
       this.why = "handing over the files of objects";
     else if (role !== "none") this.why = "autopilot has to choose who takes its place in the Raft group";

@@ -7,7 +7,7 @@ import type { Address, Env } from "../../runtime/env/env.ts";
 import type { PeerListener } from "../../runtime/transport/listener.ts";
 import type { RaftSettings } from "../raft-driver/settings.ts";
 import type { PeerTags } from "./gossip-tags.ts";
-import type { CopyProgress } from "./member-lifecycle.ts";
+import type { ReplicaProgress } from "./member-lifecycle.ts";
 
 // The control plane's dependencies, apart from control-plane.ts so that its parts can import them without a cycle.
 
@@ -20,11 +20,11 @@ export interface PlaneOptions {
   readonly owners: ReplicaSet;
   readonly peerListener: PeerListener;
   readonly localState: LocalState;
-  readonly copy: CopyProgress & { readonly actorRetirement: Pick<Replica["actorRetirement"], "own" | "former"> };
+  readonly copy: ReplicaProgress & { readonly actorRetirement: Pick<Replica["actorRetirement"], "own" | "former"> };
   /** True while this node has a shard's folder, or the placement table assigns it a shard. */
   readonly hasShards: () => boolean;
   /** Absent on a node without files of objects. */
-  readonly chunks?: { isHandedOver(mark: unknown): boolean };
+  readonly chunks?: { isHandedOver(position: unknown): boolean };
   /** Addresses at which others reach this node; null while it opens its listeners. */
   readonly addresses: () => Member["addresses"] | null;
   /** The newest peer address of a node that gossip knows. */

@@ -6,8 +6,8 @@ import { replay } from "./quorum-recovery.ts";
 
 // An offline check of whether a data directory is the only replica, before an operator is advised to discard it.
 
-/** Whether other nodes own the data too, judged by the files of a node that can't run. False if in doubt: these files may be the
- *  only copy. */
+/** Whether other nodes own the data too, judged by the files of a node that can't run. False if in doubt: these files
+ *  may be the only replica. */
 export async function hasOtherOwners({ cluster, node }: Config, env: Env): Promise<boolean> {
   try {
     const store = await env.disk.openRaftStore(node.dataDir);

@@ -53,8 +53,8 @@ export class Ownership {
 
   /** Checks whether the replica is complete again. Called each second. */
   tick(state: ControlState | null): void {
-    const { owners, copy } = this.#options;
-    if (!this.#isLost || !(owners.others.length === 0 || copy.isCaughtUp())) return;
+    const { owners, copy: replica } = this.#options;
+    if (!this.#isLost || !(owners.others.length === 0 || replica.isCaughtUp())) return;
     this.#setLost(false);
     this.follow(state);
   }

@@ -225,7 +225,8 @@ export class Upstream {
   }
 }
 
-/** Members have a move's copied records when it switches, and its deletions when it ends. A follower may have neither yet. */
+/** Members have a move's migrated records when it switches, and its deletions when it ends. A follower may have neither
+ *  yet. */
 function hasMoved(before: ControlState, state: ControlState): boolean {
   const lastEnded = ({ endedMoves }: ControlState): number | undefined => endedMoves?.at(-1)?.since;
   return before.sharding?.mapVersion !== state.sharding?.mapVersion || lastEnded(before) !== lastEnded(state);

@@ -27,7 +27,7 @@ export function mergeJson(cells: readonly Cell[]): Merged | null {
     const text = jsonOf(contentOf(cell));
     if (text === null) return null;
     chars += text.length;
-    sides.push({ cell, text, marks: marksOf(cell), above: [], knows: knownTo(cell) });
+    sides.push({ cell, text, writes: fieldWritesOf(cell), above: [], knows: knownTo(cell) });
   }
   if (chars > CHARS_MAX) return null;
   const contested: (readonly string[])[] = [];
@@ -40,30 +40,30 @@ interface Side {
   readonly cell: Cell;
   /** Undefined if the sibling doesn't have the field. */
   readonly text: string | undefined;
-  readonly marks: Marks | undefined;
+  readonly writes: FieldWrites | undefined;
   /** The writes that set the enclosing objects. */
   readonly above: readonly Dot[];
   readonly knows: ReadonlyMap<string, number>;
 }
 
-/** The writes that set a field, and the marks of its nested fields. */
-interface Marks {
+/** The writes that set a field, and those that set its nested fields. */
+interface FieldWrites {
   readonly set: Dot[];
-  readonly inside: Map<string, Marks>;
+  readonly inside: Map<string, FieldWrites>;
 }
 
-function marksOf({ dot, content }: Cell): Marks {
-  const root: Marks = { set: [], inside: new Map() };
+function fieldWritesOf({ dot, content }: Cell): FieldWrites {
+  const root: FieldWrites = { set: [], inside: new Map() };
   const trace = content.kind === "register" ? content.trace : undefined;
   for (const step of [{ dot, paths: trace?.own ?? [[]] }, ...(trace?.before ?? [])])
     for (const path of step.paths) {
-      let marks = root;
+      let writes = root;
       for (const field of path) {
-        const next = marks.inside.get(field) ?? { set: [], inside: new Map() };
-        marks.inside.set(field, next);
-        marks = next;
+        const next = writes.inside.get(field) ?? { set: [], inside: new Map() };
+        writes.inside.set(field, next);
+        writes = next;
       }
-      marks.set.push(step.dot);
+      writes.set.push(step.dot);
     }
   return root;
 }
@@ -116,14 +116,14 @@ function mergeMembers(
 ): string {
   const names = new Set(objects.flatMap((members) => [...members.keys()]));
   const merged: [string, string][] = [];
-  const enclosingWrites = sides.map(({ marks, above }) =>
-    marks && marks.set.length > 0 ? [...above, ...marks.set] : above,
+  const enclosingWrites = sides.map(({ writes, above }) =>
+    writes && writes.set.length > 0 ? [...above, ...writes.set] : above,
   );
   for (const name of names) {
     const inside = sides.map((side, i) => ({
       ...side,
       text: objects[i]?.get(name),
-      marks: side.marks?.inside.get(name),
+      writes: side.writes?.inside.get(name),
       above: enclosingWrites[i] ?? [],
     }));
     const text = mergeAt([...path, name], inside, contested);
@@ -133,11 +133,11 @@ function mergeMembers(
 }
 
 /** Whether the first side's writer had seen all writes that led to the second side's field. */
-function knowsAll({ knows }: Side, { marks, above }: Side): boolean {
+function knowsAll({ knows }: Side, { writes, above }: Side): boolean {
   const isKnown = ({ actor, seq }: Dot): boolean => seq <= (knows.get(actor) ?? 0);
-  return above.every(isKnown) && (!marks || everyMark(marks, isKnown));
+  return above.every(isKnown) && (!writes || everyWrite(writes, isKnown));
 }
 
-function everyMark({ set, inside }: Marks, predicate: (dot: Dot) => boolean): boolean {
-  return set.every(predicate) && [...inside.values()].every((marks) => everyMark(marks, predicate));
+function everyWrite({ set, inside }: FieldWrites, predicate: (dot: Dot) => boolean): boolean {
+  return set.every(predicate) && [...inside.values()].every((writes) => everyWrite(writes, predicate));
 }

@@ -33,7 +33,8 @@ export interface PolicyDefinition {
 export function policyOf(definition: PolicyDefinition, version: number, regions: ReadonlyMap<string, string>): Policy {
   const { show: name, regions: order, settle = false } = definition;
   const ranks = order ? ranksOf(order, regions) : NO_RANKS;
-  // The mark also hashes the content, because a version can be reused: recovery from a lost quorum drops versions that no survivor had.
+  // The fingerprint also hashes the content, because a version can be reused: recovery from a lost quorum drops
+  // versions that no survivor had.
   const content = JSON.stringify([name, [...ranks]]);
   return { name, version, mark: `${version}.${fnv1a(utf8(content)).toString(36)}`, ranks, settles: settle };
 }

@@ -9,7 +9,7 @@ export interface Aead {
    *  @param nonce must never be reused for two plaintexts under one key. If absent, each call generates a fresh nonce */
   seal(key: Uint8Array, plain: Uint8Array, associated: Uint8Array, nonce?: Uint8Array): Uint8Array;
   /** Returns undefined if these bytes were not encrypted with this key and this associated data. */
-  open(key: Uint8Array, sealed: Uint8Array, associated: Uint8Array): Uint8Array | undefined;
+  open(key: Uint8Array, encrypted: Uint8Array, associated: Uint8Array): Uint8Array | undefined;
 }
 
 /** Parses an AES key in base64. Throws InputError unless it has 16, 24 or 32 bytes. */

@@ -30,11 +30,12 @@ export class Mac {
     return message.raw(this.#sha256(message.soFar), MAC_BYTES);
   }
 
-  /** Finishes a message that `begin` started, and checks in constant time whether `sealed` has its MAC at this offset. */
-  verify(message: Writer, sealed: Uint8Array, at: number): boolean {
+  /** Finishes a message that `begin` started, and checks in constant time whether `signed` has its MAC at this
+   *  offset. */
+  verify(message: Writer, signed: Uint8Array, at: number): boolean {
     const expected = message.finishInto(this.#sha256);
-    let difference = sealed.length - at - MAC_BYTES;
-    for (let i = 0; i < MAC_BYTES; i++) difference |= (expected[i] as number) ^ (sealed[at + i] as number);
+    let difference = signed.length - at - MAC_BYTES;
+    for (let i = 0; i < MAC_BYTES; i++) difference |= (expected[i] as number) ^ (signed[at + i] as number);
     return difference === 0;
   }
 }

@@ -6,7 +6,7 @@ import { concatBytes, EMPTY_BYTES, fromUtf8, utf8 } from "./bytes.ts";
 
 export type Encoding = "UTF-8" | "UTF-16LE" | "UTF-16BE";
 
-const UTF8_MARK = [0xef, 0xbb, 0xbf];
+const UTF8_BOM = [0xef, 0xbb, 0xbf];
 
 /** The magic numbers of formats that users mistake for text. */
 const NON_TEXT_FORMATS: readonly (readonly [name: string, start: readonly number[]])[] = [
@@ -86,7 +86,7 @@ export class TextTranscoder {
 }
 
 export function withoutMark(text: Uint8Array): Uint8Array {
-  return startsWith(text, UTF8_MARK) ? text.subarray(UTF8_MARK.length) : text;
+  return startsWith(text, UTF8_BOM) ? text.subarray(UTF8_BOM.length) : text;
 }
 
 /** The text of a whole file, without its byte-order mark. Throws InputError `not-text`, or `not-utf8` with the number of the line. */

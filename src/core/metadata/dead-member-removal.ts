@@ -12,7 +12,7 @@ import { ownersOf, sorted } from "./state.ts";
 // - A member in maintenance stays, because its downtime was announced. A voter is removed only after another member has replaced it.
 
 /** The number of replicas that a removal must leave, if the cluster has that many nodes. */
-const COPIES = 3;
+const REPLICAS = 3;
 
 /** Returns null if automatic removal is off, or if all members are reachable. */
 export function removeLost(situation: Situation): Decision | null {
@@ -58,7 +58,7 @@ function whyNotToRemove(situation: Situation, { id, role }: Readonly<Member>): s
     return `the other holders of home ${nameOfHome(atRisk.home)} may be missing writes that were confirmed at w=quorum`;
   const owners = ownersOf(state);
   const living = owners.filter((owner) => reachable.some((member) => member.id === owner)).length;
-  const wanted = Math.max(Math.min(COPIES, owners.length), state.placement.minOwners ?? 0);
+  const wanted = Math.max(Math.min(REPLICAS, owners.length), state.placement.minOwners ?? 0);
   return living < wanted ? `only ${living} live nodes have the data, and ${wanted} are required` : null;
 }
 

@@ -431,7 +431,7 @@ export function endRuns(state: ControlState, command: CommandOf<"end-runs">, ver
   // A restored cluster also has runs of nodes that were never its members; those are evicted first. A reader that returns with an older
   // token gets more changes than it needs from a node that was evicted here.
   const evictionOrder = [...sorted(next)].sort((a, b) => Number(isKnown(a.node)) - Number(isKnown(b.node)));
-  const former = evictionOrder.find((line) => !members.has(line.node));
+  const former = evictionOrder.find((runs) => !members.has(runs.node));
   if (next.size > MAX.endedRuns && former) next.delete(former.node);
   return { ...state, endedRuns: next };
 }

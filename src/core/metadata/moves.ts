@@ -18,9 +18,9 @@ export const MOVES_BYTES_MAX: number = 2 ** 20;
 export const pinSchema = z.strictObject({ bucket: bucketName, home: generationId });
 export type Pin = z.infer<typeof pinSchema>;
 
-/** `preparing`: the new home gets ready. `copying`: clients still use the old home. `closing`: they read there, and nobody writes.
- *  `clearing`: they use the new home, and the old one deletes its copy. `cancelling`: they use the old home, and the new one deletes its
- *  copy. */
+/** `preparing`: the new home gets ready. `copying`: clients still use the old home. `closing`: they read there, and
+ *  nobody writes. `clearing`: they use the new home, and the old one deletes the bucket's records. `cancelling`: they
+ *  use the old home, and the new one deletes the migrated records. */
 export const PHASES = ["preparing", "copying", "closing", "clearing", "cancelling"] as const;
 export type Phase = (typeof PHASES)[number];
 
@@ -68,7 +68,7 @@ export function lastMoveMsOf(
   return (last ?? (endedMoves.length === ENDED_MOVES_MAX ? endedMoves[0] : undefined))?.endedAtMs ?? 0;
 }
 
-/** The home that has a copy of the bucket which clients must not see; null if there is none. */
+/** The home that has records of the bucket which clients must not see; null if there is none. */
 export function hiddenIn({ phase, from, to }: Move): string | null {
   if (phase === "preparing") return null;
   return phase === "clearing" ? from : to;

@@ -16,8 +16,8 @@ export interface Obstacle {
  *  the only check is whether a cluster remains. `shrink` is a drain that may leave fewer replicas than usual. */
 export type Departure = "drain" | "shrink" | "decommission" | "leave" | "remove";
 
-/** A drain leaves this many copies, or all that the cluster has. */
-export const COPIES_USUAL = 3;
+/** A drain leaves this many replicas, or all that the cluster has. */
+export const REPLICAS_USUAL = 3;
 /** The feature level from which a drain may leave fewer. */
 export const SHRINK_LEVEL = 4;
 
@@ -32,7 +32,7 @@ export function obstaclesTo(
   const obstacles = [
     lastNode(state, id),
     going === "leave" || going === "remove" ? lastVoter(state, id) : null,
-    going === "remove" ? null : tooFewCopies(state, id, going === "shrink" ? 1 : COPIES_USUAL),
+    going === "remove" ? null : tooFewReplicas(state, id, going === "shrink" ? 1 : REPLICAS_USUAL),
     going === "drain" || going === "shrink" || going === "decommission" ? tooFewHolders(state, id) : null,
     going === "leave" ? holdsShards(state, id) : null,
     evidence && quorumLost(evidence.group, id, evidence.nowMs, going === "leave" || going === "remove"),
@@ -53,7 +53,7 @@ function lastVoter(state: ControlState, id: string): Obstacle | null {
   return { slug: "last-voter", message: `${id} is the only voter: promote another member first` };
 }
 
-function tooFewCopies(state: ControlState, id: string, copies: number): Obstacle | null {
+function tooFewReplicas(state: ControlState, id: string, copies: number): Obstacle | null {
   const owners = ownersOf(state);
   if (!owners.includes(id)) return null;
   const wanted = state.placement.minOwners ?? Math.min(copies, owners.length);

@@ -31,7 +31,8 @@ export function bucketsPinnedTo(state: ControlState, generation: string): string
   return pins.map(({ bucket }) => bucket);
 }
 
-/** True for a generation of a running resharding in which no bucket lives. It has only copies, so a restore needs no backup of it. */
+/** True for a generation of a running resharding in which no bucket lives. It has only records of unfinished moves, so
+ *  a restore needs no backup of it. */
 export function isVacant(state: ControlState, generation: string): boolean {
   if (!reshardingOf(state, generation) || state.homes.get(generation)?.buckets.length !== 0) return false;
   return ![...state.pins.values()].some(({ home }) => home === generation);

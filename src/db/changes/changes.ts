@@ -123,7 +123,8 @@ function startOf({ tokens }: LocalShard, { scope, since }: Subscription): Openin
   return { start: "snapshot" };
 }
 
-/** How long a node waits for entries that a line or a short token covers. Without them the reader gets a snapshot. */
+/** How long a node waits for entries that a vector summary or a short token covers. Without them the reader gets a
+ *  snapshot. */
 const ARRIVAL_MS = 1_000;
 
 async function resolveStart({ replica }: LocalShard, { start, beforeSnapshot }: Opening): Promise<FeedStart> {
@@ -135,13 +136,13 @@ async function resolveStart({ replica }: LocalShard, { start, beforeSnapshot }: 
 
 /** The ways to write a token, from the most exact to the shortest. */
 function tokenMakers(
-  { tokens, plane, replica: { lines } }: LocalShard,
+  { tokens, plane, replica: { lines: summaries } }: LocalShard,
   scope: Scope,
   position: FeedCheckpoint,
 ): (() => string | null)[] {
-  if (lines.areInUse)
+  if (summaries.areInUse)
     return LINE_DETAILS.map(
-      (detail) => () => feedTokenWithLine(tokens, scope, position, lines.shorten(position.reached.seen, detail)),
+      (detail) => () => feedTokenWithLine(tokens, scope, position, summaries.shorten(position.reached.seen, detail)),
     );
   const full = (): string | null => feedToken(tokens, scope, position);
   const hasShort = (plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL;

@@ -223,7 +223,8 @@ export class Feed {
     yield* this.#pages();
   }
 
-  /** Names the batches of which the device may have the only copy. Null if nothing is lost, or if the reader is not a device. */
+  /** Names the batches that perhaps only the device still has. Null if nothing is lost, or if the reader is not a
+   *  device. */
   #lostEvent(): string | null {
     if (!this.#missingBatches || !this.#changes.isLost) return null;
     return this.#options.form.event("lost", toJson({ lacks: this.#missingBatches.all() }), null);

@@ -37,7 +37,7 @@ import { EVENTS, LINES } from "./feed-forms.ts";
  *  but each token takes more work. */
 const RECORDS = { limit: 500, maxBytes: 2 ** 20 };
 
-/** How long a holder waits for entries that a line covers. Without them the reader gets a snapshot. */
+/** How long a holder waits for entries that a vector summary covers. Without them the reader gets a snapshot. */
 const ARRIVAL_MS = 1_000;
 
 const KIND = "changes";

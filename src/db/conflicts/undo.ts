@@ -122,8 +122,8 @@ export async function undoSettling(
   { id, isDryRun }: UndoRequest,
 ): Promise<Outcome> {
   const why = context.reason;
-  const mark = UNDOES + id;
-  const reason = checkReason(why === undefined ? mark : `${mark}: ${why}`);
+  const reasonPrefix = UNDOES + id;
+  const reason = checkReason(why === undefined ? reasonPrefix : `${reasonPrefix}: ${why}`);
   await mustBeReadable(local);
   const settled = (await findSettled(local, id)) ?? (await fetchFromOthers(local, id));
   if (!settled || !context.caller.mayRecord("read", settled.key.bucket, settled.key.key)) throw unknownResolution();
@@ -141,7 +141,7 @@ export async function undoSettling(
   const writes = await restoringWrites(local, read, { ...entry, lost }, replaced.map(parseDotKey));
   const view = { ...key, undone: id, values: lost.length, place: replaced.length > 0 ? "instead" : "beside" };
   const guard = ({ cells }: ReadResult["row"]): void => {
-    if ([...cells.values()].some(({ stamp }) => stamp.reason?.startsWith(mark)))
+    if ([...cells.values()].some(({ stamp }) => stamp.reason?.startsWith(reasonPrefix)))
       throw new ProblemError("undone-already", "the values have already been restored: see the record's conflict");
   };
   const judge = judgeOf(local, context.caller, key, "resolve");

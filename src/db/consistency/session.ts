@@ -174,8 +174,8 @@ function notJoined(level: string, missing: readonly string[], timeoutMs: number)
   );
 }
 
-/** The session as a header. If it is too long, a line replaces the runs of this replica, with as much detail as fits. Null if even that is
- *  too long. */
+/** The session as a header. If it is too long, a vector summary replaces the runs of this replica, with as much detail
+ *  as fits. Null if even that is too long. */
 export function sessionText(local: LocalShard, seen: readonly PartitionSeen[]): string | null {
   const { replica } = local;
   let text = listedText(local, seen);
@@ -193,9 +193,9 @@ function listedText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[
   return token ?? ((plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL ? tokens.abbreviatedSession(seen) : null);
 }
 
-/** What one shard adds to a session that may span all shards of its home, numbered as in tokens. It omits the writes that all holders
- *  have. The node that makes the token can wait for the other writes to spread, but not while a holder is away. Then a line replaces
- *  them, unless they fit this shard's part of the token. */
+/** What one shard adds to a session that may span all shards of its home, numbered as in tokens. It omits the writes
+ *  that all holders have. The node that makes the token can wait for the other writes to spread, but not while a holder
+ *  is away. Then a vector summary replaces them, unless they fit this shard's part of the token. */
 export function sessionPart({ replica, shard, plane }: LocalShard, seen: readonly PartitionSeen[]): PartitionSeen[] {
   const left = replica.notEverywhere(joinSeen(seen));
   const entries = left.reduce((sum, { vector }) => sum + vector.size, 0);

@@ -38,7 +38,7 @@ export function followSessionInShard(local: LocalShard, context: Context): Promi
 function waitInOrder(local: LocalShard, context: Context, wanted: readonly PartitionSeen[]): Promise<unknown> | null {
   if (context.needsSession) return mustHaveSeen(local, wanted, context.timeoutMs);
   const connectivity = local.replica.connectivity();
-  // Lines are checked all the same, because only a line that is met here can be replaced in the response.
+  // Vector summaries are checked all the same, because only a summary that is met here can be replaced in the response.
   if (connectivity === "partial" && !isRouted(local))
     return wanted.some(isLine) ? local.replica.waitFor(wanted, 0) : null;
   return local.replica.waitFor(wanted, connectivity === "catching-up" ? WRITE_ORDER_AT_START_MS : WRITE_ORDER_MS);

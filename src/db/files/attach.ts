@@ -23,7 +23,7 @@ import {
   PART_BYTES,
 } from "../values/file-values.ts";
 import type { Content } from "../values/values.ts";
-import { mayNameFile, type Origin, referenceIn, refusingCopies, setsFileField } from "./references.ts";
+import { mayNameFile, type Origin, referenceIn, refusingFileIds, setsFileField } from "./references.ts";
 import { chunksOfFiles, FILES_LEVEL, hashOfPart, type Part, Staging, tryToHold } from "./staging.ts";
 
 /** An error lists at most this many missing parts. */
@@ -65,14 +65,15 @@ export class Attaching {
     const fields = this.#hasLevel ? this.#request.ops.filter(setsFileField) : [];
     const request =
       fields.length > 0
-        ? { ...this.#request, judge: refusingCopies(this.#request.judge, fields, origin) }
+        ? { ...this.#request, judge: refusingFileIds(this.#request.judge, fields, origin) }
         : this.#request;
     try {
       const { row } = await this.#local.replica.read(request);
       const ops: (Op | BackOp)[] = [];
       for (const op of request.ops) ops.push(mayNameFile(op) ? await this.#resolve(op, row) : op);
-      // Another node that receives the same request may encrypt the same bytes with another key. Its manifest must still count as a copy
-      // of this one: otherwise the request's increments would be applied twice, and a removal would leave the other node's values.
+      // Another node that receives the same request may encrypt the same bytes with another key. Its manifest must
+      // still count as a duplicate of this one: otherwise the request's increments would be applied twice, and a
+      // removal would leave the other node's values.
       return this.#hasFiles ? { ...request, ops } : request;
     } catch (refusal) {
       if (!(refusal instanceof InputError)) throw refusal;

@@ -11,8 +11,9 @@ import { Attaching } from "./attach.ts";
 import { mayNameFile, type Origin, setsFileField } from "./references.ts";
 import { chunksOfFiles } from "./staging.ts";
 
-// Writes clients' values to their replica, and first attaches the files that they name. A write without files passes straight through.
-// Idempotency marks are computed earlier, from what the client sent, so they don't depend on an upload that is gone at the time of a retry.
+// Writes clients' values to their replica, and first attaches the files that they name. A write without files passes
+// straight through. Idempotency keys are computed earlier, from what the client sent, so they don't depend on an upload
+// that is gone at the time of a retry.
 
 const namesFile = ({ ops }: WriteRequest): boolean => ops.some(mayNameFile) || ops.some(setsFileField);
 

@@ -38,7 +38,7 @@ export type Origin = "client" | "import";
 
 /** Extends a write's validator to refuse a file id in a field `$file`, because a later or concurrent write could add the other members
  *  of a reference. A map that already has the id stays writable. An import is refused only for a complete reference. */
-export function refusingCopies(judge: Judge | undefined, fields: readonly Op[], origin: Origin): Judge {
+export function refusingFileIds(judge: Judge | undefined, fields: readonly Op[], origin: Origin): Judge {
   const check: Judge["check"] = (request, effect) => {
     judge?.check(request, effect);
     for (const { path } of fields) {

@@ -162,7 +162,7 @@ export class BucketMirror {
     throw new Unavailable("stopping", "this node is stopping: ask another one");
   }
 
-  /** Changes the source at the switch of a move, before the old home deletes its copy. */
+  /** Changes the source at the switch of a move, before the old home deletes the bucket's records. */
   #follow(): void {
     const [router, home, mirrored] = [this.#router, this.#home, { bucket: this.#bucket, prefix: this.#prefix }];
     const sourceId = !this.isServed ? "" : home ? `${home.first}+${home.shards}` : EVERYWHERE.name;

@@ -35,7 +35,7 @@ const KIND = "bucket-counts";
 const countsSchema = z.array(z.tuple([z.string(), z.int().min(0)]));
 type Counts = z.infer<typeof countsSchema>;
 const numbersSchema = z.array(z.int());
-/** Null for a shard that the node doesn't hold, or whose copy is not ready. */
+/** Null for a shard that the node doesn't hold, or whose replica is not ready. */
 const responseSchema = z.array(countsSchema.nullable());
 
 /** Serves other nodes' requests for the counts of this node's shards, either of many shards at once or of one. */

@@ -231,7 +231,7 @@ export class ShardImport implements Importer {
       const writer = { actor: replica.actor(), featureLevel: replica.owners.featureLevel };
       const writes = batch.map((pending) => {
         const judge = judgeOf(this.#local, this.#caller, pending.record);
-        return this.#withIdempotencyMarks(pending, writesOf(pending.record, config.limits, writer, this.#by, judge));
+        return this.#withIdempotencyKeys(pending, writesOf(pending.record, config.limits, writer, this.#by, judge));
       });
       const writeAll: ReplicaApi["writeAll"] = (requests, isAtomic) =>
         writeAllWithFiles(this.#local, this.#context, requests, isAtomic, "import");
@@ -271,11 +271,16 @@ export class ShardImport implements Importer {
     return true;
   }
 
-  #withIdempotencyMarks({ line }: PendingLine, writes: readonly WriteRequest[]): readonly WriteRequest[] {
+  #withIdempotencyKeys({ line }: PendingLine, writes: readonly WriteRequest[]): readonly WriteRequest[] {
     if (this.#context.idempotencyKey === undefined) return writes;
     return writes.map((write, i) => {
-      const mark = this.#local.idempotency.markOf(this.#context, write.author, write, line * WRITES_OF_LINE + i);
-      return mark ? { ...write, mark } : write;
+      const idempotencyKey = this.#local.idempotency.markOf(
+        this.#context,
+        write.author,
+        write,
+        line * WRITES_OF_LINE + i,
+      );
+      return idempotencyKey ? { ...write, mark: idempotencyKey } : write;
     });
   }
 

@@ -223,9 +223,9 @@ async function writeEach(
 ): Promise<ItemOutcome[]> {
   // If the request has an Idempotency-Key, each item is applied once.
   const requests = parsed.map((request, at) => {
-    const mark =
+    const idempotencyKey =
       isRequest(request) && local.idempotency.markOf(context, context.caller.name, request, numbers?.[at] ?? at);
-    return mark ? { ...request, mark } : request;
+    return idempotencyKey ? { ...request, mark: idempotencyKey } : request;
   });
   const written = (await writeAllWithFiles(local, context, requests.filter(isRequest))).values();
   return requests.map((request) => (isRequest(request) ? present(written.next().value, "each has a result") : request));
@@ -240,8 +240,8 @@ async function writeTogether(
   needsLevel(local.plane.state, 2, "atomic batches");
   for (const [at, request] of parsed.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = parsed.filter(isRequest);
-  const marked = withMarks(requests, local.idempotency.marksOf(context, context.caller.name, requests));
-  const results = await writeAllWithFiles(local, context, marked, true);
+  const keyed = withMarks(requests, local.idempotency.marksOf(context, context.caller.name, requests));
+  const results = await writeAllWithFiles(local, context, keyed, true);
   const [first] = results;
   if (first instanceof RefusedItem)
     throw refusedWhole(items, parsed.indexOf(present(requests[first.at], "it was one of these")), first.refusal);

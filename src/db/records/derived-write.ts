@@ -31,12 +31,13 @@ export async function writeDerived<A>(
   const author = context.caller.name;
   owners.mustServe(bucket);
   // Nodes below feature level 3 would revert one of two duplicates, and with it what others wrote into that duplicate.
-  const mark = owners.mayNoteCopies
+  const idempotencyKey = owners.mayNoteCopies
     ? local.idempotency.markOf(context, author, { bucket, key, ops: request })
     : undefined;
-  return local.idempotency.once(mark, kind, async () => {
-    const earlier = mark && (await countedBefore(local, { bucket, key, seen: "blind", author, mark }));
-    const result = earlier ?? (await write(mark ? { mark, hasOwnValues: true } : {}));
+  return local.idempotency.once(idempotencyKey, kind, async () => {
+    const earlier =
+      idempotencyKey && (await countedBefore(local, { bucket, key, seen: "blind", author, mark: idempotencyKey }));
+    const result = earlier ?? (await write(idempotencyKey ? { mark: idempotencyKey, hasOwnValues: true } : {}));
     return outcomeOf(result, respond(result));
   });
 }

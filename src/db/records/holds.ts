@@ -90,24 +90,24 @@ async function take(
   const { life: lifetime } = options;
   if (!lifetime || lifetime === "kept" || !("ttlMs" in lifetime))
     throw new InputError("bad-ttl", "a hold must expire: give it a TTL, as in ?ttl=10m");
-  const marks = local.idempotency.marksOf(context, options.author, [
+  const idempotencyKeys = local.idempotency.marksOf(context, options.author, [
     { ...place, ops: action, life: lifetime },
     { ...counter, ops: action, life: lifetime },
   ]);
-  const id = toHex(marks?.[0]?.id ?? local.env.secretBytes(16));
-  return local.idempotency.once(marks?.[0], ACKS, async () => {
+  const id = toHex(idempotencyKeys?.[0]?.id ?? local.env.secretBytes(16));
+  return local.idempotency.once(idempotencyKeys?.[0], ACKS, async () => {
     const heldFrom = firstShare((await local.replica.read(counter)).row, path);
     const writes = taking(
       place,
       { id, counter, by, heldFrom },
       { ...attributionOf(options), ttlMs: lifetime.ttlMs, guard: mustBeFree },
     );
-    const marked = writes.map((write, i) => ({
+    const keyed = writes.map((write, i) => ({
       ...write,
       ...judgedBy(judgeOf(local, context.caller, write)),
-      ...(marks?.[i] && { mark: marks[i] }),
+      ...(idempotencyKeys?.[i] && { mark: idempotencyKeys[i] }),
     }));
-    const [record, taken] = await writeAtomically(local, marked);
+    const [record, taken] = await writeAtomically(local, keyed);
     // The hold ended before its request was retried.
     if (record.isRepeated && record.row.cells.size === 0) throw hasEnded();
     return outcomeOf(record, ackFor(local, place, options, taken ? [record, taken] : [record]));
@@ -134,12 +134,12 @@ const PARTS = { kept: 2, "given back": 3 };
 
 async function end(local: LocalShard, context: Context, place: RowKey, { how, options }: End): Promise<Outcome<Ack>> {
   // The key may have a newer hold when the request is retried.
-  const mark = local.idempotency.markOf(context, options.author, { ...place, ops: how }, PARTS[how]);
-  const named = mark && { mark, hasOwnValues: true };
+  const idempotencyKey = local.idempotency.markOf(context, options.author, { ...place, ops: how }, PARTS[how]);
+  const named = idempotencyKey && { mark: idempotencyKey, hasOwnValues: true };
   const idle = { ...place, ...attributionOf(options), ...named, ops: [], seen: { dots: [] } };
   for (let attempt = 0; attempt < TRIES; attempt++) {
     const read = await (how === "kept" ? local.replica.read(place) : readAfterArrival(local, place));
-    const earlier = mark && (await countedBefore(local, idle));
+    const earlier = idempotencyKey && (await countedBefore(local, idle));
     if (earlier) return ended(local, place, options, [earlier]);
     const live = holdsIn(read.row).filter(({ isOver }) => !isOver);
     if (live.length === 0 && !isReadable(local)) {
@@ -150,7 +150,7 @@ async function end(local: LocalShard, context: Context, place: RowKey, { how, op
     if (live.length === 0) {
       mustHaveEnded(read, how);
       const unwritten = { ...read, vector: read.sessionVector, dots: [], isRepeated: true, stamp: null };
-      return ended(local, place, options, [mark ? await local.replica.write(idle) : unwritten]);
+      return ended(local, place, options, [idempotencyKey ? await local.replica.write(idle) : unwritten]);
     }
     if (how === "given back") await mustHaveCounter(local, live);
     const guard = ({ cells }: Row): void => {

@@ -34,8 +34,8 @@ export const spreadSchema = z.object({
  *  is that of the shard with the fewest replicas there. */
 export function joinSpreads(spreads: readonly DurabilityStatus[]): DurabilityStatus {
   const durable = new Map<string, number>();
-  for (const [region, copies] of spreads.flatMap((spread) => Object.entries(spread.durable)))
-    durable.set(region, Math.min(copies, durable.get(region) ?? copies));
+  for (const [region, replicas] of spreads.flatMap((spread) => Object.entries(spread.durable)))
+    durable.set(region, Math.min(replicas, durable.get(region) ?? replicas));
   const missing = new Set(spreads.flatMap((spread) => spread.missing));
   const have = new Set(spreads.flatMap((spread) => spread.have).filter((node) => !missing.has(node)));
   return { durable: Object.fromEntries(durable), have: [...have].sort(), missing: [...missing].sort() };

@@ -92,16 +92,21 @@ export async function withClaimMet(
   return { ...terms, seen };
 }
 
-export function requestOf(key: RowKey, ops: readonly Op[], terms: WriteTerms, mark?: RequestMark): WriteRequest {
+export function requestOf(
+  key: RowKey,
+  ops: readonly Op[],
+  terms: WriteTerms,
+  idempotencyKey?: RequestMark,
+): WriteRequest {
   const { author, requestId, seen, reason, guard, judge, life, retry } = terms;
   const { bucket, key: name } = key;
   // Most requests are literals: an object that a spread has made slows down each function that reads it.
-  const plain = mark
-    ? { bucket, key: name, ops, seen, author, requestId, mark }
+  const plain = idempotencyKey
+    ? { bucket, key: name, ops, seen, author, requestId, mark: idempotencyKey }
     : { bucket, key: name, ops, seen, author, requestId };
   const isPlain = reason === undefined && !guard && life === undefined && !retry;
   if (isPlain && !judge) return plain;
-  if (isPlain && judge && !mark) return { bucket, key: name, ops, seen, author, requestId, judge };
+  if (isPlain && judge && !idempotencyKey) return { bucket, key: name, ops, seen, author, requestId, judge };
   return {
     ...plain,
     ...(judge && { judge }),
@@ -137,10 +142,10 @@ export function guardOf(
   if (ifMatch === null && ifNoneMatch === null) return undefined;
   const wanted = ifMatch === null ? null : parseTags(ifMatch);
   const unwanted = ifNoneMatch === null ? null : parseTags(ifNoneMatch);
-  const marking = { sha256: local.env.sha256, salt: local.config.cluster.salt, keyHash: local.replica.hashOf(key) };
+  const tagging = { sha256: local.env.sha256, salt: local.config.cluster.salt, keyHash: local.replica.hashOf(key) };
   return (row, alike = []) => {
     const tagOf = (candidate: Row): string | null =>
-      tagOfRow(marking, candidate, local.policies.of(key.bucket, key.key));
+      tagOfRow(tagging, candidate, local.policies.of(key.bucket, key.key));
     const tag = tagOf(row);
     let others: (string | null)[] | undefined;
     const isIn = (tags: TagList, comparison: "strong" | "weak"): boolean => {

@@ -66,8 +66,8 @@ async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
   local.replica.owners.mustServe(write.bucket);
   const effective = withoutUndone(ops, terms.seen);
   const request = requestOf(write, effective, terms);
-  const mark = local.idempotency.markOf(context, terms.author, request);
-  if (!mark) {
+  const idempotencyKey = local.idempotency.markOf(context, terms.author, request);
+  if (!idempotencyKey) {
     // The fast path, which most writes take: each extra promise adds about 1 % to the cost of a write.
     if (context.span) return commitTraced(writing, request, context.span);
     const result = await writeWithFiles(local, context, request);
@@ -75,8 +75,8 @@ async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
     if (isDurableAtOnce(local, terms.awaited, result)) return render(ack);
     return acknowledge(local, terms.awaited, outcomeOf(result, ack), render);
   }
-  const outcome = await local.idempotency.once(mark, ACKS, async () => {
-    const result = await writeWithFiles(local, context, requestOf(write, effective, terms, mark));
+  const outcome = await local.idempotency.once(idempotencyKey, ACKS, async () => {
+    const result = await writeWithFiles(local, context, requestOf(write, effective, terms, idempotencyKey));
     return outcomeOf(result, ackFor(writing, result));
   });
   return acknowledge(local, terms.awaited, outcome, render);
@@ -141,7 +141,7 @@ async function patchOnce(
   patch: unknown,
   terms: WriteTerms & Pick<WriteRequest, "mark" | "hasOwnValues">,
 ): Promise<WriteResult> {
-  const { mark, hasOwnValues } = terms;
+  const { mark: idempotencyKey, hasOwnValues } = terms;
   for (let attempt = 0; attempt < PATCH_TRIES; attempt++) {
     const { row } = await local.replica.read(key);
     const { ops, unseen } = mergePatchOps(row, patch, local.policies.of(key.bucket, key.key));
@@ -162,7 +162,7 @@ async function patchOnce(
       return await writeWithFiles(
         local,
         context,
-        mark ? { ...request, mark, ...(hasOwnValues && { hasOwnValues }) } : request,
+        idempotencyKey ? { ...request, mark: idempotencyKey, ...(hasOwnValues && { hasOwnValues }) } : request,
       );
     } catch (error) {
       if (!(error instanceof RowChanged)) throw error; // only a row that changed meanwhile is worth another try

@@ -167,7 +167,7 @@ export class LongSessions {
           .map(([actor]) => randomOfActor(actor)),
       );
       const entries = vector.entries().filter(([actor]) => !randoms.has(randomOfActor(actor)));
-      // Two lines with one number have nothing in common.
+      // Two vector summaries with one number have nothing in common.
       const before = isLineOfAnyShard({ partition, vector }) ? undefined : this.#settled.get(partition);
       const settled = before ?? new VersionVector();
       settled.join(new VersionVector(entries));
@@ -185,8 +185,8 @@ async function unsettledAt(
   const base = shard.number * SHARD_PARTITIONS;
   const seen = replica.notEverywhere(renumbered(requested, base));
   const isStuck = replica.readiness.peers().some(({ isUp }) => !isUp);
-  const [lines, vectors] = [seen.filter(isLine), seen.filter((part) => !isLine(part))];
-  if (lines.length > 0 && !isStuck) await replica.waitFor(lines, 0);
+  const [summaries, vectors] = [seen.filter(isLine), seen.filter((part) => !isLine(part))];
+  if (summaries.length > 0 && !isStuck) await replica.waitFor(summaries, 0);
   if (vectors.length > 0 && !isStuck)
     await (waits ? replica.durability.reach(vectors, ALL, HOLDER_MS) : replica.durability.refresh(vectors, HOLDER_MS));
   return { left: renumbered(replica.notEverywhere(seen), base), isStuck };

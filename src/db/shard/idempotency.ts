@@ -45,56 +45,57 @@ interface CachedResponse {
  *  (replica/idempotency/deduplication.ts). */
 export class Idempotency {
   readonly #sha256: Sha256;
-  readonly #mayMark: () => void;
+  readonly #mustSupportKeys: () => void;
   readonly #running = new Set<string>();
   #responses = new LruMap<string, CachedResponse>(RESPONSE_CACHE_BYTES);
   #shard = 0;
 
-  /** @param mayMark throws an InputError while the cluster doesn't support idempotency keys yet */
-  constructor(sha256: Sha256, mayMark: () => void) {
+  /** @param mustSupportKeys throws an InputError while the cluster doesn't support idempotency keys yet */
+  constructor(sha256: Sha256, mustSupportKeys: () => void) {
     this.#sha256 = sha256;
-    this.#mayMark = mayMark;
+    this.#mustSupportKeys = mustSupportKeys;
   }
 
   /** An instance for a shard, sharing the cache. Only the replica that gave a response replays it, because it names that replica's dots. */
   of(shard: number): Idempotency {
-    const ofShard = new Idempotency(this.#sha256, this.#mayMark);
+    const ofShard = new Idempotency(this.#sha256, this.#mustSupportKeys);
     ofShard.#responses = this.#responses;
     ofShard.#shard = shard;
     return ofShard;
   }
 
-  /** The mark of one write of a request; undefined if the request has no idempotency key. `part` is the write's number in the request.
-   *  Throws `bad-idempotency-key`. */
+  /** The idempotency key of one write of a request; undefined if the request has no `Idempotency-Key`. `part` is the
+   *  write's number in the request. Throws `bad-idempotency-key`. */
   markOf(context: Context, author: string, write: Write, part = 0): RequestMark | undefined {
     const name = this.#nameOf(context);
-    return name === null ? undefined : this.#mark(author, name, part, this.#bodyOf(asked(write)));
+    return name === null ? undefined : this.#keyFor(author, name, part, this.#bodyOf(asked(write)));
   }
 
-  /** The marks of writes that are applied atomically. Each write has its own id, but all share one hash, which covers all the writes. */
+  /** The idempotency keys of writes that are applied atomically. Each write has its own id, but all share one hash,
+   *  which covers all the writes. */
   marksOf(context: Context, author: string, writes: readonly Write[]): readonly RequestMark[] | null {
     const name = this.#nameOf(context);
     if (name === null) return null;
     const body = this.#bodyOf([author, name, writes.map(asked)]);
-    return writes.map((_, part) => this.#mark(author, name, part, body));
+    return writes.map((_, part) => this.#keyFor(author, name, part, body));
   }
 
-  /** The mark of one record's part of a device's edit. The edit's id alone identifies it, because an upgrade of the application may rewrite
-   *  its operations. */
-  markOfEdit(author: string, id: number, { bucket, key }: Pick<Write, "bucket" | "key">): RequestMark {
+  /** The idempotency key of one record's part of a device's edit. The edit's id alone identifies it, because an upgrade
+   *  of the application may rewrite its operations. */
+  keyOfEdit(author: string, id: number, { bucket, key }: Pick<Write, "bucket" | "key">): RequestMark {
     // No Idempotency-Key can have a line break.
-    return this.#mark(author, `edit\n${bucket}/${key}`, id, new Uint8Array(REQUEST_BODY_BYTES));
+    return this.#keyFor(author, `edit\n${bucket}/${key}`, id, new Uint8Array(REQUEST_BODY_BYTES));
   }
 
   #nameOf({ idempotencyKey: name }: Context): string | null {
     if (name === undefined) return null;
-    this.#mayMark();
+    this.#mustSupportKeys();
     if (name === "" || name.length > NAME_CHARS_MAX)
       throw new InputError("bad-idempotency-key", `an Idempotency-Key has 1 to ${NAME_CHARS_MAX} characters`);
     return name;
   }
 
-  #mark(author: string, name: string, part: number, body: Uint8Array): RequestMark {
+  #keyFor(author: string, name: string, part: number, body: Uint8Array): RequestMark {
     const hash = new Writer().text(author).text(name).uint(part).finishInto(this.#sha256);
     return { id: hash.slice(0, REQUEST_ID_BYTES), body };
   }
@@ -103,16 +104,17 @@ export class Idempotency {
     return fingerprintOf(this.#sha256, request).slice(0, REQUEST_BODY_BYTES);
   }
 
-  /** Runs a request that has a mark. A retry gets the first response again, or 409 while the first request is still running. */
+  /** Runs a request that has an idempotency key. A retry gets the first response again, or 409 while the first request
+   *  is still running. */
   async once<A>(
-    mark: RequestMark | undefined,
+    idempotencyKey: RequestMark | undefined,
     kind: ResultKind<A>,
     run: () => Promise<Outcome<A>>,
   ): Promise<Outcome<A>> {
-    if (!mark) return run();
-    const id = `${this.#shard} ${toHex(mark.id)}`;
+    if (!idempotencyKey) return run();
+    const id = `${this.#shard} ${toHex(idempotencyKey.id)}`;
     const cached = this.#responses.get(id);
-    if (cached && (cached.body !== toHex(mark.body) || cached.kind !== kind)) throw otherBody();
+    if (cached && (cached.body !== toHex(idempotencyKey.body) || cached.kind !== kind)) throw otherBody();
     if (cached) return repeated(cached.outcome as Outcome<A>);
     if (this.#running.has(id))
       throw new ProblemError(
@@ -126,7 +128,7 @@ export class Idempotency {
     try {
       const outcome = await run();
       if (outcome.isRepeated) return repeated(outcome);
-      this.#responses.set(id, { body: toHex(mark.body), kind, outcome }, 512 + kind.bytesOf(outcome.answer));
+      this.#responses.set(id, { body: toHex(idempotencyKey.body), kind, outcome }, 512 + kind.bytesOf(outcome.answer));
       return outcome;
     } finally {
       this.#running.delete(id);
@@ -134,18 +136,19 @@ export class Idempotency {
   }
 }
 
-/** Gives the writes of an atomic batch their marks. A mark's id includes the write's position, so a batch with the same idempotency key in
- *  another order would be applied again. Each record therefore also checks whether it was the first record of such a batch. */
+/** Gives the writes of an atomic batch their idempotency keys. A key's id includes the write's position, so a batch
+ *  with the same `Idempotency-Key` in another order would be applied again. Each record therefore also checks whether
+ *  it was the first record of such a batch. */
 export function withMarks(
   requests: readonly WriteRequest[],
-  marks: readonly RequestMark[] | null,
+  idempotencyKeys: readonly RequestMark[] | null,
 ): readonly WriteRequest[] {
   const [first] = requests;
-  if (!marks || !first) return requests;
-  const firstMarkId = present(marks[0], "each write has a mark").id;
+  if (!idempotencyKeys || !first) return requests;
+  const firstMarkId = present(idempotencyKeys[0], "each write has a mark").id;
   return requests.map((request, at) => ({
     ...request,
-    mark: present(marks[at], "each write has a mark"),
+    mark: present(idempotencyKeys[at], "each write has a mark"),
     ...((request.key !== first.key || request.bucket !== first.bucket) && { firstMarkId }),
   }));
 }

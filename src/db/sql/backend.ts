@@ -34,15 +34,15 @@ export interface Copied {
 export interface TableSink {
   /** Null if the table is new and empty. */
   readonly mark: Watermark | null;
-  /** Keys whose rows another replica has written since the mark. This replica may never get those changes. */
+  /** Keys whose rows another replica has written since the watermark. This replica may never get those changes. */
   readonly doubted?: readonly string[];
   /** Replaces the rows after a key (null: from the first one on) by the next records, read directly from the node's data file, so
    *  that the node has no work. Null if that isn't possible: then use `fill`. */
   copy(after: string | null): Promise<Copied | null>;
   /** Replaces the rows after one key and up to another (null: to the end). */
   fill(after: string | null, upTo: string | null, rows: readonly TableRow[]): Promise<void>;
-  /** Writes and deletes rows in one transaction, together with the mark, if any. */
-  write(rows: readonly TableRow[], gone: readonly string[], mark: Watermark | null): Promise<void>;
+  /** Writes and deletes rows in one transaction, together with the watermark, if any. */
+  write(rows: readonly TableRow[], gone: readonly string[], watermark: Watermark | null): Promise<void>;
   /** Says that the next write is only a part of one change. */
   tear?(): void;
   /** Ends a copy that is being made; `copy` then returns null. */

@@ -18,8 +18,9 @@ const PAGE = { limit: 500, maxBytes: 2 ** 20 };
 const BATCH_WINDOW_MS = 20;
 /** How long to pause after each page while others write, as a multiple of the time that the page took. */
 const PAUSE_FACTOR = 5;
-/** How often the table's mark is written. After a start, changes since the last mark are read from the log again. */
-const MARK_MS = 5_000;
+/** How often the table's watermark is written. After a start, changes since the last watermark are read from the log
+ *  again. */
+const WATERMARK_MS = 5_000;
 const RETRY_MS = 1_000;
 const MOVED_POLL_MS = 100;
 /** While nodes compare clocks, the time by which records expire may go back by less than this. */
@@ -39,9 +40,9 @@ export class Materializer implements TableMaterializer {
   /** Records whose rows are out of date: they wait to be read, or are damaged until repair heals them. */
   readonly #stale = new Map<string, RowKey>();
   #seen: readonly PartitionSeen[] = [];
-  #markedMs = Number.NEGATIVE_INFINITY;
-  /** The last mark in the file. Null while the file is missing records. */
-  #marked: Watermark | null = null;
+  #watermarkMs = Number.NEGATIVE_INFINITY;
+  /** The last watermark in the file. Null while the file is missing records. */
+  #lastWatermark: Watermark | null = null;
   /** The latest time by which a record was left out because it had expired. */
   #expiredUpToMs = 0;
   /** Commits in any bucket since the last page. */
@@ -150,16 +151,16 @@ export class Materializer implements TableMaterializer {
     }
     if (this.#file) return this.#file;
     this.#file = await this.#parts.files.open(this.table);
-    const { mark } = this.#file;
-    const short = mark && seenOf(mark);
+    const { mark: watermark } = this.#file;
+    const short = watermark && seenOf(watermark);
     const seen = short && (await this.#parts.replica.lines.expand(short, 0));
-    if (!mark || !seen || !this.#hasAllOf(seen)) return this.#file;
+    if (!watermark || !seen || !this.#hasAllOf(seen)) return this.#file;
     this.#changes = this.#parts.replica.changes((key) => this.#wants(key), seen);
-    this.#policies = mark.policies;
-    this.#expiredUpToMs = mark.endedMs ?? 0;
+    this.#policies = watermark.policies;
+    this.#expiredUpToMs = watermark.endedMs ?? 0;
     this.#areExpiriesUnknown = true;
     for (const key of this.#file.doubted ?? []) this.#stale.set(key, { bucket: this.table.declaration.bucket, key });
-    this.#marked = mark;
+    this.#lastWatermark = watermark;
     this.#isFilled = true;
     return this.#file;
   }
@@ -174,7 +175,7 @@ export class Materializer implements TableMaterializer {
     const file = this.#file;
     this.#file = null;
     const isComplete = this.isReady && !this.#isDamaged && this.#stale.size === 0;
-    if (isComplete) await file?.write([], [], this.#mark()).catch(() => {}); // the log still has these changes
+    if (isComplete) await file?.write([], [], this.#watermark()).catch(() => {}); // the log still has these changes
     await file?.close().catch(() => {}); // closing writes nothing that is needed
   }
 
@@ -219,11 +220,11 @@ export class Materializer implements TableMaterializer {
     const { bucket } = this.table.declaration;
     this.isReady = false;
     this.#isFilled = false;
-    this.#marked = null;
+    this.#lastWatermark = null;
     this.#seen = this.#changes.restart();
     this.#policies = this.#policiesNow;
     this.#stale.clear();
-    // Otherwise, if the node stopped meanwhile, it could take these rows for those of the earlier mark.
+    // Otherwise, if the node stopped meanwhile, it could take these rows for those of the earlier watermark.
     await file.write([], [], UNFILLED);
     this.done = 0;
     this.total = (await replica.buckets()).find((count) => count.bucket === bucket)?.rows ?? 0;
@@ -246,7 +247,7 @@ export class Materializer implements TableMaterializer {
     }
     this.#isFilled = true;
     this.#areExpiriesUnknown = false;
-    this.#markedMs = Number.NEGATIVE_INFINITY;
+    this.#watermarkMs = Number.NEGATIVE_INFINITY;
   }
 
   /** Reads records through the node in small steps, for tables that can't be copied. */
@@ -285,14 +286,14 @@ export class Materializer implements TableMaterializer {
     }
     if (this.#stopped) return;
     this.#policies = policies;
-    this.#markedMs = Number.NEGATIVE_INFINITY;
+    this.#watermarkMs = Number.NEGATIVE_INFINITY;
   }
 
   async #applyChanges(file: TableSink): Promise<void> {
     await this.#catchUp(file);
     if (this.#stopped || !this.#changes.reachesBack()) return;
-    const mark = this.#stale.size === 0 ? this.#markIfDue() : null;
-    if (mark) await file.write([], [], mark);
+    const watermark = this.#stale.size === 0 ? this.#watermarkIfDue() : null;
+    if (watermark) await file.write([], [], watermark);
     if (!this.isReady) {
       this.isReady = true;
       this.#parts.onChange(this);
@@ -357,7 +358,7 @@ export class Materializer implements TableMaterializer {
       await this.#pause(MOVED_POLL_MS);
     }
     if (batch.size === 0 && this.problem === null) return;
-    await file.write(batch.rows, batch.gone, this.#markWithExpiry());
+    await file.write(batch.rows, batch.gone, this.#watermarkWithExpiry());
     const keys = batch.keys.map(({ key }) => key);
     for (const key of keys) this.#stale.delete(key);
     const wasHealthy = this.isReady && this.problem === null;
@@ -367,10 +368,11 @@ export class Materializer implements TableMaterializer {
 
   /** If a clock is hours ahead, records are left out too early. They must come back even after a crash, so the file stores the
    *  time by which they were left out. */
-  #markWithExpiry(): Watermark | null {
-    if (this.#marked === null || this.#expiredUpToMs < (this.#marked.endedMs ?? 0) + AHEAD_MS) return null;
-    this.#marked = { ...this.#marked, endedMs: this.#expiredUpToMs };
-    return this.#marked;
+  #watermarkWithExpiry(): Watermark | null {
+    if (this.#lastWatermark === null || this.#expiredUpToMs < (this.#lastWatermark.endedMs ?? 0) + AHEAD_MS)
+      return null;
+    this.#lastWatermark = { ...this.#lastWatermark, endedMs: this.#expiredUpToMs };
+    return this.#lastWatermark;
   }
 
   #row(key: string, found: Found): TableRow | null {
@@ -380,30 +382,30 @@ export class Materializer implements TableMaterializer {
 
   /** Waits for a change. Also saves the table's position before the log is truncated past it. */
   async #idle(file: TableSink): Promise<void> {
-    await this.#pause(MARK_MS, true);
+    await this.#pause(WATERMARK_MS, true);
     if (this.#changes.isWaiting || !this.#changes.reachesBack()) return;
     const noted = this.#noted;
     const { keys, seen } = await this.#changes.take();
     for (const key of keys) this.#stale.set(key.key, key);
     if (this.#stale.size === 0) this.#applied = noted;
     this.#seen = seen;
-    const mark = keys.length === 0 && !this.#stopped ? this.#markIfDue() : null;
-    if (mark) await file.write([], [], mark);
+    const watermark = keys.length === 0 && !this.#stopped ? this.#watermarkIfDue() : null;
+    if (watermark) await file.write([], [], watermark);
   }
 
-  #markIfDue(): Watermark | null {
+  #watermarkIfDue(): Watermark | null {
     const nowMs = this.#parts.env.clock.monotonicMs();
-    if (nowMs - this.#markedMs < MARK_MS) return null;
-    this.#markedMs = nowMs;
-    return this.#mark();
+    if (nowMs - this.#watermarkMs < WATERMARK_MS) return null;
+    this.#watermarkMs = nowMs;
+    return this.#watermark();
   }
 
-  #mark(): Watermark {
+  #watermark(): Watermark {
     const seen = this.#parts.replica.lines
       .shorten(this.#seen)
       .map(({ partition, vector }) => [partition, vector.encode()] as const);
-    this.#marked = { seen, policies: this.#policies, endedMs: this.#expiredUpToMs };
-    return this.#marked;
+    this.#lastWatermark = { seen, policies: this.#policies, endedMs: this.#expiredUpToMs };
+    return this.#lastWatermark;
   }
 
   /** @param untilRoused whether `rouse` ends the pause early; otherwise only a stop does */

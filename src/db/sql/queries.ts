@@ -31,8 +31,8 @@ export interface QueriesParts extends TablesParts {
 /** How long a subscription pauses after its statement, as a multiple of the time that the statement took. Under load all
  *  subscriptions run less often. */
 const PAUSE_FACTOR = 1;
-/** When partitions are copied, one half of an atomic batch may arrive before the other. A live result then stays unchanged for at
- *  most this time; after that its reader is sent to another node. */
+/** When partitions arrive as snapshots, one half of an atomic batch may arrive before the other. A live result then
+ *  stays unchanged for at most this time; after that its reader is sent to another node. */
 const READY_TIMEOUT_MS = 4_000;
 const READY_POLL_MS = 100;
 

@@ -6,7 +6,7 @@ import type { ResultColumn, RowChange, SqlValue } from "./api.ts";
 export interface SentRow {
   readonly id: string;
   /** A digest of the row's values: it changes when they do. */
-  readonly mark: string;
+  readonly fingerprint: string;
 }
 
 export interface NamedRow extends SentRow {
@@ -24,11 +24,11 @@ export function nameRows(
   const keys = columns.flatMap(({ name }, i) => (/^key(?::\d+)?$/.test(name) ? [i] : []));
   const seen = new Map<string, number>();
   return rows.map((values) => {
-    const mark = digest(textOf(values));
-    const name = keys.length > 0 ? digest(textOf(keys.map((i) => values[i] ?? null))) : mark;
+    const fingerprint = digest(textOf(values));
+    const name = keys.length > 0 ? digest(textOf(keys.map((i) => values[i] ?? null))) : fingerprint;
     const count = seen.get(name) ?? 0;
     seen.set(name, count + 1);
-    return { id: count === 0 ? name : `${name}.${count}`, mark, values };
+    return { id: count === 0 ? name : `${name}.${count}`, fingerprint, values };
   });
 }
 
@@ -38,13 +38,13 @@ function textOf(values: readonly SqlValue[]): string {
 
 /** The changes that turn one result into the other (see RowChange). */
 export function differences(before: readonly SentRow[], now: readonly NamedRow[]): RowChange[] {
-  const places = new Map(before.map(({ id, mark }, place) => [id, { place, mark }]));
+  const places = new Map(before.map(({ id, fingerprint }, place) => [id, { place, fingerprint }]));
   const changes: RowChange[] = [];
   let last = -1;
-  for (const [at, { id, mark, values }] of now.entries()) {
+  for (const [at, { id, fingerprint, values }] of now.entries()) {
     const was = places.get(id);
     places.delete(id);
-    if (was && was.mark === mark && was.place > last) last = was.place;
+    if (was && was.fingerprint === fingerprint && was.place > last) last = was.place;
     else changes.push({ change: was ? "update" : "insert", id, at, values });
   }
   return [...[...places.keys()].map((id): RowChange => ({ change: "delete", id })), ...changes];

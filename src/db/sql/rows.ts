@@ -39,8 +39,8 @@ export function tableRow(declaration: Declaration, key: string, found: Found, po
   };
 }
 
-/** Makes a row from a stored record, for a process without access to the replica. `unclear` means that only the replica can determine
- *  the current value: the record is damaged, is in conflict, can expire, or has copies of a value. */
+/** Makes a row from a stored record, for a process without access to the replica. `unclear` means that only the replica
+ *  can determine the current value: the record is damaged, is in conflict, can expire, or has duplicates of a value. */
 export function storedRow(declaration: Declaration, { key, body, conflict }: RowRead): TableRow | null | "unclear" {
   if (isMarkKey(key)) return null;
   if (body === null || conflict) return "unclear";

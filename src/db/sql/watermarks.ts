@@ -6,7 +6,7 @@ import type { Watermark } from "./backend.ts";
 
 // The encoding of a table's watermark: the position in the change feed up to which its rows are current.
 
-/** The mark of a table that has only some of the records. */
+/** The watermark of a table that has only some of the records. */
 export const UNFILLED: Watermark = { seen: [], policies: "" };
 
 /** What the table has seen of each partition. Null if the table was never filled completely. */
@@ -19,16 +19,16 @@ export function markText({ seen, policies, endedMs = 0 }: Watermark): string {
   return JSON.stringify([policies, seen.map(([partition, vector]) => [partition, toBase64Url(vector)]), endedMs]);
 }
 
-export function markFrom(text: string | undefined): Watermark | null {
+export function watermarkFrom(text: string | undefined): Watermark | null {
   if (text === undefined) return null;
   const [policies, seen, endedMs = 0] = JSON.parse(text) as [string, [number, string][], number?];
   return { policies, seen: seen.map(([partition, vector]) => [partition, fromBase64Url(vector)]), endedMs };
 }
 
 /** Throws InputError unless the text is a valid watermark. */
-export function checkMark(text: string): void {
+export function checkWatermark(text: string): void {
   try {
-    seenOf(markFrom(text) ?? UNFILLED);
+    seenOf(watermarkFrom(text) ?? UNFILLED);
   } catch {
     throw new InputError("bad-mark", "the mark of a table can't be read");
   }

@@ -59,7 +59,7 @@ export class RecordView {
   readonly #found: Found;
   #shown: Shown | null;
   #representation: Representation | undefined;
-  #mark: string | undefined;
+  #cachedHash: string | undefined;
   #revisedTag: string | undefined;
   #etag: string | undefined;
   #context: string | null | undefined;
@@ -110,7 +110,7 @@ export class RecordView {
   }
 
   get tag(): string {
-    return recordTag(this.#rowMark, this.policy);
+    return recordTag(this.#rowHash, this.policy);
   }
 
   /** The tag from which each `ETag` is made. */
@@ -122,16 +122,16 @@ export class RecordView {
 
   /** Names what clients wrote in the record. It stays the same under another policy, after a move and after a restore. */
   get revision(): string {
-    return this.#revisionMark.slice(0, REVISION_CHARS);
+    return this.#revisionHash.slice(0, REVISION_CHARS);
   }
 
   /** Names this state of the record in the change feed. Unlike the tag, it stays the same after a move. */
   get changeId(): string {
-    return recordTag(this.#revisionMark, this.policy);
+    return recordTag(this.#revisionHash, this.policy);
   }
 
-  get #revisionMark(): string {
-    return /-([0-9a-f]{32})$/.exec(this.revisedTag)?.[1] ?? this.#rowMark;
+  get #revisionHash(): string {
+    return /-([0-9a-f]{32})$/.exec(this.revisedTag)?.[1] ?? this.#rowHash;
   }
 
   /** The `ETag` header of the current value. */
@@ -140,12 +140,12 @@ export class RecordView {
     return this.#etag;
   }
 
-  get #rowMark(): string {
-    this.#mark ??= this.#makeMark();
-    return this.#mark;
+  get #rowHash(): string {
+    this.#cachedHash ??= this.#makeHash();
+    return this.#cachedHash;
   }
 
-  #makeMark(): string {
+  #makeHash(): string {
     const { sha256, salt } = this.#parts;
     const { digest, row } = this.#found;
     return rowMark(digest ?? rowDigest(sha256, salt, this.#keyHash, row));
@@ -161,7 +161,7 @@ export class RecordView {
     if (this.#context !== undefined) return this.#context;
     const { row, partition, contextVector: vector } = this.#found;
     const read = vector && partition !== undefined ? { partition, vector } : undefined;
-    this.#context = this.#parts.tokens.context(this.#key, row, this.#rowMark, read);
+    this.#context = this.#parts.tokens.context(this.#key, row, this.#rowHash, read);
     return this.#context;
   }
 

@@ -40,15 +40,15 @@ export function disjoint(ranges: readonly RuleRange[]): RuleRange[] {
   return kept;
 }
 
-/** Cached, because each token of a stream contains the mark, and a caller may have thousands of ranges. */
-const marks = new WeakMap<readonly RuleRange[], number>();
+/** Cached, because each token of a stream contains the fingerprint, and a caller may have thousands of ranges. */
+const fingerprints = new WeakMap<readonly RuleRange[], number>();
 
-/** A fingerprint of the ranges: 0 for the whole bucket. Different ranges very likely have different marks. */
+/** A fingerprint of the ranges: 0 for the whole bucket. Different ranges very likely have different fingerprints. */
 export function rangesMark(ranges: RuleRanges | undefined): number {
   if (!ranges) return 0;
-  const mark = marks.get(ranges) ?? 1 + fnv1a(utf8(JSON.stringify(ranges.map(({ prefix }) => prefix))));
-  marks.set(ranges, mark);
-  return mark;
+  const fingerprint = fingerprints.get(ranges) ?? 1 + fnv1a(utf8(JSON.stringify(ranges.map(({ prefix }) => prefix))));
+  fingerprints.set(ranges, fingerprint);
+  return fingerprint;
 }
 
 type Scanner = Pick<ReplicaApi, "scan">;

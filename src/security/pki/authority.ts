@@ -163,8 +163,8 @@ function nameOf(text: string): BaseBlock {
 }
 
 function extension(id: string, value: BaseBlock, critical = false): Sequence {
-  const mark = critical ? [new Bool({ value: true })] : [];
-  return sequence(identifier(id), ...mark, new OctetString({ valueHex: value.toBER() }));
+  const criticalFlag = critical ? [new Bool({ value: true })] : [];
+  return sequence(identifier(id), ...criticalFlag, new OctetString({ valueHex: value.toBER() }));
 }
 
 interface Named {

@@ -24,7 +24,8 @@ const responseSchema = z.object({
   security: agreedSecuritySchema,
   /** Null if the node requested no certificate, or if this member doesn't have the authority's key. */
   certificate: pem.nullable(),
-  /** Encrypted for the requesting node's key, because links may be unencrypted while a cluster gets its certificates. */
+  /** Encrypted for the requesting node's key, because links may be unencrypted while a cluster gets its certificates.
+   *  Sent as `sealed`. */
   sealed: bytes,
 });
 export type CredentialResponse = z.infer<typeof responseSchema>;
@@ -76,6 +77,6 @@ export function encryptSecrets(publicKey: string, secrets: Secrets): Uint8Array 
 }
 
 /** Throws InputError. */
-export function decryptSecrets(privateKey: string, sealed: Uint8Array): Secrets {
-  return parseBody(secretsSchema, JSON.parse(fromUtf8(decryptWith(privateKey, sealed))));
+export function decryptSecrets(privateKey: string, encrypted: Uint8Array): Secrets {
+  return parseBody(secretsSchema, JSON.parse(fromUtf8(decryptWith(privateKey, encrypted))));
 }

@@ -97,7 +97,7 @@ function Arrow({ curve }: { curve: Curve }) {
   return (
     <>
       <path class="link" d={curve.path} />
-      <path d="M-6 -6L7 0L-6 6Z" transform={curve.markAt(0.7)} />
+      <path d="M-6 -6L7 0L-6 6Z" transform={curve.arrowAt(0.7)} />
     </>
   );
 }

@@ -28,14 +28,14 @@ export function shardsOfDrain(api: Api, node: string): DrainedShards {
   };
 }
 
-export interface LastCopies {
+export interface LastReplicas {
   readonly shards?: readonly string[];
   /** Continues a sentence about what may be lost. */
   readonly sentence: string;
 }
 
-/** The shards of which only this member has a copy. */
-export function lastCopiesAt(state: ControlState, node: string): LastCopies {
+/** The shards of which only this member has a replica. */
+export function lastReplicasAt(state: ControlState, node: string): LastReplicas {
   if (state.homes.size === 0) return { sentence: "" };
   const shards = allShards(state)
     .filter((shard) => String(holdersOf(state, shard)?.holds) === node)

@@ -19,7 +19,7 @@ import {
 import { leaveSchema, ofClusterSchema, removeSchema } from "../handler/schemas.ts";
 import { deletionView } from "../records/deleting.ts";
 import { contextOf } from "../request/context.ts";
-import { lastCopiesAt, quorumLossAt, shardsOfDrain } from "./decommission-shards.ts";
+import { lastReplicasAt, quorumLossAt, shardsOfDrain } from "./decommission-shards.ts";
 
 // Ways for members to leave the cluster: after handing over their data (drain, decommission, leave), or by force (remove).
 
@@ -190,7 +190,7 @@ function lossOf(api: Api, id: string): Tree {
       ? `${node} can't tell how many entries of ${id} it is missing`
       : `${node} is missing ${entriesKnownMissing} entries that ${id} is known to have`;
   const since = heardAtMs === null ? `it never saw ${id} alive` : `it last heard from ${id} at ${rfc3339(heardAtMs)}`;
-  const { shards, sentence: ofShards } = lastCopiesAt(stateOf(api), id);
+  const { shards, sentence: ofShards } = lastReplicasAt(stateOf(api), id);
   const sentence = `${missing}; ${since}: writes that ${id} accepted and never replicated are lost with it, unless its data comes back${ofShards}${quorumLossAt(api, stateOf(api), id)}`;
   return { lastHeardAt: heardAtMs === null ? null : rfc3339(heardAtMs), entriesKnownMissing, shards, sentence };
 }

@@ -20,7 +20,7 @@ import {
   timeoutOf,
 } from "../handler/control.ts";
 import { joinRequestSchema } from "../handler/schemas.ts";
-import { lastCopiesAt } from "./decommission-shards.ts";
+import { lastReplicasAt } from "./decommission-shards.ts";
 
 /** The most seeds that a new node gets. More are of no use, because it learns of the other members through gossip. */
 const SEEDS_MAX = 16;
@@ -57,7 +57,7 @@ export async function joinCluster(api: Api, call: HttpRequest): Promise<Response
     });
     return welcome(api, call, { id: member.id, version, security, upstreams }, 201);
   }
-  const { shards: lostShards = [] } = replace ? lastCopiesAt(stateOf(api), replace.id) : {};
+  const { shards: lostShards = [] } = replace ? lastReplicasAt(stateOf(api), replace.id) : {};
   try {
     const version = await commitChange(api, call, { kind: "join", cluster, token, tokenHash, member, replace });
     return welcome(api, call, { id: member.id, version, security, lostShards }, 201);
@@ -189,7 +189,7 @@ interface Admitted {
   readonly id: string;
   readonly version: number;
   readonly security: Security | undefined;
-  /** The shards of which only the replaced member had a copy. */
+  /** The shards of which only the replaced member had a replica. */
   readonly lostShards?: readonly string[];
   /** Only for a follower. */
   readonly upstreams?: Map<string, string>;

@@ -52,8 +52,8 @@ export async function putBucketKey(api: Api, call: HttpRequest, name: string): P
   return respond(api, call, bucket, nodes, { changed: key.wrapped !== committed?.wrapped });
 }
 
-/** `DELETE /v1/buckets/{bucket}/key`: destroys the key, so nobody can read the bucket or its older copies any more. `?dryRun`
- *  shows what would be lost. */
+/** `DELETE /v1/buckets/{bucket}/key`: destroys the key, so nobody can read the bucket or older copies of its files any
+ *  more. `?dryRun` shows what would be lost. */
 export async function destroyBucketKey(api: Api, call: HttpRequest, name: string): Promise<Response> {
   const query = parseQuery(call.search);
   checkParameters(query, ["timeoutMs", "dryRun"]);

@@ -78,19 +78,19 @@ export interface Target {
 
 /** Reads the type of a cast. Lists exist only in system tables, as texts. */
 export function targetAt(rewriter: Rewriter, from: number, isCatalogue: boolean): Target {
-  let at = rewriter.isMark(from + 1, ".") ? from + 2 : from;
+  let at = rewriter.isSymbol(from + 1, ".") ? from + 2 : from;
   const token = rewriter.tokens[at++];
   let spelling = token?.value.toLowerCase() ?? "";
   if (rewriter.isWord(at, "precision", "varying")) spelling += ` ${rewriter.tokens[at++]?.value}`;
   // Only the quoted name "char" means the one-byte type.
   if (spelling === "char" && token?.kind === "word") spelling = "character";
   const digits: number[] = [];
-  if (rewriter.isMark(at, "(")) {
+  if (rewriter.isSymbol(at, "(")) {
     const close = rewriter.closes(at);
     for (const { value } of rewriter.tokens.slice(at + 1, close)) if (value !== ",") digits.push(Number(value));
     at = Math.min(close + 1, rewriter.tokens.length);
   }
-  if (rewriter.isMark(at, "[")) {
+  if (rewriter.isSymbol(at, "[")) {
     if (!isCatalogue) throw refused(`::${spelling}[]`, "Lists are for = ANY and <> ALL.");
     return { said: "text", name: "text", digits: [], end: at + 2 };
   }

@@ -46,7 +46,7 @@ export abstract class Expressions extends Operators {
       this.requireKind(this.expression(end, scope, NOT).open, "boolean");
       return term(at, this.at, "boolean");
     }
-    if (draft.isMark(at, "-", "+", "~")) {
+    if (draft.isSymbol(at, "-", "+", "~")) {
       this.at += 1;
       const { kind, type, open } = this.expression(end, scope, UNARY);
       return term(at, this.at, kind === "boolean" ? "integer" : kind, {
@@ -56,8 +56,8 @@ export abstract class Expressions extends Operators {
     }
     let value = this.#value(end, scope);
     while (this.at < end && value.to > value.from) {
-      if (draft.isMark(this.at, "::")) value = this.#cast(value);
-      else if (draft.isMark(this.at, "[") || (draft.isMark(this.at, ".") && draft.isMark(this.at - 1, ")")))
+      if (draft.isSymbol(this.at, "::")) value = this.#cast(value);
+      else if (draft.isSymbol(this.at, "[") || (draft.isSymbol(this.at, ".") && draft.isSymbol(this.at - 1, ")")))
         value = this.#element(value, scope);
       else break;
     }
@@ -68,7 +68,7 @@ export abstract class Expressions extends Operators {
     const { draft, at } = this;
     const token = draft.tokens[at];
     if (!token || at >= end) return term(at, at, null);
-    if (token.kind === "mark") return token.value === "(" ? this.#bracket(scope) : term(at, at, null);
+    if (token.kind === "symbol") return token.value === "(" ? this.#bracket(scope) : term(at, at, null);
     if (token.kind === "quoted") return this.#name(scope);
     if (token.kind === "word") return this.#word(token.value, end, scope);
     this.at += 1;
@@ -105,7 +105,7 @@ export abstract class Expressions extends Operators {
 
   #word(word: string, end: number, scope: Scope): Term {
     const { draft, at } = this;
-    const isCall = draft.isMark(at + 1, "(");
+    const isCall = draft.isSymbol(at + 1, "(");
     if (word === "case") return this.#cases(end, scope);
     if (word === "cast" && isCall) return this.#castCall(scope);
     if (word === "exists" && isCall) {
@@ -142,7 +142,7 @@ export abstract class Expressions extends Operators {
   #name(scope: Scope): Term {
     const { draft, at: from } = this;
     const names = [draft.tokens[this.at++]?.value.toLowerCase() ?? ""];
-    while (draft.isMark(this.at, ".") && draft.tokens[this.at + 1] && !draft.isMark(this.at + 1, "*")) {
+    while (draft.isSymbol(this.at, ".") && draft.tokens[this.at + 1] && !draft.isSymbol(this.at + 1, "*")) {
       names.push(draft.tokens[this.at + 1]?.value.toLowerCase() ?? "");
       this.at += 2;
     }
@@ -153,8 +153,8 @@ export abstract class Expressions extends Operators {
       names.shift();
     }
     const name = names.at(-1) ?? "";
-    if (draft.isMark(this.at, "(")) return this.#call(from, name, scope);
-    if (draft.isMark(this.at, ".")) this.at += 2; // all columns of a table
+    if (draft.isSymbol(this.at, "(")) return this.#call(from, name, scope);
+    if (draft.isSymbol(this.at, ".")) this.at += 2; // all columns of a table
     const source = names.length > 1 ? (names.at(-2) ?? "") : null;
     // SQLite would read an unknown name in double quotes as a text, and a sum of it would be 0.
     if (draft.tokens[from]?.text.startsWith('"') && source === null && scope.column(null, name) === undefined)
@@ -171,7 +171,7 @@ export abstract class Expressions extends Operators {
     if (name === "extract") throw refused("EXTRACT", NO_DATES);
     if (name === "trim" || name === "substring" || name === "position" || name === "overlay")
       this.#rewriteKeywordArguments(name, open, close, scope);
-    if (draft.isWord(this.at, "distinct", "all") && !draft.isMark(this.at + 1, ",")) this.at += 1;
+    if (draft.isWord(this.at, "distinct", "all") && !draft.isSymbol(this.at + 1, ",")) this.at += 1;
     const args: Term[] = [];
     const texts: [number, number][] = [];
     for (let begin = open + 1; begin < close; ) {
@@ -219,7 +219,7 @@ export abstract class Expressions extends Operators {
       throw refused("WITHIN GROUP", "Order the rows, and take one by LIMIT and OFFSET.");
     for (const word of ["filter", "over"])
       if (draft.isWord(this.at, word)) {
-        const close = draft.isMark(this.at + 1, "(") ? draft.closes(this.at + 1) : this.at + 1;
+        const close = draft.isSymbol(this.at + 1, "(") ? draft.closes(this.at + 1) : this.at + 1;
         this.at += 2;
         if (draft.isWord(this.at, "where")) this.at += 1;
         this.list(close, scope);
@@ -323,7 +323,7 @@ export abstract class Expressions extends Operators {
    *  (functions.ts). */
   #element(value: Term, scope: Scope): Term {
     const { draft, at } = this;
-    const isList = draft.isMark(at, "[");
+    const isList = draft.isSymbol(at, "[");
     if (!this.isCatalogue) throw refused(isList ? "x[1]" : "(x).name", "JSON has ->> and json_extract.");
     const operand = draft.text(value.from, at);
     let sql = draft.isWord(at + 1, "n") ? firstOf(operand).sql : operand;
@@ -341,15 +341,15 @@ export abstract class Expressions extends Operators {
   /** The index of the next comma outside brackets; `end` if there is none. */
   protected nextComma(from: number, end: number): number {
     let at = from;
-    while (at < end && !this.draft.isMark(at, ","))
-      at = this.draft.isMark(at, "(", "[") ? this.draft.closes(at) + 1 : at + 1;
+    while (at < end && !this.draft.isSymbol(at, ","))
+      at = this.draft.isSymbol(at, "(", "[") ? this.draft.closes(at) + 1 : at + 1;
     return Math.min(at, end);
   }
 
   /** True if `index` is outside all brackets that open after `from`. */
   protected isOutside(from: number, index: number): boolean {
     let at = from;
-    while (at < index) at = this.draft.isMark(at, "(", "[") ? this.draft.closes(at) + 1 : at + 1;
+    while (at < index) at = this.draft.isSymbol(at, "(", "[") ? this.draft.closes(at) + 1 : at + 1;
     return at === index;
   }
 }

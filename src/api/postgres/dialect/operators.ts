@@ -60,9 +60,14 @@ export abstract class Operators {
     let left = this.first(end, scope);
     while (this.at < end) {
       const name = this.draft.tokens[this.at]?.value ?? "";
-      const isOperator = this.draft.tokens[this.at]?.kind === "mark" || this.draft.tokens[this.at]?.kind === "word";
+      const isOperator = this.draft.tokens[this.at]?.kind === "symbol" || this.draft.tokens[this.at]?.kind === "word";
       const binds = isOperator ? RANKS.get(name) : undefined;
-      if (binds === undefined && this.draft.tokens[this.at]?.kind === "mark" && !ENDS.has(name) && left.to > left.from)
+      if (
+        binds === undefined &&
+        this.draft.tokens[this.at]?.kind === "symbol" &&
+        !ENDS.has(name) &&
+        left.to > left.from
+      )
         throw refused(`The operator ${name}`, "See sqlite.org/lang_expr.html for those that it has.");
       if (binds === undefined || binds < rank || left.to === left.from) break;
       const start = this.at;
@@ -108,7 +113,7 @@ export abstract class Operators {
     }
     if (name === "collate") return this.#collated(left, at);
     if (COMPARES.has(name)) {
-      if (this.draft.isWord(this.at, "any", "some", "all") && this.draft.isMark(this.at + 1, "("))
+      if (this.draft.isWord(this.at, "any", "some", "all") && this.draft.isSymbol(this.at + 1, "("))
         return this.#any(left, at, name, scope);
       this.#compared([left, this.expression(end, scope, binds + 1)]);
       return over("boolean");
@@ -172,7 +177,7 @@ export abstract class Operators {
 
   /** Removes Postgres' own collations, because they sort as SQLite does by default. */
   #collated(left: Term, at: number): Term {
-    const hasSchema = this.draft.isMark(this.at + 1, ".");
+    const hasSchema = this.draft.isSymbol(this.at + 1, ".");
     const name = this.draft.tokens[this.at + (hasSchema ? 2 : 0)]?.value.toLowerCase() ?? "";
     this.at += hasSchema ? 3 : 1;
     if (["default", "c", "posix", "c.utf-8", "ucs_basic"].includes(name)) this.draft.put(at, this.at, "");
@@ -190,7 +195,7 @@ export abstract class Operators {
     this.draft.put(at, open, isIn ? "IN" : "NOT IN");
     this.at = open + 1;
     if (this.draft.isWord(this.at, "select", "with", "values")) this.subquery(close, scope);
-    else if (this.draft.isWord(this.at, "array") && this.draft.isMark(this.at + 1, "[")) {
+    else if (this.draft.isWord(this.at, "array") && this.draft.isSymbol(this.at + 1, "[")) {
       const end = this.draft.closes(this.at + 1);
       this.draft.put(this.at, this.at + 2, "");
       this.at += 2;
@@ -205,7 +210,7 @@ export abstract class Operators {
   #anyOf(left: Term, open: number, close: number, scope: Scope): void {
     const { draft } = this;
     const token = draft.tokens[this.at];
-    const isCast = draft.isMark(this.at + 1, "::") && draft.isMark(close - 1, "]");
+    const isCast = draft.isSymbol(this.at + 1, "::") && draft.isSymbol(close - 1, "]");
     if (token?.kind === "param" && (this.at + 1 === close || isCast)) {
       const param = Number(token.value);
       const kind = left.kind ?? "text";
@@ -249,7 +254,7 @@ export abstract class Operators {
   }
 
   #in(left: Term, end: number, scope: Scope): void {
-    if (!this.draft.isMark(this.at, "(")) {
+    if (!this.draft.isSymbol(this.at, "(")) {
       this.expression(end, scope, UNARY);
       return;
     }
@@ -264,7 +269,7 @@ export abstract class Operators {
 
   #like(left: Term, at: number, name: string, end: number, scope: Scope): void {
     const { draft } = this;
-    if (draft.isWord(this.at, "any", "all") && draft.isMark(this.at + 1, "("))
+    if (draft.isWord(this.at, "any", "all") && draft.isSymbol(this.at + 1, "("))
       throw refused(`${name.toUpperCase()} ANY`, "Write one LIKE for each, with OR.");
     const right = this.expression(end, scope, BINDS.compares);
     this.requireKind(openIn([left, right]), "text");

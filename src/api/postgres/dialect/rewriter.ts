@@ -21,7 +21,7 @@ export class Rewriter {
     this.#texts = tokens.map(({ text }) => text);
     const open: number[] = [];
     for (const [at, { kind, value }] of tokens.entries()) {
-      if (kind !== "mark") continue;
+      if (kind !== "symbol") continue;
       if (value === "(" || value === "[") open.push(at);
       else if (value === ")" || value === "]") this.#ends.set(open.pop() ?? -1, at);
     }
@@ -62,8 +62,8 @@ export class Rewriter {
     return token?.kind === "word" && words.includes(token.value);
   }
 
-  isMark(at: number, ...marks: readonly string[]): boolean {
+  isSymbol(at: number, ...symbols: readonly string[]): boolean {
     const token = this.tokens[at];
-    return token?.kind === "mark" && marks.includes(token.value);
+    return token?.kind === "symbol" && symbols.includes(token.value);
   }
 }

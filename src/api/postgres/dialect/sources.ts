@@ -54,10 +54,10 @@ export abstract class Sources extends Expressions {
         this.at = stop;
       } else if (draft.isWord(this.at, "using", "natural")) {
         this.hasUsing = true;
-        this.at = draft.isMark(this.at + 1, "(") ? draft.closes(this.at + 1) + 1 : this.at + 1;
+        this.at = draft.isSymbol(this.at + 1, "(") ? draft.closes(this.at + 1) + 1 : this.at + 1;
       } else if (draft.isWord(this.at, "lateral")) throw refused("LATERAL", "Use a SELECT in brackets as a column.");
       else if (draft.isWord(this.at, "tablesample")) throw refused("TABLESAMPLE", "Use ORDER BY random() LIMIT.");
-      else if (draft.isMark(this.at, ",") || draft.isWord(this.at, ...JOINS)) this.at += 1;
+      else if (draft.isSymbol(this.at, ",") || draft.isWord(this.at, ...JOINS)) this.at += 1;
       else sources.push(...this.#source(end, outer, sources));
     }
     const scope = new Scope(outer, sources);
@@ -70,7 +70,7 @@ export abstract class Sources extends Expressions {
 
   #source(end: number, outer: Scope, preceding: readonly Source[]): readonly Source[] {
     const { draft, at: from } = this;
-    if (draft.isMark(from, "(")) {
+    if (draft.isSymbol(from, "(")) {
       const close = draft.closes(from);
       this.at += 1;
       if (draft.isWord(this.at, "select", "with", "values")) {
@@ -84,12 +84,12 @@ export abstract class Sources extends Expressions {
     }
     let schema: string | null = null;
     let name = draft.tokens[this.at++]?.value.toLowerCase() ?? "";
-    if (draft.isMark(this.at, ".")) {
+    if (draft.isSymbol(this.at, ".")) {
       schema = name;
       name = draft.tokens[this.at + 1]?.value.toLowerCase() ?? "";
       this.at += 2;
     }
-    if (draft.isMark(this.at, "(")) return [this.#function(from, end, name, new Scope(outer, preceding))];
+    if (draft.isSymbol(this.at, "(")) return [this.#function(from, end, name, new Scope(outer, preceding))];
     const query = schema === null ? outer.query(name) : undefined;
     const table = query === undefined ? this.#tables.columns(schema, name) : null;
     const to = this.at;
@@ -149,16 +149,17 @@ export abstract class Sources extends Expressions {
     const counted = `SELECT ${first} WHERE ${first} <= ${last} UNION ALL SELECT _n + 1 FROM _series WHERE _n < ${last}`;
     const alias = draft.tokens[this.at + (draft.isWord(this.at, "as") ? 1 : 0)];
     // The function's only column has the same name as its table.
-    const column = this.at < end && alias && alias.kind !== "mark" && !JOINS.includes(alias.value) ? alias.value : name;
+    const column =
+      this.at < end && alias && alias.kind !== "symbol" && !JOINS.includes(alias.value) ? alias.value : name;
     draft.put(from, this.at, `(WITH RECURSIVE _series(_n) AS (${counted}) SELECT _n AS "${column}" FROM _series)`);
     return this.#aliased(from, end, name, [{ name: column.toLowerCase(), kind: "integer" }]);
   }
 
   /** Reads names of columns, as in `AS t (a, b)`. */
   protected names(): readonly string[] {
-    if (!this.draft.isMark(this.at, "(")) return [];
+    if (!this.draft.isSymbol(this.at, "(")) return [];
     const close = this.draft.closes(this.at);
-    const names = this.draft.tokens.slice(this.at + 1, close).filter(({ kind }) => kind !== "mark");
+    const names = this.draft.tokens.slice(this.at + 1, close).filter(({ kind }) => kind !== "symbol");
     this.at = close + 1;
     return names.map(({ value }) => value.toLowerCase());
   }
@@ -166,8 +167,8 @@ export abstract class Sources extends Expressions {
   /** The index of the next of these words outside brackets. */
   protected next(from: number, end: number, words: readonly string[]): number {
     let at = from;
-    while (at < end && !(this.draft.isWord(at, ...words) && !this.draft.isMark(at - 1, ".")))
-      at = this.draft.isMark(at, "(", "[") ? this.draft.closes(at) + 1 : at + 1;
+    while (at < end && !(this.draft.isWord(at, ...words) && !this.draft.isSymbol(at - 1, ".")))
+      at = this.draft.isSymbol(at, "(", "[") ? this.draft.closes(at) + 1 : at + 1;
     return Math.min(at, end);
   }
 }

@@ -94,7 +94,7 @@ export class Statements extends Sources {
       const name = draft.tokens[this.at++]?.value.toLowerCase() ?? "";
       const names = this.names();
       queries.set(name, null);
-      while (this.at < end && !draft.isMark(this.at, "(")) this.at += 1;
+      while (this.at < end && !draft.isSymbol(this.at, "(")) this.at += 1;
       const close = draft.closes(this.at);
       this.at += 1;
       const keep = (columns: readonly Named[] | null): void => {
@@ -102,7 +102,7 @@ export class Statements extends Sources {
       };
       keep(this.query(close, scope, keep));
       this.at = close + 1;
-      if (!draft.isMark(this.at, ",")) break;
+      if (!draft.isSymbol(this.at, ",")) break;
       this.at += 1;
     }
     return scope;
@@ -110,7 +110,7 @@ export class Statements extends Sources {
 
   #core(end: number, outer: Scope): readonly [readonly Named[] | null, Scope, Edges?] {
     const { draft } = this;
-    if (draft.isMark(this.at, "("))
+    if (draft.isSymbol(this.at, "("))
       throw refused("A SELECT in brackets beside UNION", "Write it without the brackets.");
     if (draft.isWord(this.at, "values")) {
       this.at += 1;
@@ -118,7 +118,7 @@ export class Statements extends Sources {
       this.at += 1;
       const first = this.list(close, outer);
       let columns: readonly Named[] = first.map(({ kind, type }, i) => ({ name: `column${i + 1}`, kind, type }));
-      for (this.at = close + 1; draft.isMark(this.at, ",") && draft.isMark(this.at + 1, "(") && this.at < end; ) {
+      for (this.at = close + 1; draft.isSymbol(this.at, ",") && draft.isSymbol(this.at + 1, "(") && this.at < end; ) {
         const stop = Math.min(draft.closes(this.at + 1), end);
         this.at += 2;
         columns = merged(columns, this.list(stop, outer));
@@ -128,7 +128,7 @@ export class Statements extends Sources {
     }
     this.at += 1;
     if (draft.isWord(this.at, "distinct", "all")) this.at += 1;
-    if (draft.isWord(this.at, "on") && draft.isMark(this.at + 1, "("))
+    if (draft.isWord(this.at, "on") && draft.isSymbol(this.at + 1, "("))
       throw refused("DISTINCT ON", "Use row_number() OVER (PARTITION BY …) = 1.");
     const begin = this.at;
     const clauses = this.#clausesOf(begin, end);
@@ -153,7 +153,7 @@ export class Statements extends Sources {
   /** Reads `name AS (…)`, with commas between several. */
   #windows(end: number, scope: Scope): void {
     for (; this.at < end; this.at += 1) {
-      if (!this.draft.isMark(this.at, "(")) continue;
+      if (!this.draft.isSymbol(this.at, "(")) continue;
       const close = Math.min(this.draft.closes(this.at), end);
       this.at += 1;
       this.list(close, scope);
@@ -201,7 +201,7 @@ export class Statements extends Sources {
     while (this.at < end) {
       const from = this.at;
       const next = this.nextComma(from, end);
-      if (draft.isMark(next - 1, "*") && (next - 1 === from || draft.isMark(next - 2, "."))) {
+      if (draft.isSymbol(next - 1, "*") && (next - 1 === from || draft.isSymbol(next - 2, "."))) {
         beforeStars = Math.min(beforeStars, items.length);
         if (next - from > 3) draft.put(from, next - 3, ""); // removes a schema
         const source = next - 1 === from ? null : (draft.tokens[next - 3]?.value.toLowerCase() ?? null);

@@ -3,7 +3,7 @@ import { InputError } from "../../../core/kernel/assert.ts";
 // Splits the SQL of Postgres clients into tokens that SQLite reads in the same way.
 
 export interface Token {
-  readonly kind: "word" | "quoted" | "text" | "number" | "param" | "mark";
+  readonly kind: "word" | "quoted" | "text" | "number" | "param" | "symbol";
   /** A word in lower case; a name or a text without its quotes; the number of a parameter; other tokens unchanged. */
   readonly value: string;
   /** The token as SQLite reads it. */
@@ -12,7 +12,7 @@ export interface Token {
   readonly gap: string;
 }
 
-/** Longer marks come first. Marks that SQLite doesn't know are tokens, too, so that an error can name them. */
+/** Longer symbols come first. Symbols that SQLite doesn't know are tokens, too, so that an error can name them. */
 const TOKENS = new RegExp(
   [
     /(?<blank>\s+|--[^\n]*)/,
@@ -42,7 +42,7 @@ export const quoted = (text: string): string => `'${text.replaceAll("'", "''")}'
 export function statementsIn(sql: string): Token[][] {
   const statements: Token[][] = [[]];
   for (const token of tokensIn(sql))
-    if (token.kind === "mark" && token.value === ";") statements.push([]);
+    if (token.kind === "symbol" && token.value === ";") statements.push([]);
     else statements.at(-1)?.push(token);
   return statements.filter((statement) => statement.length > 0);
 }
@@ -52,7 +52,7 @@ function* tokensIn(sql: string): Generator<Token, void> {
   let previous: Token | null = null;
   const pieceOf = (match: RegExpExecArray): Token => {
     const { escaped, number, text, param, dollars, name, word } = match.groups ?? {};
-    const [mark] = match;
+    const [symbol] = match;
     if (word !== undefined) return { kind: "word", value: word.toLowerCase(), text: word, gap };
     if (number !== undefined) return { kind: "number", value: number, text: number, gap };
     if (text !== undefined) return { kind: "text", value: text.slice(1, -1).replaceAll("''", "'"), text, gap };
@@ -64,16 +64,16 @@ function* tokensIn(sql: string): Generator<Token, void> {
       count = Math.max(count, value);
       return { kind: "param", value: String(value), text: `?${value}`, gap };
     }
-    const close = dollars ?? (mark === "[" && !isSubscript(previous, gap) ? "]" : null);
+    const close = dollars ?? (symbol === "[" && !isSubscript(previous, gap) ? "]" : null);
     if (close !== null) {
       const end = sql.indexOf(close, at);
-      if (end < 0) throw unterminated(mark);
+      if (end < 0) throw unterminated(symbol);
       const value = sql.slice(at, end);
       at = end + close.length;
       return dollars === undefined ? { kind: "quoted", value, text: `[${value}]`, gap } : textOf(value, gap);
     }
-    if (/^['"`]$/.test(mark)) throw unterminated(mark);
-    return { kind: "mark", value: mark, text: mark, gap };
+    if (/^['"`]$/.test(symbol)) throw unterminated(symbol);
+    return { kind: "symbol", value: symbol, text: symbol, gap };
   };
   while (at < sql.length) {
     if (sql.startsWith("/*", at)) {
@@ -98,12 +98,12 @@ function* tokensIn(sql: string): Generator<Token, void> {
 
 /** In Postgres, comments can contain other comments. */
 function endOfComment(sql: string, from: number): number {
-  const marks = /\/\*|\*\//g;
-  marks.lastIndex = from;
+  const delimiters = /\/\*|\*\//g;
+  delimiters.lastIndex = from;
   let depth = 0;
-  for (let match = marks.exec(sql); match; match = marks.exec(sql)) {
+  for (let match = delimiters.exec(sql); match; match = delimiters.exec(sql)) {
     depth += match[0] === "/*" ? 1 : -1;
-    if (depth === 0) return marks.lastIndex;
+    if (depth === 0) return delimiters.lastIndex;
   }
   return sql.length;
 }
@@ -112,7 +112,7 @@ function endOfComment(sql: string, from: number): number {
 function isSubscript(previous: Token | null, gap: string): boolean {
   if (previous === null) return false;
   if (previous.kind === "word" && previous.value === "array") return true;
-  return gap === "" && (previous.kind !== "mark" || previous.value === ")" || previous.value === "]");
+  return gap === "" && (previous.kind !== "symbol" || previous.value === ")" || previous.value === "]");
 }
 
 function textOf(value: string, gap: string): Token {

@@ -49,8 +49,8 @@ export class LifecycleWorker {
     for (const name of await records.buckets()) {
       await pause();
       if (this.#isStopped) return;
-      const mark = await this.#apply(holder, name).catch((error: unknown) => this.#postpone(name, error));
-      if (mark) done.set(name, mark);
+      const fingerprint = await this.#apply(holder, name).catch((error: unknown) => this.#postpone(name, error));
+      if (fingerprint) done.set(name, fingerprint);
     }
     this.#done.set(holder, done);
   }
@@ -61,10 +61,10 @@ export class LifecycleWorker {
     const bucket = await this.#services.buckets.recorded(name);
     if (!bucket?.settings.lifecycle) return null;
     const sureMs = records.clocks.earliestNowMs();
-    const mark = `${Math.floor(sureMs / DAY_MS)} ${this.#pass.digestOf(bucket)}`;
-    if (this.#done.get(holder)?.get(name) !== mark)
+    const fingerprint = `${Math.floor(sureMs / DAY_MS)} ${this.#pass.digestOf(bucket)}`;
+    if (this.#done.get(holder)?.get(name) !== fingerprint)
       await this.#pass.run({ holder, bucket, sureMs, isStopped: () => this.#isStopped });
-    return mark;
+    return fingerprint;
   }
 
   /** Logs the error and continues: a shard may close during a pass, so no error here may stop the node. */

@@ -32,7 +32,7 @@ export interface Upload {
   readonly key: string;
   readonly atMs: number;
   readonly headers: KeptHeaders;
-  /** In an encrypted bucket, the key that encrypts the chunks of all parts. */
+  /** In an encrypted bucket, the key that encrypts the chunks of all parts. Stored under this name. */
   readonly sealedBy?: string | undefined;
   readonly checksum?: ChecksumName | undefined;
   /** True if the object gets the checksum of its bytes, and not a composite one. */

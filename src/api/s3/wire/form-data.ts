@@ -21,11 +21,11 @@ export async function readForm(source: AsyncIterator<Uint8Array>, contentType: s
   const delimiter = utf8(`\r\n--${boundary}`);
   // The first boundary has no line before it.
   let rest: Uint8Array = LINE_END;
-  async function* upTo(mark: Uint8Array): AsyncGenerator<Uint8Array> {
+  async function* upTo(pattern: Uint8Array): AsyncGenerator<Uint8Array> {
     for (;;) {
-      const at = indexOf(rest, mark);
-      const part = rest.subarray(0, at < 0 ? Math.max(0, rest.length - mark.length) : at);
-      rest = rest.subarray(at < 0 ? part.length : at + mark.length);
+      const at = indexOf(rest, pattern);
+      const part = rest.subarray(0, at < 0 ? Math.max(0, rest.length - pattern.length) : at);
+      rest = rest.subarray(at < 0 ? part.length : at + pattern.length);
       yield part;
       if (at >= 0) return;
       const next = await source.next();
@@ -34,10 +34,10 @@ export async function readForm(source: AsyncIterator<Uint8Array>, contentType: s
     }
   }
   let bytesLeft = FIELDS_BYTES_MAX;
-  const textUpTo = async (mark: Uint8Array): Promise<string> => {
+  const textUpTo = async (pattern: Uint8Array): Promise<string> => {
     const parts: Uint8Array[] = [];
-    bytesLeft -= mark.length;
-    for await (const part of upTo(mark)) {
+    bytesLeft -= pattern.length;
+    for await (const part of upTo(pattern)) {
       bytesLeft -= part.length;
       if (bytesLeft < 0) throw malformed("the fields before the file have more than 64 KiB");
       parts.push(part);
@@ -66,10 +66,10 @@ function parameterIn(head: string, wanted: string): string | undefined {
   return undefined;
 }
 
-function indexOf(bytes: Uint8Array, mark: Uint8Array): number {
-  const first = mark[0] as number;
+function indexOf(bytes: Uint8Array, pattern: Uint8Array): number {
+  const first = pattern[0] as number;
   for (let at = bytes.indexOf(first); at >= 0; at = bytes.indexOf(first, at + 1))
-    if (mark.every((byte, i) => bytes[at + i] === byte)) return at;
+    if (pattern.every((byte, i) => bytes[at + i] === byte)) return at;
   return -1;
 }
 

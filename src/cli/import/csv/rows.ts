@@ -91,7 +91,8 @@ export interface NotUtf8 {
   readonly otherLine: number | null;
 }
 
-/** Finds the first line that isn't UTF-8 (or UTF-16, if the file begins with its mark). Throws an InputError if the file isn't text. */
+/** Finds the first line that isn't UTF-8 (or UTF-16, if the file begins with its byte order mark). Throws an InputError
+ *  if the file isn't text. */
 export async function findNotUtf8(open: Reopened): Promise<NotUtf8 | null> {
   let otherLine: number | null = null;
   for await (const { bytes, firstLine } of lineBlocks(open())) {

@@ -181,7 +181,7 @@ export class Archive {
   ): Promise<BackupFile> {
     assert(plain.length <= FILE_BYTES_MAX, `a file of a backup has at most ${FILE_BYTES_MAX} bytes`);
     const packed = await this.#env.archives.compress(plain);
-    const bytes = this.#encryptionOf(kind)?.seal(kind, packed) ?? packed;
+    const bytes = this.#encryptionOf(kind)?.encrypt(kind, packed) ?? packed;
     const file = { kind, name: toHex(this.#env.sha256(bytes)), sizeBytes: bytes.length };
     // Store the file even if it exists: an old file that no backup refers to could be removed at any time.
     if (!kept.some((keptFile) => keptFile.kind === kind && keptFile.name === file.name))
@@ -219,7 +219,7 @@ export class Archive {
 
   /** Returns the size of the file. */
   async putChunk(name: string, plain: Uint8Array): Promise<number> {
-    const bytes = this.#encryption?.seal("chunk", plain) ?? plain;
+    const bytes = this.#encryption?.encrypt("chunk", plain) ?? plain;
     await this.target.put(this.pathOfChunk(name), bytes);
     return bytes.length;
   }
@@ -229,7 +229,7 @@ export class Archive {
   async putSpare(name: string, plain: Uint8Array, nowMs: number): Promise<void> {
     await this.target.put(
       `${this.#objectsFolder}+spares/${name}-${nowMs}`,
-      this.#encryption?.seal("chunk", plain) ?? plain,
+      this.#encryption?.encrypt("chunk", plain) ?? plain,
     );
   }
 

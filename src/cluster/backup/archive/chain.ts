@@ -12,7 +12,8 @@ export interface Chain {
   readonly rows: readonly BackupFile[];
   /** By partition: the vector of the rows to use. */
   readonly rowsAt: readonly VersionVector[];
-  /** By partition: how a file marks these rows. A file may also have older rows of a partition, at another vector. */
+  /** By partition: the tag that these rows have in a file. A file may also have older rows of a partition, at another
+   *  vector. */
   readonly rowsTags: readonly Uint8Array[];
   /** Has at least all runs that wrote the rows and the log. */
   readonly actors: ActorIndex;

@@ -44,15 +44,15 @@ export class ArchiveEncryption {
   }
 
   /** The nonce is a MAC of the content, so different contents share a nonce as rarely as with random nonces. */
-  seal(kind: string, plain: Uint8Array): Uint8Array {
+  encrypt(kind: string, plain: Uint8Array): Uint8Array {
     const mac = this.#nonces.end(this.#nonces.begin().raw(this.#env.sha256(plain))).finish();
     const nonce = mac.subarray(mac.length - SUM_BYTES).subarray(0, NONCE_BYTES);
     return this.#env.aead.seal(this.#key, plain, utf8(kind), nonce);
   }
 
   /** Returns undefined if these bytes were encrypted with another key, or as a file of another kind. */
-  open(kind: string, sealed: Uint8Array): Uint8Array | undefined {
-    return this.#env.aead.open(this.#key, sealed, utf8(kind));
+  open(kind: string, encrypted: Uint8Array): Uint8Array | undefined {
+    return this.#env.aead.open(this.#key, encrypted, utf8(kind));
   }
 
   /** Without the key, the name doesn't reveal whether a chunk has some known content. */

@@ -101,7 +101,7 @@ export interface OwnerThen {
 /** A manifest as an archive returns it. */
 export interface StoredManifest extends Manifest {
   readonly name: string;
-  /** True if the files are encrypted. */
+  /** True if the files are encrypted. The manifest stores it under this name. */
   readonly isSealed: boolean;
 }
 

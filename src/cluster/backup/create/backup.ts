@@ -221,23 +221,23 @@ class Backup {
 
   async #addRows(parts: readonly Part[], wanted: readonly Part[]): Promise<void> {
     for (let left = wanted.map(({ id }) => id); left.length > 0; ) {
-      const copy = await this.#options.data.copy(left);
+      const snapshot = await this.#options.data.copy(left);
       try {
-        await this.#readCopy(copy);
+        await this.#readSnapshot(snapshot);
       } finally {
-        await copy.close();
+        await snapshot.close();
       }
-      for (const [id, vector] of copy.vectors) present(parts[id], "it was asked for").rowsAt = vector;
-      left = left.filter((id) => !copy.vectors.has(id));
+      for (const [id, vector] of snapshot.vectors) present(parts[id], "it was asked for").rowsAt = vector;
+      left = left.filter((id) => !snapshot.vectors.has(id));
     }
   }
 
-  async #readCopy(copy: RawRows): Promise<void> {
-    const vectors = new Map([...copy.vectors].map(([id, vector]) => [id, rowsTag(this.#format, vector)]));
+  async #readSnapshot(snapshot: RawRows): Promise<void> {
+    const vectors = new Map([...snapshot.vectors].map(([id, vector]) => [id, rowsTag(this.#format, vector)]));
     const vectorOf = (id: number): Uint8Array => present(vectors.get(id), "a copy has rows of its partitions only");
     const empty = new Set(vectors.keys());
     for (;;) {
-      const rows = await copy.next(READ_BYTES);
+      const rows = await snapshot.next(READ_BYTES);
       if (rows.length === 0) break;
       for (const id of await this.#files.addRows(rows, vectorOf)) empty.delete(id);
       this.#objects?.addRows(rows);

@@ -22,7 +22,7 @@ export interface ObjectParts {
   readonly liveBodies: (isStopped: () => boolean) => AsyncIterable<readonly Body[]>;
 }
 
-export interface ChunkRun {
+export interface ChunkPass {
   /** The backup has the rows of all partitions, so it needs only the chunks that it names itself. */
   readonly isFull: boolean;
   /** The archive has records that this node has not received yet. */
@@ -68,34 +68,34 @@ export class ObjectWriter {
 
   /** Returns the manifest's fields about chunks. The backup is stored even if no node has some chunk, so that one lost object
    *  doesn't leave all other data without backups. Later backups retry the chunk. */
-  async end(run: ChunkRun): Promise<Pick<Manifest, "chunks" | "missingObjects">> {
+  async end(pass: ChunkPass): Promise<Pick<Manifest, "chunks" | "missingObjects">> {
     const [archive, before] = [this.#archive, this.#before?.chunks?.files ?? []];
-    const all = new Set([...(await this.#inherited(run)), ...this.#bodies]);
+    const all = new Set([...(await this.#inherited(pass)), ...this.#bodies]);
     const named = await mapConcurrently([...all], async (line) => ({ line, hashes: await this.#hashesOf(line) }));
     const byName = new Map(named.flatMap(({ hashes }) => hashes ?? []).map((hash) => [archive.chunkName(hash), hash]));
     const lost = new Set<string>();
     let sizeBytes = 0;
-    const { lacking, old } = await this.#findMissing(byName, run);
+    const { lacking, old } = await this.#findMissing(byName, pass);
     await mapConcurrently(lacking, async (name) => {
       const { chunkStore, fetcher } = this.#parts.chunks;
       const hash = byName.get(name) as string;
       const bytes = await chunkStore.pinning((pins) => fetcher.read(pins, hash)).catch(unlessMissing);
       if (!bytes) return void [lost.add(hash), byName.delete(name)];
       // Another node may have found this chunk old and unlisted, and remove it after it is stored again.
-      if (old.has(name)) await archive.putSpare(name, bytes, run.nowMs);
+      if (old.has(name)) await archive.putSpare(name, bytes, pass.nowMs);
       const storedBytes = await archive.putChunk(name, bytes);
       sizeBytes += storedBytes;
-      await run.step(bytes, storedBytes);
+      await pass.step(bytes, storedBytes);
     });
     const wanted = named
       .filter(({ hashes }) => hashes?.some((hash) => lost.has(hash)) ?? true)
-      .flatMap(({ line }) => (run.isFull && !this.#bodies.has(line) ? [] : [line]));
+      .flatMap(({ line }) => (pass.isFull && !this.#bodies.has(line) ? [] : [line]));
     const files = [
-      ...before.filter(({ kind }) => kind === "held" && !run.isFull),
+      ...before.filter(({ kind }) => kind === "held" && !pass.isFull),
       ...(await putLines(archive, "held", byName.keys())),
       ...(await putLines(archive, "wanted", wanted)),
     ];
-    const missingObjects = await this.#countLive(new Set(wanted), run);
+    const missingObjects = await this.#countLive(new Set(wanted), pass);
     // The health check `objects` then names one of them.
     if (missingObjects > 0) this.#parts.chunks.checkAll();
     return { chunks: files.length === 0 ? undefined : { files, sizeBytes, lacking: wanted.length }, missingObjects };
@@ -103,7 +103,7 @@ export class ObjectWriter {
 
   /** The bodies that earlier backups have left out. If their list is damaged, or if an earlier release made the previous backup, any
    *  live body may be among them. */
-  async #inherited({ isFull, isStopped }: ChunkRun): Promise<string[]> {
+  async #inherited({ isFull, isStopped }: ChunkPass): Promise<string[]> {
     const lines: string[] = [];
     let isComplete = this.#before?.missingObjects !== undefined;
     await eachLine(this.#archive, "wanted", this.#before?.chunks?.files ?? [], (line) => lines.push(line)).catch(
@@ -117,7 +117,7 @@ export class ObjectWriter {
   }
 
   /** Counts the records that still refer to a wanted body. */
-  async #countLive(wanted: ReadonlySet<string>, { isBehind, isReconfigured, isStopped }: ChunkRun): Promise<number> {
+  async #countLive(wanted: ReadonlySet<string>, { isBehind, isReconfigured, isStopped }: ChunkPass): Promise<number> {
     if (wanted.size === 0) return 0;
     const before = this.#before ? missingObjectsOf(this.#before) : 0;
     // Bodies of deleted objects stay wanted until the next full backup. They must not cause a scan in each incremental backup.
@@ -152,7 +152,7 @@ export class ObjectWriter {
    *  lists it, because another node may remove any other old chunk. */
   async #findMissing(
     names: ReadonlyMap<string, string>,
-    { isFull, nowMs }: ChunkRun,
+    { isFull, nowMs }: ChunkPass,
   ): Promise<{ readonly lacking: readonly string[]; readonly old: ReadonlySet<string> }> {
     const [lacking, old] = [new Set(names.keys()), new Set<string>()];
     if (names.size === 0) return { lacking: [], old };

@@ -86,7 +86,7 @@ export function onOtherText(
   return onChangeThat(plane, (before, now) => textOf(before) !== textOf(now), listener);
 }
 
-/** Skips the copy of a bucket that is moving in or out: its chunks may not be here, and a restore drops it. */
+/** Skips the records of a bucket that is moving in or out: its chunks may not be here, and a restore drops it. */
 async function* liveBodies(
   { env, replica, plane, shard }: ReplicaParts,
   isStopped: () => boolean,

@@ -346,7 +346,8 @@ export class BackupScheduler {
   }
 }
 
-/** The log's size limit is divided into this many steps. More: more marks in memory; fewer: backups begin earlier than necessary. */
+/** The log's size limit is divided into this many steps. More: more samples in memory; fewer: backups begin earlier
+ *  than necessary. */
 const STEPS = 64;
 
 /** Tracks how many bytes were appended to this node's log since a time. The size doesn't show that, because a full log is truncated as
@@ -355,20 +356,20 @@ export class LogGrowth {
   #sizeBytes = 0;
   #totalBytes = 0;
   /** Samples of the total, the oldest first. The log that the node had at its start counts as new. */
-  #marks = [{ atMs: Number.NEGATIVE_INFINITY, totalBytes: 0 }];
+  #samples = [{ atMs: Number.NEGATIVE_INFINITY, totalBytes: 0 }];
 
   note(atMs: number, sizeBytes: number, maxBytes: number): void {
     const totalBytes = this.#totalBytes + Math.max(0, sizeBytes - this.#sizeBytes);
     [this.#sizeBytes, this.#totalBytes] = [sizeBytes, totalBytes];
     // After the clock was set back, old growth would seem to be later than each new backup.
-    for (const mark of this.#marks) mark.atMs = Math.min(mark.atMs, atMs);
-    if (totalBytes - (this.#marks.at(-1)?.totalBytes ?? 0) < maxBytes / STEPS) return;
-    this.#marks = [...this.#marks.slice(-STEPS), { atMs, totalBytes }];
+    for (const sample of this.#samples) sample.atMs = Math.min(sample.atMs, atMs);
+    if (totalBytes - (this.#samples.at(-1)?.totalBytes ?? 0) < maxBytes / STEPS) return;
+    this.#samples = [...this.#samples.slice(-STEPS), { atMs, totalBytes }];
   }
 
   /** Returns the growth, or slightly more. If the growth exceeds the log's size limit, it returns at least that limit. */
   bytesSince(atMs: number): number {
-    const mark = this.#marks.findLast((sample) => sample.atMs <= atMs) ?? this.#marks[0];
-    return this.#totalBytes - (mark?.totalBytes ?? 0);
+    const start = this.#samples.findLast((sample) => sample.atMs <= atMs) ?? this.#samples[0];
+    return this.#totalBytes - (start?.totalBytes ?? 0);
   }
 }

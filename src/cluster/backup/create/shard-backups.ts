@@ -44,18 +44,18 @@ export class ShardBackups {
     const { plane } = this.#parts;
     const { shard, config, replica, store, bucketKeys, chunks } = held;
     const env = { ...this.#parts.env, log: this.#parts.env.log.child({ shard: shard.name }) };
-    let copiedMs = held.isComplete ? 0 : null;
+    let completedMs = held.isComplete ? 0 : null;
     const backups = new BackupScheduler({
       ...optionsOf({ config, env, plane, replica, store, bucketKeys, chunks, shard }),
       isFit: () => {
         if (!held.isReady) return false;
-        copiedMs ??= env.clock.wallMs();
+        completedMs ??= env.clock.wallMs();
         return true;
       },
       asShard: {
         queue: (job) => this.#slots.run(job),
         // A new holder's log begins with its snapshot, so it goes last until another holder has backed up the earlier changes.
-        isLast: (lastMs) => lastMs < (copiedMs ?? 0),
+        isLast: (lastMs) => lastMs < (completedMs ?? 0),
         onNewest: (newest, keyName) => {
           held.backedUpMs = newest?.atMs ?? null;
           held.backupMissingObjects = newest?.missingObjects ?? 0;
@@ -68,7 +68,7 @@ export class ShardBackups {
       isVacant(state, shard.home)
         ? "(vacant)"
         : String(sorted(state.pins).flatMap(({ bucket, home }) => (home === shard.home ? [bucket] : [])));
-    // A bucket that has moved here is in no backup once its old home has deleted its copy.
+    // A bucket that has moved here is in no backup once its old home has deleted its records.
     held.closers.push(onOtherText(plane, pinned, () => backups.runNow()));
     held.closers.push(() => {
       this.#open.delete(held);

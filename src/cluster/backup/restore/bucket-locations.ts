@@ -24,9 +24,9 @@ import { type ConfigInterval, type UncertainSettings, unsureSettings } from "./u
 /** What a restore reads for one replica. */
 export interface ShardPlan extends DatedPlan {
   readonly shard: Shard;
-  /** Buckets that live elsewhere, but of which a move may have left a copy here. A node would mistake that copy for acknowledged writes,
-   *  and merge it with the bucket's records. */
-  readonly copies: ReadonlySet<string>;
+  /** Buckets that live elsewhere, but of which a move may have left records here. A node would mistake those records
+   *  for acknowledged writes, and merge them with the bucket's records. */
+  readonly leftovers: ReadonlySet<string>;
   /** Nodes whose writes from before the restore time may be missing from the backups. */
   readonly unheard: Shortfall["without"];
   /** Only in the plans for one bucket. */
@@ -221,7 +221,7 @@ export class BucketLocations {
     });
     const shortfall = shortfallOf(await this.archiveOf(shard).manifests(), Math.min(atMs, plan.newestMs));
     const unheard = shortfall?.without.filter(({ isLinked, behindEntries }) => !isLinked || behindEntries) ?? [];
-    if (!newest.sharding) return { ...plan, shard, copies: new Set(), unheard };
+    if (!newest.sharding) return { ...plan, shard, leftovers: new Set(), unheard };
     const isOlder = plan.newest.founding === state.founding && plan.newest.version < state.version;
     const movedHere = (isOlder ? movedBetween(plan.newest, state, bucket) : []).find(
       (moving) => firstOf(state, moving) === shard.number - shard.index,
@@ -235,7 +235,7 @@ export class BucketLocations {
       );
     const layout = isShard ? layoutOfShard(plan.layout) : plan.layout;
     const moved = [plan.newest, state, this.next?.state ?? state].flatMap(movedIn);
-    const copies = new Set(moved.filter((moving) => firstOf(state, moving) !== shard.number - shard.index));
+    const leftovers = new Set(moved.filter((moving) => firstOf(state, moving) !== shard.number - shard.index));
     const bucketReturn = firstReturn(this, shard.home, bucket);
     const chain = bucketReturn
       ? chainBefore(bucketReturn, plan.chain, await this.archiveOf(shard).manifests(), atMs)
@@ -244,7 +244,7 @@ export class BucketLocations {
       ...plan,
       chain,
       shard,
-      copies,
+      leftovers,
       unheard,
       state,
       newest,

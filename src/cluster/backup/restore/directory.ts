@@ -2,7 +2,7 @@ import type { VersionVector } from "../../../../crdt/index.ts";
 import { present } from "../../../core/kernel/assert.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { DiskFullError } from "../../../storage/store.ts";
-import { folderOf, markOf, SHARD_NOTE, WHOLE_NOTE } from "../../placement/shards/folders.ts";
+import { folderOf, folderTagOf, SHARD_NOTE, WHOLE_NOTE } from "../../placement/shards/folders.ts";
 import type { ShardPlan } from "./bucket-locations.ts";
 import { restoredState, withFormerMembers } from "./configuration.ts";
 import { type BoundedCounter, countersWithBounds, reopen } from "./counters.ts";
@@ -52,7 +52,7 @@ export async function makeDirectory(
   const { result, ...restored } = await makeData(plan, target, {
     ...options,
     finally: async (replica) => {
-      if ("shards" in plan) await removeCopies(replica, plan);
+      if ("shards" in plan) await removeLeftovers(replica, plan);
       const counters = await countersOf(replica, reopens);
       objects = await objectsIn(replica, target.env, plan);
       vectors = replica.written();
@@ -81,10 +81,10 @@ export async function makeShard(
   const inFolder = { ...config, node: { ...config.node, dataDir: folderOf(config, shard.name) } };
   let objects: readonly ObjectRecord[] = [];
   const finish = async (replica: Replica): Promise<BoundedCounter[]> => {
-    await removeCopies(replica, plan);
+    await removeLeftovers(replica, plan);
     objects = await objectsIn(replica, env, plan);
     const counters = await countersOf(replica, reopens);
-    if ((await replica.remember(WHOLE_NOTE, "yes")) && (await replica.remember(SHARD_NOTE, markOf(config, shard))))
+    if ((await replica.remember(WHOLE_NOTE, "yes")) && (await replica.remember(SHARD_NOTE, folderTagOf(config, shard))))
       return counters;
     throw new DiskFullError(`the disk has no room for shard ${shard.name}`);
   };
@@ -95,10 +95,10 @@ export async function makeShard(
   return { shard: shard.name, lacking, digest, records, waiting, counters: present(result, "it was finished") };
 }
 
-async function removeCopies(replica: Replica, { copies }: ShardPlan): Promise<void> {
-  if (copies.size === 0) return;
+async function removeLeftovers(replica: Replica, { leftovers }: ShardPlan): Promise<void> {
+  if (leftovers.size === 0) return;
   for (const { bucket } of await replica.buckets()) {
-    if (!copies.has(bucket)) continue;
+    if (!leftovers.has(bucket)) continue;
     let after: string | null = null;
     do ({ next: after } = await replica.bucketTransfer.clear(bucket, after, { attempt: 0, upTo: null }));
     while (after !== null);

@@ -36,9 +36,9 @@ function withEndedRuns(state: ControlState, vectors: readonly VersionVector[]): 
       latest.set(node, Math.max(latest.get(node) ?? 0, startOfActor(actor)));
     }
   const newest = [...latest].sort(([, a], [, b]) => b - a).slice(0, MAX.endedRuns);
-  const lines = newest.map(([node, startMs]) => {
+  const ended = newest.map(([node, startMs]) => {
     const beforeMs = startMs + 1;
     return { node, beforeMs, ...actorDigestOf(vectors, node, beforeMs), edition: state.version };
   });
-  return { ...state, endedRuns: new Map(lines.map((line) => [line.node, line])) };
+  return { ...state, endedRuns: new Map(ended.map((runs) => [runs.node, runs])) };
 }

@@ -54,8 +54,8 @@ function encrypting(store: Store, encrypt: Change, decrypt: Change): Store {
     readDeletion: async (key) => decrypted({ body: (await store.readDeletion(key)) ?? null }).body ?? undefined,
     readJournal: async (filter) => (await store.readJournal(filter)).map(decrypted),
     openCopy: async (...slots) => {
-      const copy = await store.openCopy(...slots);
-      return overriding(copy, { read: async (...range) => (await copy.read(...range)).map(decrypted) });
+      const snapshot = await store.openCopy(...slots);
+      return overriding(snapshot, { read: async (...range) => (await snapshot.read(...range)).map(decrypted) });
     },
   });
 }

@@ -72,7 +72,7 @@ function tooFull(home: string, { region, copies }: RegionSpec, nodes: Nodes, rep
     return [{ zone: null, kind: "disks-filling", message }];
   }
   const zones = byZone(nodes);
-  // With more zones than copies, shards can leave a zone for another one.
+  // With more zones than replicas, shards can leave a zone for another one.
   if (holdsAll || zones.size < 2 || zones.size > copies) return [];
   const shares = fairShares(nodes, copies);
   return [...zones].flatMap(([zone, group]): Finding[] => {

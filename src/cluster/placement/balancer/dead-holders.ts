@@ -3,7 +3,7 @@ import { mayLoseQuorumWrites } from "../../../core/metadata/quorum-overlap.ts";
 import type { Shard } from "../shard-map.ts";
 import { isAway, isLost } from "./inputs.ts";
 import { type PlannedLayout, type PlannedNode, type PlannedShard, staysMember } from "./planned-layout.ts";
-import { copiesIn, plannedHoldersIn, wantsAll } from "./required-transfers.ts";
+import { plannedHoldersIn, replicasWantedIn, wantsAll } from "./required-transfers.ts";
 
 // The planner's failure handling: it cancels transfers that can't finish, and gives up holders that stay unreachable.
 
@@ -34,7 +34,7 @@ function whyToStay(layout: PlannedLayout, planned: PlannedShard, member: Planned
   const { region } = member;
   if (!staysMember(member) || !member.isLiving) return null;
   const isNeeded =
-    wantsAll(planned, region) || plannedHoldersIn(layout, planned, region).length < copiesIn(planned, region);
+    wantsAll(planned, region) || plannedHoldersIn(layout, planned, region).length < replicasWantedIn(planned, region);
   return isNeeded ? `${member.id} is needed as a holder again` : null;
 }
 
@@ -56,11 +56,11 @@ export function whyNotToGiveUp(layout: PlannedLayout, planned: PlannedShard, los
   const { region } = lost;
   const living = layout.membersIn(region).filter(({ isLiving }) => isLiving);
   if (living.length === 0) return `no node of region ${region} is reachable, which may be a network partition`;
-  const hasCopy = (node: string): boolean =>
+  const hasReplica = (node: string): boolean =>
     layout.members.get(node)?.isLiving === true &&
     layout.inputs.reports.of(node)?.shards.get(planned.shard.number)?.isReady === true;
   const { holds } = planned.holders;
-  const reachable = holds.filter(hasCopy).length;
+  const reachable = holds.filter(hasReplica).length;
   if (reachable === 0) return "no live holder has a complete copy";
   const unreplaced = whyNotReplaced(layout, planned, lost, living);
   if (unreplaced !== null || !mayLoseQuorumWrites(planned.home, holds.length, reachable)) return unreplaced;
@@ -77,7 +77,7 @@ function whyNotReplaced(
   const { region } = lost;
   if (!isInside(planned.home, region)) return null;
   const staying = living.filter((member) => staysMember(member) && planned.members.has(member));
-  const isReplaced = staying.length >= copiesIn(planned, region);
+  const isReplaced = staying.length >= replicasWantedIn(planned, region);
   if (wantsAll(planned, region))
     return isReplaced && !staysMember(lost) ? null : `every node of region ${region} must hold the home`;
   const isComing = (member: PlannedNode): boolean =>

@@ -15,11 +15,11 @@ interface Part {
 /** Steps of the binary search in `divide`: more than the 53 bits of a number's precision. */
 const HALVINGS = 60;
 
-/** Each node's share, where 1 is a copy of every shard. Shares follow the weights, but copies are spread over the zones as evenly as
- *  possible, and a node holds a shard once. */
-export function fairShares(nodes: readonly WeightedNode[], copies: number): Map<string, number> {
+/** Each node's share, where 1 is a replica of every shard. Shares follow the weights, but replicas are spread over the
+ *  zones as evenly as possible, and a node holds a shard once. */
+export function fairShares(nodes: readonly WeightedNode[], replicas: number): Map<string, number> {
   const zones = [...byZone(nodes).values()];
-  const wanted = Math.min(copies, nodes.length);
+  const wanted = Math.min(replicas, nodes.length);
   const capacity = (each: number): number => sum(zones.map(({ length }) => Math.min(length, each)));
   let each = 0;
   while (each < wanted && capacity(each + 1) <= wanted) each++;

@@ -4,10 +4,10 @@ import type { PlannerInputs } from "./inputs.ts";
 import type { Loads } from "./load-history.ts";
 import {
   best,
-  copiesInZone,
   PlannedLayout,
   type PlannedNode,
   type PlannedShard,
+  replicasInZone,
   type Transfer,
 } from "./planned-layout.ts";
 import { isMovable, isPlacedByOperator, restsAfterLoad } from "./required-transfers.ts";
@@ -18,7 +18,7 @@ import { isMovable, isPlacedByOperator, restsAfterLoad } from "./required-transf
 const HOT_ABOVE = 1.5;
 /** Requests a second. A node with fewer needs no relief, however idle the others are. */
 const HOT_MIN = 100;
-/** A copy with a smaller share of its node's load isn't worth its transfer. */
+/** A replica with a smaller share of its node's load isn't worth its transfer. */
 const SHARE_MIN = 0.01;
 /** The least time between the starts of two transfers for load, in the whole cluster. */
 const COOLDOWN_MS = 10 * 60_000;
@@ -41,14 +41,14 @@ export function relieveHotNode(inputs: PlannerInputs, periods: readonly Loads[])
   const members = [...layout.members.values()];
   const totals = new Map(members.map((member) => [member, mean((loads) => totalOf(loads, member))]));
   const rankOf = ({ planned, from, to }: Option): number[] | null => {
-    const copy = mean((loads) => loads.get(from.id)?.get(planned.shard.number) ?? 0);
+    const replicaLoad = mean((loads) => loads.get(from.id)?.get(planned.shard.number) ?? 0);
     const [sourceLoad = 0, targetLoad = 0] = [totals.get(from), totals.get(to)];
-    const targetAfter = (targetLoad + copy) / to.weight;
+    const targetAfter = (targetLoad + replicaLoad) / to.weight;
     // The target must end well below the source's former load, or the hot spot would only move.
-    if (copy < SHARE_MIN * sourceLoad || targetAfter > (sourceLoad - copy / 2) / from.weight) return null;
+    if (replicaLoad < SHARE_MIN * sourceLoad || targetAfter > (sourceLoad - replicaLoad / 2) / from.weight) return null;
     return [
       -sourceLoad / from.weight,
-      Math.max((sourceLoad - copy) / from.weight, targetAfter),
+      Math.max((sourceLoad - replicaLoad) / from.weight, targetAfter),
       targetAfter,
       planned.bytes,
     ];
@@ -76,7 +76,11 @@ function* optionsFrom(layout: PlannedLayout, hot: readonly PlannedNode[]): Itera
     if ([...planned.members].some(({ isLiving }) => !isLiving)) continue;
     for (const from of hot.filter((member) => isMovable(planned, member)))
       for (const to of layout.membersIn(from.region))
-        if (to.isLiving && layout.fits(planned, to) && copiesInZone(planned, to, from) <= copiesInZone(planned, from))
+        if (
+          to.isLiving &&
+          layout.fits(planned, to) &&
+          replicasInZone(planned, to, from) <= replicasInZone(planned, from)
+        )
           yield { planned, from, to };
   }
 }

@@ -14,7 +14,7 @@ export function initialPlacement(state: ControlState, settings: HomeSettings): s
   const holders = Array.from({ length: settings.shards }, () => ({ holds: [] }));
   const home: Home = { ...settings, home: NEW_HOME, version: 0, first: (state.sharding?.made ?? 0) + 1, holders };
   const inputs = withAllPresent({ ...state, homes: new Map(state.homes).set(NEW_HOME, home) }, { of: () => undefined });
-  // The command refuses a node with too many shards and says why. A limit here would silently leave copies out.
+  // The command refuses a node with too many shards and says why. A limit here would silently leave replicas out.
   const layout = new PlannedLayout(inputs, { countsLoad: false, shardsOfNodeMax: Number.POSITIVE_INFINITY });
   return layout.shards
     .filter((planned) => planned.home === home)

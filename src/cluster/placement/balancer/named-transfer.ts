@@ -7,14 +7,14 @@ import { type PlannerInputs, TAKES_ABOVE } from "./inputs.ts";
 import { loadsNow } from "./load-history.ts";
 import {
   best,
-  copiesInZone,
   PlannedLayout,
   type PlannedNode,
   type PlannedShard,
   pressure,
+  replicasInZone,
   type Transfer,
 } from "./planned-layout.ts";
-import { copiesIn, plannedHoldersIn, wantsAll } from "./required-transfers.ts";
+import { plannedHoldersIn, replicasWantedIn, wantsAll } from "./required-transfers.ts";
 import { schedule } from "./schedule.ts";
 
 // Pure: checks an operator's request to move one replica of a shard to a specific node.
@@ -64,7 +64,10 @@ function requireTarget(layout: PlannedLayout, planned: PlannedShard, to: Planned
     refuse("outside-home", `${id} is in region ${region}, which is no region of home ${nameOfHome(home.home)}`);
   if (to.state !== "active") refuse("wrong-state", `${id} takes no shard in the state ${to.state}`);
   if (!to.isLiving) refuse("wrong-state", `${id} doesn't answer`);
-  if (wantsAll(planned, region) || plannedHoldersIn(layout, planned, region).length !== copiesIn(planned, region))
+  if (
+    wantsAll(planned, region) ||
+    plannedHoldersIn(layout, planned, region).length !== replicasWantedIn(planned, region)
+  )
     refuse(
       "wrong-state",
       `shard ${shard.name} must first get its number of copies in region ${region}: see \`starling rebalance status\``,
@@ -81,7 +84,7 @@ function requireTarget(layout: PlannedLayout, planned: PlannedShard, to: Planned
 function chooseSource(layout: PlannedLayout, planned: PlannedShard, to: PlannedNode): PlannedNode | null {
   const loads = loadsNow(layout.inputs);
   return best(plannedHoldersIn(layout, planned, to.region), (from) => [
-    copiesInZone(planned, to, from) - copiesInZone(planned, from),
+    replicasInZone(planned, to, from) - replicasInZone(planned, from),
     -sum([...(loads.get(from.id)?.values() ?? [])]) / from.weight,
     -pressure(planned, from),
   ]);

@@ -1,8 +1,8 @@
 import { isInside } from "../../../core/metadata/homes.ts";
 import { lostHolders, whyNotToGiveUp } from "./dead-holders.ts";
 import { SHEDS_BELOW } from "./inputs.ts";
-import { copiesInZone, type PlannedLayout, type PlannedShard, staysMember } from "./planned-layout.ts";
-import { copiesIn, plannedHoldersIn } from "./required-transfers.ts";
+import { type PlannedLayout, type PlannedShard, replicasInZone, staysMember } from "./planned-layout.ts";
+import { plannedHoldersIn, replicasWantedIn } from "./required-transfers.ts";
 
 // What a plan leaves undone, in sentences for operators.
 
@@ -18,7 +18,7 @@ export function notesOn(layout: PlannedLayout): string[] {
   const shards = new Map<string, string[]>();
   for (const planned of layout.shards)
     for (const note of new Set([
-      ...missingCopyNotes(layout, planned),
+      ...missingReplicaNotes(layout, planned),
       ...stuckHolderNotes(layout, planned),
       ...sharedZoneNotes(planned),
     ]))
@@ -32,9 +32,9 @@ export function notesOn(layout: PlannedLayout): string[] {
   ];
 }
 
-function missingCopyNotes(layout: PlannedLayout, planned: PlannedShard): string[] {
+function missingReplicaNotes(layout: PlannedLayout, planned: PlannedShard): string[] {
   return planned.home.regions
-    .filter(({ region }) => plannedHoldersIn(layout, planned, region).length < copiesIn(planned, region))
+    .filter(({ region }) => plannedHoldersIn(layout, planned, region).length < replicasWantedIn(planned, region))
     .map(({ region }) => `a copy stays missing, because no other node of region ${region} is alive and has disk space`);
 }
 
@@ -57,12 +57,12 @@ function stuckHolderNotes(layout: PlannedLayout, planned: PlannedShard): string[
   return [...lost, ...leaving, ...pinned];
 }
 
-/** Warns of several copies in one zone. Nodes without a zone are not assumed to fail together. */
+/** Warns of several replicas in one zone. Nodes without a zone are not assumed to fail together. */
 function sharedZoneNotes(planned: PlannedShard): string[] {
   const { home, members } = planned;
   const counts = (region: string): boolean =>
     home.regions.some((spec) => spec.region === region && spec.copies !== "all");
   return [...members]
-    .filter((member) => member.zone !== "" && counts(member.region) && copiesInZone(planned, member) > 0)
+    .filter((member) => member.zone !== "" && counts(member.region) && replicasInZone(planned, member) > 0)
     .map(({ zone, region }) => `zone ${zone} of region ${region} has more than one copy`);
 }

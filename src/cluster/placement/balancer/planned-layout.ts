@@ -207,7 +207,7 @@ export function pressure(planned: PlannedShard, { over }: PlannedNode): number {
 }
 
 /** How many other holders of the shard are in the member's zone. */
-export function copiesInZone(
+export function replicasInZone(
   { members }: PlannedShard,
   member: PlannedNode,
   without: PlannedNode | null = null,

@@ -3,7 +3,7 @@ import type { RequestedTransfer } from "../../../core/metadata/rebalancing.ts";
 import { type Correction, cancelHopeless, giveUpLost } from "./dead-holders.ts";
 import type { PlannerInputs } from "./inputs.ts";
 import { notesOn } from "./plan-warnings.ts";
-import { copiesInZone, PlannedLayout, type PlannedShard, type Transfer } from "./planned-layout.ts";
+import { PlannedLayout, type PlannedShard, replicasInZone, type Transfer } from "./planned-layout.ts";
 import { evenOut, fillNewcomers } from "./rebalance.ts";
 import {
   addMissing,
@@ -68,7 +68,7 @@ function addRequested(layout: PlannedLayout, requested: RequestedTransfer): bool
   if (
     !isMovable(planned, from) ||
     !layout.fits(planned, to) ||
-    copiesInZone(planned, to, from) > copiesInZone(planned, from)
+    replicasInZone(planned, to, from) > replicasInZone(planned, from)
   )
     return false;
   layout.transfer(planned, from, to, "uneven");

@@ -24,7 +24,7 @@ export interface RebalanceProgress {
   /** The changes under way, then the planned ones in their order. */
   readonly moving: readonly TransferProgress[];
   readonly bytesLeft: number;
-  /** Null while no copy shows how fast it is. */
+  /** Null while no transfer shows how fast it is. */
   readonly leftMs: number | null;
 }
 

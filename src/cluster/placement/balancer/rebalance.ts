@@ -1,11 +1,11 @@
 import { ASKED_MAX } from "../../../core/metadata/rebalancing.ts";
 import {
   best,
-  copiesInZone,
   type PlannedLayout,
   type PlannedNode,
   type PlannedShard,
   pressure,
+  replicasInZone,
 } from "./planned-layout.ts";
 import { isMovable, isPlacedByOperator, restsAfterLoad } from "./required-transfers.ts";
 
@@ -22,11 +22,12 @@ interface Option {
   readonly to: PlannedNode;
 }
 
-/** Null if the transfer isn't worthwhile. Separating two copies in one zone always is; bringing two into one zone never is. */
+/** Null if the transfer isn't worthwhile. Separating two replicas in one zone always is; bringing two into one zone
+ *  never is. */
 function rankOf(layout: PlannedLayout, { planned, from, to }: Option): number[] | null {
   if (!layout.fits(planned, to)) return null;
   const gain = pressure(planned, from) - pressure(planned, to);
-  const crowding = copiesInZone(planned, to, from) - copiesInZone(planned, from);
+  const crowding = replicasInZone(planned, to, from) - replicasInZone(planned, from);
   if (crowding > 0 || (crowding === 0 && gain <= GAIN_MIN)) return null;
   // A holder can leave only while all other holders are alive.
   const waits = [...planned.members].some((member) => !member.isLiving);

@@ -2,20 +2,22 @@ import { isInside } from "../../../core/metadata/homes.ts";
 import { SHEDS_BELOW } from "./inputs.ts";
 import {
   best,
-  copiesInZone,
   type PlannedLayout,
   type PlannedNode,
   type PlannedShard,
   pressure,
+  replicasInZone,
   staysMember,
 } from "./planned-layout.ts";
 
-// Plans the transfers that restore the replication factor, drain nodes and relieve full disks. None of them moves a copy that could stay.
+// Plans the transfers that restore the replication factor, drain nodes and relieve full disks. None of them moves a
+// replica that could stay.
 
 /** A shard that has moved for load stays for this long, so that it doesn't follow the daily cycle of traffic. */
 const LOAD_REST_MS = 24 * 3_600_000;
 
-/** The member of the region that should get the shard: in a zone without a copy if there is one, and furthest below its share. */
+/** The member of the region that should get the shard: in a zone without a replica if there is one, and furthest below
+ *  its share. */
 export function chooseTarget(
   layout: PlannedLayout,
   planned: PlannedShard,
@@ -24,7 +26,7 @@ export function chooseTarget(
 ): PlannedNode | null {
   return best(layout.membersIn(region), (member) =>
     layout.fits(planned, member)
-      ? [copiesInZone(planned, member, from), Number(!member.isLiving), pressure(planned, member)]
+      ? [replicasInZone(planned, member, from), Number(!member.isLiving), pressure(planned, member)]
       : null,
   );
 }
@@ -35,7 +37,7 @@ export function plannedHoldersIn(layout: PlannedLayout, planned: PlannedShard, r
 }
 
 /** How many holders the shard should have in a region. A region with "all" needs one at once; `addToAll` adds the others later. */
-export function copiesIn({ home }: PlannedShard, region: string): number {
+export function replicasWantedIn({ home }: PlannedShard, region: string): number {
   const copies = home.regions.find((spec) => spec.region === region)?.copies ?? 0;
   return copies === "all" ? 1 : copies;
 }
@@ -47,9 +49,9 @@ export function wantsAll({ home }: PlannedShard, region: string): boolean {
 export function addMissing(layout: PlannedLayout, planned: PlannedShard): void {
   for (const { region } of planned.home.regions)
     for (
-      let copyCount = plannedHoldersIn(layout, planned, region).length;
-      copyCount < copiesIn(planned, region);
-      copyCount++
+      let replicaCount = plannedHoldersIn(layout, planned, region).length;
+      replicaCount < replicasWantedIn(planned, region);
+      replicaCount++
     ) {
       const to = chooseTarget(layout, planned, region, null);
       if (!to) break;
@@ -61,20 +63,21 @@ export function addMissing(layout: PlannedLayout, planned: PlannedShard): void {
 export function emptyDraining(layout: PlannedLayout, planned: PlannedShard): void {
   for (const { region } of planned.home.regions)
     for (const from of plannedHoldersIn(layout, planned, region).filter((member) => !staysMember(member))) {
-      const isSpare = plannedHoldersIn(layout, planned, region).filter(staysMember).length >= copiesIn(planned, region);
+      const isSpare =
+        plannedHoldersIn(layout, planned, region).filter(staysMember).length >= replicasWantedIn(planned, region);
       const to = isSpare ? null : chooseTarget(layout, planned, region, from);
       if (isSpare || to) layout.transfer(planned, from, to, "drain");
     }
 }
 
-/** Removes the holders outside the home's regions, once each region has as many copies as its nodes can hold. */
+/** Removes the holders outside the home's regions, once each region has as many replicas as its nodes can hold. */
 export function emptyOutside(layout: PlannedLayout, planned: PlannedShard): void {
   const { home, members } = planned;
   const outside = [...members].filter(({ region }) => !isInside(home, region));
   if (outside.length === 0 || outside.length === members.size) return;
   const isServed = ({ region }: { readonly region: string }): boolean =>
     plannedHoldersIn(layout, planned, region).length >=
-    Math.min(copiesIn(planned, region), layout.membersIn(region).filter(staysMember).length);
+    Math.min(replicasWantedIn(planned, region), layout.membersIn(region).filter(staysMember).length);
   if (home.regions.every(isServed)) for (const from of outside) layout.transfer(planned, from, null, "outside");
 }
 
@@ -90,7 +93,7 @@ export function dropSurplus(layout: PlannedLayout, planned: PlannedShard): void 
         [staysMember(member), member.isLiving, member.id === planned.holders.placed?.node].map(Number);
       const from = best(holding, (member) => [
         ...stays(member),
-        -copiesInZone(planned, member),
+        -replicasInZone(planned, member),
         -pressure(planned, member),
       ]);
       layout.transfer(planned, from, null, "surplus");
@@ -111,11 +114,11 @@ export function relieveDisk(layout: PlannedLayout, from: PlannedNode): void {
   if (!isFull() || !from.isLiving) return;
   const held = layout.shards.filter((planned) => isMovable(planned, from) && planned.bytes > 0);
   held.sort((a, b) => b.bytes - a.bytes);
-  // Two copies share a zone only if no other shard can move.
+  // Two replicas share a zone only if no other shard can move.
   for (const mayCrowd of [false, true])
     for (const planned of held) {
       const to = isFull() && planned.members.has(from) ? chooseTarget(layout, planned, from.region, from) : null;
-      if (to && (mayCrowd || copiesInZone(planned, to, from) <= copiesInZone(planned, from)))
+      if (to && (mayCrowd || replicasInZone(planned, to, from) <= replicasInZone(planned, from)))
         layout.transfer(planned, from, to, "disk");
     }
 }

@@ -9,11 +9,11 @@ import type { Plan } from "./planner.ts";
 
 // Pure: schedules the transfers of a plan. It says which can begin now, and what the others wait for.
 
-/** More copies at a time would share the node's disk and links, and none would finish sooner. */
+/** More transfers at a time would share the node's disk and links, and none would finish sooner. */
 export const COMING_MAX = 2;
 /** This many steps fit in one command, even with the longest names. */
 const STEPS_MAX = SHARDS_MAX / 2;
-/** Causes of transfers that aren't needed to reach a home's number of copies. */
+/** Causes of transfers that aren't needed to reach a home's number of replicas. */
 const OPTIONAL: ReadonlySet<Cause> = new Set(["newcomer", "uneven", "operator", "load"]);
 
 export interface Scheduled extends Transfer {
@@ -27,13 +27,14 @@ export function schedule(
 ): Scheduled[] {
   const { state } = inputs;
   const coming = new Map<string, number>();
-  // A copy that waits for unreachable holders may wait forever, so it must not block other shards from its node.
+  // A transfer that waits for unreachable holders may wait forever, so it must not block other shards from its node.
   for (const { holders } of state.homes.values())
     for (const { change, holds } of holders)
       if (change?.kind === "coming" && !lacksMajority(inputs, holds))
         coming.set(change.node, (coming.get(change.node) ?? 0) + 1);
   const busy = new Set(corrections.map(({ shard }) => shard.number));
-  /** Regions in which missing copies can be made. Transfers that only rebalance would take their slots and their bandwidth. */
+  /** Regions in which missing replicas can be made. Transfers that only rebalance would take their slots and their
+   *  bandwidth. */
   const repairing = new Set<string | undefined>();
   const waitsOf = (transfer: Transfer): string | null => {
     const { shard, to, cause } = transfer;
@@ -64,7 +65,7 @@ function whyBlocked(inputs: PlannerInputs, { shard, from, to, cause }: Transfer)
   const unreachable = holds.filter((node) => !isLiving(inputs, node));
   if (unreachable.length === 0) return null;
   const names = unreachable.join(", ");
-  // A new copy is worth making even while the old holder can't leave yet, unless the transfer only rebalances.
+  // A new replica is worth making even while the old holder can't leave yet, unless the transfer only rebalances.
   if (from !== null && (to === null || OPTIONAL.has(cause)))
     return `${names} must be reachable or be given up: a holder leaves only when all others have its writes`;
   return lacksMajority(inputs, holds) ? `${names} must be reachable: a new holder copies from a majority` : null;

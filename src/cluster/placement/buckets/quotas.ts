@@ -54,13 +54,13 @@ export class Quotas {
     this.#ticker.stop();
   }
 
-  answer({ shards, count, marks }: BucketRequest<"bytes">): Promise<BucketResponse<"bytes">> {
+  answer({ shards, count, marks: hashes }: BucketRequest<"bytes">): Promise<BucketResponse<"bytes">> {
     const bytesIn = async (number: number, at: number): Promise<[string, number][] | null> => {
       const replica = this.#options.replicas.all.find(({ shard }) => shard.number === number)?.replica;
       if (replica?.owners.notServing !== null) return null;
       const { bucketBytes } = replica;
       const { counted } = bucketBytes;
-      if (count.length === 0) return marks && marks[at] === markOf(counted) ? [] : counted;
+      if (count.length === 0) return hashes && hashes[at] === markOf(counted) ? [] : counted;
       const sizes = new Map(counted);
       for (const bucket of count) if (!sizes.has(bucket)) sizes.set(bucket, await bucketBytes.count(bucket));
       return [...sizes];
@@ -125,8 +125,8 @@ export class Quotas {
     const callNode = async ([node, numbers]: [string | undefined, number[]]): Promise<void> => {
       if (node === undefined) return;
       const previous = last && node !== this.#options.self ? numbers.map((number) => last.get(number)) : null;
-      const marks = previous?.map((report) => (report ? markOf(report) : null));
-      const request = { shards: numbers, count: [...count], ...(marks && { marks }) };
+      const hashes = previous?.map((report) => (report ? markOf(report) : null));
+      const request = { shards: numbers, count: [...count], ...(hashes && { marks: hashes }) };
       const response = await this.#options.rpc.call(node, "bytes", request, count.length > 0 ? COUNT_MS : CALL_MS);
       if (response instanceof Error) return;
       for (const [i, number] of numbers.entries()) if (response[i]) reported.set(number, response[i]);
@@ -151,13 +151,13 @@ export class Quotas {
 /** The bytes of buckets in one shard, as a holder reports them. */
 type ReportedBytes = readonly (readonly [string, number])[];
 
-const marks = new WeakMap<ReportedBytes, number>();
+const hashes = new WeakMap<ReportedBytes, number>();
 
 /** A hash of a report. A different report very likely has a different hash. */
 export function markOf(reported: ReportedBytes): number {
-  const mark = marks.get(reported) ?? fnv1a(utf8(JSON.stringify(reported)));
-  marks.set(reported, mark);
-  return mark;
+  const hash = hashes.get(reported) ?? fnv1a(utf8(JSON.stringify(reported)));
+  hashes.set(reported, hash);
+  return hash;
 }
 
 /** Sums the bytes of one home's buckets over its shards. An unchanged report of a shard costs no work. */

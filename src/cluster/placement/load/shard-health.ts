@@ -20,7 +20,7 @@ export interface ShardHealth extends Pick<ShardReport, "bytes" | "records" | "co
 }
 
 export function shardHealthOf(state: ControlState, home: Readonly<Home>, reportOf: ReportOf): ShardHealth[] {
-  const wanted = copiesWanted(state, home);
+  const wanted = replicasWanted(state, home);
   return shardsOf(home).flatMap((shard) => {
     const holders = home.holders[shard.index];
     return holders ? [{ shard, holders, wanted, ...summarizeReports(shard, holders, reportOf) }] : [];
@@ -31,7 +31,7 @@ export function allShardHealth(state: ControlState, reportOf: ReportOf): ShardHe
   return [...state.homes.values()].flatMap((home) => shardHealthOf(state, home, reportOf));
 }
 
-function copiesWanted({ members }: ControlState, { regions }: Readonly<Home>): number {
+function replicasWanted({ members }: ControlState, { regions }: Readonly<Home>): number {
   const nodesIn = (region: string): number =>
     [...members.values()].filter(
       (member) => member.region === region && ["active", "maintenance"].includes(member.state),

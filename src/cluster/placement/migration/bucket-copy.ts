@@ -13,7 +13,7 @@ import { hasEnded } from "./retired-actors.ts";
 import { allOf } from "./rpc-client.ts";
 import type { MigrationRequest, MigrationResponse, Packed, Vectors } from "./rpc-messages.ts";
 
-// The data transfer of an online migration: a bulk copy, then rounds that catch up with the changes.
+// The data transfer of an online migration: a first pass over all records, then rounds that catch up with the changes.
 
 /** Shards of the old home that are read together. Each response may take a MiB, and all may go to one mover in one message. */
 const READS_AT_ONCE = 16;
@@ -43,9 +43,9 @@ interface Changes extends Omit<NonNullable<MigrationResponse<"changes">>, "told"
   readonly told: Vectors;
 }
 
-/** Makes the new home's copy of a bucket equal to the old home's, and keeps it so. A step that fails has marked nothing as done, so it
- *  can be repeated. */
-export class BucketCopy {
+/** Makes a bucket's records in the new home equal to those in the old home, and keeps them so. A step that fails has
+ *  marked nothing as done, so it can be repeated. */
+export class RecordTransfer {
   readonly #attempt: Attempt;
   readonly #bucket: string;
   readonly #sources: readonly SourceShard[];
@@ -53,7 +53,7 @@ export class BucketCopy {
   readonly #remainingRanges: Range[];
   readonly #maps: { readonly before: HomeMap; readonly after: HomeMap };
   readonly #edits = new MigratedEdits();
-  /** The runs whose shares were copied, each with its shard of the old home. */
+  /** The runs whose shares were migrated, each with its shard of the old home. */
   readonly #runs = new Map<ActorId, Shard>();
   /** The runs among them whose shares no node inherits. */
   #ended: readonly ActorId[] = [];
@@ -61,7 +61,7 @@ export class BucketCopy {
   /** False while a hold may exist that the move would separate from its counter. */
   #areHoldsChecked = false;
 
-  static async begin(attempt: Attempt): Promise<BucketCopy> {
+  static async begin(attempt: Attempt): Promise<RecordTransfer> {
     const { state, move } = attempt.now;
     const { bucket, context } = attempt;
     const beginMover = async (shard: Shard): Promise<Mover> => {
@@ -77,7 +77,7 @@ export class BucketCopy {
     };
     const sources = await allOf(shardsNamed(state, move.from).map(beginSource));
     Object.assign(attempt.progress, { done: 0, total: sources.reduce((sum, { records }) => sum + records, 0) });
-    return new BucketCopy(attempt, sources, movers);
+    return new RecordTransfer(attempt, sources, movers);
   }
 
   private constructor(attempt: Attempt, sources: readonly SourceShard[], movers: readonly Mover[]) {
@@ -97,7 +97,7 @@ export class BucketCopy {
     return this.#remainingRanges.length === 0;
   }
 
-  /** Copies the next page of the first pass. */
+  /** Migrates the next page of the first pass. */
   async step(): Promise<void> {
     const range = present(this.#remainingRanges[0], "the pass isn't done");
     const { at, among, after } = range;
@@ -106,15 +106,15 @@ export class BucketCopy {
     const { records, next } = await ("node" in at
       ? calls.call(at.node, "page", request)
       : this.#attempt.callAnyHolder(at.shard, "page", request));
-    if ("node" in at) await this.#copyRecords(records.map(([key]) => key));
+    if ("node" in at) await this.#migrateRecords(records.map(([key]) => key));
     else await this.#write(records);
     if (!("node" in at) && among === null) this.#attempt.progress.done += records.length;
     range.after = next;
     if (next === null) this.#remainingRanges.shift();
   }
 
-  /** Copies what has changed in the old home, and rewrites what earlier movers have changed in the new one. Each shard continues
-   *  until it has reached what its holder had at some moment during this call. */
+  /** Migrates what has changed in the old home, and rewrites what earlier movers have changed in the new one. Each
+   *  shard continues until it has reached what its holder had at some moment during this call. */
   async follow(): Promise<void> {
     for (let open = [...this.#sources, ...this.movers]; open.length > 0; ) {
       const responses = await allOf(open.map((at) => this.#changesOf(at)));
@@ -126,7 +126,7 @@ export class BucketCopy {
         receipts.length > 0 ? [[key, null, [], receipts]] : [],
       );
       const { appended, whole } = this.#edits.sort(changes, foreign);
-      await this.#copyRecords(whole, [...appended, ...receiptRecords], reached).catch((error: unknown) => {
+      await this.#migrateRecords(whole, [...appended, ...receiptRecords], reached).catch((error: unknown) => {
         this.#edits.forget();
         throw error;
       });
@@ -159,7 +159,8 @@ export class BucketCopy {
     return allOf(this.movers.map(ofMover));
   }
 
-  /** Throws AttemptOver if disks were rolled back, and no member still has what this copy has seen. Every call would wait forever. */
+  /** Throws AttemptOver if disks were rolled back, and no member still has what this transfer has seen. Every call
+   *  would wait forever. */
   mustNotBeAhead(positions: ShardPositions): void {
     for (const { shard, told } of [...this.#sources, ...this.movers]) {
       const left = positions.of(shard);
@@ -168,8 +169,9 @@ export class BucketCopy {
     }
   }
 
-  /** Shares are copied as usable until their nodes report otherwise: the pass waits for no member, and a run may end at any time.
-   *  Throws Unavailable if a node doesn't know yet, or if shares went to the wrong heir. The pass over the records is then repeated. */
+  /** Shares are migrated as usable until their nodes report otherwise: the pass waits for no member, and a run may end
+   *  at any time. Throws Unavailable if a node doesn't know yet, or if shares went to the wrong heir. The pass over the
+   *  records is then repeated. */
   mustHaveRightHeirs(positions: ShardPositions): void {
     const { state } = this.#attempt.now;
     const ended: ActorId[] = [];
@@ -239,7 +241,7 @@ export class BucketCopy {
   /** Reads these records in the old home now, and writes them to the new one.
    *  @param others further records to write together with them
    *  @param reached the vectors that the old holders must have, where these are ahead of `told` */
-  async #copyRecords(
+  async #migrateRecords(
     keys: readonly string[],
     others: readonly Packed[] = [],
     reached?: ReadonlyMap<SourceShard, Vectors>,

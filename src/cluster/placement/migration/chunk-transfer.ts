@@ -31,9 +31,9 @@ export async function mustHaveChunks(
 ): Promise<void> {
   // Below this level no bucket of objects moves, and nodes may not know this call.
   if (state.featureLevel < GATEWAY_HOMES_LEVEL) return;
-  const copies = shards.flatMap((shard) => serving(state, shard).map((node) => ({ node, shard: shard.number })));
+  const replicas = shards.flatMap((shard) => serving(state, shard).map((node) => ({ node, shard: shard.number })));
   await allOf(
-    [...groupBy(copies, ({ node }) => node)].map(([node, own]) =>
+    [...groupBy(replicas, ({ node }) => node)].map(([node, own]) =>
       context.calls.call(node, "chunks-held", { bucket, shards: own.map(({ shard }) => shard) }, SHORT_MS),
     ),
   );

@@ -4,7 +4,7 @@ import { Unavailable } from "../../../replica/api.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import { holdersOf, type Shard } from "../shard-map.ts";
 import { type Attempt, AttemptOver, report } from "./attempt.ts";
-import { BucketCopy } from "./bucket-copy.ts";
+import { RecordTransfer } from "./bucket-copy.ts";
 import { mustHaveChunks } from "./chunk-transfer.ts";
 import { holding, serving, shardsNamed } from "./homes.ts";
 import { allOf } from "./rpc-client.ts";
@@ -14,7 +14,7 @@ import type { MigrationResponse, Vectors } from "./rpc-messages.ts";
 
 /** The bucket is closed only after a round that took at most this long, because the final round will take about as long. */
 export const ROUND_MS_MAX = 1_500;
-/** During the first pass, changes are copied this often, before they are trimmed from the old home's log. */
+/** During the first pass, changes are migrated this often, before they are trimmed from the old home's log. */
 const FOLLOW_MS = 5_000;
 const RETRY_MS = 500;
 /** A waiting move checks this often whether writes were lost. The check is slow while a member is unreachable. */
@@ -25,7 +25,7 @@ const OPEN_MS = 10_000;
 /** Takes a move through its phases, for one attempt. */
 export class Coordinator {
   readonly #attempt: Attempt;
-  #copy: BucketCopy | null = null;
+  #transfer: RecordTransfer | null = null;
   #followedMs: number;
   #closeAfterMs = 0;
   #lossCheckAfterMs = 0;
@@ -53,7 +53,7 @@ export class Coordinator {
       if (move.isPaused) await attempt.rest(RETRY_MS);
       else if (move.isReady) await this.#awaitGroup();
       else if (move.phase === "preparing") await this.#prepare(state, move);
-      else if (move.phase === "copying") await this.#copyNext(state, move);
+      else if (move.phase === "copying") await this.#transferNext(state, move);
       else if (move.phase === "closing") await this.#switch(state, move);
       else await this.#clear(state, move);
       attempt.progress.waitsFor = null;
@@ -65,22 +65,22 @@ export class Coordinator {
     }
   }
 
-  /** The copy follows the old home meanwhile, so that the last round stays short. */
+  /** The transfer follows the old home meanwhile, so that the last round stays short. */
   async #awaitGroup(): Promise<void> {
     await this.#attempt.rest(RETRY_MS);
     if (this.#attempt.now.move.phase !== "copying") return;
-    this.#copy?.mustHaveMovers();
-    await this.#copy?.follow();
+    this.#transfer?.mustHaveMovers();
+    await this.#transfer?.follow();
   }
 
   /** A step may be waiting for writes that were lost. Only the positions of all members together can show that. */
   async #checkForLosses(): Promise<void> {
     const attempt = this.#attempt;
     const { state, move } = attempt.now;
-    if (!this.#copy || move.phase !== "copying" || attempt.nowMs < this.#lossCheckAfterMs) return;
+    if (!this.#transfer || move.phase !== "copying" || attempt.nowMs < this.#lossCheckAfterMs) return;
     const positions = await attempt.fetchPositions(move, state.members.keys()).catch(ignoreTransient);
     this.#lossCheckAfterMs = attempt.nowMs + LOSSES_MS;
-    if (positions) this.#copy.mustNotBeAhead(positions);
+    if (positions) this.#transfer.mustNotBeAhead(positions);
   }
 
   /** The mover treats whatever it finds in the new home as an earlier mover's writes, so stray records must have left first. */
@@ -95,19 +95,19 @@ export class Coordinator {
     await report(this.#attempt.context, move, "copy");
   }
 
-  async #copyNext(state: ControlState, move: Move): Promise<void> {
+  async #transferNext(state: ControlState, move: Move): Promise<void> {
     const attempt = this.#attempt;
-    this.#copy ??= await BucketCopy.begin(attempt);
-    const copy = this.#copy;
-    copy.mustHaveMovers();
-    if (copy.isPassDone || attempt.nowMs - this.#followedMs >= FOLLOW_MS) {
-      await copy.follow();
+    this.#transfer ??= await RecordTransfer.begin(attempt);
+    const transfer = this.#transfer;
+    transfer.mustHaveMovers();
+    if (transfer.isPassDone || attempt.nowMs - this.#followedMs >= FOLLOW_MS) {
+      await transfer.follow();
       this.#followedMs = attempt.nowMs;
     }
-    if (!copy.isPassDone) return copy.step();
-    await copy.mustKeepHolds(true);
+    if (!transfer.isPassDone) return transfer.step();
+    await transfer.mustKeepHolds(true);
     // A trial of the final round: the bucket isn't closed while a member is unreachable, or while that round would take long.
-    const roundMs = await this.#round(state, move, copy);
+    const roundMs = await this.#round(state, move, transfer);
     if (roundMs > ROUND_MS_MAX)
       throw new Unavailable(
         "move-waits",
@@ -121,8 +121,8 @@ export class Coordinator {
   async #switch(state: ControlState, move: Move): Promise<void> {
     const attempt = this.#attempt;
     try {
-      if (!this.#copy) throw new AttemptOver("another attempt has closed the bucket");
-      await this.#round(state, move, this.#copy);
+      if (!this.#transfer) throw new AttemptOver("another attempt has closed the bucket");
+      await this.#round(state, move, this.#transfer);
       const checked = { members: [...state.members.keys()], tableVersion: state.sharding?.version ?? 0 };
       await report(attempt.context, move, "switch", checked);
     } catch (error) {
@@ -133,29 +133,29 @@ export class Coordinator {
   }
 
   /** Establishes the six rules of a switch (docs/internals/placement.md, Bucket migration). Returns how long that took, in ms. */
-  async #round(state: ControlState, move: Move, copy: BucketCopy): Promise<number> {
+  async #round(state: ControlState, move: Move, transfer: RecordTransfer): Promise<number> {
     const attempt = this.#attempt;
     const startedMs = attempt.nowMs;
-    const changing = copy.movers.find(({ shard }) => holdersOf(state, shard)?.change);
+    const changing = transfer.movers.find(({ shard }) => holdersOf(state, shard)?.change);
     if (changing) throw new Unavailable("move-waits", `a holder of shard ${changing.shard.name} comes or goes`);
     // Rule 1: all members have stopped writing in the old home.
     const positions = await attempt.fetchPositions(move, state.members.keys());
     const sources = shardsNamed(state, move.from).map((shard) => {
       return { shard, nodes: holding(state, shard), vectors: positions.of(shard) };
     });
-    const targets = copy.movers.map(({ shard, node }) => ({ shard, nodes: [node], vectors: positions.of(shard) }));
+    const targets = transfer.movers.map(({ shard, node }) => ({ shard, nodes: [node], vectors: positions.of(shard) }));
     await allOf([
       // Rule 2: whichever old holder the mover reads has all that the members had when they stopped.
       attempt.awaitVectors(sources, move.phase === "closing" ? move.since : null),
       // Rule 4: the mover has all that any node has of the new home, which includes the writes of earlier movers.
       attempt.awaitVectors(targets),
     ]);
-    await copy.follow();
-    await copy.mustKeepHolds(false);
+    await transfer.follow();
+    await transfer.mustKeepHolds(false);
     // Rule 5: no share has an heir unless its node could have sold it.
-    copy.mustHaveRightHeirs(positions);
-    // Rule 3: all holders of the new home have what was copied.
-    const written = await copy.written();
+    transfer.mustHaveRightHeirs(positions);
+    // Rule 3: all holders of the new home have what was migrated.
+    const written = await transfer.written();
     await attempt.awaitVectors(written.map(({ shard, vectors }) => ({ shard, vectors, nodes: serving(state, shard) })));
     // Rule 6: they also have the chunks that these records name.
     if (positions.mayHaveChunks) await mustHaveChunks(attempt, shardsNamed(state, move.to));
@@ -163,11 +163,12 @@ export class Coordinator {
     return attempt.progress.lastRoundMs;
   }
 
-  /** Deletes the copy that clients don't use: the old one after the switch, the new one after a cancel. */
+  /** Deletes the records that clients don't use: in the old home after the switch, in the new home after a cancel. */
   async #clear(state: ControlState, move: Move): Promise<void> {
     const attempt = this.#attempt;
     const shards = shardsNamed(state, move.phase === "clearing" ? move.from : move.to);
-    // No client ever reads a cancelled copy, so an unreachable member need not delay most of its removal.
+    // No client ever reads the records of a cancelled move, so an unreachable member need not delay most of their
+    // removal.
     if (move.phase === "cancelling" && !this.#hasClearedEarly) {
       for (const shard of shards) await this.#empty(move, shard, null);
       this.#hasClearedEarly = true;

@@ -7,8 +7,8 @@ import { type Packed, packed, unpacked } from "./rpc-messages.ts";
 /** The most dots that are remembered, over all documents. A forgotten document is read in full at its next change. */
 const DOTS_MAX = 500_000;
 
-/** Tracks which edits of documents the new home has, so that a round copies only the new ones. Reading a document in full takes time in
- *  proportion to its history, so rounds would never get short while users type. */
+/** Tracks which edits of documents the new home has, so that a round migrates only the new ones. Reading a document in
+ *  full takes time in proportion to its history, so rounds would never get short while users type. */
 export class MigratedEdits {
   readonly #dots = new LruMap<string, Set<string>>(DOTS_MAX);
 

@@ -4,7 +4,8 @@ import { maySell, type ShareOwnership } from "../../../replica/types/share-owner
 import type { Shard } from "../shard-map.ts";
 import { holding, serving } from "./homes.ts";
 
-// Pure: finds the runs whose escrow shares no node may use. A move copies their shares without assigning an heir that could use them.
+// Pure: finds the runs whose escrow shares no node may use. A move migrates their shares without assigning an heir that
+// could use them.
 
 /** A node's report on its runs in a shard. Null: it doesn't know yet, or hasn't responded. Undefined: its version doesn't report this. */
 export type ReportedOwnership = ShareOwnership | null | undefined;

@@ -26,7 +26,8 @@ const ended = z.array(text).optional();
 const mayHaveChunks = z.literal(true).optional();
 
 const ofShard = { bucket: text, shard: count };
-/** The holder responds only once it has `atLeast`, so that no response is older than the changes that were already copied. */
+/** The holder responds only once it has `atLeast`, so that no response is older than the changes that were already
+ *  migrated. */
 const reading = { ...ofShard, atLeast: vectors };
 
 function call<Shape extends z.ZodRawShape, Response extends z.ZodType>(request: Shape, response: Response) {

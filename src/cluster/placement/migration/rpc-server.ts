@@ -190,14 +190,14 @@ export class MigrationRpcServer {
     await replica.bucketTransfer.putBeside(
       bucket,
       records.map(unpacked),
-      (record) => this.#markOf(record),
+      (record) => this.#idempotencyKeyOf(record),
       new Set(ended),
     );
     if (await replica.durability.reach(nonEmptySeenOf(replica.written()), MAJORITY, FETCH_MS)) return null;
     throw new Unavailable("move-waits", "most holders lack the stray records");
   }
 
-  #markOf({ body }: MigratedRecord): RequestMark {
+  #idempotencyKeyOf({ body }: MigratedRecord): RequestMark {
     const name = this.#env.sha256(concatBytes([utf8("stray record "), body ?? EMPTY_BYTES]));
     return {
       id: name.slice(0, REQUEST_ID_BYTES),

@@ -93,7 +93,8 @@ export class StrayRecords {
   async #handOverBucket(local: LocalReplica, bucket: string): Promise<void> {
     const { shard, replica } = local;
     const { plane, env } = this.#context;
-    // With a stale state, a mover's copy would look like strays. So would an old home's copy whose deletion hasn't arrived yet.
+    // With a stale state, the records that a mover has migrated would look like strays. So would an old home's records
+    // whose deletion hasn't arrived yet.
     const state = await plane.read(CONFIRM_MS);
     const partitions = replica.written().map((_, partition) => partition);
     if (!isStray(state, shard, bucket) || (await replica.durability.join(partitions, MAJORITY, CONFIRM_MS)).length > 0)

@@ -23,8 +23,9 @@ const TABLE_NOTE = "moves.runs";
 /** `since` identifies the move. The vectors are in the long form, unless they are marked as differences from the table. */
 type Watermark = readonly [since: number, vectors: readonly string[], isDifference?: true];
 
-/** The vectors at which all members stopped writing in one replica, for each move from there. Later values were not copied: they are
- *  strays, and must survive the deletion of the old copy. The vectors are saved on disk, because another coordinator may delete it. */
+/** The vectors at which all members stopped writing in one replica, for each move from there. Later values were not
+ *  migrated: they are strays, and must survive the deletion of the old home's records. The vectors are saved on disk,
+ *  because another coordinator may delete those records. */
 export class CutoverWatermarks {
   readonly #localState: LocalState;
   readonly #runs: Pick<RunTable, "actors" | "vectors">;

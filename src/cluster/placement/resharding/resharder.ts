@@ -19,7 +19,7 @@ import { holdersOf } from "../shard-map.ts";
 const ROUND_MS = 250;
 /** After a round that had to wait. New buckets are open for at least this long between two closings. */
 const RETRY_MS = 2_000;
-/** While the first buckets are copied, the members are surveyed this often for new ones. */
+/** While the first buckets are migrated, the members are surveyed this often for new ones. */
 const SURVEY_EVERY_MS = 5_000;
 /** A member's first survey counts the rows of its shards. While new buckets are closed, clients wait for the survey. */
 const SURVEY_MS = { open: 20_000, closed: 3_000 } as const;

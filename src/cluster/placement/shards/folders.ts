@@ -28,7 +28,7 @@ export function folderOf(config: Pick<Config, "node">, name: string): string {
   return `${shardsFolder(config)}/${name}`;
 }
 
-export function markOf({ cluster }: Pick<Config, "cluster">, { name, number }: Shard): string {
+export function folderTagOf({ cluster }: Pick<Config, "cluster">, { name, number }: Shard): string {
   return `${name} ${number} ${cluster.id}`;
 }
 
@@ -42,8 +42,8 @@ export async function shardInFolder(
   if (home === undefined) return null;
   const store = await disk.openStore(folderOf(config, name), "shard");
   const { settings, lastPos, vectors, packed } = await store.load().finally(() => store.close());
-  const mark = settings.get(SHARD_NOTE);
-  if (mark === undefined) return lastPos === 0 && vectors.length === 0 && !packed ? "empty" : null;
-  const shard = { home, index: Number(index), name, number: Number(mark.split(" ")[1]) };
-  return markOf(config, shard) === mark ? shard : null;
+  const tag = settings.get(SHARD_NOTE);
+  if (tag === undefined) return lastPos === 0 && vectors.length === 0 && !packed ? "empty" : null;
+  const shard = { home, index: Number(index), name, number: Number(tag.split(" ")[1]) };
+  return folderTagOf(config, shard) === tag ? shard : null;
 }

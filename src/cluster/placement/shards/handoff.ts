@@ -11,7 +11,7 @@ export type HandoffStep =
   | { readonly kind: "opened" }
   /** Report to the control plane that this node has joined the holders, or can leave them. */
   | { readonly kind: "done"; readonly since: number }
-  /** Let the holders copy rows from this node. The node rejoins as a holder if it can. */
+  /** Let the holders fetch a snapshot from this node. The node rejoins as a holder if it can. */
   | { readonly kind: "return" }
   | { readonly kind: "erase" };
 
@@ -22,7 +22,7 @@ const waits = (why: string): HandoffStep => ({ kind: "waits", why });
 export class Handoff {
   readonly held: HeldShard;
   /** The version vectors that the other holders must reach, and the step for which they were recorded. */
-  #mark: { readonly step: number | "left"; readonly vectors: ReturnType<HeldShard["replica"]["written"]> } | null =
+  #target: { readonly step: number | "left"; readonly vectors: ReturnType<HeldShard["replica"]["written"]> } | null =
     null;
   #hasBegunCheck = false;
 
@@ -74,19 +74,19 @@ export class Handoff {
   /** Returns null once the other holders have all the data that this replica had when the step began. */
   #handOver(step: number | "left"): HandoffStep | null {
     const { replica, others } = this.held;
-    if (this.#mark?.step !== step) {
+    if (this.#target?.step !== step) {
       if (this.held.isComplete && !this.#hasHandedOverShares())
         return waits("handing over its shares of bounded counters");
       if (step === "left") {
         if (this.held.busy > 0) return waits("answering its last requests");
-        this.held.seal();
+        this.held.freeze();
         if (!replica.isIdle) return waits("committing its last writes");
       }
-      this.#mark = { step, vectors: replica.written() };
+      this.#target = { step, vectors: replica.written() };
     }
-    if (!others.haveAll(this.#mark.vectors)) return waits("handing over the writes that other holders are missing");
+    if (!others.haveAll(this.#target.vectors)) return waits("handing over the writes that other holders are missing");
     // Hand over records before chunks: a holder may delete a chunk that none of its records refers to.
-    return this.held.chunks.isHandedOver(this.#mark) ? null : waits("handing over the files of objects");
+    return this.held.chunks.isHandedOver(this.#target) ? null : waits("handing over the files of objects");
   }
 
   #hasHandedOverShares(): boolean {
@@ -94,10 +94,10 @@ export class Handoff {
     return replica.owners.notServing !== null || replica.hasHandedOn();
   }
 
-  /** A holder that the balancer replaced may return with acknowledged writes that no other node has. If those writes are no longer in its
-   *  log, the holders must copy its rows. */
+  /** A holder that the balancer replaced may return with acknowledged writes that no other node has. If those writes
+   *  are no longer in its log, the holders must fetch a snapshot from it. */
   #afterLeaving(): HandoffStep {
     const pendingStep = this.#handOver("left");
-    return pendingStep && this.held.others.needCopy ? { kind: "return" } : (pendingStep ?? { kind: "erase" });
+    return pendingStep && this.held.others.needSnapshot ? { kind: "return" } : (pendingStep ?? { kind: "erase" });
   }
 }

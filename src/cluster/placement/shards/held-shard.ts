@@ -22,7 +22,7 @@ import type { PlaneApi } from "../../control-plane/api.ts";
 import { isSame, ownersAmong } from "../../control-plane/ownership.ts";
 import { holdersOf, type Shard } from "../shard-map.ts";
 import { keysOf } from "./bucket-keys.ts";
-import { folderOf, layoutOfShard, markOf, SHARD_NOTE, WHOLE_NOTE } from "./folders.ts";
+import { folderOf, folderTagOf, layoutOfShard, SHARD_NOTE, WHOLE_NOTE } from "./folders.ts";
 import { openChunks } from "./open-chunks.ts";
 import { openEditing } from "./open-documents.ts";
 import { OtherHolders } from "./other-holders.ts";
@@ -146,13 +146,13 @@ export class HeldShard {
 
   async #checkFolderIdentity(state: ControlState): Promise<void> {
     const { replica, shard, config } = this;
-    const [mark, storedMark] = [markOf(config, shard), replica.remembered.get(SHARD_NOTE)];
-    if (storedMark !== undefined && storedMark !== mark)
+    const [tag, storedTag] = [folderTagOf(config, shard), replica.remembered.get(SHARD_NOTE)];
+    if (storedTag !== undefined && storedTag !== tag)
       throw new InputError(
         "wrong-shard",
-        `${folderOf(config, shard.name)} has the data of another shard (${storedMark}): move that folder away, and this node copies the shard again`,
+        `${folderOf(config, shard.name)} has the data of another shard (${storedTag}): move that folder away, and this node copies the shard again`,
       );
-    if (storedMark === undefined && !(await replica.remember(SHARD_NOTE, mark))) throw diskFullError(shard);
+    if (storedTag === undefined && !(await replica.remember(SHARD_NOTE, tag))) throw diskFullError(shard);
     if (holdersOf(state, shard)?.unopened?.includes(replica.node) && !(await this.markComplete()))
       throw diskFullError(shard);
     this.bucketKeys.serve(replica, keysOf(this.#parts.plane, shard.home, this.closers));
@@ -219,7 +219,7 @@ export class HeldShard {
   }
 
   /** Stops accepting writes and entries from peers, so that the shard's current data is all that it must hand over. */
-  seal(): void {
+  freeze(): void {
     this.replica.owners.isSealed = true;
     this.#updateServing();
   }

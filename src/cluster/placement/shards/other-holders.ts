@@ -12,7 +12,7 @@ const RPC_TIMEOUT_MS = 2_000;
 /** The timeout of one handover attempt. The next tick retries. */
 const HAND_OVER_MS = 2_000;
 
-type Mark = ReturnType<Replica["written"]>;
+type Position = ReturnType<Replica["written"]>;
 
 /** Probes the other holders of a shard while this node joins, starts or leaves. No method waits for a response, because an unreachable
  *  holder must not delay the node's other shards. */
@@ -22,10 +22,10 @@ export class OtherHolders {
   #isProbing = false;
   #isHandingOver = false;
   #isOffering = false;
-  /** The last mark that was handed over, and the owners that confirmed it. */
-  #handedTo: { readonly mark: Mark; readonly owners: Replica["owners"]["all"] } | null = null;
+  /** The last position that was handed over, and the owners that confirmed it. */
+  #handedTo: { readonly position: Position; readonly owners: Replica["owners"]["all"] } | null = null;
   /** True if the last handover attempt found that the holders need entries that are no longer in the local log. */
-  needCopy = false;
+  needSnapshot = false;
 
   constructor(replica: Replica, isAlive: (node: NodeId) => boolean) {
     this.#replica = replica;
@@ -47,8 +47,9 @@ export class OtherHolders {
     });
   }
 
-  /** Lets the holders copy rows from this node, although it is not a holder. Holders that run earlier releases refuse the offer. */
-  offerCopy(): void {
+  /** Lets the holders fetch a snapshot from this node, although it is not a holder. Holders that run earlier releases
+   *  refuse the offer. */
+  offerSnapshot(): void {
     if (this.#isOffering) return;
     this.#isOffering = true;
     const { partitions } = this.#replica.status();
@@ -61,21 +62,22 @@ export class OtherHolders {
     });
   }
 
-  /** Whether every other holder has all writes up to this mark. If that isn't known yet, starts sending them the missing writes. */
-  haveAll(mark: Mark): boolean {
+  /** Whether every other holder has all writes up to this position. If that isn't known yet, starts sending them the
+   *  missing writes. */
+  haveAll(position: Position): boolean {
     const { owners, durability } = this.#replica;
-    if (owners.others.length === 0) return mark.every(({ size }) => size === 0);
-    if (this.#handedTo?.mark === mark && this.#handedTo.owners === owners.all) return true;
+    if (owners.others.length === 0) return position.every(({ size }) => size === 0);
+    if (this.#handedTo?.position === position && this.#handedTo.owners === owners.all) return true;
     if (this.#isHandingOver) return false;
     this.#isHandingOver = true;
-    const attempt = { mark, owners: owners.all };
-    const seen = mark.flatMap((vector, partition) => (vector.size > 0 ? [{ partition, vector }] : []));
+    const attempt = { position, owners: owners.all };
+    const seen = position.flatMap((vector, partition) => (vector.size > 0 ? [{ partition, vector }] : []));
     void durability
       .reach(seen, { among: "owners", amount: "all" }, HAND_OVER_MS)
       .catch(ignoreTransient)
       .then((isMet) => {
         this.#isHandingOver = false;
-        this.needCopy = !isMet && durability.needsToBeCopied();
+        this.needSnapshot = !isMet && durability.needsToBeCopied();
         if (isMet) this.#handedTo = attempt;
       });
     return false;

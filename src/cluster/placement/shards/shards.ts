@@ -256,7 +256,7 @@ export class Shards {
     const proposal: CommandRequest = { kind: "change-holders", steps, by: node, reason: ONLY_HERE, ifVersion: null };
     const isStaying = ["active", "maintenance"].includes(plane.state?.members.get(node)?.state ?? "");
     if (isStaying && plane.preview(proposal).ok) await plane.propose(proposal, COMMIT_TIMEOUT_MS);
-    else others.offerCopy();
+    else others.offerSnapshot();
   }
 
   /** Erases only after the leader has confirmed the state. With stale states, two former holders could hand over to each other and both

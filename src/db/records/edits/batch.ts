@@ -165,7 +165,7 @@ class BatchWriter {
       const { edit, offline: terms = {} } = this.#items[at] as Item;
       return this.#requestOf(at, { ...common, edit, terms, ...(received[at] ?? UNKNOWN) });
     });
-    const outcomes = await writeAllWithFiles(local, context, [...requests, this.#markRequest(open)], true);
+    const outcomes = await writeAllWithFiles(local, context, [...requests, this.#writeOfMark(open)], true);
     const [outcome] = outcomes;
     if (outcome instanceof RefusedItem) {
       const at = open[outcome.at];
@@ -192,15 +192,15 @@ class BatchWriter {
   #requestOf(at: number, state: ItemState): WriteRequest {
     const request = this.#requests[at] as WriteRequest;
     try {
-      const mark = this.#local.idempotency.markOfEdit(request.author, state.edit.id, request);
-      return { ...requestOfItem(this.#local, request, state), mark };
+      const idempotencyKey = this.#local.idempotency.keyOfEdit(request.author, state.edit.id, request);
+      return { ...requestOfItem(this.#local, request, state), mark: idempotencyKey };
     } catch (error) {
       throw error instanceof InputError ? refusedWhole(this.#items, at, error) : error;
     }
   }
 
   /** It is written even if all edits were taken before, so that the change feed confirms them under their new numbers. */
-  #markRequest(open: readonly number[]): WriteRequest {
+  #writeOfMark(open: readonly number[]): WriteRequest {
     const { caller, requestId } = this.#context;
     const life = { ttlMs: MARK_TTL_MS };
     const revise: WriteRequest["revise"] = (current) => {

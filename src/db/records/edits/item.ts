@@ -170,9 +170,9 @@ function withRepeatedCounts(ops: Ops, { counts = [] }: NamedEdit, names: RecordN
 /** @param ranges one for each node that had accepted the edit, and for each side */
 function repeated(ranges: readonly CountRange[], by: bigint): RangesContent {
   const sides = SIDES.map((side) => ranges.filter((range) => range.side === side));
-  const { plus, minus } = sizeOf(sides.flatMap((copies) => copies.slice(0, 1)));
-  const areEqual = sides.every((copies) => new Set(copies.map(({ from, to }) => to - from)).size <= 1);
+  const { plus, minus } = sizeOf(sides.flatMap((duplicates) => duplicates.slice(0, 1)));
+  const areEqual = sides.every((duplicates) => new Set(duplicates.map(({ from, to }) => to - from)).size <= 1);
   if (plus - minus !== by || !areEqual)
     throw new InputError("bad-item", "the ranges in edit.counts must have the amounts that the edit counts");
-  return { kind: "ranges", ranges, copies: sides.filter((copies) => copies.length > 1) };
+  return { kind: "ranges", ranges, copies: sides.filter((duplicates) => duplicates.length > 1) };
 }

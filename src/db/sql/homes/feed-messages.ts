@@ -52,7 +52,7 @@ const feedMessageSchema = z.discriminatedUnion("kind", [
   z.object({ kind: z.literal("torn") }),
   /** One transaction. */
   z.object({ kind: z.literal("rows"), rows: z.array(row).readonly(), gone: z.array(z.string()).readonly() }),
-  /** The rows reflect the shard as of this mark (db/sql/watermarks.ts). */
+  /** The rows reflect the shard as of this watermark (db/sql/watermarks.ts). Sent as `mark`. */
   z.object({ kind: z.literal("mark"), mark: z.string() }),
   z.object({ kind: z.literal("state"), isReady: z.boolean(), ...progressShape }),
   /** The response to a barrier: the owners whose writes the rows so far leave out, or why the rows don't meet the bound. */
@@ -69,7 +69,7 @@ export type FeedMessage = z.infer<typeof feedMessageSchema>;
 export const resumeSchema = z.object({
   /** Null: from the beginning. */
   mark: z.string().nullable(),
-  /** The keys whose rows were written since the mark. */
+  /** The keys whose rows were written since the watermark. */
   doubted: z.array(z.string()).readonly(),
 });
 export type Resume = z.infer<typeof resumeSchema>;

@@ -6,13 +6,14 @@ import type { KeptTable, TableSink, Watermark } from "../backend.ts";
 import { Materializer } from "../materializer.ts";
 import type { TableRow } from "../rows.ts";
 import { type MaterializerParts, stateOf, type TableMaterializer } from "../table-state.ts";
-import { markFrom, markText, seenOf } from "../watermarks.ts";
+import { markText, seenOf, watermarkFrom } from "../watermarks.ts";
 import { type Barrier, type FeedMessage, type Resume, refusalOf } from "./feed-messages.ts";
 
 // Change data capture at a shard, for a table that is materialized at another node or at this one.
 
-/** How long a holder waits for the changes up to a mark that another holder made. If they don't arrive, it sends all rows again. */
-const MARK_WAIT_MS = 2_000;
+/** How long a holder waits for the changes up to a watermark that another holder made. If they don't arrive, it sends
+ *  all rows again. */
+const WATERMARK_WAIT_MS = 2_000;
 
 export interface FeedParts extends Required<Pick<MaterializerParts, "policies" | "env" | "mayHaveMoved">> {
   readonly plane: { onChange(listener: () => void): () => void };
@@ -36,8 +37,9 @@ export class Feed implements TableSink {
   #end: (reason: string) => void = () => {};
   #isEnded = false;
   #seen: Watermark["seen"] | undefined;
-  /** The last mark that was sent, and how often. A table replica relies on a mark only when the next arrives, so each is sent twice. */
-  #marked = { text: "", times: 0 };
+  /** The last watermark that was sent, and how often. A table replica relies on a watermark only when the next arrives,
+   *  so each is sent twice. */
+  #lastSent = { text: "", times: 0 };
   #state = "";
   #materializer: Materializer | null = null;
   readonly #begun: Promise<void>;
@@ -50,7 +52,7 @@ export class Feed implements TableSink {
     request: Resume & { table: KeptTable },
     deliver: (message: FeedMessage) => Promise<void>,
   ) {
-    this.mark = markFrom(request.mark ?? undefined);
+    this.mark = watermarkFrom(request.mark ?? undefined);
     this.doubted = request.doubted;
     this.#seen = this.mark?.seen;
     this.#held = held;
@@ -86,7 +88,7 @@ export class Feed implements TableSink {
     const stops = [this.#held.onEnd(() => this.end(`${replica.node} no longer serves the shard`))];
     const seen = this.mark && seenOf(this.mark);
     // If the wait fails, the materializer finds out by itself what is missing.
-    if (seen) await Promise.race([replica.waitFor(seen, MARK_WAIT_MS).catch(() => {}), endRequested]);
+    if (seen) await Promise.race([replica.waitFor(seen, WATERMARK_WAIT_MS).catch(() => {}), endRequested]);
     // Disables the bulk copy: it reads the node's data file, which contains no shards.
     const files = { copiesFrom: Number.POSITIVE_INFINITY, open: async () => this, remove: async () => {} };
     const onChange = (changed: TableMaterializer): void => this.#changed(changed);
@@ -129,22 +131,23 @@ export class Feed implements TableSink {
     return this.write(rows, [], null);
   }
 
-  async write(rows: readonly TableRow[], gone: readonly string[], mark: Watermark | null): Promise<void> {
+  async write(rows: readonly TableRow[], gone: readonly string[], watermark: Watermark | null): Promise<void> {
     if (rows.length + gone.length > 0) {
-      this.#marked.times = 0;
+      this.#lastSent.times = 0;
       await this.#send({ kind: "rows", rows, gone });
     }
-    if (mark?.seen.length === 0) {
-      this.#marked.times = 0;
+    if (watermark?.seen.length === 0) {
+      this.#lastSent.times = 0;
       this.#state = "";
       return this.#send({ kind: "anew" });
     }
-    // Skips the previous mark with only a later expiry time: on resuming, the table replica has the rows since its mark read again.
-    if (mark === null || mark.seen === this.#seen) return;
-    this.#seen = mark.seen;
-    const text = markText(mark);
-    this.#marked = { text, times: text === this.#marked.text ? this.#marked.times + 1 : 1 };
-    await this.#send(this.#marked.times > 2 ? null : { kind: "mark", mark: text });
+    // Skips the previous watermark with only a later expiry time: on resuming, the table replica has the rows since its
+    // watermark read again.
+    if (watermark === null || watermark.seen === this.#seen) return;
+    this.#seen = watermark.seen;
+    const text = markText(watermark);
+    this.#lastSent = { text, times: text === this.#lastSent.text ? this.#lastSent.times + 1 : 1 };
+    await this.#send(this.#lastSent.times > 2 ? null : { kind: "mark", mark: text });
   }
 
   tear(): void {

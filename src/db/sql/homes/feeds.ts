@@ -7,7 +7,7 @@ import { agreedTableSchema } from "../../../core/metadata/tables.ts";
 import type { Channel, Message } from "../../../runtime/transport/channels.ts";
 import { encodeBody, parseBody } from "../../../runtime/transport/frames.ts";
 import type { KeptTable } from "../backend.ts";
-import { checkMark } from "../watermarks.ts";
+import { checkWatermark } from "../watermarks.ts";
 import { Feed, type FeedParts, mayFeed, reasonOf } from "./feed.ts";
 import {
   type Barrier,
@@ -92,7 +92,7 @@ export class Feeds {
     const isAllowed = home?.home === held.shard.home && region !== undefined && isInside(home, region);
     if (!isAllowed || !mayFeed(held)) return channel.refuse("not-ready");
     const request = { table: { ...table, firstShard: home.first }, ...bodyOf(resumeSchema, first) };
-    if (request.mark !== null) checkMark(request.mark);
+    if (request.mark !== null) checkWatermark(request.mark);
     channel.send({});
     const feed = this.#begin(held, request, (message) => sendFeedMessage(channel, message));
     channel.onEnd = () => feed.end(READER_LEFT);

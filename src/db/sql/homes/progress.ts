@@ -1,11 +1,11 @@
 import type { Notes } from "../backend.ts";
-import { checkMark } from "../watermarks.ts";
+import { checkWatermark } from "../watermarks.ts";
 import type { Resume } from "./feed-messages.ts";
 
 // Pure: the checkpoint of a table's feed from one shard, from which any holder can resume.
 
-/** The size limit for the keys that are remembered for one shard, in characters. Beyond it the mark is dropped: if the holder is lost
- *  before the next mark, all rows of the shard are sent again. */
+/** The size limit for the keys that are remembered for one shard, in characters. Beyond it the watermark is dropped: if
+ *  the holder is lost before the next watermark, all rows of the shard are sent again. */
 export const DOUBTED_SIZE_MAX: number = 2 ** 22;
 const KEY_SIZE = 32;
 
@@ -17,13 +17,14 @@ interface Written {
 
 const sizeOf = ({ keys }: Written): number => keys.reduce((sum, key) => sum + KEY_SIZE + key.length, 0);
 
-/** The rows of a shard match its records at a mark, except for the keys that were written since. A holder that has all changes up to the
- *  mark reads these keys again, and so corrects rows that only the previous holder had. The checkpoint is the second newest mark, because
- *  other holders have had some seconds to get its changes. Each method returns the notes to write in the same transaction as the rows. */
+/** The rows of a shard match its records at a watermark, except for the keys that were written since. A holder that has
+ *  all changes up to the watermark reads these keys again, and so corrects rows that only the previous holder had. The
+ *  checkpoint is the second newest watermark, because other holders have had some seconds to get its changes. Each
+ *  method returns the notes to write in the same transaction as the rows. */
 export class FeedProgress {
   readonly #name: string;
-  #mark: string | null;
-  #newest: { readonly mark: string; readonly after: number } | null = null;
+  #watermark: string | null;
+  #newest: { readonly watermark: string; readonly after: number } | null = null;
   #written: Written[];
   #size: number;
   #last: number;
@@ -34,8 +35,8 @@ export class FeedProgress {
   constructor(shard: number, notes: ReadonlyMap<string, string>) {
     this.#name = `shard ${shard}`;
     this.hasRows = notes.has(this.#name);
-    this.#mark = notes.get(this.#name) || null;
-    if (this.#mark !== null) checkMark(this.#mark);
+    this.#watermark = notes.get(this.#name) || null;
+    if (this.#watermark !== null) checkWatermark(this.#watermark);
     const prefix = `${this.#name} `;
     this.#written = [...notes]
       .filter(([name]) => name.startsWith(prefix))
@@ -44,17 +45,17 @@ export class FeedProgress {
     this.#last = this.#written.reduce((last, { number }) => Math.max(last, number), 0);
   }
 
-  get mark(): string | null {
-    return this.#mark;
+  get watermark(): string | null {
+    return this.#watermark;
   }
 
   /** The position from which the next holder resumes. */
   resume(): Resume {
     this.#newest = null;
-    return { mark: this.#mark, doubted: [...new Set(this.#written.flatMap(({ keys }) => keys))] };
+    return { mark: this.#watermark, doubted: [...new Set(this.#written.flatMap(({ keys }) => keys))] };
   }
 
-  /** Drops the mark, because the rows no longer match any mark. */
+  /** Drops the watermark, because the rows no longer match any watermark. */
   unmarked(): Notes {
     this.hasRows = true;
     this.#newest = null;
@@ -62,7 +63,7 @@ export class FeedProgress {
   }
 
   wrote(keys: readonly string[]): Notes {
-    if (this.#mark === null) return new Map();
+    if (this.#watermark === null) return new Map();
     const written = { number: this.#last + 1, keys };
     if (this.#size + sizeOf(written) > DOUBTED_SIZE_MAX) return this.unmarked();
     this.#last = written.number;
@@ -71,20 +72,20 @@ export class FeedProgress {
     return new Map([[`${this.#name} ${written.number}`, JSON.stringify(keys)]]);
   }
 
-  marked(mark: string): Notes {
-    const newest = { mark, after: this.#last };
-    const previous = this.#mark === null ? newest : this.#newest;
+  marked(watermark: string): Notes {
+    const newest = { watermark, after: this.#last };
+    const previous = this.#watermark === null ? newest : this.#newest;
     this.#newest = newest;
-    return previous ? this.#relyOn(previous.mark, previous.after) : new Map();
+    return previous ? this.#relyOn(previous.watermark, previous.after) : new Map();
   }
 
-  /** @param after the last transaction that the mark covers */
-  #relyOn(mark: string | null, after: number): Notes {
+  /** @param after the last transaction that the watermark covers */
+  #relyOn(watermark: string | null, after: number): Notes {
     const covered = this.#written.filter(({ number }) => number <= after);
     this.#written = this.#written.filter(({ number }) => number > after);
     for (const written of covered) this.#size -= sizeOf(written);
-    this.#mark = mark;
+    this.#watermark = watermark;
     const notes = new Map<string, string | null>(covered.map(({ number }) => [`${this.#name} ${number}`, null]));
-    return notes.set(this.#name, mark ?? "");
+    return notes.set(this.#name, watermark ?? "");
   }
 }

@@ -8,7 +8,7 @@ import { FeedFailover } from "../../router/feed-failover.ts";
 import type { TimedBound } from "../api.ts";
 import type { KeptTable } from "../backend.ts";
 import { tableIsLate } from "../table-state.ts";
-import { markFrom, seenOf } from "../watermarks.ts";
+import { seenOf, watermarkFrom } from "../watermarks.ts";
 import { mayFeed, reasonOf } from "./feed.ts";
 import { errorOf, type FeedMessage } from "./feed-messages.ts";
 import type { FeedSource, Feeds } from "./feeds.ts";
@@ -119,8 +119,9 @@ export class ShardRows {
     const holders = plane.state && holdersOf(plane.state, this.#shard);
     if (!holders?.holds.includes(source.node)) return source.end(`${source.node} holds the shard no more`);
     const held = shards.find(this.#shard.number);
-    const mark = this.#isStreaming && held?.isFit && mayFeed(held) && markFrom(this.#progress.mark ?? undefined);
-    const missing = mark && (await held.replica.waitFor(seenOf(mark) ?? [], 0).catch(() => null));
+    const watermark =
+      this.#isStreaming && held?.isFit && mayFeed(held) && watermarkFrom(this.#progress.watermark ?? undefined);
+    const missing = watermark && (await held.replica.waitFor(seenOf(watermark) ?? [], 0).catch(() => null));
     if (missing && missing.length === 0) source.end("this node's own copy is ready");
   }
 

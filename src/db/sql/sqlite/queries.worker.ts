@@ -104,7 +104,7 @@ function sendResult({ id, live }: RunJob, columns: readonly ResultColumn[], rows
   if (live !== null && named)
     lastSent.set(
       live,
-      named.map(({ id, mark }) => ({ id, mark })),
+      named.map(({ id, fingerprint }) => ({ id, fingerprint })),
     );
   if (named && previous) {
     send({ id, changes: differences(previous, named) });

@@ -7,7 +7,7 @@ import type { Connection } from "../../../storage/sqlite/connection.ts";
 import { SecureDelete, type SecureDeleteOptions } from "../../../storage/sqlite/secure-delete.ts";
 import type { Copied, KeptTable, Notes, TableFile, TableFiles, Watermark } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
-import { markFrom, markText } from "../watermarks.ts";
+import { markText, watermarkFrom } from "../watermarks.ts";
 import { Copier } from "./copier.ts";
 import { dataFileOf, fileOf, folderOf } from "./paths.ts";
 import { schemaOf } from "./schema.ts";
@@ -96,7 +96,7 @@ class SqliteTable implements TableFile {
     const inTurn: SecureDeleteOptions["inTurn"] = (job) => this.#lock.run(async () => this.#copier === null && job());
     this.#secureDelete = new SecureDelete({ ...eraseOptions, writer: rows.connection, inTurn });
     this.#rows = rows;
-    this.mark = markFrom(metadata.get("mark"));
+    this.mark = watermarkFrom(metadata.get("mark"));
     const notes = [...metadata].filter(([name]) => name.startsWith(NOTE));
     this.notes = new Map(notes.map(([name, text]) => [name.slice(NOTE.length), text]));
     this.#beginCopy = beginCopy;
@@ -164,15 +164,15 @@ class SqliteTable implements TableFile {
     return this.#write(() => this.#rows.fill(after, upTo, rows));
   }
 
-  async write(rows: readonly TableRow[], gone: readonly string[], mark: Watermark | null): Promise<void> {
-    if (rows.length + gone.length === 0 && mark === null) return;
+  async write(rows: readonly TableRow[], gone: readonly string[], watermark: Watermark | null): Promise<void> {
+    if (rows.length + gone.length === 0 && watermark === null) return;
     await this.#transaction(
       async () => {
         await this.#rows.put(rows);
         await this.#rows.delete(gone);
-        if (mark) await setMetadata(this.#rows.connection, "mark", markText(mark));
+        if (watermark) await setMetadata(this.#rows.connection, "mark", markText(watermark));
       },
-      rows.length + gone.length + Number(mark !== null) === 1,
+      rows.length + gone.length + Number(watermark !== null) === 1,
     );
   }
 
