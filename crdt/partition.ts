@@ -186,6 +186,13 @@ export function mayCut(p: PartitionState, entry: Entry, othersAcks: readonly Ver
   return acknowledged && entry.removes.every((dot) => p.vector.covers(dot));
 }
 
+/** May a guest or a removed owner drop the partition? Only when each owner's vector covers the partition's own vector
+ *  and all that its leaves hold. Nodes don't call this function, but `starlingdb/crdt` exports it. */
+export function mayDrop(p: PartitionState, ownersAcks: readonly VersionVector[]): boolean {
+  const held = [p.vector, ...(p.ahead?.values() ?? [])];
+  return ownersAcks.every((ack) => held.every((vector) => ack.reaches(vector)));
+}
+
 // ---- rows from peers
 
 /** A row that a peer read at its vector V, in one transaction. */
@@ -282,34 +289,12 @@ export function copyHeals(p: PartitionState, damagedAt: VersionVector, vector: V
   return vector.reaches(damagedAt) && vector.reaches(p.floor);
 }
 
-// ---- closing an actor
-
-export interface Holdings {
-  readonly have: number;
-  readonly waiting: readonly Entry[];
-}
-
-export interface Verdict {
-  readonly upTo: number;
-  readonly later: readonly Entry[];
-}
-
-/** The verdict on an actor from what all members hold, the same for every member: held entries are applied in order, and the gaps are skipped. */
-export function poolVerdict(all: readonly Holdings[]): Verdict {
-  const upTo = Math.max(0, ...all.map(({ have }) => have));
-  const later: Entry[] = [];
-  for (const entry of all.flatMap(({ waiting }) => waiting)) {
-    const overlaps = later.some((held) => held.first <= lastSeq(entry) && entry.first <= lastSeq(held));
-    if (lastSeq(entry) > upTo && !overlaps) later.push(entry);
-  }
-  return { upTo, later: later.sort((a, b) => a.first - b.first) };
-}
-
 // ---- reading
 
 /** Merges the responses of several owners. A dot is visible if it is live in one response and no other response knows that it was removed.
  *  If a response doesn't have the dot, that counts as a removal only if no holder of the dot has a vector that reaches the vector of that
- *  response. Otherwise the responding owner has lost the row. */
+ *  response. Otherwise the responding owner has lost the row.
+ *  Nodes don't call this function, but `starlingdb/crdt` exports it. */
 export function joinAnswers(responses: readonly TravellingRow[]): Map<DotKey, Cell> {
   const visible = new Map(responses.flatMap(({ row }) => [...row.cells]));
   for (const [key, cell] of visible) {

@@ -43,7 +43,8 @@ export interface Row {
   /** A DotMap in large rows. */
   readonly cells: ReadonlyMap<DotKey, Cell>;
   readonly stubs: ReadonlyMap<DotKey, Dot>;
-  /** Present only if several nodes accepted the same request. */
+  /** The duplicates, present only if several nodes accepted the same request. `starlingdb/crdt` exports the field
+   *  under this name. */
   readonly copies?: Copies | undefined;
 }
 

@@ -33,6 +33,7 @@ export interface Life {
   /** When a value expires; Infinity means never. */
   readonly untilMs: (dot: Dot) => number;
   readonly ends: readonly End[];
+  /** The expired sets. `starlingdb/crdt` exports the field under this name. */
   readonly expiredSets: readonly ExpiredSet[];
 }
 

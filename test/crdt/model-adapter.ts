@@ -3,13 +3,11 @@
 
 import type { Cell, Dot, Entry, Op, Row } from "../../crdt/index.ts";
 import { CLOSED, dotKey, joinAnswers, lastSeq, planWrite, VersionVector } from "../../crdt/index.ts";
-import type { Holdings, Verdict } from "../../crdt/partition.ts";
-import { poolVerdict } from "../../crdt/partition.ts";
 import { assert, present } from "../../src/core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import { LEAVES, PartitionHost } from "./partition-host.ts";
+import { type Holdings, LEAVES, PartitionHost, poolVerdict, type Verdict } from "./partition-host.ts";
 
 export type ModelDot = number;
 export type ModelVector = Map<number, number>;

@@ -1,12 +1,11 @@
 // What goes wrong in the world: links, processes, disks; and what operators do: configurations, force removal, closing.
 
 import { CLOSED } from "../../crdt/index.ts";
-import { poolVerdict } from "../../crdt/partition.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { nodeOfActor } from "../../src/core/kernel/ids.ts";
 import type { Env, EnvNode } from "./partition-env.ts";
-import { leafOfKey, PartitionHost } from "./partition-host.ts";
+import { leafOfKey, PartitionHost, poolVerdict } from "./partition-host.ts";
 import type { StepOf } from "./partition-steps.ts";
 
 // ---- processes and disks

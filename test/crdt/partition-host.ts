@@ -22,6 +22,7 @@ import {
   isEmptyRow,
   lastSeq,
   mayCut,
+  mayDrop,
   mayHeal,
   openRow,
   readSum,
@@ -34,7 +35,6 @@ import {
   VersionVector,
   wantsCopy,
 } from "../../crdt/index.ts";
-import type { Holdings, Verdict } from "../../crdt/partition.ts";
 import { fnv1a } from "../../src/core/kernel/hashing.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 
@@ -190,10 +190,8 @@ export class PartitionHost {
     return mayCut(this.state, entry, this.#acksOf(owners.filter((id) => id !== self)));
   }
 
-  /** A guest or a removed owner may drop the partition once each owner has all that it holds. */
   mayDrop(owners: readonly number[]): boolean {
-    const held = [this.state.vector, ...(this.state.ahead?.values() ?? [])];
-    return this.#acksOf(owners).every((ack) => held.every((vector) => ack.reaches(vector)));
+    return mayDrop(this.state, this.#acksOf(owners));
   }
 
   /** From its old end: at most `count` entries; what is held back holds back its actor's later ones. Beside sound rows
@@ -373,4 +371,25 @@ export class PartitionHost {
     }
     return null;
   }
+}
+
+export interface Holdings {
+  readonly have: number;
+  readonly waiting: readonly Entry[];
+}
+
+export interface Verdict {
+  readonly upTo: number;
+  readonly later: readonly Entry[];
+}
+
+/** The verdict on an actor from what all members hold, the same for every member: held entries are applied in order, and the gaps are skipped. */
+export function poolVerdict(all: readonly Holdings[]): Verdict {
+  const upTo = Math.max(0, ...all.map(({ have }) => have));
+  const later: Entry[] = [];
+  for (const entry of all.flatMap(({ waiting }) => waiting)) {
+    const overlaps = later.some((held) => held.first <= lastSeq(entry) && entry.first <= lastSeq(held));
+    if (lastSeq(entry) > upTo && !overlaps) later.push(entry);
+  }
+  return { upTo, later: later.sort((a, b) => a.first - b.first) };
 }

@@ -1,4 +1,4 @@
-// Laws of the decisions about a partition: what waits, what may be cut, copied, healed. Each says a rule of
+// Laws of the decisions about a partition: what waits, what may be cut, dropped, copied, healed. Each says a rule of
 // crdt/partition.ts in another way, over a handful of actors and small numbers.
 
 import fc from "fast-check";
@@ -19,6 +19,7 @@ import {
   includes,
   lastSeq,
   mayCut,
+  mayDrop,
   mayHeal,
   openRow,
   takeReady,
@@ -185,6 +186,13 @@ const ofLogs: Law[] = [
       same(mayCut(partition(v), e, acks), acknowledged && e.removes.every((d) => covers(v, d)), "may be cut");
     },
   ),
+  law("a guest drops the partition when every owner has all of it", [vector, vectors], (v, acks) => {
+    same(
+      mayDrop(partition(v), acks),
+      acks.every((ack) => reaches(ack, v)),
+      "may drop",
+    );
+  }),
   law(
     "a leaf that a copy left out is at its vector what it was when the copy was asked for",
     [vector, vector, fc.array(entry, { maxLength: 8 })],

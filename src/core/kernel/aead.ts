@@ -5,7 +5,8 @@ import { fromBase64 } from "./bytes.ts";
 
 /** Authenticated encryption. The Env provides it to pure code, which has no access to `crypto` or randomness. */
 export interface Aead {
-  /** Returns the nonce (12 bytes), the ciphertext and the tag (16 bytes). `key` has 16, 24 or 32 bytes.
+  /** Encrypts. Returns the nonce (12 bytes), the ciphertext and the tag (16 bytes). `key` has 16, 24 or 32 bytes.
+   *  `starlingdb/gossip/machine` exports the method under this name.
    *  @param nonce must never be reused for two plaintexts under one key. If absent, each call generates a fresh nonce */
   seal(key: Uint8Array, plain: Uint8Array, associated: Uint8Array, nonce?: Uint8Array): Uint8Array;
   /** Returns undefined if these bytes were not encrypted with this key and this associated data. */
