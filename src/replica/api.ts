@@ -71,7 +71,7 @@ export interface ReplicaApi {
   readonly followerSync?: Pick<FollowerSync, "run" | "reach"> | null;
   readonly documents: Pick<DocumentStore, "read" | "all" | "settled" | "isKnownToAll" | "replace" | "list">;
   /** Says whether this replica may be read. It may not while it is missing data that other nodes had when it started. For several records
-   *  that belong `together`, it also may not while partitions are being copied from peers. */
+   *  that belong `together`, it also may not while snapshots of partitions are being fetched from peers. */
   readonly readiness: { check(together?: boolean): Ready };
   readonly ends: Pick<ExpiredKeys, "nowMs" | "earliestNowMs">;
   /** The actor under which this node writes now. */

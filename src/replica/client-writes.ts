@@ -99,12 +99,12 @@ function resultOf(
   { place, entry, row, digest, vector, contextVector, hiddenDots }: Accepted,
   expiryFilter: ExpiryFilter,
 ): WriteResult {
-  const repeated = entry && "mark" in entry ? entry : null;
+  const repeated = entry && !("adds" in entry) ? entry : null;
   const written = entry && "adds" in entry ? entry : null;
   const dots: Dot[] = [];
   if (written) addDots(dots, written.actor, written.first, lastSeq(written));
   if (repeated) for (const { actor, first, last } of repeated.copies.toReversed()) addDots(dots, actor, first, last);
-  const removed = written?.removes ?? repeated?.copies.flatMap((copy) => copy.removed) ?? [];
+  const removed = written?.removes ?? repeated?.copies.flatMap((duplicate) => duplicate.removed) ?? [];
   const shown = expiryFilter.show(row);
   const result = {
     row: shown.row,

@@ -228,7 +228,7 @@ export class Replica implements ReplicaApi {
     this.durability.stop();
     this.#parts.room.stop();
     this.#parts.catchUp.stop();
-    await this.#parts.copies.stop();
+    await this.#parts.snapshots.stop();
     // The last job: whatever came after it would find the store closed.
     const last = async (): Promise<void> => {
       await this.#parts.gc.save();
@@ -404,7 +404,7 @@ export class Replica implements ReplicaApi {
     return this.#parts.pipeline.isIdle;
   }
 
-  /** For a node that is leaving: marks what it has now, for `isHandedOver`. */
+  /** For a node that is leaving: returns the vectors that it has now, for `isHandedOver`. */
   written(): VersionVector[] {
     return this.#parts.peers.written();
   }

@@ -25,7 +25,7 @@ export interface StatusSources {
   readonly room: DiskSpaceMonitor;
   readonly timestamper: Timestamper;
   readonly catchUp: CatchUp;
-  readonly copies: SnapshotServer;
+  readonly snapshots: SnapshotServer;
   readonly retention: LogRetention;
   readonly ofNode: { readonly cacheReads: CacheReads };
 }
@@ -88,7 +88,7 @@ export function statusOf(sources: StatusSources): ReplicaStatus {
     disk: { level: room.level, freeBytes: room.freeBytes },
     journalBytes: sources.retention.journal.bytes,
     clock: timestamper.status(),
-    copies: { served: sources.copies.served, refused: sources.copies.refused },
+    copies: { served: sources.snapshots.served, refused: sources.snapshots.refused },
     ...(remaining && { catchUp: remaining }),
     ...(progress !== undefined && { progress }),
   };

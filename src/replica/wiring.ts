@@ -117,7 +117,7 @@ export interface Parts {
   /** Its log reads wait until damage is repaired, so jobs that run in `pipeline.alone` must not use it. */
   readonly store: Store;
   readonly catchUp: CatchUp;
-  readonly copies: SnapshotServer;
+  readonly snapshots: SnapshotServer;
   readonly retention: LogRetention;
   readonly room: DiskSpaceMonitor;
   readonly reader: RowReader;
@@ -268,13 +268,13 @@ export function makeParts(
   };
   const repair: MerkleRepair = new MerkleRepair(repairOptions);
   const lossAcceptance = new LossAcceptance(repairOptions, repair);
-  const copies = new SnapshotServer(repairOptions, repair);
+  const snapshots = new SnapshotServer(repairOptions, repair);
   const isNear = (node: NodeId): boolean => owners.regions.get(node) === config.node.region;
   const nearestFirst = () => [...peers.nearestFirst(), ...peers.formerHolders.sources];
   const catchUp = new CatchUp({ ...repairOptions, nearestFirst, isNear }, repair);
   const retention = new LogRetention({ ...repairOptions, replication, owners, room }, repair);
-  const served = { store, waiting, partitions, layout, wanCompression, dialer, pipeline, repair, catchUp, copies };
-  const peers: Peers = makePeers(options, { ...served, vectors }, { ...events, timestamper, waiters });
+  const served = { store, waiting, partitions, layout, wanCompression, dialer, pipeline, repair, catchUp, vectors };
+  const peers: Peers = makePeers(options, { ...served, copies: snapshots }, { ...events, timestamper, waiters });
   const durability = new Durability({ env, store, config, owners, partitions, peers, waiting, waiters });
   const reader = new RowReader({ ...context, env, store, pipeline, repair, ofNode, peers: () => peers.nearestFirst() });
   const escrow = new EscrowTransfers({
@@ -296,7 +296,7 @@ export function makeParts(
   const gc = new GcScheduler({ ...repairOptions, ...clocks, ...collectors, peers, reader, replication, room });
   const times = { expiryHorizon, earliestNowMs };
   const seen = { ignoredCounts, escrow, reader, waiting, durability, expiryFilter, store, logRepair, lossAcceptance };
-  return { ...seen, ...times, gc, pipeline, room, repair, catchUp, copies, retention, peers, timestamper, ofNode };
+  return { ...seen, ...times, gc, pipeline, room, repair, catchUp, snapshots, retention, peers, timestamper, ofNode };
 }
 
 export interface LoadedReplica {

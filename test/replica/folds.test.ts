@@ -86,7 +86,7 @@ describe("a fold", () => {
     const { first } = record.seal(25);
     record.apply(higher);
     expect(record.fold(({ seq }) => seq === first)).toEqual([]);
-    expect(foldOf({ bucket: "b", key: "k" }, new VersionVector()).collects?.(record.row)).toEqual([]);
+    expect(foldOf({ bucket: "b", key: "k" }, new VersionVector()).plan(record.row)).toEqual([]);
     record.fold();
     expect([record.value(), cellsOf(record).length]).toEqual([-279n, 1]);
   });

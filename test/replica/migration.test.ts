@@ -15,7 +15,7 @@ import {
 } from "../../crdt/index.ts";
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import { makeActorId, type NodeId } from "../../src/core/kernel/ids.ts";
-import type { CarriedStep } from "../../src/replica/api.ts";
+import type { PlannedEntry } from "../../src/replica/api.ts";
 import { planBeside, planInstead } from "../../src/replica/migration/plan.ts";
 import { valuesToCarry } from "../../src/replica/migration/values.ts";
 
@@ -37,7 +37,7 @@ class Place {
     return { actor: this.#actor, seq: this.#partition.vector.seq(this.#actor) + 1 };
   }
 
-  #apply({ stamp = { hlc: { ms: ++this.#nowMs, counter: 0 }, author: "ann", suspect: false }, ...step }: CarriedStep) {
+  #apply({ stamp = { hlc: { ms: ++this.#nowMs, counter: 0 }, author: "ann", suspect: false }, ...step }: PlannedEntry) {
     const written = { actor: this.#actor, first: this.#next.seq, bucket: "b", key: "k", stamp, ...step };
     const entry = decodeEntry(encodeEntry(written));
     applyEntry(this.#partition, this.row, entry);

@@ -44,7 +44,7 @@ export class Checkpoint {
     const oldestPos = pipeline.tail.lastPos - REPLAY_RECORDS_MAX;
     const due = partitions.filter(({ sums }) => sums.changedSinceSave > 0 || sums.savedPos < oldestPos);
     const acks = this.#acksOf(partitions).filter((ack) => !this.#isSaved(ack));
-    // Include every damage mark: recomputed sums must never be loaded without these marks.
+    // Include every damaged leaf: recomputed sums must never be loaded without the list of these leaves.
     const damaged = partitions.flatMap(({ id, damaged: leaves }) =>
       [...leaves].map(([leaf, { vector }]) => ({ partition: id, leaf, vector: vector.encode() })),
     );

@@ -18,7 +18,7 @@ export interface ErasingOptions {
 }
 
 /** Removes what is left of buckets whose keys are destroyed. One node removes the records, by ordinary writes; each node removes its own
- *  auxiliary rows. Rows that arrive later, from nodes that were partitioned, are removed by the next run. */
+ *  auxiliary rows. Rows that arrive later, from nodes that were partitioned, are removed by the next pass. */
 export async function purgeShredded({ store, pipeline, owners, peers }: ErasingOptions): Promise<void> {
   for (const bucket of owners.destroyed) {
     const [records, ...auxiliary] = scopesOf(bucket);

@@ -5,15 +5,17 @@ import type { RowKey } from "../../storage/store.ts";
 import { rowId } from "../rows/row-ids.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// Decides when counters fold, and up to which line. Folding is safe with any line. This one gives late disks and old contexts 30 days.
+// Decides when counters fold, and up to which cutoff. Folding is safe with any cutoff. This one gives late disks and
+// old contexts 30 days.
 
 export interface FoldTuning {
   /** How long the sums of a run stay after it has ended. */
   readonly lagMs: number;
-  /** A counter folds once so many of its sums lie before the line. More: larger counters; fewer: more folds, and more refused contexts. */
+  /** A counter folds once so many of its sums lie before the cutoff. More: larger counters; fewer: more folds, and more
+   *  refused contexts. */
   readonly leastSums: number;
-  /** A run stops counting once so many later runs have begun, or it would hold the line back for ever. Its successor is a later run too, so
-   *  this must be well above the number of owners. */
+  /** A run stops counting once so many later runs have begun, or it would hold the cutoff back for ever. Its successor
+   *  is a later run too, so this must be well above the number of owners. */
   readonly laterRuns: (owners: number) => number;
 }
 
@@ -23,7 +25,8 @@ export const FOLD_TUNING: FoldTuning = {
   laterRuns: (owners) => Math.max(15, 3 * owners),
 };
 
-/** The most records that wait for a seal. A record that doesn't fit returns with the next run that counts in it. */
+/** The most records that wait for a fold intent. A record that doesn't fit returns with the next run that counts in
+ *  it. */
 const WAITING_MAX = 100_000;
 
 export interface FoldScheduleOptions {
@@ -76,8 +79,8 @@ export class FoldSchedule {
     if (past && Math.max(lastMoveMsOf(past, bucket), past.foldsSinceMs ?? 0) >= atMs) return null;
     // Runs end later in a larger cluster. Each recent owner is a member, or was removed since.
     const removed = [...(past?.removed.ids.values() ?? [])].filter((member) => member.atMs >= atMs).length;
-    const lineMs = this.#endedBeforeMs(atMs, Math.max(owners.all.length, (past?.members.size ?? 0) + removed));
-    return lineMs > 0 ? { lineMs, leastSums: tuning.leastSums } : null;
+    const cutoffMs = this.#endedBeforeMs(atMs, Math.max(owners.all.length, (past?.members.size ?? 0) + removed));
+    return cutoffMs > 0 ? { lineMs: cutoffMs, leastSums: tuning.leastSums } : null;
   }
 
   /** To be called when a write of this node adds a sum to the counter at this path. */
@@ -91,7 +94,7 @@ export class FoldSchedule {
     this.onWaiting();
   }
 
-  /** Returns the records that wait for a seal, and forgets them. */
+  /** Returns the records that wait for a fold intent, and forgets them. */
   take(): RowKey[] {
     const records = [...this.#waiting.values()];
     this.#waiting.clear();

@@ -13,14 +13,14 @@ import {
 } from "../../../crdt/index.ts";
 import { latest } from "../../core/conflicts/orderings.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { CarriedStep, WriteRequest } from "../types/records.ts";
+import type { GcWrite, PlannedEntry } from "../types/records.ts";
 import type { FoldSchedule } from "./fold-schedule.ts";
 
 // The collector's writes that fold counters (crdt/fold-plan.ts). `stable` is a vector that all owners have.
 
 export const FOLDED = { author: "starling", reason: "the counts of old runs are folded into one sum" };
 
-export function sealOf(record: RowKey, stable: VersionVector, schedule: FoldSchedule): WriteRequest {
+export function foldIntentOf(record: RowKey, stable: VersionVector, schedule: FoldSchedule): GcWrite {
   return writeOf(record, (row) => {
     const terms = schedule.termsOf(record.bucket);
     if (!terms) return [];
@@ -30,7 +30,7 @@ export function sealOf(record: RowKey, stable: VersionVector, schedule: FoldSche
   });
 }
 
-export function foldOf(record: RowKey, stable: VersionVector): WriteRequest {
+export function foldOf(record: RowKey, stable: VersionVector): GcWrite {
   return writeOf(record, (row) =>
     planFolds(row, (dot) => stable.covers(dot)).map(({ adds, removes, replaced }) => ({
       adds,
@@ -48,6 +48,6 @@ function stampOf(replaced: readonly Cell[]): Stamp {
   return incarnations ? withIncarnations(stamp, incarnations) : stamp;
 }
 
-function writeOf({ bucket, key }: RowKey, collects: (stored: Row) => readonly CarriedStep[]): WriteRequest {
-  return { bucket, key, ops: [], seen: "blind", ...FOLDED, collects };
+function writeOf({ bucket, key }: RowKey, plan: (stored: Row) => readonly PlannedEntry[]): GcWrite {
+  return { kind: "gc", bucket, key, ...FOLDED, plan };
 }

@@ -64,7 +64,7 @@ export class LogRetention {
     return (await this.#cutOld()) + (await this.keepLimit());
   }
 
-  /** Cuts the log to its limit in bytes. Between two regular runs this may be needed many times a second. */
+  /** Cuts the log to its limit in bytes. Between two regular passes this may be needed many times a second. */
   async keepLimit(): Promise<number> {
     const { bytes } = await this.#options.store.logSize();
     return bytes > this.logMaxBytes ? this.#shrink() : 0;

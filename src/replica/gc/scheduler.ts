@@ -21,7 +21,7 @@ import { TombstoneGc, type TombstoneGcOptions } from "./tombstone-gc.ts";
 // The scheduler of a replica's background maintenance: garbage collection, repair and checkpoints.
 
 const SAVE_INTERVAL_MS = 30_000;
-/** The delay of the first run after a start, if it has to repair or to pack. Most links to peers are up by then. */
+/** The delay of the first pass after a start, if it has to repair or to pack. Most links to peers are up by then. */
 const FIRST_RUN_MS = 1_000;
 
 export interface GcSchedulerOptions
@@ -49,7 +49,7 @@ export class GcScheduler {
   readonly #task: PeriodicTask;
   /** Bytes appended to the log since it was last truncated because of low disk space. */
   #grownBytes = 0;
-  /** Serializes regular runs and truncations for disk space, because both would cut the same records. */
+  /** Serializes regular passes and truncations for disk space, because both would cut the same records. */
   readonly #mutex = new Mutex();
   #isFreeingSpace = false;
 
@@ -78,7 +78,8 @@ export class GcScheduler {
     this.#task.stop();
   }
 
-  /** When disk space is low, the log can't wait for the next regular run: an import fills such a disk within seconds. */
+  /** When disk space is low, the log can't wait for the next regular pass: an import fills such a disk within
+   *  seconds. */
   committed({ log, rows }: Published): void {
     this.#tombstoneGc.committed({ rows });
     const { room, retention } = this.#options;

@@ -15,12 +15,12 @@ import { commitOf, type RowKey, type RowRead, type Store, StoreFailedError } fro
 import { dueMs } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import type { Partition } from "../rows/partitions.ts";
-import type { CarriedStep, WriteRequest } from "../types/records.ts";
+import type { GcWrite, PlannedEntry } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline, Published } from "../write/pipeline.ts";
 import type { FoldSchedule } from "./fold-schedule.ts";
-import { foldOf, sealOf } from "./fold-writes.ts";
+import { foldIntentOf, foldOf } from "./fold-writes.ts";
 import type { IgnoredCounts } from "./ignored-counts.ts";
 import { INDEX_PAGE, tombstoneRowOf } from "./tombstone-index.ts";
 
@@ -31,7 +31,8 @@ import { INDEX_PAGE, tombstoneRowOf } from "./tombstone-index.ts";
 // 2. All owners have those removals. Only now is the tombstone removed. Otherwise its removal could reach a node first, and a deleted
 //    counter would show again there.
 //
-// The first round also serves to fold counters: one such round precedes a seal, and another precedes its fold (crdt/fold-plan.ts).
+// The first round also serves to fold counters: one such round precedes a fold intent, and another precedes its fold
+// (crdt/fold-plan.ts).
 
 export const COLLECTED = { author: "starling", reason: "all owners have its delete" };
 
@@ -117,7 +118,7 @@ export class TombstoneGc {
     if ("idle" in round) return (await this.#removeTombstones(round.idle)) > 0 ? 0 : RETRY_MS;
     const idle = await this.#removeHidden(round.due, round.vectors);
     const { folds } = this.#options;
-    await this.#write(round.grown.map((record) => sealOf(record, this.#stableAt(record, round.vectors), folds)));
+    await this.#write(round.grown.map((record) => foldIntentOf(record, this.#stableAt(record, round.vectors), folds)));
     if (idle.length === 0) return RETRY_MS;
     this.#round = { idle, vectors: this.#vectors() };
     return 0;
@@ -223,23 +224,23 @@ export class TombstoneGc {
     return changed;
   }
 
-  async #write(requests: readonly WriteRequest[]): Promise<number> {
+  async #write(writes: readonly GcWrite[]): Promise<number> {
     const { pipeline } = this.#options;
     // Clients need part of the pipeline's queue.
     const step = Math.ceil(pipeline.queuedWritesMax / 2);
     let changed = 0;
-    for (let at = 0; at < requests.length; at += step) {
-      const results = await pipeline.write(requests.slice(at, at + step));
+    for (let at = 0; at < writes.length; at += step) {
+      const results = await pipeline.write(writes.slice(at, at + step));
       changed += results.filter((result) => !(result instanceof Error) && result.entry).length;
     }
     return changed;
   }
 }
 
-function removalOf({ bucket, key }: RowKey, cellsIn: (row: Row) => readonly { readonly dot: Dot }[]): WriteRequest {
-  const collects = (row: Row): CarriedStep[] => {
+function removalOf({ bucket, key }: RowKey, cellsIn: (row: Row) => readonly { readonly dot: Dot }[]): GcWrite {
+  const plan = (row: Row): PlannedEntry[] => {
     const dots = cellsIn(row).map(({ dot }) => dot);
     return [{ adds: [], removes: dots.sort(compareDots) }];
   };
-  return { bucket, key, ops: [], seen: "blind", ...COLLECTED, collects };
+  return { kind: "gc", bucket, key, ...COLLECTED, plan };
 }

@@ -4,8 +4,9 @@ import type { Commit, KeyRange, RowKey, RowRead } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 
-// A secondary index of the records that store seals, or hidden cells or tombstones without need, by the time from which these may go.
-// Like the expiry index, each node builds it from its own records, in the transactions that change them.
+// A secondary index of the records that store fold intents, or hidden cells or tombstones without need, by the time
+// from which these may go. Like the expiry index, each node builds it from its own records, in the transactions that
+// change them.
 
 export const tombstoneBucket: string = `${dueBucket}-tombstones`;
 

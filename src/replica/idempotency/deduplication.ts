@@ -21,16 +21,16 @@ import {
 } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
-import type { ActorId } from "../../core/kernel/ids.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
+import { addedSince, owedIn } from "../legacy/old-entries.ts";
 import { type KeyLocation, rowId } from "../rows/row-ids.ts";
-import type { WriteRequest } from "../types/records.ts";
-import type { Receipt, ReceiptCount, ReceiptShareChange, TakenCopy } from "./receipts.ts";
+import type { IdempotentWrite, WriteRequest } from "../types/records.ts";
+import type { Receipt, ReceiptCount, ReceiptDuplicate, ReceiptShareChange } from "./receipt-fields.ts";
 import { receiptRow } from "./receipts.ts";
 
 // Deduplication by idempotency key: a request with an `Idempotency-Key` is applied once, wherever it is retried. Its entry carries the key,
 // and each node that applies the entry stores a receipt next to the record, so that it doesn't accept the request again. Nodes that can't
-// reach each other may all accept the request. Their writes are then copies of one value (crdt/duplicates.ts).
+// reach each other may all accept the request. Their writes are then duplicates of one value (crdt/duplicates.ts).
 
 /** Identifies a request at a record. The same idempotency key at another record is a different request. */
 function requestAt(record: RowKey, { id }: RequestMark): string {
@@ -68,11 +68,11 @@ function addedAt(path: readonly string[], ops: WriteRequest["ops"]): Sums {
 /** @param before the row that the entry is applied to
  *  @param ops known only on the node that accepted the request */
 export function receiptOf(entry: Entry, before: Row, ops: WriteRequest["ops"]): Receipt | null {
-  const { request: mark, alike, actor, first, stamp } = entry;
-  if (!mark) return null;
+  const { request: idempotencyKey, alike, actor, first, stamp } = entry;
+  if (!idempotencyKey) return null;
   const removed = entry.removes.length > REMOVED_MAX ? [] : entry.removes;
   const isOwed = !alike && entry.adds.some(isShare);
-  const copy: TakenCopy = {
+  const duplicate: ReceiptDuplicate = {
     actor,
     first,
     last: lastSeq(entry),
@@ -83,7 +83,7 @@ export function receiptOf(entry: Entry, before: Row, ops: WriteRequest["ops"]): 
     counted: isOwed ? owedIn(ops) : countedBy(entry, before),
     changed: changedBy(entry),
   };
-  return { mark, copies: [copy] };
+  return { mark: idempotencyKey, copies: [duplicate] };
 }
 
 function countedBy({ alike, actor, first, adds }: Entry, before: Row): readonly ReceiptCount[] {
@@ -108,34 +108,9 @@ function changedBy({ alike, actor, first, adds }: Entry): readonly ReceiptShareC
   });
 }
 
-/** Entries of feature levels below 3 don't say what they added, so it is computed from the previous sums. Null if those are gone. */
-function addedSince(before: Row, actor: ActorId, { path, content }: Add & { readonly content: Sums }): Sums | null {
-  const base = "base" in content ? content.base : 0;
-  if (base === 0) return { plus: content.plus, minus: content.minus };
-  const at = JSON.stringify(path);
-  for (const { dot, path: place, content: last } of before.cells.values())
-    if (
-      last.kind === "counter" &&
-      dot.actor === actor &&
-      JSON.stringify(place) === at &&
-      (last.base || dot.seq) === base
-    )
-      return { plus: content.plus - last.plus, minus: content.minus - last.minus };
-  return null;
-}
-
-function owedIn(ops: WriteRequest["ops"]): ReceiptCount[] {
-  return ops.flatMap((op): ReceiptCount[] => {
-    if (!("slot" in op) || (op.slot.op !== "increment" && op.slot.op !== "bound")) return [];
-    const by = op.slot.op === "increment" ? op.slot.by : op.slot.value;
-    const added = by < 0n ? { plus: 0n, minus: -by } : { plus: by, minus: 0n };
-    return [{ path: op.path, base: 0, ...NONE, added }];
-  });
-}
-
 /** Throws `other-body` if the idempotency key was used for a different request. */
-export function checkSame(receipt: Receipt, mark: RequestMark): void {
-  if (!equalBytes(receipt.mark.body, mark.body)) throw otherBody();
+export function checkSame(receipt: Receipt, idempotencyKey: RequestMark): void {
+  if (!equalBytes(receipt.mark.body, idempotencyKey.body)) throw otherBody();
 }
 
 export function otherBody(): InputError {
@@ -147,8 +122,10 @@ export function otherBody(): InputError {
 
 /** Joins two receipts of one request: the result has what either of them knows. */
 export function joinReceipts(a: Receipt, b: Receipt): Receipt {
-  const copies = new Map([...a.copies, ...b.copies].map((copy) => [`${copy.actor}:${copy.first}`, copy]));
-  const all = [...copies.values()].sort((left, right) => compareDots(dotOf(left), dotOf(right)));
+  const byDot = new Map(
+    [...a.copies, ...b.copies].map((duplicate) => [`${duplicate.actor}:${duplicate.first}`, duplicate]),
+  );
+  const all = [...byDot.values()].sort((left, right) => compareDots(dotOf(left), dotOf(right)));
   return { mark: a.mark, copies: areOtherRequests(a.mark, b.mark) ? all.map(withOwnValues) : all };
 }
 
@@ -157,27 +134,30 @@ function areOtherRequests({ body: a }: RequestMark, { body: b }: RequestMark): b
   return !equalBytes(a, b) && a.some(Boolean) && b.some(Boolean);
 }
 
-/** If two different requests were treated as copies, each value that is missing from the other request would count as removed. */
-function withOwnValues(copy: TakenCopy): TakenCopy {
-  return copy.values === "alike" ? { ...copy, values: "own" } : copy;
+/** If two different requests were treated as duplicates, each value that is missing from the other request would count
+ *  as removed. */
+function withOwnValues(duplicate: ReceiptDuplicate): ReceiptDuplicate {
+  return duplicate.values === "alike" ? { ...duplicate, values: "own" } : duplicate;
 }
 
 function dotOf({ actor, first }: Taken): Dot {
   return { actor, seq: first };
 }
 
-/** Marks the values in a row that several nodes wrote for one request, considering only copies whose entries have arrived. Returns
- *  whether there are any. */
-export function noteTaken(row: OpenRow, { copies }: Receipt, vector: VersionVector): boolean {
-  const here = copies.filter(({ actor, last }) => vector.covers({ actor, seq: last }));
-  // Two copies may have been matched before a different request with the same key arrived. Nodes must converge in any order of arrival.
-  if (copies.length > 2 && copies.every(({ values }) => values === "own")) {
-    const stretches = copies.flatMap(({ actor, counted }) => counted.map((sums) => ({ ...sums, actor })));
+/** Notes in a row the values that several nodes wrote for one request, considering only duplicates whose entries have
+ *  arrived. Returns whether there are any. */
+export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector): boolean {
+  const all = receipt.copies;
+  const here = all.filter(({ actor, last }) => vector.covers({ actor, seq: last }));
+  // Two duplicates may have been matched before a different request with the same key arrived. Nodes must converge in
+  // any order of arrival.
+  if (all.length > 2 && all.every(({ values }) => values === "own")) {
+    const stretches = all.flatMap(({ actor, counted }) => counted.map((sums) => ({ ...sums, actor })));
     forgetCopies(
       row,
-      copies,
+      all,
       stretches,
-      copies.flatMap(({ changed }) => changed),
+      all.flatMap(({ changed }) => changed),
     );
   }
   if (here.length < 2 || here.some(({ values }) => values !== "alike")) return false;
@@ -192,22 +172,23 @@ export function noteTaken(row: OpenRow, { copies }: Receipt, vector: VersionVect
     if (stretches.length > 1) noteCounts(row, { path, ...added, stretches });
   }
   for (const at of new Set(here.flatMap(({ changed }) => changed.map(({ path }) => JSON.stringify(path))))) {
-    const copied = here.map(({ changed }) =>
+    const ofEach = here.map(({ changed }) =>
       changed.filter(({ path }) => JSON.stringify(path) === at).map(({ path: _, ...change }) => change),
     );
-    const change = copied.filter((changes) => changes.length > 0);
+    const change = ofEach.filter((changes) => changes.length > 0);
     if (change.length > 1) noteChanges(row, change);
   }
   return true;
 }
 
-/** A request that was applied twice, so that one copy must be undone. */
+/** A request that was applied twice, so that one duplicate must be undone. */
 export interface Doubled {
   readonly place: KeyLocation;
-  /** The copy to undo. */
-  readonly copy: TakenCopy;
-  readonly mark: RequestMark;
-  /** The last dot of the surviving copy. A node needs that copy to apply the correction, so as many disks have the request as before. */
+  /** The duplicate to undo. */
+  readonly duplicate: ReceiptDuplicate;
+  readonly idempotencyKey: RequestMark;
+  /** The last dot of the surviving duplicate. A node needs that duplicate to apply the correction, so as many disks
+   *  have the request as before. */
   readonly after: Dot;
 }
 
@@ -233,15 +214,16 @@ export class Receipts {
     this.#known.set(requestAt(record, receipt.mark), receipt);
   }
 
-  get(record: RowKey, mark: RequestMark): Receipt | null {
-    return this.#get(requestAt(record, mark));
+  get(record: RowKey, idempotencyKey: RequestMark): Receipt | null {
+    return this.#get(requestAt(record, idempotencyKey));
   }
 
   /** The record's receipt for the request's idempotency key. It may belong to a different request with the same key. */
-  ofRequest(request: WriteRequest): Receipt | null {
-    const { mark, firstMarkId } = request;
-    if (!mark) return null;
-    return this.get(request, mark) ?? (firstMarkId ? this.get(request, { ...mark, id: firstMarkId }) : null);
+  ofRequest(request: IdempotentWrite): Receipt | null {
+    const key = request.mark;
+    if (!key) return null;
+    const firstId = request.firstMarkId;
+    return this.get(request, key) ?? (firstId ? this.get(request, { ...key, id: firstId }) : null);
   }
 
   #get(id: string): Receipt | null {
@@ -249,19 +231,19 @@ export class Receipts {
     return this.#changed.get(id)?.receipt ?? below ?? this.#known.get(id) ?? null;
   }
 
-  /** Records that a request was applied here. Returns the receipt with all its known copies.
-   *  @param mayNoteCopies true if all members read rows that know of copies */
-  note(place: KeyLocation, receipt: Receipt, mayNoteCopies: boolean): Receipt {
+  /** Records that a request was applied here. Returns the receipt with all its known duplicates.
+   *  @param mayNoteDuplicates true if all members read rows that know of duplicates */
+  note(place: KeyLocation, receipt: Receipt, mayNoteDuplicates: boolean): Receipt {
     const id = requestAt(place, receipt.mark);
     const known = this.#get(id);
     if (!known) return this.#write(id, place, receipt);
     const joined = joinReceipts(known, receipt);
     if (joined.copies.length === known.copies.length) return known;
     const [surviving, ...others] = joined.copies;
-    const isOwed = !mayNoteCopies || joined.copies.some(({ values }) => values === "owed");
+    const isOwed = !mayNoteDuplicates || joined.copies.some(({ values }) => values === "owed");
     if (!surviving || !isOwed) return this.#write(id, place, joined);
     const after = { actor: surviving.actor, seq: surviving.last };
-    for (const copy of others) this.#doubled.push({ place, copy, mark: receipt.mark, after });
+    for (const duplicate of others) this.#doubled.push({ place, duplicate, idempotencyKey: receipt.mark, after });
     return this.#write(id, place, { mark: receipt.mark, copies: [surviving] });
   }
 
@@ -288,7 +270,9 @@ export class Receipts {
     return this.#doubled.splice(0);
   }
 
-  rows(nowMs: number, mayNoteCopies: boolean): StoredRow[] {
-    return [...this.#changed.values()].map(({ place, receipt }) => receiptRow(place, receipt, nowMs, mayNoteCopies));
+  rows(nowMs: number, mayNoteDuplicates: boolean): StoredRow[] {
+    return [...this.#changed.values()].map(({ place, receipt }) =>
+      receiptRow(place, receipt, nowMs, mayNoteDuplicates),
+    );
   }
 }

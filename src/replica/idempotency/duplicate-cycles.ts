@@ -1,6 +1,6 @@
 import type { CopiedValue, Dot, DotKey, OpenRow } from "../../../crdt/index.ts";
 import { dotKey, letStand, tanglesIn } from "../../../crdt/index.ts";
-import type { Receipt, TakenCopy } from "./receipts.ts";
+import type { Receipt, ReceiptDuplicate } from "./receipt-fields.ts";
 
 // Cycle detection among duplicate requests that replaced each other at different nodes, so that not all of their values vanish.
 
@@ -10,14 +10,15 @@ export const RECEIPTS_MAX = 5_000;
 
 interface Request {
   readonly receipt: Receipt;
-  readonly copy: TakenCopy;
+  readonly duplicate: ReceiptDuplicate;
 }
 
-/** Decides which values are visible if one path has several live values whose other copies were removed or replaced. There are two cases.
- *  If each value was removed, or replaced by a later write, none is visible. If the values replaced each other, each at a different node,
- *  all are visible, because nobody removed all of them. Receipts distinguish the cases: a value is superseded if its chain of
- *  replacements leads to a removal or to a live value.
- *  @param receipts the record's receipts; null if there are too many: then all such values are visible, and an operator sees a conflict */
+/** Decides which values are visible if one path has several live values whose other duplicates were removed or
+ *  replaced. There are two cases. If each value was removed, or replaced by a later write, none is visible. If the
+ *  values replaced each other, each at a different node, all are visible, because nobody removed all of them. Receipts
+ *  distinguish the cases: a value is superseded if its chain of replacements leads to a removal or to a live value.
+ *  @param receipts the record's receipts; null if there are too many: then all such values are visible, and an operator
+ *  sees a conflict */
 export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[] | null): void {
   const inCycles = new Set(tanglesIn(row).flat());
   if (inCycles.size === 0) return;
@@ -26,15 +27,15 @@ export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[
     return;
   }
   const removers = new Map<DotKey, Request[]>();
-  const all = receipts.flatMap((receipt) => receipt.copies.map((copy): Request => ({ receipt, copy })));
+  const all = receipts.flatMap((receipt) => receipt.copies.map((duplicate): Request => ({ receipt, duplicate })));
   for (const request of all)
-    for (const dot of request.copy.removed) {
+    for (const dot of request.duplicate.removed) {
       const known = removers.get(dotKey(dot));
       if (known) known.push(request);
       else removers.set(dotKey(dot), [request]);
     }
   const cycleDots = new Set([...inCycles].flatMap(({ dots }) => dots.map(dotKey)));
-  const isLive = ({ actor, first, last }: TakenCopy): boolean => {
+  const isLive = ({ actor, first, last }: ReceiptDuplicate): boolean => {
     for (let seq = first; seq <= last; seq++) {
       const key = dotKey({ actor, seq });
       if (row.cells.has(key) && !cycleDots.has(key)) return true;
@@ -43,26 +44,29 @@ export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[
   };
   const isSuperseded = (receipt: Receipt, seen: Set<Receipt>): boolean => {
     seen.add(receipt);
-    const removed = receipt.copies.flatMap((copy) => dotsOf(copy).filter((dot) => !row.cells.has(dotKey(dot))));
+    const removed = receipt.copies.flatMap((duplicate) =>
+      dotsOf(duplicate).filter((dot) => !row.cells.has(dotKey(dot))),
+    );
     return removed.some((dot) => {
       const by = removers.get(dotKey(dot));
       // A write without an idempotency key is in no cycle: its value is live, or was removed.
       if (!by) return true;
       return by.some(
-        ({ receipt: next, copy }) => !copy.adds || isLive(copy) || (!seen.has(next) && isSuperseded(next, seen)),
+        ({ receipt: next, duplicate }) =>
+          !duplicate.adds || isLive(duplicate) || (!seen.has(next) && isSuperseded(next, seen)),
       );
     });
   };
   letStand(row, (value) => {
-    const request = all.find(({ copy }) => isOf(value, copy));
+    const request = all.find(({ duplicate }) => isOf(value, duplicate));
     return inCycles.has(value) && (!request || !isSuperseded(request.receipt, new Set()));
   });
 }
 
-function dotsOf({ actor, first, last }: TakenCopy): Dot[] {
+function dotsOf({ actor, first, last }: ReceiptDuplicate): Dot[] {
   return Array.from({ length: last - first + 1 }, (_, i) => ({ actor, seq: first + i }));
 }
 
-function isOf({ dots: [dot] }: CopiedValue, { actor, first, last }: TakenCopy): boolean {
+function isOf({ dots: [dot] }: CopiedValue, { actor, first, last }: ReceiptDuplicate): boolean {
   return dot !== undefined && dot.actor === actor && dot.seq >= first && dot.seq <= last;
 }

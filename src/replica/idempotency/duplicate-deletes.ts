@@ -10,12 +10,12 @@ import {
   startsWith,
 } from "../../../crdt/index.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
-import type { Receipt, TakenCopy } from "./receipts.ts";
+import type { Receipt, ReceiptDuplicate } from "./receipt-fields.ts";
 
-// Completes the delete or the expiry of a counter that a duplicate request has outlived (I14). A run's dot holds all its sums, and a
-// share's dot holds all its stock, so one count that a delete had not seen brings them all back. But a delete that removed one copy of a
-// request has seen the request. If it also removed the dot before the other copy, then that copy's dot contains nothing new, and the node
-// that detects this removes the dot, too.
+// Completes the delete or the expiry of a counter that a duplicate request has outlived (I14). A run's dot holds all
+// its sums, and a share's dot holds all its stock, so one count that a delete had not seen brings them all back. But a
+// delete that removed one duplicate of a request has seen the request. If it also removed the dot before the other
+// duplicate, then that duplicate's dot contains nothing new, and the node that detects this removes the dot, too.
 
 type Path = readonly string[];
 
@@ -54,18 +54,22 @@ export function outlivedDeletes(
 ): Dot[] {
   // A dot's absence from the row proves nothing (I5): some entry must have removed it explicitly.
   const removed = new Set<DotKey>(deleted.map(dotKey));
-  for (const copy of receipts.flatMap(({ copies }) => copies))
-    for (const dot of copy.removed) if (!carriesForward(copy, dot)) removed.add(dotKey(dot));
+  for (const duplicate of receipts.flatMap((receipt) => receipt.copies))
+    for (const dot of duplicate.removed) if (!carriesForward(duplicate, dot)) removed.add(dotKey(dot));
   const wasSeen = (dot: Dot, path: Path): boolean =>
     removed.has(dotKey(dot)) ||
     removals.some(({ paths, hasSeen }) => paths.some((above) => startsWith(path, above)) && hasSeen(dot));
   const cells = [...onceOf(row).cells.values()];
-  const wasRemoved = (copy: TakenCopy, others: readonly TakenCopy[], { path, content }: Cell): boolean => {
+  const wasRemoved = (
+    duplicate: ReceiptDuplicate,
+    others: readonly ReceiptDuplicate[],
+    { path, content }: Cell,
+  ): boolean => {
     if (content.kind === "counter") {
-      const count = copy.counted.find((counted) => samePath(counted.path, path));
-      return count !== undefined && isDeletedDuplicate(row, path, { ...count, actor: copy.actor });
+      const count = duplicate.counted.find((counted) => samePath(counted.path, path));
+      return count !== undefined && isDeletedDuplicate(row, path, { ...count, actor: duplicate.actor });
     }
-    const isGone = (other: TakenCopy): boolean =>
+    const isGone = (other: ReceiptDuplicate): boolean =>
       ![...row.cells.values()].some((cell) => samePath(cell.path, path) && mayCarry(cell, other));
     return others.some((other) => isGone(other) && dotsOf(other).some((dot) => wasSeen(dot, path)));
   };
@@ -88,7 +92,7 @@ export function outlivedEnds(row: Row, receipts: readonly Receipt[], removals: r
     if (!Number.isFinite(atMs)) return [];
     const writer = removals.find(({ end }) => end !== null && dotKey(end) === dotKey(own));
     const wasSeen = (dot: Dot): boolean => covers(dot) || writer?.hasSeen(dot) === true;
-    const wasRemoved = (_: TakenCopy, others: readonly TakenCopy[], { path }: Cell): boolean =>
+    const wasRemoved = (_: ReceiptDuplicate, others: readonly ReceiptDuplicate[], { path }: Cell): boolean =>
       values.some(
         ({ dot, path: at }) =>
           samePath(at, path) &&
@@ -97,7 +101,7 @@ export function outlivedEnds(row: Row, receipts: readonly Receipt[], removals: r
       );
     const redundant = lasting.filter((cell) => isRedundant(cell, receipts, { wasSeen, wasRemoved }));
     // An expiry covers all earlier dots of an actor, too.
-    const isRepeated = (dot: Dot): boolean => (copiesOf(dot, receipts)?.others.length ?? 0) > 0;
+    const isRepeated = (dot: Dot): boolean => (duplicatesOf(dot, receipts)?.others.length ?? 0) > 0;
     const coversUnseen = ({ dot }: Cell): boolean =>
       lasting.some(
         (cell) =>
@@ -114,48 +118,55 @@ export function outlivedEnds(row: Row, receipts: readonly Receipt[], removals: r
 /** What a delete or an expiry had seen. */
 interface Knowledge {
   readonly wasSeen: (dot: Dot, path: Path) => boolean;
-  /** True if it removed what another copy of this request wrote at this cell's path. */
-  readonly wasRemoved: (copy: TakenCopy, others: readonly TakenCopy[], cell: Cell) => boolean;
+  /** True if it removed what another duplicate of this request wrote at this cell's path. */
+  readonly wasRemoved: (duplicate: ReceiptDuplicate, others: readonly ReceiptDuplicate[], cell: Cell) => boolean;
 }
 
 function isRedundant(cell: Cell, receipts: readonly Receipt[], known: Knowledge, dot = cell.dot): boolean {
   const { path, content } = cell;
   if (!isCounter(cell) || content.kind === "past") return false;
-  const { copy, others = [] } = copiesOf(dot, receipts) ?? {};
-  if (!copy || !known.wasRemoved(copy, others, cell)) return false;
+  const { duplicate, others = [] } = duplicatesOf(dot, receipts) ?? {};
+  if (!duplicate || !known.wasRemoved(duplicate, others, cell)) return false;
   if (content.kind === "reset") return true;
   const isShare = content.kind === "share";
-  const replaced = copy.removed.filter((replacedDot) =>
-    isShare ? isOfNode(replacedDot, copy.actor) : replacedDot.actor === copy.actor,
+  const replaced = duplicate.removed.filter((replacedDot) =>
+    isShare ? isOfNode(replacedDot, duplicate.actor) : replacedDot.actor === duplicate.actor,
   );
   // A receipt names no dots if its request removed many.
   if (replaced.length === 0)
     return isShare
-      ? copy.changed.some((change) => samePath(change.path, path) && wrote(copy, change.share))
-      : copy.counted.some((count) => samePath(count.path, path) && count.base >= copy.first);
+      ? duplicate.changed.some((change) => samePath(change.path, path) && wrote(duplicate, change.share))
+      : duplicate.counted.some((count) => samePath(count.path, path) && count.base >= duplicate.first);
   return replaced.every(
     (replacedDot) => known.wasSeen(replacedDot, path) || isRedundant(cell, receipts, known, replacedDot),
   );
 }
 
 /** The entry of the idempotent request that wrote this dot, and the entries in which other nodes wrote the same values. */
-function copiesOf(dot: Dot, receipts: readonly Receipt[]): { copy: TakenCopy; others: TakenCopy[] } | null {
-  for (const { copies } of receipts) {
-    const copy = copies.find((candidate) => wrote(candidate, dot));
-    if (copy) return { copy, others: copies.filter((candidate) => candidate !== copy && candidate.values === "alike") };
+function duplicatesOf(
+  dot: Dot,
+  receipts: readonly Receipt[],
+): { duplicate: ReceiptDuplicate; others: ReceiptDuplicate[] } | null {
+  for (const receipt of receipts) {
+    const duplicate = receipt.copies.find((candidate) => wrote(candidate, dot));
+    if (duplicate)
+      return {
+        duplicate,
+        others: receipt.copies.filter((candidate) => candidate !== duplicate && candidate.values === "alike"),
+      };
   }
   return null;
 }
 
 /** True if the entry may have removed this dot only to carry its value forward. */
-function carriesForward(copy: TakenCopy, dot: Dot): boolean {
-  const { actor, counted, changed } = copy;
+function carriesForward(duplicate: ReceiptDuplicate, dot: Dot): boolean {
+  const { actor, counted, changed } = duplicate;
   if (counted.length > 0 && dot.actor === actor) return true;
-  return changed.some(({ share }) => !wrote(copy, share)) && isOfNode(dot, actor);
+  return changed.some(({ share }) => !wrote(duplicate, share)) && isOfNode(dot, actor);
 }
 
 /** True if the cell may hold what this entry has counted. A bounded counter that was created again has different shares. */
-function mayCarry({ dot, content }: Cell, { actor, changed }: TakenCopy): boolean {
+function mayCarry({ dot, content }: Cell, { actor, changed }: ReceiptDuplicate): boolean {
   if (content.kind !== "share") return isOfNode(dot, actor);
   return changed.some(({ share }) => dotKey(share) === dotKey(content.name ?? dot));
 }
@@ -164,10 +175,10 @@ function isOfNode(dot: Dot, actor: Dot["actor"]): boolean {
   return nodeOfActor(dot.actor) === nodeOfActor(actor);
 }
 
-function dotsOf({ actor, first, last }: TakenCopy): Dot[] {
+function dotsOf({ actor, first, last }: ReceiptDuplicate): Dot[] {
   return Array.from({ length: last - first + 1 }, (_, at) => ({ actor, seq: first + at }));
 }
 
-function wrote({ actor, first, last }: TakenCopy, dot: Dot): boolean {
+function wrote({ actor, first, last }: ReceiptDuplicate, dot: Dot): boolean {
   return dot.actor === actor && dot.seq >= first && dot.seq <= last;
 }

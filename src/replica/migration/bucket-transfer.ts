@@ -5,7 +5,7 @@ import type { RowKey } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
 import { keysOfRequest, type Receipt, readReceipt } from "../idempotency/receipts.ts";
 import { type DiskSpaceMonitor, diskFull } from "../limits/disk-space.ts";
-import type { CarriedWrite, WriteRequest } from "../types/records.ts";
+import type { MigrationWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { ShareOwnership } from "../types/share-owners.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -17,6 +17,8 @@ import { valuesToCarry } from "./values.ts";
 
 const MOVED = { author: "starling", reason: "its bucket lives in another home" };
 const NO_PARTS: ReadonlyMap<DotKey, Part> = new Map();
+
+type Plan = MigrationWrite["plan"];
 
 export interface BucketTransferOptions extends MigrationSourceOptions {
   readonly owners: ReplicaSet;
@@ -49,49 +51,50 @@ export class BucketTransfer {
     ended: ReadonlySet<string>,
   ): Promise<void> {
     this.#requireSpace(["ample"]);
-    const writes: WriteRequest[] = [];
+    const writes: MigrationWrite[] = [];
     for (const record of records) {
       const at = { bucket, key: record.key };
-      writes.push(...record.receipts.map(({ mark }) => writeOf(at, { attempt, plan: () => [] }, mark)));
+      writes.push(...record.receipts.map((receipt) => receiptWriteOf(at, attempt, receipt)));
       if (record.body === null) {
-        const plan: CarriedWrite["plan"] = (row, next) => planEdits({ row, next }, record.parts);
-        if (record.parts.length > 0) writes.push(writeOf(at, { attempt, plan }));
+        const plan: Plan = (row, next) => planEdits({ row, next }, record.parts);
+        if (record.parts.length > 0) writes.push(writeOf(at, attempt, plan));
         continue;
       }
       const [from, parts] = [sourceOf(record, [], ended), await this.#partsFor(at, record)];
-      const plan: CarriedWrite["plan"] = (row, next) =>
+      const plan: Plan = (row, next) =>
         planInstead(
           { row, parts, next },
           valuesToCarry({ ...from, featureLevel: this.#options.owners.featureLevel }, next.actor),
         );
-      writes.push(writeOf(at, { attempt, plan }));
+      writes.push(writeOf(at, attempt, plan));
     }
     await this.#write(writes);
   }
 
   /** Adds these records' values as siblings of the values here. A request that was applied in both replicas takes effect once.
-   *  @param markOf the idempotency mark of a record's import, so that it is applied once even if a client has since replaced the values */
+   *  @param idempotencyKeyOf the key of a record's import, so that the import is applied once even if a client has
+   *  since replaced the values */
   async putBeside(
     bucket: string,
     records: readonly MigratedRecord[],
-    markOf: (of: MigratedRecord) => RequestMark,
+    idempotencyKeyOf: (of: MigratedRecord) => RequestMark,
     ended: ReadonlySet<string>,
   ): Promise<void> {
     this.#requireSpace(["ample", "low"]);
-    const writes: WriteRequest[] = [];
+    const writes: MigrationWrite[] = [];
     for (const record of records) {
       const at = { bucket, key: record.key };
       const [from, parts] = [
         sourceOf(record, await this.#doubled(at, record), ended),
         await this.#partsFor(at, record),
       ];
-      const plan: CarriedWrite["plan"] = (row, next) =>
+      const plan: Plan = (row, next) =>
         planBeside(
           { row, parts, next },
           valuesToCarry({ ...from, featureLevel: this.#options.owners.featureLevel }, next.actor),
         );
-      writes.push(writeOf(at, { attempt: null, plan }, markOf(record)));
-      writes.push(...record.receipts.map(({ mark }) => writeOf(at, { attempt: null, plan: () => [] }, mark)));
+      writes.push({ ...writeOf(at, null, plan), mark: idempotencyKeyOf(record) });
+      writes.push(...record.receipts.map((receipt) => receiptWriteOf(at, null, receipt)));
     }
     await this.#write(writes);
   }
@@ -147,12 +150,12 @@ export class BucketTransfer {
       const known = (await this.#options.store.readRows(keys)).flatMap((read) =>
         read?.body ? readReceipt(read.body) : [],
       );
-      if (known.some(({ copies }) => copies.some(({ adds }) => adds))) doubled.push(receipt);
+      if (known.some((here) => here.copies.some(({ adds }) => adds))) doubled.push(receipt);
     }
     return doubled;
   }
 
-  async #write(writes: readonly WriteRequest[]): Promise<void> {
+  async #write(writes: readonly MigrationWrite[]): Promise<void> {
     const { owners, pipeline } = this.#options;
     owners.mustServe();
     owners.keys.mustBeHere();
@@ -178,12 +181,17 @@ function sourceOf(
   return { row: rowOf(body), parts: new Map(parts.map((part) => [dotKey(part.dot), part])), doubled, ended };
 }
 
-function writeOf({ bucket, key }: RowKey, carried: CarriedWrite, mark?: RequestMark): WriteRequest {
-  return { bucket, key, ops: [], seen: "blind", ...MOVED, carried, ...(mark && { mark }) };
+function writeOf({ bucket, key }: RowKey, attempt: number | null, plan: Plan): MigrationWrite {
+  return { kind: "migration", bucket, key, ...MOVED, attempt, isRemoval: false, plan };
 }
 
-function removalOf(at: RowKey, attempt: number | null, isRemoved: (dot: Dot) => boolean): WriteRequest {
-  const plan: CarriedWrite["plan"] = ({ cells }, next) =>
+/** Changes no value, and only makes the receipt's request count as applied here. */
+function receiptWriteOf(at: RowKey, attempt: number | null, receipt: Receipt): MigrationWrite {
+  return { ...writeOf(at, attempt, () => []), mark: receipt.mark };
+}
+
+function removalOf(at: RowKey, attempt: number | null, isRemoved: (dot: Dot) => boolean): MigrationWrite {
+  const plan: Plan = ({ cells }, next) =>
     planRemoval({ next }, [...cells.values()].map(({ dot }) => dot).filter(isRemoved));
-  return writeOf(at, { attempt, isRemoval: true, plan });
+  return { ...writeOf(at, attempt, plan), isRemoval: true };
 }

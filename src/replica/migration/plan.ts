@@ -15,7 +15,7 @@ import {
 } from "../../../crdt/index.ts";
 import { originOf } from "../../core/conflicts/orderings.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
-import type { CarriedStep } from "../types/records.ts";
+import type { PlannedEntry } from "../types/records.ts";
 import { NEVER, type Value } from "./values.ts";
 
 // Pure: plans the entries that write migrated values into a row. Each value keeps its stamp, so authors and times stay.
@@ -39,7 +39,7 @@ interface MissingValue extends Value {
 }
 
 /** Makes the row hold exactly these values. Writes only what differs. */
-export function planInstead(target: Target, values: readonly Value[]): CarriedStep[] {
+export function planInstead(target: Target, values: readonly Value[]): PlannedEntry[] {
   const { row } = target;
   const compared = compare(target, values);
   const cells = [...row.cells.values()];
@@ -56,7 +56,7 @@ export function planInstead(target: Target, values: readonly Value[]): CarriedSt
 }
 
 /** Adds the values that the row is missing, as siblings of those that it has. */
-export function planBeside({ row, parts, next }: Target, values: readonly Value[]): CarriedStep[] {
+export function planBeside({ row, parts, next }: Target, values: readonly Value[]): PlannedEntry[] {
   const cells = [...row.cells.values()];
   const names = new Set(cells.map(nameOf));
   const live = cells.filter(({ content }) => content.kind === "document").map(({ dot }) => dot);
@@ -82,7 +82,7 @@ function isMergedIn(cells: readonly Cell[], { path, content: share }: Value): bo
 }
 
 /** Appends edits to the row's document. */
-export function planEdits({ row, next }: Omit<Target, "parts">, edits: readonly Part[]): CarriedStep[] {
+export function planEdits({ row, next }: Omit<Target, "parts">, edits: readonly Part[]): PlannedEntry[] {
   const steps = new Steps(next);
   for (const engine of ENGINES) {
     const live = [...row.cells.values()].find(
@@ -97,7 +97,7 @@ export function planEdits({ row, next }: Omit<Target, "parts">, edits: readonly 
   return steps.all;
 }
 
-export function planRemoval({ next }: Pick<Target, "next">, dots: readonly Dot[]): CarriedStep[] {
+export function planRemoval({ next }: Pick<Target, "next">, dots: readonly Dot[]): PlannedEntry[] {
   const steps = new Steps(next);
   steps.remove(dots);
   return steps.all;
@@ -157,7 +157,7 @@ function missingFrom(there: readonly Part[], wanted: readonly Part[]): Part[] {
 
 /** Entries of one actor, one after the other. */
 class Steps {
-  readonly all: CarriedStep[] = [];
+  readonly all: PlannedEntry[] = [];
   #next: Dot;
 
   constructor(next: Dot) {
@@ -165,7 +165,7 @@ class Steps {
   }
 
   /** Returns the last dot of the entry. */
-  #push(step: CarriedStep): Dot {
+  #push(step: PlannedEntry): Dot {
     const { actor, seq } = this.#next;
     this.all.push(step);
     this.#next = { actor, seq: seq + Math.max(1, step.adds.length) };

@@ -34,7 +34,7 @@ import {
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
-import type { Receipt, TakenCopy } from "../idempotency/receipts.ts";
+import type { Receipt, ReceiptDuplicate } from "../idempotency/receipt-fields.ts";
 import { NOBODY } from "../types/share-owners.ts";
 
 // Pure: extracts the values of a row that a migration writes to another replica. The dots are not migrated, because the other replica's
@@ -72,7 +72,7 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
   const row = hasIds ? withoutHidden(stored) : onceOf(stored);
   const lifetime = lifeOf(row);
   const { cells } = valuesOf(row);
-  const twice = doubled.flatMap(({ copies }) => copies.slice(0, 1));
+  const twice = doubled.flatMap((receipt) => receipt.copies.slice(0, 1));
   const values: Value[] = [];
   const groups = new Map<string, { readonly cells: Cell[]; readonly untilMs: number }>();
   for (const cell of cells.values()) {
@@ -85,7 +85,7 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
       group.cells.push(cell);
     } else if (content.kind === "share")
       values.push({ path, stamp, untilMs, content: shareOf(cell, heir, ended, twice, stored.copies) });
-    else if (!doubled.some(({ copies }) => copies.some((copy) => isOf(copy, dot))))
+    else if (!doubled.some((receipt) => receipt.copies.some((duplicate) => isOf(duplicate, dot))))
       values.push({
         path,
         stamp,
@@ -115,7 +115,7 @@ function tombstonesOf(stored: Row): Value[] {
 }
 
 /** The values that stand for a counter without bounds, from IDS_LEVEL on. */
-function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: readonly TakenCopy[]): Value[] {
+function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: readonly ReceiptDuplicate[]): Value[] {
   const { path, stamp: last } = latest(cells);
   // The sums may come from concurrent creations of the record.
   const incarnations = incarnationsAfter(
@@ -145,7 +145,7 @@ function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: 
   ];
 }
 
-function isOf({ actor, first, last }: TakenCopy, dot: Dot): boolean {
+function isOf({ actor, first, last }: ReceiptDuplicate, dot: Dot): boolean {
   return dot.actor === actor && dot.seq >= first && dot.seq <= last;
 }
 
@@ -154,7 +154,7 @@ function joined(
   cells: readonly Cell[],
   untilMs: number,
   all: SourceRow["parts"],
-  twice: readonly TakenCopy[],
+  twice: readonly ReceiptDuplicate[],
 ): Value[] {
   const { path, content, stamp } = latest(cells);
   if (content.kind !== "document")
@@ -171,7 +171,7 @@ function joined(
   return [{ path, content, stamp, untilMs, parts }];
 }
 
-function withoutDuplicates(content: Content, path: readonly string[], twice: readonly TakenCopy[]): Content {
+function withoutDuplicates(content: Content, path: readonly string[], twice: readonly ReceiptDuplicate[]): Content {
   if (content.kind !== "past" || twice.length === 0) return content;
   const runs = content.runs.map((run) => {
     let { plus, minus } = run.cancelled;
@@ -191,8 +191,8 @@ function shareOf(
   { dot, content }: Cell,
   heir: ActorId,
   ended: SourceRow["ended"],
-  twice: readonly TakenCopy[],
-  copies: Row["copies"],
+  twice: readonly ReceiptDuplicate[],
+  duplicates: Row["copies"],
 ): Content {
   if (content.kind !== "share") return content;
   const { uncounted, waiting: _, ...share } = content;
@@ -205,7 +205,7 @@ function shareOf(
     if (up !== null) up -= less.up;
   }
   const run = runOf(share, name);
-  const version = versionPastCopies(name, share.version, copies);
+  const version = versionPastCopies(name, share.version, duplicates);
   return { ...share, name, version, heir: run === NOBODY || ended.has(run) ? NOBODY : heir, value, down, up };
 }
 

@@ -24,7 +24,29 @@ import type { Receipt } from "../idempotency/receipts.ts";
 
 // The types of a replica's requests and results, shared by its parts and its callers.
 
-export interface WriteRequest extends RowKey {
+/** A change of one record that this node makes. Each kind has its own function in replica/write/: client-write.ts,
+ *  migration-write.ts and gc-write.ts. */
+export type Write = WriteRequest | MigrationWrite | GcWrite;
+
+/** Who makes a write, and why. Both go into the write's stamp. */
+export interface Authorship {
+  readonly author: string;
+  readonly reason?: string;
+}
+
+/** A write that may have an idempotency key. */
+export interface IdempotentWrite extends RowKey {
+  /** Identifies the request, so that it is applied once even if it is repeated, here or at another node. */
+  readonly mark?: RequestMark;
+  /** The id of this atomic batch's first write. If this record has a receipt for it, the key was used for a batch in another order. */
+  readonly firstMarkId?: Uint8Array;
+}
+
+/** A write that is given as operations. Clients send these. The node's own tasks use them, too, if they need no more
+ *  than a client can do, as when they resolve a conflict. */
+export interface WriteRequest extends IdempotentWrite, Authorship {
+  /** Never set: only the other kinds of `Write` name their kind. */
+  readonly kind?: undefined;
   readonly ops: readonly (Op | BackOp)[];
   /** What the writer had seen, and so what this write replaces. "blind": this node's current values. Dots: exactly those the client saw.
    *  A vector: all values of the row that it covers (for rows with more dots than a context can list, and for readers of changes).
@@ -38,8 +60,6 @@ export interface WriteRequest extends RowKey {
   readonly named?: NamedWrite;
   /** By the names of escrow shares, the version of the last count that the writer saw (escrow/moved-shares.ts). */
   readonly seenCounts?: ReadonlyMap<string, number>;
-  readonly author: string;
-  readonly reason?: string;
   readonly requestId?: string;
   /** The write resolves a conflict, so it is accepted even if disk space is low. */
   readonly settles?: boolean;
@@ -55,12 +75,8 @@ export interface WriteRequest extends RowKey {
   ) => void;
   /** Validates the write's effect, inside the transaction. A request that was already applied is not validated again. */
   readonly judge?: Judge;
-  /** Identifies the request, so that it is applied once even if it is repeated, here or at another node. */
-  readonly mark?: RequestMark;
   /** An earlier attempt may have been applied at a node that this node has had no contact with since. */
   readonly retry?: Retry;
-  /** The id of this atomic batch's first write. If this record has a receipt for it, the key was used for a batch in another order. */
-  readonly firstMarkId?: Uint8Array;
   /** The values depend on this node's state: another node that accepts the same request may write different values. */
   readonly hasOwnValues?: boolean;
   /** Holds that end with this write (replica/escrow/hold.ts). */
@@ -76,10 +92,6 @@ export interface WriteRequest extends RowKey {
   readonly hasOwnCounts?: (cell: Cell) => boolean;
   /** The request is traced, and this is the span of its commit. */
   readonly span?: Span;
-  /** The write brings values from another replica, or removes those that went there. `ops` is empty then. */
-  readonly carried?: CarriedWrite;
-  /** The write collects garbage, with the entries that this function plans for the stored row. `ops` is empty then. */
-  readonly collects?: (stored: Row) => readonly CarriedStep[];
   /** Runs inside the transaction, and replaces `ops` and `life` by what suits the record at that moment. Null: nothing is written. Limits
    *  are checked before, on `ops`. It may run more than once. */
   readonly revise?: (current: CurrentRecord) => Pick<WriteRequest, "ops" | "life"> | null;
@@ -92,7 +104,7 @@ export interface CurrentRecord extends Pick<ReadResult, "row"> {
   readonly stored: Row;
   /** The time that decides what has expired, and from which a TTL counts (wall ms). */
   readonly nowMs: number;
-  /** One for each earlier request of the batch; null if it has no `mark`. */
+  /** One for each earlier request of the batch; null if it has no idempotency key. */
   receipts(): readonly (Receipt | null)[];
 }
 
@@ -139,19 +151,33 @@ export interface WriteEffect {
   readonly lasting?: Row | undefined;
 }
 
-export interface CarriedWrite {
+/** Brings a record's values from another replica, or removes the values that went there (replica/migration/). */
+export interface MigrationWrite extends IdempotentWrite, Authorship {
+  readonly kind: "migration";
   /** The attempt of the move that writes; null for stray records. */
   readonly attempt: number | null;
-  readonly isRemoval?: boolean;
-  /** Returns the entries for this stored row. The first one gets the dot `next`. */
-  readonly plan: (row: Row, next: Dot) => readonly CarriedStep[];
+  readonly isRemoval: boolean;
+  /** Returns the entries for the stored row. The first one gets the dot `next`. */
+  readonly plan: (stored: Row, next: Dot) => readonly PlannedEntry[];
 }
 
-/** One entry. Without a stamp it is stamped now. */
-export interface CarriedStep {
+/** Collects a record's garbage: removes tombstones and the cells that they hide, or folds counters (replica/gc/). */
+export interface GcWrite extends RowKey, Authorship {
+  readonly kind: "gc";
+  /** Returns the entries for the stored row. */
+  readonly plan: (stored: Row) => readonly PlannedEntry[];
+}
+
+/** An entry that has no dots yet. Without a stamp, it is stamped when it is written. */
+export interface PlannedEntry {
   readonly adds: readonly Add[];
   readonly removes: readonly Dot[];
   readonly stamp?: Stamp;
+}
+
+export function isClientWrite(write: Write): write is WriteRequest {
+  const { kind } = write;
+  return kind !== "migration" && kind !== "gc";
 }
 
 export interface WriteResult {

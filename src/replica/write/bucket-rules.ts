@@ -14,7 +14,8 @@ export function checkBucketRule(request: WriteRequest, rule: BucketRule, usedByt
   const { bucket, ops, settles, endsHolds } = request;
   const valueOps = ops.filter((op) => "back" in op || ("slot" in op && BRINGS_VALUES[op.slot.op]));
   if (valueOps.length === 0) return;
-  // A mark is exempt: the items of its batch are checked. But a part of an upload admitted before a drop must not outlive the drop.
+  // A device's mark is exempt: the items of its batch are checked. But a part of an upload admitted before a drop must
+  // not outlive the drop.
   if (isMarkKey(request.key) && !(rule.closed && request.key.startsWith(UPLOAD_KEYS))) return;
   mustBeOpen(bucket, rule.closed);
   // These replace values that the bucket has already.

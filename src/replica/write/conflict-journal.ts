@@ -71,7 +71,7 @@ export interface RowChange {
   /** When the values of `before` expire; null if none does. */
   readonly life?: Life | null;
   /** What the stored row knew of duplicated requests before. */
-  readonly copies?: Row["copies"];
+  readonly duplicates?: Row["copies"];
   readonly before: Row;
   readonly row: Row;
   readonly was: ConflictState;
@@ -81,12 +81,12 @@ export interface RowChange {
 }
 
 /** The journal's record of a change. Null if the change opened, changed or resolved no conflict. */
-export function journalRecord({ before, row, was, is, entry, life, copies }: RowChange): Uint8Array | null {
+export function journalRecord({ before, row, was, is, entry, life, duplicates }: RowChange): Uint8Array | null {
   if (was.id === is.id) return null;
   const gone = [...before.cells.values()].filter(({ dot }) => !row.cells.has(dotKey(dot)));
   const added = [...row.cells.values()].filter(({ dot }) => !before.cells.has(dotKey(dot)));
   const stamp = entry?.stamp ?? added[0]?.stamp;
-  const { cells, dropped } = encodeWithinLimit(gone.map((cell) => splitCell(cell, before, copies)));
+  const { cells, dropped } = encodeWithinLimit(gone.map((cell) => splitCell(cell, before, duplicates)));
   const ends = life && cells !== null ? endsOfAll(cells, life) : [];
   const body: JournalBody = {
     event: is.id === null ? "settled" : was.id === null ? "opened" : "changed",

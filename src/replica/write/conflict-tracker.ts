@@ -71,7 +71,9 @@ export class ConflictTracker {
     if (known) Object.assign(known, was.id === is.id ? { is } : { is, writer: entry, isAsked: false });
     else this.#tracked.set(id, { key: { bucket, key }, was, is, writer: entry, isAsked: false });
     const body =
-      was.id === is.id ? null : journalRecord({ before, row, was, is, entry, life: lifeOf(old), copies: old.copies });
+      was.id === is.id
+        ? null
+        : journalRecord({ before, row, was, is, entry, life: lifeOf(old), duplicates: old.copies });
     if (body) this.#records.push({ key: { bucket, key }, body });
   }
 

@@ -19,7 +19,8 @@ import {
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { WriteRequest } from "../types/records.ts";
 
-// What a client's write must do if a counter of its record has a fold or a seal, and the errors if it can't (crdt/fold-removal.ts).
+// What a client's write must do if a counter of its record has a fold or a fold intent, and the errors if it can't
+// (crdt/fold-removal.ts).
 
 type Ops = readonly (Op | BackOp)[];
 
@@ -29,13 +30,14 @@ export function isIncrement(op: Op | BackOp): boolean {
   return "slot" in op && op.slot.op === "increment";
 }
 
-/** An increment at a seal leaves the sums of earlier runs under their dots, because the fold removes these dots. Throws FoldedCounts. */
+/** An increment at a fold intent leaves the sums of earlier runs under their dots, because the fold removes these dots.
+ *  Throws FoldedCounts. */
 export function opsAtFolds(stored: Row, ops: Ops): Ops {
   for (const op of ops) mustFollowLine(stored, op);
   if (!ops.some(isIncrement) || !hasKind(stored, "tombstone")) return ops;
-  const seals = sealsIn(stored);
+  const intents = sealsIn(stored);
   return ops.map((op) =>
-    "slot" in op && op.slot.op === "increment" && seals.some(({ path }) => samePath(path, op.path))
+    "slot" in op && op.slot.op === "increment" && intents.some(({ path }) => samePath(path, op.path))
       ? { ...op, slot: { ...op.slot, apart: op.slot.apart ?? "continue" } }
       : op,
   );

@@ -2,7 +2,7 @@ import type { Digest, Entry, Row, VersionVector } from "../../../crdt/index.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { Write } from "../types/records.ts";
 
 // The queue items of the write pipeline, and the rule by which they are batched into transactions.
 
@@ -29,7 +29,7 @@ export interface Received {
 export type Job =
   | {
       kind: "write";
-      requests: readonly WriteRequest[];
+      requests: readonly Write[];
       /** True if either all requests are applied, or none is. */
       isAtomic: boolean;
       done: (results: (Accepted | Error)[]) => void;

@@ -12,7 +12,7 @@ import type { Partition } from "../rows/partitions.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { KeyLocator, rowId } from "../rows/row-ids.ts";
 import { VectorPacker } from "../rows/stored-vectors.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { Write } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -147,7 +147,7 @@ export class Pipeline {
   }
 
   /** @param isAtomic either all requests are applied or none is; if none is, each result is the same refusal */
-  write(requests: readonly WriteRequest[], isAtomic = false): Promise<(Accepted | Error)[]> {
+  write(requests: readonly Write[], isAtomic = false): Promise<(Accepted | Error)[]> {
     if (this.#queuedWrites + requests.length > this.queuedWritesMax)
       throw new Unavailable("overloaded", "too many writes wait for this node's disk; try again shortly");
     this.#queuedWrites += requests.length;

@@ -14,47 +14,43 @@ import {
   tanglesIn,
 } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import { toHex } from "../../core/kernel/bytes.ts";
 import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
-import { nodeOfActor, startOfActor } from "../../core/kernel/ids.ts";
+import { startOfActor } from "../../core/kernel/ids.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { stepsCounted, type Turns, turnsOf } from "../../runtime/async/counted-work.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { expiryDotsOf } from "../expiry/expiry-filter.ts";
-import { joinReceipts } from "../idempotency/deduplication.ts";
-import { RECEIPTS_MAX, resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
+import { resolveDuplicateCycles } from "../idempotency/duplicate-cycles.ts";
 import { leavesCounters, outlivedDeletes, outlivedEnds, outlivesEnds } from "../idempotency/duplicate-deletes.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
-import { keysOfCopies, keysOfRequest, oldBuckets, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
-import { auxPrefix } from "../rows/aux-rows.ts";
+import { compensateDuplicates } from "../legacy/compensation.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { rowId } from "../rows/row-ids.ts";
-import type { WriteRequest } from "../types/records.ts";
-import { hasSeen, RefusedItem } from "../types/records.ts";
+import type { Authorship, Write, WriteRequest } from "../types/records.ts";
+import { hasSeen, isClientWrite, RefusedItem } from "../types/records.ts";
 import type { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
+import { together } from "./atomic-writes.ts";
 import { budgetRefusal } from "./check-budget.ts";
+import { writeForClient } from "./client-write.ts";
 import { isIncrement } from "./folded-counters.ts";
+import { writeForGc } from "./gc-write.ts";
 import type { Accepted, BatchJob, Job, Received } from "./jobs.ts";
-import { type Author, takeBack, together, write, writeOwn } from "./local-write.ts";
+import { type Author, writeOwn } from "./local-write.ts";
+import { writeForMigration } from "./migration-write.ts";
 import type { OwnActors } from "./own-actors.ts";
 import { dropIfStopped, dropStoppedEarly, EntryFailed, quarantine } from "./quarantine.ts";
+import { ReceiptReader } from "./receipt-reader.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
 // The planning stage of the write pipeline: it prefetches rows, and applies jobs to them in memory.
 
-const TAKEN_BACK = { author: "starling", reason: "a repeated request counts once" };
 const DELETED = { author: "starling", reason: "a delete or a TTL had seen this repeated request" };
 
 /** For how many records the planner remembers the last request that another node accepted. Higher: an entry that comes long after such a
  *  request still waits for it on other nodes; each record takes some 200 bytes. */
 const TAKEN_MAX = 10_000;
-
-const HOUR_MS = 3_600_000;
-
-/** The most bytes that are read of one record's receipts of one day. */
-const RECEIPT_BYTES = 4 * 2 ** 20;
 
 export interface PlannerOptions {
   /** Marks a leaf as damaged, so that it takes no local writes until a peer has repaired it. */
@@ -91,10 +87,9 @@ export class Planner {
   readonly #options: PlannerOptions;
   readonly #rows: PlannedRows;
   readonly #turns: Turns;
+  readonly #receipts: ReceiptReader;
 
   #hasQuarantined = false;
-  #hasOld = true;
-  #nextOldCheckMs = 0;
   /** By record, the last request that another node accepted. */
   readonly #lastTaken = new LruMap<string, Dot>(TAKEN_MAX);
   /** The part of an Author that is the same for all writes. */
@@ -108,6 +103,10 @@ export class Planner {
     this.#options = options;
     this.#rows = rows;
     this.#turns = turnsOf(options.env);
+    this.#receipts = new ReceiptReader(options.store, (record) => {
+      const { partition, leaf } = rows.place(record);
+      options.onDamage(partition, leaf);
+    });
   }
 
   /** Returns functions that deliver the jobs' results, to be called once the batch is durable. */
@@ -118,10 +117,10 @@ export class Planner {
       for (const { id, quarantined } of partitions)
         if (quarantined.size > 0) dropStoppedEarly(partitions, id, batch.state(id));
     const entries = this.#ready(batch, steps);
-    const requests: WriteRequest[] = [];
+    const requests: Write[] = [];
     for (const job of jobs) if (job.kind === "write") for (const request of job.requests) requests.push(request);
     await this.#rows.readInto(batch, [...requests, ...entries]);
-    await this.#readReceipts(batch, requests, entries);
+    await this.#receipts.readInto(batch, requests, entries);
     const completions: (() => void)[] = [];
     for (const job of steps) {
       if (job.kind === "entries") completions.push(this.#receive(batch, job));
@@ -148,7 +147,7 @@ export class Planner {
   async #completeRemovals(batch: Transaction): Promise<void> {
     for (const id of new Set([...batch.returned, ...batch.outlived.keys()])) {
       const working = batch.rowOf(id);
-      const receipts = (await this.#receiptsOf(batch, working)) ?? [];
+      const receipts = (await this.#receipts.allOf(batch, working)) ?? [];
       if (batch.returned.has(id)) batch.noteAgain(working, receipts);
       if (!this.#options.isReplaying && !batch.context.owners.isFollower)
         await this.#completeDeletes(batch, working, receipts);
@@ -162,13 +161,13 @@ export class Planner {
     for (const working of batch.rows.values()) {
       if (!working.row.copies || working.row === working.before || tanglesIn(working.row).length === 0) continue;
       const row = openRow(working.row);
-      resolveDuplicateCycles(row, await this.#receiptsOf(batch, working));
+      resolveDuplicateCycles(row, await this.#receipts.allOf(batch, working));
       batch.changeRow(working, row);
     }
   }
 
   async #completeDeletes(batch: Transaction, working: WorkingRow, receipts: readonly Receipt[]): Promise<void> {
-    if (receipts.every(({ copies }) => copies.length < 2)) return;
+    if (receipts.every((receipt) => receipt.copies.length < 2)) return;
     const deletion = await this.#options.store.readDeletion(working.place);
     const deleted = deletion?.length ? decodeEntry(deletion).removes : [];
     const removals = batch.outlived.get(working.id);
@@ -177,17 +176,6 @@ export class Planner {
     writeOwn(batch, working, { adds: [], removes: dots.sort(compareDots) }, author);
     for (const end of outlivedEnds(working.row, receipts, removals))
       writeOwn(batch, working, { adds: [end], removes: [] }, author);
-  }
-
-  async #receiptsOf(batch: Transaction, { id, place }: WorkingRow): Promise<Receipt[] | null> {
-    const stored: Receipt[] = [];
-    for (const bucket of receiptBuckets) {
-      const range = { bucket, prefix: auxPrefix(place), limit: RECEIPTS_MAX, maxBytes: RECEIPT_BYTES };
-      const rows = await this.#options.store.scanKeys(range);
-      stored.push(...rows.flatMap(({ body }) => this.#receiptIn(place, body) ?? []));
-      if (stored.length >= RECEIPTS_MAX) return null;
-    }
-    return batch.receipts.ofRecord(id, stored);
   }
 
   #placed({ context }: Transaction, { entries, done }: Job & { kind: "entries" }): Arrival {
@@ -223,81 +211,9 @@ export class Planner {
     return ready;
   }
 
-  /** Reads the receipts of idempotent requests, which say whether a request was already applied. */
-  async #readReceipts(batch: Transaction, requests: readonly WriteRequest[], entries: readonly Entry[]): Promise<void> {
-    if (!requests.some(({ mark }) => mark) && !entries.some(({ request }) => request)) return;
-    const nowMs = batch.context.expiryFilter.nowMs();
-    const hasOld = await this.#hasOldReceipts(batch, nowMs);
-    const wanted: { readonly record: RowKey; readonly keys: readonly RowKey[] }[] = [];
-    for (const record of requests) {
-      const { mark, firstMarkId } = record;
-      if (mark) wanted.push({ record, keys: keysOfRequest(record, toHex(mark.id), nowMs, hasOld) });
-      if (firstMarkId) wanted.push({ record, keys: keysOfRequest(record, toHex(firstMarkId), nowMs, hasOld) });
-    }
-    for (const record of entries)
-      if (record.request) wanted.push({ record, keys: keysOfCopies(record, toHex(record.request.id), nowMs, hasOld) });
-    const sought: RowKey[] = [];
-    for (const { keys } of wanted) for (const key of keys) sought.push(key);
-    const rows = await this.#options.store.readRows(sought);
-    let at = 0;
-    for (const { record, keys } of wanted) {
-      let known: Receipt | null = null;
-      for (const end = at + keys.length; at < end; at++) {
-        const receipt = this.#receiptIn(record, rows[at]?.body);
-        if (receipt) known = known ? joinReceipts(known, receipt) : receipt;
-      }
-      if (known) batch.receipts.learn(record, known);
-    }
-  }
-
-  /** A damaged receipt must not count as missing: a retry would be applied again, and its receipt would overwrite the evidence.
-   *  @param body undefined if there is no such row, and null if its checksum is wrong */
-  #receiptIn(record: RowKey, body: Uint8Array | null | undefined): Receipt | null {
-    if (body === null) {
-      const { partition, leaf } = this.#rows.place(record);
-      this.#options.onDamage(partition, leaf);
-    }
-    return body ? readReceipt(body) : null;
-  }
-
-  /** Feature levels below 3 kept receipts in other buckets. Some may remain for a day and a half after the cluster left those levels. */
-  async #hasOldReceipts({ context }: Transaction, nowMs: number): Promise<boolean> {
-    if (!context.owners.mayNoteCopies) {
-      this.#nextOldCheckMs = 0;
-      return true;
-    }
-    if (nowMs < this.#nextOldCheckMs) return this.#hasOld;
-    const probe = { prefix: "", limit: 1, maxBytes: 1 };
-    const scans = await Promise.all(oldBuckets.map((bucket) => this.#options.store.scanKeys({ bucket, ...probe })));
-    this.#hasOld = scans.some((rows) => rows.length > 0);
-    this.#nextOldCheckMs = this.#hasOld ? nowMs + HOUR_MS : Number.POSITIVE_INFINITY;
-    return this.#hasOld;
-  }
-
-  /** Compensates for requests that both this node and another node accepted, if this node's dot is the greater one. An atomic batch is
-   *  compensated atomically. */
+  /** Undoes this node's duplicates of requests that were written below feature level 3 (replica/legacy/). */
   takeBackDoubled(batch: Transaction): void {
-    const own = batch.receipts
-      .takeDoubled()
-      .filter(({ place, copy }) => batch.rows.has(rowId(place)) && nodeOfActor(copy.actor) === this.#options.node);
-    const byRequest = new Map<string, typeof own>();
-    for (const doubled of own) {
-      const body = toHex(doubled.mark.body);
-      byRequest.set(body, [...(byRequest.get(body) ?? []), doubled]);
-    }
-    for (const all of byRequest.values()) {
-      const rows = all.map(({ place }) => rowId(place));
-      const author = this.#author(TAKEN_BACK, batch.context.expiryFilter.nowMs());
-      const takeAllBack = (on: Transaction): void => {
-        for (const doubled of all) takeBack(on, on.rowOf(rowId(doubled.place)), doubled, author);
-      };
-      try {
-        together(batch, rows, takeAllBack);
-      } catch (error) {
-        if (!(error instanceof InputError)) throw error;
-        takeAllBack(batch); // too many for one atomic group
-      }
-    }
+    compensateDuplicates(batch, this.#options.node, (by) => this.#author(by, batch.context.expiryFilter.nowMs()));
   }
 
   /** Yields a promise whenever the checks of schemas have used up this turn of the event loop. */
@@ -307,7 +223,7 @@ export class Planner {
   ): Generator<Promise<void>, (Accepted | Error)[]> {
     const turns = this.#turns;
     if (isAtomic) {
-      while (turns.pause && requests.some(({ judge }) => judge)) yield turns.pause;
+      while (turns.pause && requests.some(hasValidator)) yield turns.pause;
       // The entries of a group have one actor.
       for (const request of requests) this.#renewEndedRun(batch, request);
       return turns.run(() => this.#writeTogether(batch, requests));
@@ -315,7 +231,7 @@ export class Planner {
     const results: (Accepted | Error)[] = [];
     let steps = 0;
     for (const [at, request] of requests.entries()) {
-      while (turns.pause && request.judge) yield turns.pause;
+      while (turns.pause && hasValidator(request)) yield turns.pause;
       this.#renewEndedRun(batch, request);
       const [start, nowMs] = [stepsCounted(), batch.context.expiryFilter.nowMs()];
       const writeOne = (): Accepted =>
@@ -327,19 +243,20 @@ export class Planner {
   }
 
   /** An increment begins a new run if a fold could ignore the sums of this one, now or later (gc/fold-schedule.ts). */
-  #renewEndedRun(batch: Transaction, request: WriteRequest): void {
-    if (!request.ops.some(isIncrement)) return;
+  #renewEndedRun(batch: Transaction, request: Write): void {
+    if (!isClientWrite(request) || !request.ops.some(isIncrement)) return;
     const [{ row }, { actor }] = [batch.rowOf(rowId(request)), this.#rows];
-    const line = lineOf(row);
+    const cutoff = lineOf(row);
     const isBounded = ({ path }: { readonly path: readonly string[] }): boolean =>
       cellsMetBy({ path, removeAll: true }, row).some(({ content }) => content.kind === "share");
-    if (line && startOfActor(actor) < startOfActor(line.actor)) this.#rows.beginRunAfter(startOfActor(line.actor));
+    if (cutoff && startOfActor(actor) < startOfActor(cutoff.actor))
+      this.#rows.beginRunAfter(startOfActor(cutoff.actor));
     else if (batch.context.folds.hasEnded(actor, batch.wallMs) && !request.ops.filter(isIncrement).every(isBounded))
       this.#rows.beginRunAfter(startOfActor(actor));
   }
 
-  #writeTogether(batch: Transaction, requests: readonly WriteRequest[]): (Accepted | Error)[] {
-    // The trial and the real run must validate against the same time.
+  #writeTogether(batch: Transaction, requests: readonly Write[]): (Accepted | Error)[] {
+    // The trial and the real write must validate against the same time.
     const nowMs = batch.context.expiryFilter.nowMs();
     const writeAll = (on: Transaction): Accepted[] => {
       const start = stepsCounted();
@@ -360,19 +277,27 @@ export class Planner {
     }
   }
 
-  #writeOne(batch: Transaction, request: WriteRequest, nowMs: number, overBudget: Error | undefined): Accepted {
-    const working = batch.rowOf(rowId(request));
-    const hiddenDots = request.seen === "blind" ? undefined : expiryDotsOf(working.row);
-    const entry = write(batch, working, request, this.#author(request, nowMs), overBudget);
-    const { place, row, digests } = working;
-    if (request.seen !== "blind" && entry && "adds" in entry)
-      noteRemoval(batch, working, entry, request.ops, request.seen);
-    if (request.span && entry && "adds" in entry) this.#rows.traces?.wrote(place.partition, entry, request.span);
-    const { vector } = stateOfLeaf(batch.stateNow(place.partition), place.leaf);
-    return { place, entry, row, digest: digests.digest, vector, contextVector: vector.copy(), hiddenDots };
+  #writeOne(batch: Transaction, write: Write, nowMs: number, overBudget: Error | undefined): Accepted {
+    const working = batch.rowOf(rowId(write));
+    const author = this.#author(write, nowMs);
+    switch (write.kind) {
+      case "migration":
+        return acceptedOf(batch, working, writeForMigration(batch, working, write, author), undefined);
+      case "gc":
+        return acceptedOf(batch, working, writeForGc(batch, working, write, author), undefined);
+      default: {
+        const hiddenDots = write.seen === "blind" ? undefined : expiryDotsOf(working.row);
+        const entry = writeForClient(batch, working, write, author, overBudget);
+        if (entry && "adds" in entry) {
+          if (write.seen !== "blind") noteRemoval(batch, working, entry, write.ops, write.seen);
+          if (write.span) this.#rows.traces?.wrote(working.place.partition, entry, write.span);
+        }
+        return acceptedOf(batch, working, entry, hiddenDots);
+      }
+    }
   }
 
-  #author({ author, reason }: Pick<WriteRequest, "author" | "reason">, nowMs: number): Author {
+  #author({ author, reason }: Authorship, nowMs: number): Author {
     const stampOf = (last: Hlc): Stamp => {
       const { hlc, suspect } = this.#options.nextStamp(last);
       return reason === undefined ? { hlc, author, suspect } : { hlc, author, suspect, reason };
@@ -423,6 +348,21 @@ export class Planner {
   }
 }
 
+function hasValidator(write: Write): boolean {
+  return isClientWrite(write) && Boolean(write.judge);
+}
+
+/** The result of a write that has just been made to this row. */
+function acceptedOf(
+  batch: Transaction,
+  { place, row, digests }: WorkingRow,
+  entry: Accepted["entry"],
+  hiddenDots: Accepted["hiddenDots"],
+): Accepted {
+  const { vector } = stateOfLeaf(batch.stateNow(place.partition), place.leaf);
+  return { place, entry, row, digest: digests.digest, vector, contextVector: vector.copy(), hiddenDots };
+}
+
 /** A writer that saw one duplicate of a request doesn't name the other, which may have arrived by now. */
 function noteRemoval(
   { outlived }: Transaction,
@@ -439,13 +379,13 @@ function noteRemoval(
 }
 
 /** Returns a request of an atomic batch with the operations that depend on the requests before it. */
-function revised(batch: Transaction, requests: readonly WriteRequest[], at: number, nowMs: number): WriteRequest {
-  const request = requests[at] as WriteRequest;
-  if (!request.revise) return request;
+function revised(batch: Transaction, requests: readonly Write[], at: number, nowMs: number): Write {
+  const request = requests[at] as Write;
+  if (!isClientWrite(request) || !request.revise) return request;
   const stored = batch.rowOf(rowId(request)).row;
   const { row, expiresMs } = batch.context.expiryFilter.show(stored, nowMs);
   const receipts = (): (Receipt | null)[] =>
-    requests.slice(0, at).map((earlier) => batch.receipts.ofRequest(earlier) || null);
+    requests.slice(0, at).map((earlier) => (earlier.kind === "gc" ? null : batch.receipts.ofRequest(earlier)));
   const revision = request.revise({ row, expiresMs, stored, nowMs, receipts });
   if (revision) return { ...request, ops: revision.ops, life: revision.life };
   return { bucket: request.bucket, key: request.key, ops: [], seen: "blind", author: request.author };

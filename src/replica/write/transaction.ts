@@ -219,8 +219,8 @@ export class Transaction {
     const row = openRow(working.row, entry.removes);
     applyEntry(state, row, entry, working.place.leaf);
     const receipt = receiptOf(entry, working.row, ops);
-    const isCopy = receipt !== null && this.noteReceipt(working.place, row, receipt);
-    if (isCopy && (hasKind(row, "reset") || hasKind(row, "expiry")) && !this.outlived.has(working.id))
+    const isDuplicate = receipt !== null && this.noteReceipt(working.place, row, receipt);
+    if (isDuplicate && (hasKind(row, "reset") || hasKind(row, "expiry")) && !this.outlived.has(working.id))
       this.outlived.set(working.id, []);
     // Keep even an edit that was removed before it arrived, because a later edit may extend it.
     if (editsDocument(entry)) for (const part of partsOf(entry)) this.edits.push({ place: working.place, part });
@@ -245,8 +245,7 @@ export class Transaction {
 
   /** Records a request, so that it is applied once even if several nodes accepted it. Returns whether the row now has duplicates of it. */
   noteReceipt(place: KeyLocation, row: OpenRow, receipt: Receipt): boolean {
-    const { mayNoteCopies } = this.context.owners;
-    const known = this.receipts.note(place, receipt, mayNoteCopies);
+    const known = this.receipts.note(place, receipt, this.context.owners.mayNoteCopies);
     if (known.copies.length < 2) return false;
     return noteTaken(row, known, stateOfLeaf(this.stateNow(place.partition), place.leaf).vector);
   }

@@ -1,0 +1,52 @@
+import type { Dot, RequestMark, ShareChange, Sums, Taken } from "../../../crdt/index.ts";
+import type { Reader, Writer } from "../../core/kernel/bytes.ts";
+
+// What an idempotency receipt holds, in the current format (receipts.ts) and in the old one
+// (replica/legacy/old-receipts.ts). If several nodes accept the same request, for example during a network partition,
+// their log entries are duplicates.
+
+export interface Receipt {
+  /** Identifies the request. */
+  readonly mark: RequestMark;
+  /** The entries that applied the request, in order of their dots. Usually there is one. */
+  readonly copies: readonly ReceiptDuplicate[];
+}
+
+/** What one duplicate of the request did, so that it can be matched with the others, or undone. */
+export interface ReceiptDuplicate extends Taken {
+  /** The time in the entry's stamp (wall ms); 0 if that isn't known. */
+  readonly atMs: number;
+  /** `alike`: the values are the same in all duplicates. `own`: they depend on what the node had, as those of a merge
+   *  patch do. `owed`: if there are several duplicates, all but one are undone (replica/legacy/compensation.ts). */
+  readonly values: "alike" | "own" | "owed";
+  readonly counted: readonly ReceiptCount[];
+  /** What it changed in counters with bounds. */
+  readonly changed: readonly ReceiptShareChange[];
+  /** The dots that it removed, if there were few. */
+  readonly removed: readonly Dot[];
+  /** True if it wrote something. */
+  readonly adds: boolean;
+}
+
+/** What a request added to a counter, and the sums of the counter's run after that. */
+export interface ReceiptCount extends Sums {
+  readonly path: readonly string[];
+  /** The seq of the dot that began these sums. */
+  readonly base: number;
+  readonly added: Sums;
+}
+
+/** By how much a request changed a share of a counter with bounds. */
+export interface ReceiptShareChange extends ShareChange {
+  readonly path: readonly string[];
+}
+
+export function writePath(out: Writer, path: readonly string[]): Writer {
+  out.uint(path.length);
+  for (const field of path) out.text(field);
+  return out;
+}
+
+export function readPath(input: Reader): string[] {
+  return Array.from({ length: input.count(1) }, () => input.text());
+}

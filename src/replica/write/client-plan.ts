@@ -1,0 +1,122 @@
+import {
+  type Alike,
+  COPIES_LEVEL,
+  countingFor,
+  type Dot,
+  type Entry,
+  IDS_LEVEL,
+  type LifeWish,
+  onlyRemoves,
+  planRecord,
+  type Row,
+  type Seen,
+  TooManyLives,
+  withoutHidden,
+  withWaiting,
+} from "../../../crdt/index.ts";
+import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
+import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
+import { alikeOf } from "../idempotency/deduplication.ts";
+import { sparingNewer } from "../idempotency/late-retry.ts";
+import type { WriteRequest } from "../types/records.ts";
+import { Unavailable } from "../types/unavailable.ts";
+import { Lacking } from "./causal-wait.ts";
+import { planExactly } from "./exact-plan.ts";
+import type { Author } from "./local-write.ts";
+import type { Transaction, WorkingRow } from "./transaction.ts";
+
+// The planning step of a client's write (client-write.ts): which values its operations add, and which dots they remove.
+
+type Changes = Pick<Entry, "adds" | "removes">;
+
+export interface Plan extends Changes {
+  /** The changes that need a second entry, right after the first (`planRecord`). */
+  readonly apart?: Changes;
+}
+
+export interface PlannedWrite {
+  readonly plan: Plan;
+  /** For an idempotent request: what its entry tells other nodes that accept the same request. */
+  readonly alike?: Alike;
+}
+
+/** Changes nothing. Throws if the operations don't suit the record, or if the write must wait for other writes. */
+export function planWrite(
+  batch: Transaction,
+  working: WorkingRow,
+  request: WriteRequest,
+  author: Author,
+  wish: LifeWish,
+): PlannedWrite {
+  const { expiryFilter, maxDriftMs } = batch.context;
+  let input = asSeen(working, request);
+  if (input.retry) input = sparingNewer(expiryFilter.show(working.row, wish.nowMs).row, input, input.retry, maxDriftMs);
+  const plan = planOf(batch, working, input, author, wish);
+  return request.mark ? sharedWith(batch, working.row, plan, request) : { plan };
+}
+
+/** A stub records the removal of a value that hasn't arrived yet. An idempotent request may then be a retry that is
+ *  older than the current values, so it waits briefly. After that, its values become siblings of the current values
+ *  instead of replacing them. */
+function asSeen({ row, place }: WorkingRow, request: WriteRequest): WriteRequest {
+  if (!request.mark || row.stubs.size === 0 || request.seen !== "blind") return request;
+  const isRemoval = request.ops.some(onlyRemoves);
+  if (!request.hasWaited || isRemoval) throw new Lacking(place.partition, [...row.stubs.values()]);
+  return { ...request, seen: { dots: [] } };
+}
+
+/** Another node may accept the same request, so what the request adds to shares of bounded counters can be spent only later. */
+function sharedWith(
+  batch: Transaction,
+  row: Row,
+  plan: Plan,
+  { ops, hasOwnValues = false }: WriteRequest,
+): PlannedWrite {
+  if (batch.context.owners.featureLevel < COPIES_LEVEL) return { plan };
+  const alike = alikeOf(row, plan.adds, ops, !hasOwnValues);
+  return { plan: alike.shared ? { ...plan, adds: withWaiting(plan.adds, alike.shared) } : plan, alike };
+}
+
+function planOf(
+  batch: Transaction,
+  { row, place }: WorkingRow,
+  request: WriteRequest,
+  { actor, mayCountFor, hasAllHeard }: Author,
+  wish: LifeWish,
+): Plan {
+  const { owners, policies, expiryFilter } = batch.context;
+  const ops = countingFor(row, request.ops, mayCountFor, (dot) => hasAllHeard(place.partition, dot));
+  const seen = request.seen === "blind" ? "blind" : dotsOf(expiryFilter.show(row, wish.nowMs).row, request.seen);
+  if (seen !== "blind" && request.seenCounts)
+    seen.push(...dotsOfSeenShares(expiryFilter.show(row, wish.nowMs).row, request.seenCounts));
+  const planWith = (exactOps: typeof ops, known: Seen): ReturnType<typeof planRecord> =>
+    refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, owners.featureLevel, wish));
+  const next = { actor, seq: batch.stateNow(place.partition).vector.seq(actor) + 1 };
+  const shown = (): Row => expiryFilter.show(row, wish.nowMs).row;
+  const plan =
+    owners.featureLevel < IDS_LEVEL
+      ? planWith(ops, seen)
+      : planExactly({ request, stored: row, shown, next }, ops, seen, planWith);
+  const isMerged = owners.featureLevel >= 2 && policies.of(request.bucket, request.key).name === "json-merge";
+  if (!isMerged) return plan;
+  return { ...plan, adds: withTraces(shown(), plan, writerOf(request, next, plan.removes)) };
+}
+
+function refusingTooManyLifetimes<T>(plan: () => T): T {
+  try {
+    return plan();
+  } catch (error) {
+    if (!(error instanceof TooManyLives)) throw error;
+    throw new Unavailable(
+      "catching-up",
+      "this record has expired too often while this node has no link to a member that others reach. That member may have extended the old values, so there is no room for new ones: ask another node",
+    );
+  }
+}
+
+/** @param shown the values that the reader saw: a vector also covers other values */
+function dotsOf(shown: Row, seen: Exclude<WriteRequest["seen"], "blind">): Dot[] {
+  if (!("vector" in seen)) return [...seen.dots];
+  const covered = [...shown.cells.values()].map(({ dot }) => dot).filter((dot) => seen.vector.covers(dot));
+  return "dots" in seen ? [...seen.dots, ...covered] : covered;
+}
