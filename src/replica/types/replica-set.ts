@@ -5,7 +5,7 @@ import type { ControlState } from "../../core/metadata/state.ts";
 import type { Address } from "../../runtime/env/env.ts";
 import { BucketRules } from "./bucket-rules.ts";
 import { AwaitedHomes, AwaitedKeys } from "./metadata-gates.ts";
-import type { WriteRequest } from "./records.ts";
+import type { Write } from "./records.ts";
 import { RetiredActors } from "./retired-actors.ts";
 import { Unavailable } from "./unavailable.ts";
 
@@ -58,7 +58,7 @@ export class ReplicaSet {
   /** Could there be other owners, though this node knows of none? */
   mayBeMore: () => boolean = () => false;
   /** Throws if a write belongs to another replica. Null while the cluster has no homes. */
-  fence: ((request: WriteRequest) => void) | null = null;
+  fence: ((request: Write) => void) | null = null;
   /** May this node send the replica's records to that node? */
   maySendTo: (node: string) => boolean = () => true;
   /** Buckets of which this replica has a copy that a move fills or deletes. Lists of buckets, conflicts and changes leave them out. */
@@ -120,7 +120,7 @@ export class ReplicaSet {
   }
 
   /** Throws Unavailable if this replica may not accept the write now. The single writer calls this for each write, also the node's own. */
-  mustTake(request: WriteRequest): void {
+  mustTake(request: Write): void {
     if (this.isFollower)
       throw new Unavailable("moved", `${this.self} is a follower, and writes nothing itself: try again`);
     if (this.fence && !this.destroyed.has(request.bucket)) this.fence(request);
