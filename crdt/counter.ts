@@ -1,5 +1,6 @@
 import { present } from "../src/core/kernel/assert.ts";
 import { compareText } from "../src/core/kernel/bytes.ts";
+import { hasFeature } from "../src/core/kernel/features.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../src/core/kernel/ids.ts";
 import type { Content, CounterContent, ResetContent, RunSums } from "./content.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
@@ -45,9 +46,6 @@ interface ResetOp {
   /** Writes a dot also if there is nothing to cancel, so that later writers can tell when the counter was reset. */
   readonly leavesDot?: true;
 }
-
-/** From this feature level on, all members can read `past` values, which hold the sums of a node's earlier runs. */
-export const PAST_LEVEL = 2;
 
 /** A counter that can be reset. Each run of a node keeps its sums in one dot. A reset names the sums that it saw, so exactly the
  *  increments that it had not seen stay. A run keeps the sums of its node's earlier runs in one more dot, still under the name of each
@@ -156,7 +154,7 @@ function planPast({ live, actor, featureLevel }: SlotView): Plan {
       isEarlierRun(dot.actor, actor) &&
       !foldIn(content),
   );
-  if (featureLevel < PAST_LEVEL || earlier.length === 0) return { adds: [], removes: [] };
+  if (!hasFeature({ featureLevel }, "pastSums") || earlier.length === 0) return { adds: [], removes: [] };
   const own = live.filter(
     ({ dot, content }) => content.kind === "past" && (dot === null || dot.actor === actor) && !foldIn(content),
   );
@@ -168,7 +166,7 @@ function planPast({ live, actor, featureLevel }: SlotView): Plan {
  *  restored twice, or on two nodes at once, are then counted only once. */
 export function countedAgain(cells: readonly SeenCell[], featureLevel: number): Content[] {
   const runs = toKeep(runsOf(cells, null));
-  if (featureLevel >= PAST_LEVEL && runs.length > 0) return [{ kind: "past", runs }];
+  if (hasFeature({ featureLevel }, "pastSums") && runs.length > 0) return [{ kind: "past", runs }];
   const sum = (of: keyof Sums): bigint => runs.reduce((total, run) => total + run[of] - run.cancelled[of], 0n);
   return [{ kind: "counter", base: 0, plus: sum("plus"), minus: sum("minus"), cancelled: ZERO }];
 }

@@ -59,9 +59,6 @@ import type { Cell, CopiedValue, Copies, DuplicatedChange, DuplicatedCount, Open
 // request, and decides rule 4. duplicate-reads.ts reconstructs what a client read before the sync, and
 // duplicate-rewrites.ts keeps the rules true through a move or an undo.
 
-/** From this feature level on, all members can read rows that record copies, and entries that say more about them. */
-export const COPIES_LEVEL = 3;
-
 /** The dots of the entry that one node wrote for a request. */
 export interface Taken {
   readonly actor: ActorId;

@@ -1,4 +1,5 @@
 import { InputError } from "../src/core/kernel/assert.ts";
+import { hasFeature, levelWith } from "../src/core/kernel/features.ts";
 import { nodeOfActor } from "../src/core/kernel/ids.ts";
 import type { CrdtType, Plan, SeenCell, SlotView } from "./contract.ts";
 import { type CountOp, MAX_STEP, type Runs, type Unheard } from "./counter.ts";
@@ -29,15 +30,11 @@ import {
 import { withoutHidden } from "./hidden-cells.ts";
 import { samePath } from "./path.ts";
 import { type Cell, hasKind, type Row } from "./row.ts";
-import { IDS_LEVEL } from "./value-id.ts";
 
 // An escrow counter, which stays within its bounds even if nodes that can't reach each other update it (Balegas et al. 2015). Its value is
 // divided into shares, one for each node. Each share keeps its own bounds, so the sum keeps them too. A node counts only in its own
 // share, and other nodes transfer rights to it when it runs short. A delete removes the whole counter, also the shares that it
 // didn't see (exact-removal.ts). If two counters were created concurrently, their values and bounds add up.
-
-/** From this feature level on, all members can read shares. */
-export const BOUNDS_LEVEL = 2;
 
 export type BoundedOp =
   /** Creates a counter. A null bound means no bound on that side. */
@@ -102,7 +99,7 @@ export const bounded: CrdtType<BoundedOp, Bounded> = {
       case "give":
         return give(op, shares, own);
       case "merge":
-        return slot.featureLevel < IDS_LEVEL ? NOTHING : planMerge(shares, own, sharesIn(op.stable));
+        return hasFeature(slot, "shareMerges") ? planMerge(shares, own, sharesIn(op.stable)) : NOTHING;
       case "unbound":
         return planShares(own.filter(isNamed(op.share)).map(unbound), "moved");
       case "end":
@@ -167,10 +164,10 @@ export function boundedIn(row: Row): readonly { readonly path: readonly string[]
 const NO_COUNTERS: ReturnType<typeof boundedIn> = [];
 
 function begin({ value, min, max, id }: BoundedOp & { op: "bound" }, shares: readonly Share[], slot: SlotView): Plan {
-  if (slot.featureLevel < BOUNDS_LEVEL)
+  if (!hasFeature(slot, "boundedCounters"))
     throw new InputError(
       "level-not-final",
-      "counters with bounds need feature level 2: run `starling upgrade finalize` first",
+      `counters with bounds need feature level ${levelWith("boundedCounters")}: run \`starling upgrade finalize\` first`,
     );
   if (!isDeleted(shares)) throw new HasBounds(totalOf(shares));
   if (min === null && max === null)
@@ -343,7 +340,7 @@ export function clientsPartOf(cells: readonly SeenCell[]): ClientsPart {
   return { value, min, max, counts: countsOf(shares) };
 }
 
-/** A counter from before IDS_LEVEL keeps the list that older nodes compute, until its first merge. */
+/** A counter from before the feature `shareMerges` keeps the list that older nodes compute, until its first merge. */
 function countsOf(shares: readonly Share[]): string {
   if (shares.some(({ id, merged }) => id !== undefined || merged))
     return String(shares.map(countsDigest).reduce(joinDigests));

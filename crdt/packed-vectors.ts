@@ -7,9 +7,6 @@ import { VersionVector } from "./version-vector.ts";
 // The packed form of version vectors, for disks and backups. The names of the runs are stored once, and each vector is a list of seqs
 // in the order of these names.
 
-/** From this feature level on, nodes store vectors in the packed form and in the short form. */
-export const PACKED_VECTORS_LEVEL = 5;
-
 /** The actors of an index in the order of their numbers. An actor's node is written out only the first time. */
 export function packActors(index: ActorIndex): Uint8Array {
   const out = new Writer().uint(index.size);

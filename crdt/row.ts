@@ -32,7 +32,7 @@ export function isTombstone(cell: Cell): cell is TombstoneCell {
  *  bounds have the id of that counter. Counts have no id: ranges name them (count-ranges.ts). */
 export function idOf({ dot, path, content }: Pick<Cell, "dot" | "path" | "content">): ValueId {
   if ("id" in content && content.id !== undefined) return content.id;
-  // Counters with bounds from before IDS_LEVEL have no id, so all their shares get the same one.
+  // Counters with bounds from before the feature `valueIds` have no id, so all their shares get the same one.
   if (content.kind === "share") return idOfText(JSON.stringify(path));
   return idOfDot((content.kind === "register" && content.origin?.dot) || dot);
 }

@@ -11,9 +11,6 @@ import { planWrite } from "./write.ts";
 // old values only if no node can have extended their TTL. Otherwise they stay as they are (ttl.ts). An operation that doesn't change the
 // expiry writes it again. Otherwise its value would outlive the record on nodes that removed the record before the operation arrived.
 
-/** From this feature level on, all members can read the expiry of records. */
-export const EXPIRY_LEVEL = 2;
-
 /** A record starts a new lifetime each time it is written after it expired. This many expired lifetimes may wait for removal, with this
  *  many bytes besides the first. Higher: a row grows larger while a node is unreachable. Lower: a TTL extension at a node that received
  *  only a later lifetime is lost sooner. A node behind a network partition knows only the first lifetime. */

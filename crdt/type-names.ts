@@ -1,4 +1,7 @@
-// The names of the CRDT types. This file imports nothing, so that the CLI, the console and the control plane can use its lists, too.
+import type { Feature } from "../src/core/kernel/features.ts";
+
+// The names of the CRDT types. This file imports no code, so that the CLI, the console and the control plane can use
+// its lists, too.
 
 /** All types of data: what a record, or a field of a map, can hold. `bounded` is a counter with bounds. */
 export const TYPE_NAMES = ["register", "counter", "bounded", "flag", "set", "map", "document"] as const;
@@ -17,13 +20,12 @@ export const LINE_TYPES: readonly LineType[] = TYPE_NAMES.filter(
 export type BucketType = Exclude<TypeName, "bounded">;
 export const BUCKET_TYPES: readonly BucketType[] = TYPE_NAMES.filter((name): name is BucketType => name !== "bounded");
 
-/** The lowest feature level at which all nodes know a type in the settings of a bucket. A new type gets `LEVEL_KNOWN`
- *  (src/core/metadata/state.ts), or the next level if a released version already has that level. */
-export const BUCKET_TYPE_LEVELS: Readonly<Record<BucketType, number>> = {
-  register: 1,
-  counter: 1,
-  flag: 1,
-  set: 1,
-  map: 1,
-  document: 3,
+/** The feature that all nodes need to read a type in the settings of a bucket. A new type needs a new feature. */
+export const BUCKET_TYPE_FEATURES: Readonly<Record<BucketType, Feature>> = {
+  register: "basics",
+  counter: "basics",
+  flag: "basics",
+  set: "basics",
+  map: "basics",
+  document: "bucketRules",
 };

@@ -3,9 +3,6 @@ import type { Dot } from "./dot.ts";
 // Ids of values. A dot names a value in one replica only: a move writes the value again under a new dot. An id stays the same through
 // moves and restores, and an offline device can choose one before any node has the value. So a removal can name its values by id.
 
-/** From this feature level on, all members can read ids, incarnations, tombstones and ranges of counts. */
-export const IDS_LEVEL = 5;
-
 /** An integer below 2^53. It has to be unique only among the values at one place of one record. */
 export type ValueId = number;
 

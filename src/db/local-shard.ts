@@ -2,9 +2,10 @@ import { partitionOf, slotOf, type VersionVector } from "../../crdt/index.ts";
 import { EVERYWHERE, type Shard } from "../cluster/placement/shard-map.ts";
 import type { HeldShard } from "../cluster/placement/shards/held-shard.ts";
 import { Policies } from "../core/conflicts/policy.ts";
+import { requireFeature } from "../core/kernel/features.ts";
 import { ProblemError } from "../core/kernel/problem-error.ts";
 import { homeOf } from "../core/metadata/homes.ts";
-import { type ControlState, needsLevel } from "../core/metadata/state.ts";
+import type { ControlState } from "../core/metadata/state.ts";
 import { EVERYBODY } from "../security/auth/principal.ts";
 import type { RowKey } from "../storage/store.ts";
 import type { DatabaseDeps } from "./deps.ts";
@@ -35,8 +36,9 @@ export interface LocalShard extends DatabaseDeps {
 /** The shard of the data that every node holds. */
 export function openEverywhere(deps: DatabaseDeps): LocalShard {
   const policies = new Policies(() => deps.plane.state);
-  const mayMark = (): void => needsLevel(deps.plane.state, 2, "requests with an Idempotency-Key");
-  return open(deps, EVERYWHERE, policies, new Idempotency(deps.env.sha256, mayMark));
+  const mustSupportKeys = (): void =>
+    requireFeature(deps.plane.state, "idempotencyKeys", "requests with an Idempotency-Key");
+  return open(deps, EVERYWHERE, policies, new Idempotency(deps.env.sha256, mustSupportKeys));
 }
 
 /** Opens a shard of a home. It shares the node's policies and its idempotency cache. */

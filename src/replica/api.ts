@@ -48,7 +48,6 @@ export { type Loss, totalLoss } from "./types/status.ts";
 export { ignoreTransient, isTransient } from "./types/transient-errors.ts";
 export { Unavailable } from "./types/unavailable.ts";
 export { isMet, type Level, levelName, levelOf } from "./types/write-levels.ts";
-export { WATERMARKS_LEVEL } from "./watermarks/codec.ts";
 export type { LateOwner, StalenessBound } from "./watermarks/watermarks.ts";
 export type { ConflictChange } from "./write/conflict-tracker.ts";
 

@@ -180,7 +180,7 @@ type Served =
   | "pipeline"
   | "repair"
   | "catchUp"
-  | "copies"
+  | "snapshots"
   | "vectors";
 
 function makePeers(
@@ -274,7 +274,7 @@ export function makeParts(
   const catchUp = new CatchUp({ ...repairOptions, nearestFirst, isNear }, repair);
   const retention = new LogRetention({ ...repairOptions, replication, owners, room }, repair);
   const served = { store, waiting, partitions, layout, wanCompression, dialer, pipeline, repair, catchUp, vectors };
-  const peers: Peers = makePeers(options, { ...served, copies: snapshots }, { ...events, timestamper, waiters });
+  const peers: Peers = makePeers(options, { ...served, snapshots }, { ...events, timestamper, waiters });
   const durability = new Durability({ env, store, config, owners, partitions, peers, waiting, waiters });
   const reader = new RowReader({ ...context, env, store, pipeline, repair, ofNode, peers: () => peers.nearestFirst() });
   const escrow = new EscrowTransfers({

@@ -1,7 +1,8 @@
 import { expect, test } from "vitest";
 import type { Content } from "../../crdt/content.ts";
-import { countedAgain, counter, PAST_LEVEL } from "../../crdt/counter.ts";
+import { countedAgain, counter } from "../../crdt/counter.ts";
 import { rejoined, splitAtCopies } from "../../crdt/duplicate-rewrites.ts";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 
 const [A, B] = ["a@1.00000000", "b@1.00000000"] as [ActorId, ActorId];
@@ -26,7 +27,7 @@ test.each([
 ])("sums of %d with %d cancelled count once after a split, also if the whole run turns up again", (plus, cancelled) => {
   const whole = past(plus, cancelled);
   const split = splitAtCopies(whole, [], COPIES);
-  const movedAgain = countedAgain(cellsOf(split), PAST_LEVEL);
+  const movedAgain = countedAgain(cellsOf(split), levelWith("pastSums"));
   for (const contents of [[split], [split, split], [split, whole], [...movedAgain, past(plus)]])
     expect(counter.show(cellsOf(...contents) as never)).toBe(plus - cancelled);
   expect(counter.show(cellsOf(...movedAgain, past(plus + 1n)) as never)).toBe(plus - cancelled + 1n);

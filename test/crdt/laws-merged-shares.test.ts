@@ -9,13 +9,13 @@ import {
   countersToMerge,
   countingFor,
   dotKey,
-  IDS_LEVEL,
   planWrite,
   type Row,
   takenBy,
 } from "../../crdt/index.ts";
 import { EMPTY_TOMBSTONE } from "../../crdt/tombstone.ts";
 import { present } from "../../src/core/kernel/assert.ts";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { planBeside } from "../../src/replica/migration/plan.ts";
@@ -66,7 +66,7 @@ describe("a merge of shares", () => {
     const { before, run } = mergedOnce();
     const ops = countingFor(before, [{ path: [], slot: { op: "merge", stable: [] } }], run.mayCountFor);
     const adds = (level: number): number => planWrite(before, ops, "blind", run.actor, level).adds.length;
-    expect([adds(IDS_LEVEL - 1), adds(IDS_LEVEL)]).toEqual([0, 2]);
+    expect([adds(levelWith("shareMerges") - 1), adds(levelWith("shareMerges"))]).toEqual([0, 2]);
   });
 
   it("adds nothing to what a concurrent delete has taken", () => {

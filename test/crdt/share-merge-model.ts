@@ -19,7 +19,6 @@ import {
   encodeEntry,
   encodeRow,
   hasCounterOf,
-  IDS_LEVEL,
   includes,
   noteChanges,
   OutOfBounds,
@@ -33,6 +32,7 @@ import {
 } from "../../crdt/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import {
   type ActorId,
   makeActorId,
@@ -113,7 +113,7 @@ export class Run {
     if (name !== undefined && receipts.has(toHex(idOf(name)))) return false;
     const isHeard = (dot: Dot): boolean => this.#haveAll((vector) => vector.covers(dot));
     const ops = countingFor(row, [{ path: [], slot }], this.mayCountFor, isHeard);
-    const { adds, removes } = planWrite(withoutCopies(row), ops, "blind", this.actor, IDS_LEVEL);
+    const { adds, removes } = planWrite(withoutCopies(row), ops, "blind", this.actor, levelWith("shareMerges"));
     if (adds.length + removes.length === 0) return false;
     const [shared, first] = [sharedBy(row, adds), state.vector.seq(this.actor) + 1];
     const stamp = { hlc: { ms: first, counter: 0 }, author: "a", suspect: false };

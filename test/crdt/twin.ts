@@ -24,7 +24,6 @@
 // An end is a fact that knows which facts its writer had seen or made, and covers them. Of all live ends the latest counts. For
 // a register at the key itself, only the ends that cover it count.
 
-import { PAST_LEVEL } from "../../crdt/counter.ts";
 import { decodeElement } from "../../crdt/element.ts";
 import type { RecordedRequest, Twin } from "../../crdt/replicas.test-kit.ts";
 import type { SlotType } from "../../crdt/type-names.ts";
@@ -32,6 +31,7 @@ import type { SlotOp } from "../../crdt/types.ts";
 import type { Op } from "../../crdt/write.ts";
 import { assert, assertNever } from "../../src/core/kernel/assert.ts";
 import { fromHex, fromUtf8, toHex } from "../../src/core/kernel/bytes.ts";
+import { hasFeature } from "../../src/core/kernel/features.ts";
 import { type ActorId, nodeOfActor, startOfActor } from "../../src/core/kernel/ids.ts";
 
 interface Fact {
@@ -255,7 +255,7 @@ export class NaiveTwin implements Twin {
       new Set([...cancelled, ...resets.filter((fact) => chain.includes(fact))]);
     const before = increments.filter(({ author, run }) => author === request.actor && run === request.actor).at(-1);
     if (before) removed.add(before);
-    if (request.featureLevel >= PAST_LEVEL && increments.some((fact) => isEarlier(fact.author, request.actor)))
+    if (hasFeature(request, "pastSums") && increments.some((fact) => isEarlier(fact.author, request.actor)))
       for (const fact of increments) {
         const isOwnPast = fact.author === request.actor && fact.run !== request.actor;
         if (!isOwnPast && !isEarlier(fact.author, request.actor)) continue;

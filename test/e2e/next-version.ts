@@ -1,7 +1,7 @@
 import { cpSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
 import { bundleProgram, PROGRAM } from "./bundle-program.ts";
 import { MAIN } from "./cluster.ts";
 

@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import { afterAll, describe, expect, test } from "vitest";
-import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
 import { ANSWER_MS, json, MAIN, until } from "./cluster.ts";
 import { type Ended, starlingWith } from "./command.ts";
 import { earlierRelease, whyNotBuildable } from "./earlier-release.ts";

@@ -1,8 +1,8 @@
 import { ControlPlane, commandOf } from "../../src/cluster/control-plane/control-plane.ts";
 import { foundingOf } from "../../src/cluster/control-plane/init-cluster.ts";
+import { LEVEL_KNOWN } from "../../src/core/kernel/features.ts";
 import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
 import { encodeCommand } from "../../src/core/metadata/codec.ts";
-import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
 import { ControlMachine } from "../../src/core/metadata/state-machine.ts";
 import type { Saved } from "../../src/core/raft/core.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";

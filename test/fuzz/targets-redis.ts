@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from "node:util";
-import { IDS_LEVEL } from "../../crdt/index.ts";
 import { CommandReader, type Words } from "../../src/api/redis/command-reader.ts";
 import { globOf } from "../../src/api/redis/glob.ts";
 import { ReplyError } from "../../src/api/redis/replies.ts";
+import { hasFeature } from "../../src/core/kernel/features.ts";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 import { ONE_NODE } from "../api/redis/cluster.ts";
@@ -95,7 +95,7 @@ async function started(): Promise<NonNullable<typeof running>> {
   });
   await c.kernel.run(async () => {
     await founded(c);
-    await c.until(() => c.replica("eu").owners.featureLevel >= IDS_LEVEL, 60_000, "level 5");
+    await c.until(() => hasFeature(c.replica("eu").owners, "valueIds"), 60_000, "level 5");
   });
   return { c, client: c.kernel.makeEnv({ name: "client", region: "eu" }).env };
 }

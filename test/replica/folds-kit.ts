@@ -9,7 +9,6 @@ import {
   EMPTY_ROW,
   encodeRow,
   foldIn,
-  IDS_LEVEL,
   isOfCounter,
   namesOf,
   type Op,
@@ -21,6 +20,7 @@ import {
   samePath,
   withoutHidden,
 } from "../../crdt/index.ts";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import type { WriteRequest } from "../../src/replica/api.ts";
 import { planExactly } from "../../src/replica/write/exact-plan.ts";
@@ -99,7 +99,7 @@ export class OneRow {
     const wish = { nowMs: 0, ...(request.life && { endMs: 2e12 }) };
     const input = { request, stored: this.row, shown: () => this.shown, next: { actor, seq } };
     const plan = planExactly(input, request.ops, seen, (ops, known) =>
-      planRecord(withoutHidden(this.row), ops, known, actor, IDS_LEVEL, wish),
+      planRecord(withoutHidden(this.row), ops, known, actor, levelWith("folds"), wish),
     );
     return this.add(actor, plan);
   }

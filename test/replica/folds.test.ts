@@ -8,7 +8,6 @@ import {
   EMPTY_ROW,
   encodeRow,
   garbageIn,
-  IDS_LEVEL,
   ignoredIn,
   largeCells,
   lineOf,
@@ -21,6 +20,7 @@ import {
   TOMBSTONES_MAX,
   VersionVector,
 } from "../../crdt/index.ts";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import { type ActorId, parseNodeId, parseRegion, startOfActor } from "../../src/core/kernel/ids.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../src/core/metadata/moves.ts";
 import { FOLD_TUNING, FoldSchedule } from "../../src/replica/gc/fold-schedule.ts";
@@ -149,7 +149,7 @@ describe("a fold", () => {
       parts: new Map(),
       doubled: [],
       ended: new Set<string>(),
-      featureLevel: IDS_LEVEL,
+      featureLevel: levelWith("folds"),
     };
     const moved = new OneRow();
     moved.add(LATER, { adds: valuesToCarry(source, LATER), removes: [] });
@@ -272,11 +272,11 @@ describe("after a fold", () => {
 
   it("a repeated count and an undo before the line are refused, also once the fold is deleted", () => {
     const record = counted();
-    const back = countedAgain(cellsOf(record), IDS_LEVEL);
+    const back = countedAgain(cellsOf(record), levelWith("folds"));
     const { ranges } = namesOf(cellsOf(record).slice(0, 1));
     const repeat: Op = { path: [], slot: { op: "increment", by: 1n, repeats: { kind: "ranges", ranges, copies: [] } } };
     record.foldBefore(40);
-    const fold = countedAgain(cellsOf(record), IDS_LEVEL);
+    const fold = countedAgain(cellsOf(record), levelWith("folds"));
     for (const _ of ["stored", "deleted"]) {
       expect(() => record.write(LATER, repeat)).toThrow(/count again if the amount is missing/);
       expect(() => record.write(LATER, { path: [], back })).toThrow(/an undo can't restore them/);
@@ -292,7 +292,7 @@ const NO_PAST = { members: new Map(), removed: { ...FULL_STATE.removed, ids: new
 it("no run is folded within the lag after an upgrade, or sooner because the cluster has shrunk", () => {
   const [actors, owners] = [new ActorIndex(), new ReplicaSet(parseNodeId("a"), [])];
   actors.addAll([A, B, C]);
-  owners.agree(IDS_LEVEL);
+  owners.agree(levelWith("folds"));
   const tuning = { lagMs: 100, leastSums: 1, laterRuns: (count: number) => 1 + count };
   const schedule = new FoldSchedule({ actors, owners, tuning, earliestNowMs: () => 1_000 });
   const lineWith = (past: object): number | undefined => {
@@ -307,7 +307,7 @@ it("no run is folded within the lag after an upgrade, or sooner because the clus
 it("a bucket has no line during a move and for the lag after it, also if the move may be forgotten", () => {
   const [actors, owners] = [new ActorIndex(), new ReplicaSet(parseNodeId("a"), [])];
   actors.addAll([A, B, C]);
-  owners.agree(IDS_LEVEL);
+  owners.agree(levelWith("folds"));
   const tuning = { lagMs: 100, leastSums: 1, laterRuns: () => 1 };
   const schedule = new FoldSchedule({ actors, owners, tuning, earliestNowMs: () => 1_000 });
   const lineAfter = (endedMoves: readonly EndedMove[], moves = new Map<string, unknown>()): number | undefined => {
@@ -339,7 +339,7 @@ it("after 3,000 restarts and 300 replacements, a counter of five nodes has at mo
     parseNodeId("starling-0"),
     nodes.map((id) => ({ id, region: parseRegion("eu") })),
   );
-  owners.agree(IDS_LEVEL);
+  owners.agree(levelWith("folds"));
   let [nowMs, total, most] = [1.7e12, 0n, 0];
   const schedule = new FoldSchedule({ actors, owners, tuning: FOLD_TUNING, earliestNowMs: () => nowMs });
   const current: ActorId[] = [];

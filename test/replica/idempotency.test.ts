@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Op, RequestMark } from "../../crdt/index.ts";
-import { COPIES_LEVEL, encodeElement, VersionVector } from "../../crdt/index.ts";
+import { encodeElement, VersionVector } from "../../crdt/index.ts";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import type { PartitionSeen, WriteRequest } from "../../src/replica/api.ts";
 import { del, ReplicaCluster, valuesOf, write } from "./cluster.ts";
@@ -85,7 +86,7 @@ describe("a request that names itself", () => {
     it.each(cases)("%s", async (_, duringCut, expected) => {
       for (const deletion of deletes) {
         const cluster = new ReplicaCluster(8, NODES);
-        cluster.featureLevel = COPIES_LEVEL;
+        cluster.featureLevel = levelWith("duplicates");
         const shown = (): Promise<(bigint | null)[]> => Promise.all(NODES.map((name) => counterAt(cluster, name)));
         await cluster.kernel.run(async () => {
           await cluster.startAll();

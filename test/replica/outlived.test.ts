@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import type { Op } from "../../crdt/index.ts";
-import { COPIES_LEVEL } from "../../crdt/index.ts";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import type { WriteRequest } from "../../src/replica/api.ts";
 import { del, ReplicaCluster, write } from "./cluster.ts";
 
@@ -56,7 +56,7 @@ async function fieldsLeft(request: string, removal: string, news?: Op): Promise<
   const [first, ...repeated] = REQUESTS[request] ?? [];
   const cluster = new ReplicaCluster(8, NODES);
   cluster.tuning = { layout: { partitionBits: 1, leafBits: 2 } };
-  cluster.featureLevel = COPIES_LEVEL;
+  cluster.featureLevel = levelWith("duplicates");
   const heal = async (): Promise<void> => {
     cluster.kernel.heal();
     await cluster.converged();

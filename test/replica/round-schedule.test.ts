@@ -1,8 +1,8 @@
 import { expect, test } from "vitest";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import type { NodeId, Region } from "../../src/core/kernel/ids.ts";
 import { RoundSchedule } from "../../src/replica/sync/round-schedule.ts";
 import type { ReplicaSet } from "../../src/replica/types/replica-set.ts";
-import { WATERMARKS_LEVEL } from "../../src/replica/watermarks/codec.ts";
 
 const INTERVAL_MS = 2_000;
 
@@ -16,7 +16,7 @@ function roundsAfterWrite(nodes: number, intervals: number): number[] {
   const schedule = new RoundSchedule({
     clock: { monotonicMs: () => nowMs, wallMs: () => nowMs },
     syncIntervalMs: INTERVAL_MS,
-    owners: { self: "n0", featureLevel: WATERMARKS_LEVEL, all, regions } as unknown as ReplicaSet,
+    owners: { self: "n0", featureLevel: levelWith("watermarks"), all, regions } as unknown as ReplicaSet,
     region,
     peers: () => peers,
     logPos: () => 1,

@@ -1,8 +1,9 @@
 import { describe, expect, it } from "vitest";
 import type { Op } from "../../crdt/index.ts";
-import { COPIES_LEVEL, OutOfBounds } from "../../crdt/index.ts";
+import { OutOfBounds } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import { Unavailable } from "../../src/replica/types/unavailable.ts";
 import { del, put, ReplicaCluster, write } from "./cluster.ts";
 
@@ -13,7 +14,7 @@ class Shop extends ReplicaCluster {
   sold = 0;
   readonly #level: number;
 
-  constructor(level = COPIES_LEVEL, names = ["eu", "us", "ap"]) {
+  constructor(level = levelWith("duplicates"), names = ["eu", "us", "ap"]) {
     super(1, names);
     this.#level = level;
   }
@@ -263,7 +264,7 @@ describe("a counter that nodes share", () => {
   });
 
   it("sells at once what a lone node began by a request that may be repeated", async () => {
-    const shop = new Shop(COPIES_LEVEL, ["eu"]);
+    const shop = new Shop(levelWith("duplicates"), ["eu"]);
     await shop.kernel.run(async () => {
       await shop.startAll();
       const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
@@ -281,7 +282,7 @@ describe("a counter that nodes share", () => {
       for (const other of ["eu", "ap"]) shop.kernel.cut("us", other);
       shop.at(early).owners.agree(2);
       for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { mark }));
-      shop.at(early).owners.agree(COPIES_LEVEL);
+      shop.at(early).owners.agree(levelWith("duplicates"));
       shop.kernel.heal();
       await shop.kernel.sleep(5_000);
       await shop.converged();

@@ -1,7 +1,8 @@
 import type { Dot, RequestMark, Row, SlotOp } from "../../crdt/index.ts";
-import { COPIES_LEVEL, OutOfBounds } from "../../crdt/index.ts";
+import { OutOfBounds } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
 import { InputError, present } from "../../src/core/kernel/assert.ts";
+import { levelWith } from "../../src/core/kernel/features.ts";
 import { type Rng, seededRng } from "../../src/core/kernel/rng.ts";
 import { Unavailable } from "../../src/replica/api.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
@@ -66,7 +67,7 @@ class Sale extends ReplicaCluster {
 
   override async start(...args: Parameters<ReplicaCluster["start"]>): ReturnType<ReplicaCluster["start"]> {
     const member = await super.start(...args);
-    member.replica.owners.agree(COPIES_LEVEL);
+    member.replica.owners.agree(levelWith("duplicates"));
     return member;
   }
 

@@ -1,3 +1,4 @@
+import { hasFeature } from "../../core/kernel/features.ts";
 import { rfc3339 } from "../../db/api.ts";
 import { detoursOf, type HealthReport, type ReplicaStatus } from "../../replica/api.ts";
 import type { Owner } from "../../replica/types/replica-set.ts";
@@ -98,7 +99,7 @@ export function conditionOf(api: CheckDeps & { readonly load: LoadSampler }): He
     return finding && !finding.ok ? [{ name, ...finding }] : [];
   });
   const ready = status.ready && status.failed === undefined;
-  const audit = (api.plane.state?.featureLevel ?? 1) >= 2 ? { audit: api.audit.head } : {};
+  const audit = hasFeature(api.plane.state, "auditHeads") ? { audit: api.audit.head } : {};
   const { disk, behindEntries, digest } = status;
   const report = { ready, checks, disk: disk.level, behindEntries, load: api.load.now(status), digest, ...audit };
   const detours = detoursOf(api.replica.owners, status.peers);

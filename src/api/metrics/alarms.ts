@@ -1,4 +1,5 @@
-import { PACKED_VECTORS_LEVEL } from "../../../crdt/index.ts";
+import { levelWith } from "../../core/kernel/features.ts";
+
 // Prometheus alerting rules as data, each with the reason for its threshold.
 
 /** One rule for Prometheus. Its entry in docs/operate/alarms.md has the same name, and says what to do. */
@@ -180,7 +181,7 @@ export const ALARMS: Readonly<Record<string, Alarm>> = {
     why: "Data that is deleted or overwritten by mistake now can't be restored. Nodes make backups automatically once `backup.to` is set.",
   },
   StarlingManyRuns: {
-    when: `max by (job) (starling_vector_runs) and max by (job) (starling_vector_bytes) > ${VECTOR_ALARM_BYTES} unless max by (job) (starling_feature_level) >= ${PACKED_VECTORS_LEVEL}`,
+    when: `max by (job) (starling_vector_runs) and max by (job) (starling_vector_bytes) > ${VECTOR_ALARM_BYTES} unless max by (job) (starling_feature_level) >= ${levelWith("packedVectors")}`,
     for: "10m",
     severity: "ticket",
     summary: "The cluster remembers {{ $value }} runs of its nodes",

@@ -1,5 +1,4 @@
-import { IDS_LEVEL } from "../../../crdt/index.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
+import { requireFeature } from "../../core/kernel/features.ts";
 import { type Context, LEVEL_MS, mustBeTogether, problemOf, type Router } from "../../db/api.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Call, ShardCalls } from "./plans.ts";
@@ -55,7 +54,7 @@ function sendToOneShard(router: Router, context: Context, request: Calls): Promi
     const keys = calls.map(({ key }) => ({ bucket, key }));
     mustBeTogether(everywhere, "the keys of a transaction or an MSET", keys);
     if (shard.number !== everywhere.shard.number)
-      needsLevel(everywhere.plane.state, IDS_LEVEL, "Redis commands in a home");
+      requireFeature(everywhere.plane.state, "redisInHomes", "Redis commands in a home");
   }
   return router.one(shard, isWrite ? WRITES : READS, context, request);
 }

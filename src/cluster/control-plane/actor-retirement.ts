@@ -1,4 +1,5 @@
 import { InputError } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { MAX } from "../../core/metadata/schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
@@ -38,7 +39,7 @@ export class ActorRetirementProposer {
   async tick(): Promise<void> {
     const { config, env, owners, copy: replica } = this.#options;
     const state = this.#options.state();
-    if (state === null || state.featureLevel < 3) return;
+    if (state === null || !hasFeature(state, "retiredRuns")) return;
     owners.endedRuns.agree(state.endedRuns);
     owners.endedRuns.verify();
     if (env.clock.monotonicMs() < this.#notBeforeMs) return;

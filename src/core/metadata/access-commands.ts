@@ -1,4 +1,5 @@
 import { utf8 } from "../kernel/bytes.ts";
+import { hasFeature } from "../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { ISSUERS_MAX } from "./issuers.ts";
 import { refuse } from "./refusals.ts";
@@ -26,9 +27,6 @@ function tokenRevoke(state: ControlState, { token }: CommandOf<"token-revoke">):
   return { ...state, joinTokens: dropped(state.joinTokens, token, "no-such-token", `there is no join token ${token}`) };
 }
 
-/** The feature level from which on roles have versions. */
-export const ROLE_VERSIONS_LEVEL = 3;
-
 /** 0 if there is no such role, and 1 if it was set before roles had versions. */
 export function versionOfRole(role: Pick<AccessRole, "set"> | undefined): number {
   return role ? (role.set?.version ?? 1) : 0;
@@ -46,7 +44,7 @@ function setRole(state: ControlState, command: CommandOf<"set-role">, version: n
   if (grants !== null) {
     const old = state.roles.get(role);
     const versions = { set: { version, by, reason, atMs }, ...(old && { history: historyAfter(old) }) };
-    const next = { role, grants, ...(state.featureLevel >= ROLE_VERSIONS_LEVEL && versions) };
+    const next = { role, grants, ...(hasFeature(state, "roleVersions") && versions) };
     return { ...state, roles: put(state.roles, role, next, MAX.roles, "roles") };
   }
   const holder = sorted(state.apiTokens).find(({ roles }) => roles.includes(role));

@@ -1,5 +1,6 @@
 import { assert } from "../kernel/assert.ts";
-import { ACCESS_COMMANDS, ROLE_VERSIONS_LEVEL, versionOfRole } from "./access-commands.ts";
+import { hasFeature } from "../kernel/features.ts";
+import { ACCESS_COMMANDS, versionOfRole } from "./access-commands.ts";
 import type { Command, CommandOf, Kind } from "./commands.ts";
 import { dropBucket, endDrop } from "./drop-commands.ts";
 import { addFollower, removeFollower } from "./follower-commands.ts";
@@ -153,7 +154,7 @@ export function versionFor(state: ControlState, command: Command): number {
   if (command.kind === "set-schema") return presentSchema(state.schemas.get(placeOfPolicy(command)))?.version ?? 0;
   if (command.kind === "set-table") return state.tables.get(command.table)?.version ?? 0;
   // The version of the whole state is accepted too, because roles have no version of their own at lower feature levels.
-  if (command.kind === "set-role" && state.featureLevel >= ROLE_VERSIONS_LEVEL && command.ifVersion !== state.version)
+  if (command.kind === "set-role" && hasFeature(state, "roleVersions") && command.ifVersion !== state.version)
     return versionOfRole(state.roles.get(command.role));
   if (command.kind === "set-issuer") return state.issuers.get(command.issuer)?.version ?? 0;
   if (command.kind === "set-home" || command.kind === "reshard") return homeNamed(state, command.home)?.version ?? 0;

@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { assert, InputError } from "../kernel/assert.ts";
 import { compareText, equalBytes, fromUtf8, toHex, utf8 } from "../kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../kernel/features.ts";
 import type { Sha256 } from "../kernel/hashing.ts";
 import type { Control, RecentCommand, Result } from "./apply.ts";
 import { RECENT_MAX } from "./apply.ts";
@@ -48,7 +49,7 @@ import {
   removedSchema,
   timeMs,
 } from "./schemas.ts";
-import { type ControlState, LEVEL_KNOWN, placeOfPolicy, sorted } from "./state.ts";
+import { type ControlState, placeOfPolicy, sorted } from "./state.ts";
 import { agreedTableSchema, TABLES_MAX } from "./tables.ts";
 import { agreedTextSchema, TEXTS_BYTES_MAX, TEXTS_MAX } from "./texts.ts";
 

@@ -1,25 +1,16 @@
 import { z } from "zod";
-import { BUCKET_TYPE_LEVELS, type BucketType } from "../../../crdt/type-names.ts";
+import { BUCKET_TYPE_FEATURES, type BucketType } from "../../../crdt/type-names.ts";
 import { POLICIES } from "../conflicts/policy-names.ts";
-import { DEFAULT_KEY_LEVEL, defaultKeySchema } from "./default-key.ts";
-import { CHECKED_WRITES_LEVEL, checksWrites } from "./field-rules.ts";
-import { FOLLOWERS_LEVEL, newFollowerSchema } from "./followers.ts";
-import {
-  homeName,
-  homeSettingsSchema,
-  nodesSchema,
-  PUBLIC_HASH_LEVEL,
-  READS_BY,
-  RESHARD_LEVEL,
-  SHARDS_MAX,
-  SHARDS_OF_HOME_MAX,
-} from "./homes.ts";
+import { type Feature, levelWith } from "../kernel/features.ts";
+import { defaultKeySchema } from "./default-key.ts";
+import { checksWrites } from "./field-rules.ts";
+import { newFollowerSchema } from "./followers.ts";
+import { homeName, homeSettingsSchema, nodesSchema, READS_BY, SHARDS_MAX, SHARDS_OF_HOME_MAX } from "./homes.ts";
 import { issuerSchema } from "./issuers.ts";
-import { namesSets, SETS_LEVEL } from "./key-patterns.ts";
+import { namesSets } from "./key-patterns.ts";
 import { PINS_AT_ONCE } from "./moves.ts";
-import { causeSchema, isPlacing, orderSchema, PLACING_LEVEL } from "./rebalancing.ts";
-import { SCHEMAS_LEVEL, schemaText } from "./record-schemas.ts";
-import { SHRINK_LEVEL } from "./removal-checks.ts";
+import { causeSchema, isPlacing, orderSchema } from "./rebalancing.ts";
+import { schemaText } from "./record-schemas.ts";
 import {
   accessRoleSchema,
   addressesSchema,
@@ -276,7 +267,27 @@ export type CommandOf<K extends Kind> = Extract<Command, { kind: K }>;
 
 /** The `level` of all commands except those that `levelNeeded` names. It isn't the newest level that this version knows:
  *  otherwise the first upgraded node could propose nothing, not even to raise the cluster's level. */
-export const COMMAND_LEVEL = 1;
+export const COMMAND_LEVEL: number = levelWith("basics");
+
+/** The kinds of commands that need a feature, whatever their fields are. */
+const FEATURE_OF_KIND: Readonly<Partial<Record<Kind, Feature>>> = {
+  "set-bucket-key": "encryptedBuckets",
+  "set-security": "agreedSecurity",
+  certify: "agreedSecurity",
+  "set-table": "tables",
+  "set-limits": "rateLimits",
+  "drop-bucket": "bucketDrops",
+  "end-drop": "bucketDrops",
+  "set-issuer": "issuers",
+  "end-runs": "retiredRuns",
+  "set-text": "texts",
+  reshard: "resharding",
+  "reshard-report": "resharding",
+  "add-follower": "followers",
+  "remove-follower": "followers",
+  "set-default-key": "defaultKey",
+  "set-schema": "schemas",
+};
 
 /** The feature level that nodes need to read this command. */
 export function levelNeeded(command: {
@@ -290,35 +301,22 @@ export function levelNeeded(command: {
   readonly publicHash?: true;
   readonly steps?: readonly { readonly cause?: string }[];
 }): number {
-  const { kind, request, policy, prefix, settings } = command;
-  if (command.grants?.some(checksWrites)) return CHECKED_WRITES_LEVEL;
-  if (command.publicHash) return PUBLIC_HASH_LEVEL;
-  if (command.steps?.some(({ cause }) => isPlacing(cause))) return PLACING_LEVEL;
-  if (kind === "reshard" || kind === "reshard-report") return RESHARD_LEVEL;
-  if (kind === "add-follower" || kind === "remove-follower") return FOLLOWERS_LEVEL;
-  if (kind === "set-default-key") return DEFAULT_KEY_LEVEL;
-  if (kind === "set-schema") return SCHEMAS_LEVEL;
-  if (command.grants?.some(namesSets)) return SETS_LEVEL;
-  if (command.fewerCopies) return SHRINK_LEVEL;
-  if (kind === "drop-bucket" || kind === "end-drop" || kind === "set-issuer") return 3;
-  if (command.grants?.some((grant) => "keyPattern" in grant)) return 3;
-  const needsLevel3 = policy?.r !== undefined || (settings && "removeAfterMs" in settings);
-  if (kind === "end-runs" || kind === "set-text" || HOME_COMMAND_KINDS.has(kind) || needsLevel3) return 3;
-  const needsLevel2 =
-    kind === "set-bucket-key" ||
-    kind === "set-security" ||
-    kind === "certify" ||
-    kind === "set-table" ||
-    kind === "set-limits" ||
-    request !== undefined ||
-    prefix !== undefined ||
-    (settings && "ttlMs" in settings) ||
-    policy?.w !== undefined ||
-    (policy && "settle" in policy);
-  const type = settings && "type" in settings ? (settings.type as BucketType | null) : null;
-  return Math.max(
-    needsLevel2 ? 2 : COMMAND_LEVEL,
-    policy ? POLICIES[policy.show].level : COMMAND_LEVEL,
-    type ? BUCKET_TYPE_LEVELS[type] : COMMAND_LEVEL,
-  );
+  const { kind, policy, settings, grants } = command;
+  const features: Feature[] = [FEATURE_OF_KIND[kind] ?? "basics"];
+  if (HOME_COMMAND_KINDS.has(kind)) features.push("homes");
+  if (command.request !== undefined) features.push("requestIds");
+  if (command.publicHash) features.push("publicHash");
+  if (command.fewerCopies) features.push("shrinking");
+  if (command.steps?.some(({ cause }) => isPlacing(cause))) features.push("shardPlacing");
+  if (grants?.some((grant) => "keyPattern" in grant)) features.push("keyRules");
+  if (grants?.some(checksWrites)) features.push("checkedWrites");
+  if (grants?.some(namesSets)) features.push("setRules");
+  if (policy) features.push(POLICIES[policy.show].feature);
+  if (command.prefix !== undefined || policy?.w !== undefined || (policy && "settle" in policy))
+    features.push("policyOptions");
+  if (policy?.r !== undefined) features.push("defaultReadLevels");
+  if (settings && "ttlMs" in settings) features.push("expiry");
+  if (settings && "removeAfterMs" in settings) features.push("automaticRemoval");
+  if (settings && "type" in settings && settings.type) features.push(BUCKET_TYPE_FEATURES[settings.type as BucketType]);
+  return levelWith(...features);
 }

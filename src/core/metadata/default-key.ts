@@ -5,7 +5,6 @@ import { TABLES_MAX } from "./tables.ts";
 // Encryption by default. A bucket is created by its first write, which doesn't wait for Raft (I10). So the cluster commits a default key
 // once, with the buckets that exist at that time. Each node derives the key of any other bucket from the default key and the bucket's name.
 
-export const DEFAULT_KEY_LEVEL = 4;
 /** Stands for the default key wherever keys are named by their bucket, as in the key file. No bucket can have this name. */
 export const DEFAULT_KEY = "*";
 

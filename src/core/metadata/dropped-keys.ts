@@ -10,7 +10,6 @@ import { type BucketKey, bucketName, count, MAX } from "./schemas.ts";
 //
 // Steps 3 and 4 each wait for the end of a later drop, because that proves that all members have taken the step before.
 
-export const DROPPED_KEYS_LEVEL = 5;
 /** How many dropped buckets can still be restored from backups. */
 export const DROPPED_KEYS_MAX = 256;
 /** Keys in all steps. Concurrent drops keep 17 keys in step 2 at most, but a restore adds those that were released since its time. */

@@ -3,9 +3,6 @@ import { isWellFormed } from "../kernel/bytes.ts";
 
 // The syntax of the parts of an access rule that check what a write does: its verb and field conditions, as in `update(author=unchanged)`.
 
-/** From this feature level on, all members know these verbs and conditions. */
-export const CHECKED_WRITES_LEVEL = 4;
-
 /** What a write does to its record. `write` includes all three. */
 export const EFFECTS = ["create", "update", "delete"] as const;
 export type Effect = (typeof EFFECTS)[number];

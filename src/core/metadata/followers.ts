@@ -4,7 +4,6 @@ import { certificateSchema, count, newMemberSchema, timeMs } from "./schemas.ts"
 // Followers: edge nodes with a read-only replica of `everywhere`. They have their own table in the state, so that no rule about members
 // waits for a follower.
 
-export const FOLLOWERS_LEVEL = 4;
 /** Each follower keeps a link to each owner that it reaches. */
 export const FOLLOWERS_MAX = 512;
 

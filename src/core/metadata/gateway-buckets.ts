@@ -6,9 +6,6 @@ import { type HomeMap, homeOf } from "./homes.ts";
 /** The settings that open a port of these gateways. */
 export const GATEWAY_PORTS = ["hkp.bind", "consul.bind", "dns.bind"] as const;
 
-/** From this feature level on, holders know the operations that let a gateway use buckets with a home. */
-export const GATEWAY_HOMES_LEVEL = 4;
-
 export interface Gateway {
   readonly name: string;
   /** Empty if the client port serves it. While no member has one of these ports, an application may use the bucket's name. */
@@ -19,7 +16,7 @@ const LOCKS: Gateway = { name: "advisory locks", ports: [] };
 const KEY_SERVER: Gateway = { name: "the key server", ports: ["hkp.bind"] };
 const SERVICES: Gateway = { name: "the registry of services", ports: ["consul.bind", "dns.bind"] };
 
-/** The buckets in which gateways keep their records, each with its gateway. Below `GATEWAY_HOMES_LEVEL`, a gateway refuses all
+/** The buckets in which gateways keep their records, each with its gateway. Without the feature `gatewayHomes`, a gateway refuses all
  *  calls while one of its buckets has a home. Buckets of the object store have no fixed names. */
 export const GATEWAY_BUCKETS: ReadonlyMap<string, Gateway> = new Map([
   ["locks", LOCKS],

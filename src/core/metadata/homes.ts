@@ -18,17 +18,12 @@ export const SHARDS_MAX = 1_024;
 export const SHARDS_OF_NODE_MAX = 128;
 /** No shard number is used twice. These last for 8 million reshardings to the largest home. */
 export const SHARD_NUMBER_MAX: number = 2 ** 31 - 1;
-/** Below this feature level, members may compute the partitions of tokens in 32 bits, which leaves 15 for a shard's number. */
-export const LONG_SHARD_NUMBERS_LEVEL = 5;
+/** Without the feature `longShardNumbers`, members may compute the partitions of tokens in 32 bits, which leaves 15 for
+ *  a shard's number. */
 export const SHORT_SHARD_NUMBER_MAX: number = 2 ** 15 - 1;
 /** The space in the state for all homes at their limits. */
 export const HOMES_BYTES_MAX: number = 2 * 2 ** 20;
 
-/** The feature level from which a new home gets the public hash. */
-export const PUBLIC_HASH_LEVEL = 4;
-
-/** The feature level from which a home's number of shards can change. */
-export const RESHARD_LEVEL = 4;
 /** How many retired generations are kept, for members whose disks are restored from an older copy. */
 export const RETIRED_MAX = 256;
 

@@ -4,9 +4,6 @@ export const PATTERN_CHARS_MAX = 128;
 /** The verbs that a rule on keys may have. */
 export const KEY_VERBS: readonly string[] = ["read", "write", "resolve"];
 
-/** The feature level from which a pattern may name sets. */
-export const SETS_LEVEL = 4;
-
 /** A claim fills a whole segment. Its name may have slashes, because some issuers name claims by URLs. */
 const CLAIM = /(?<=^|\/)\{([^{}\s]+(?: in [^{}\s]+\/)?)\}(?=\/|$)/;
 

@@ -1,5 +1,6 @@
 import { present } from "../kernel/assert.ts";
 import { compareText, fromHex } from "../kernel/bytes.ts";
+import { hasFeature } from "../kernel/features.ts";
 import { equalMacs } from "../kernel/mac.ts";
 import type { CommandOf } from "./commands.ts";
 import { withoutNode } from "./holder-commands.ts";
@@ -11,7 +12,6 @@ import {
   AUTOPILOT_DEFAULTS,
   behind,
   type ControlState,
-  FOLDS_LEVEL,
   type FormerMembers,
   ownersOf,
   sorted,
@@ -273,7 +273,11 @@ function finalize(state: ControlState, { featureLevel, atMs }: CommandOf<"finali
   const late = behind(state, featureLevel);
   if (late.length > 0)
     refuse("protocol-mismatch", `not all members know level ${featureLevel}: upgrade ${listIds(late)}`);
-  return { ...state, featureLevel, ...(featureLevel >= FOLDS_LEVEL && { foldsSinceMs: state.foldsSinceMs ?? atMs }) };
+  return {
+    ...state,
+    featureLevel,
+    ...(hasFeature({ featureLevel }, "folds") && { foldsSinceMs: state.foldsSinceMs ?? atMs }),
+  };
 }
 
 function listIds(members: readonly Readonly<Member>[]): string {
@@ -394,7 +398,7 @@ function withoutMember(
   const state = withoutNode(before, id, version);
   const members = new Map(state.members);
   members.delete(id);
-  const region = state.featureLevel >= 2 ? state.members.get(id)?.region : undefined;
+  const region = hasFeature(state, "formerMemberRegions") ? state.members.get(id)?.region : undefined;
   return {
     ...state,
     members,

@@ -8,7 +8,6 @@ export const ASKED_MAX = 512;
 
 /** Causes that a shard remembers after its transfer, so that the balancer doesn't undo it. */
 export const PLACING_CAUSES = ["operator", "load"] as const;
-export const PLACING_LEVEL = 4;
 
 export function isPlacing(cause: string | undefined): cause is (typeof PLACING_CAUSES)[number] {
   return PLACING_CAUSES.some((placing) => placing === cause);

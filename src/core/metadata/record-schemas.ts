@@ -4,9 +4,6 @@ import { author, bucketName, count, keyPrefix, type PolicyPlace, reasonText, tim
 
 // The JSON Schemas that clients' writes must satisfy, each for a bucket or for its keys with a prefix (src/db/schemas).
 
-export const SCHEMAS_LEVEL = 4;
-/** The level of long integers, lookarounds and the annotations of generators in a schema (src/db/schemas/newer-features.ts). */
-export const EXACT_SCHEMAS_LEVEL = 5;
 export const SCHEMAS_MAX = 256;
 export const SCHEMA_BYTES_MAX = 32_768;
 export const SCHEMA_VERSIONS_MAX = 16;

@@ -18,8 +18,6 @@ export type Departure = "drain" | "shrink" | "decommission" | "leave" | "remove"
 
 /** A drain leaves this many replicas, or all that the cluster has. */
 export const REPLICAS_USUAL = 3;
-/** The feature level from which a drain may leave fewer. */
-export const SHRINK_LEVEL = 4;
 
 /** Reasons why the member may not leave, the most serious first; empty if it may. The checks of the state are repeated when the command is
  *  applied. Only the leader has `group`, so checks of the Raft group are made only before the command is proposed. */

@@ -44,10 +44,9 @@ export const MAX = {
   endedRuns: 512,
 } as const;
 
-/** From feature level 3 on, a cluster may have a token for each device, and a policy and settings for each customer's bucket. These
+/** With `largeTables`, a cluster may have a token for each device, and a policy and settings for each customer's bucket. These
  *  tables may then have MANY_MAX entries. Above their limit in MAX, they may take at most MANY_BYTES_MAX each, because every node gets the
  *  whole state after each change. */
-export const MANY_LEVEL = 3;
 export const MANY_MAX = 4_096;
 export const MANY_BYTES_MAX: number = 2 ** 20;
 

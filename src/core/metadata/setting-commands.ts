@@ -1,12 +1,13 @@
 import { utf8Length } from "../kernel/bytes.ts";
+import { hasFeature } from "../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { hasDerivedKey, isEncrypted } from "./default-key.ts";
 import { setDefaultKey } from "./default-key-commands.ts";
 import { mustNotBeDropping } from "./drop-commands.ts";
-import { DROPPED_KEYS_LEVEL, hasPlace, isExpired, withPlace } from "./dropped-keys.ts";
+import { hasPlace, isExpired, withPlace } from "./dropped-keys.ts";
 import { homeOf } from "./homes.ts";
 import { refuse, type Slug } from "./refusals.ts";
-import { type BucketPolicy, MANY_BYTES_MAX, MANY_LEVEL, MANY_MAX, MAX, type SetPolicy } from "./schemas.ts";
+import { type BucketPolicy, MANY_BYTES_MAX, MANY_MAX, MAX, type SetPolicy } from "./schemas.ts";
 import { type ControlState, placeOfPolicy, sorted } from "./state.ts";
 import { TABLES_MAX } from "./tables.ts";
 import { setText } from "./text-commands.ts";
@@ -77,7 +78,7 @@ function setBucketKey(state: ControlState, command: CommandOf<"set-bucket-key">)
   if (hasDerivedKey(state, bucket))
     refuse("derived-key", `bucket ${bucket} has a key that derives from the default key`);
   const old = state.bucketKeys.get(bucket);
-  if (state.featureLevel >= DROPPED_KEYS_LEVEL) mustNotBeDropping(state, bucket);
+  if (hasFeature(state, "droppedKeys")) mustNotBeDropping(state, bucket);
   if (isExpired(state, bucket) ? wrapped !== null : old?.wrapped === null)
     refuse("key-destroyed", `the key of bucket ${bucket} was destroyed: choose another name`);
   if (old ? old.fingerprint !== fingerprint : wrapped === null)
@@ -143,9 +144,9 @@ export function putOfMany<V extends object>(
 }
 
 /** Returns the limit that the table exceeds, in words; null if the state may have this table. */
-function exceededLimit({ featureLevel }: ControlState, table: ReadonlyMap<string, object>, max: number): string | null {
+function exceededLimit(state: ControlState, table: ReadonlyMap<string, object>, max: number): string | null {
   if (table.size <= max) return null;
-  if (featureLevel < MANY_LEVEL) return String(max);
+  if (!hasFeature(state, "largeTables")) return String(max);
   if (table.size > MANY_MAX) return String(MANY_MAX);
   // This is deterministic: all nodes have equal states, so they compute equal lengths.
   return jsonBytesOf(table) > MANY_BYTES_MAX ? `${MANY_BYTES_MAX / 2 ** 20} MiB of` : null;

@@ -1,4 +1,5 @@
 import { InputError } from "../kernel/assert.ts";
+import { LEVEL_KNOWN } from "../kernel/features.ts";
 import type { Sha256 } from "../kernel/hashing.ts";
 import { apply, type Control, type Result, UNFOUNDED } from "./apply.ts";
 import {
@@ -12,7 +13,7 @@ import {
 } from "./codec.ts";
 import type { Command } from "./commands.ts";
 import { nodesOf } from "./homes.ts";
-import { type ControlState, LEVEL_KNOWN, sorted } from "./state.ts";
+import { type ControlState, sorted } from "./state.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "./state-transfer.ts";
 import { WatchFeed } from "./watch-feed.ts";
 

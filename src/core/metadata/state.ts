@@ -1,5 +1,4 @@
 import type { z } from "zod";
-import { InputError } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
 import type { DefaultKey } from "./default-key.ts";
 import type { KeyReleases } from "./dropped-keys.ts";
@@ -69,7 +68,7 @@ export interface ControlState {
   readonly issuers: ReadonlyMap<string, Readonly<Issuer>>;
   readonly keys: ReadonlyMap<string, Readonly<KeyReference>>;
   readonly bucketKeys: ReadonlyMap<string, Readonly<BucketKey>>;
-  /** When the cluster was upgraded to FOLDS_LEVEL. Absent if it began at that level, or is below it. */
+  /** When the cluster was upgraded to the level of the feature `folds`. Absent if it began at that level, or is below it. */
   readonly foldsSinceMs?: number;
   /** From feature level 5 on, once the key of a dropped bucket has expired. */
   readonly keyReleases?: Readonly<KeyReleases>;
@@ -108,22 +107,6 @@ export const AUTOPILOT_DEFAULTS: AutopilotSettings = {
   stabiliseMs: 10_000,
   votersMax: 5,
 };
-
-/** The newest feature level that this version knows. It can't read commands or states of a later level. What each level allows:
- *  docs/operate/upgrade.md, Feature levels. */
-export const LEVEL_KNOWN = 5;
-/** From this feature level on, runs stop counting once many later runs have begun, so that counters can fold their sums. */
-export const FOLDS_LEVEL = 5;
-
-/** Throws `level-not-final` if the cluster may still have a member of an earlier version, which couldn't read what is to be
- *  written. */
-export function needsLevel(state: Pick<ControlState, "featureLevel"> | null, level: number, what: string): void {
-  if (state === null || state.featureLevel >= level) return;
-  throw new InputError(
-    "level-not-final",
-    `${what} take feature level ${level}: run \`starling upgrade finalize\` first`,
-  );
-}
 
 /** `all`: the highest feature level that every member knows. `some`: the highest that any member knows. */
 export function levelsOf({ members }: ControlState): { readonly all: number; readonly some: number } {

@@ -1,4 +1,5 @@
 import { InputError } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import { LINE_DETAILS } from "../../replica/api.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
@@ -21,7 +22,6 @@ import {
   scopeFor,
   shortFeedToken,
 } from "../tokens/feed-token.ts";
-import { SHORT_TOKENS_LEVEL } from "../tokens/tokens.ts";
 import { toJson } from "../values/json.ts";
 import { Feed, type FeedChunk, type FeedOptions, type FeedStart, isEmpty } from "./feed.ts";
 import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
@@ -145,7 +145,7 @@ function tokenMakers(
       (detail) => () => feedTokenWithLine(tokens, scope, position, summaries.shorten(position.reached.seen, detail)),
     );
   const full = (): string | null => feedToken(tokens, scope, position);
-  const hasShort = (plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL;
+  const hasShort = hasFeature(plane.state, "shortTokens");
   return hasShort ? [full, () => shortFeedToken(tokens, scope, position)] : [full];
 }
 

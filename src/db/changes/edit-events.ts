@@ -1,7 +1,8 @@
-import { type Cell, encodeElement, IDS_LEVEL, type Row } from "../../../crdt/index.ts";
+import { type Cell, encodeElement, type Row } from "../../../crdt/index.ts";
 import { fieldsOf, placeOf, type Shown } from "../../core/conflicts/projection.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import { shardIndexOfMark } from "../../core/kernel/device-mark-keys.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import { rangesMark } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
@@ -15,7 +16,7 @@ import type { View } from "../values/json.ts";
 // What the change feed sends to a device from feature level 5 on: the names of values, and the device's marks.
 
 export function hasIds({ plane }: Pick<LocalShard, "plane">): boolean {
-  return (plane.state?.featureLevel ?? 0) >= IDS_LEVEL;
+  return hasFeature(plane.state, "namedEdits");
 }
 
 /** The headers that tell a device that this stream names values. The first changes when the bucket moves, and the second when the caller

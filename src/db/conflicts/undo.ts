@@ -4,6 +4,7 @@ import { EVERYWHERE } from "../../cluster/placement/shard-map.ts";
 import { keyHashOfConflict } from "../../core/conflicts/conflict.ts";
 import { bringBack, UNDOES } from "../../core/conflicts/undo.ts";
 import { fromBase64Url, fromUtf8, toBase64Url } from "../../core/kernel/bytes.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { JournalEntry, ReadResult, WriteRequest } from "../../replica/api.ts";
 import { RefusedItem, readJournalRecord } from "../../replica/api.ts";
@@ -218,7 +219,10 @@ async function restoringWrites(
   }
   const { featureLevel } = local.replica.owners;
   // If a later write has replaced the resolution, the restored values are the newest ones.
-  const policy = replaced.length > 0 && featureLevel >= 2 ? local.policies.of(read.bucket, read.key) : undefined;
+  const policy =
+    replaced.length > 0 && hasFeature({ featureLevel }, "rankedUndo")
+      ? local.policies.of(read.bucket, read.key)
+      : undefined;
   const [documents, others]: [RestoringWrite[], RestoringWrite[]] = [[], []];
   for (const [untilMs, cells] of cellsByExpiry) {
     const life = untilMs === undefined ? {} : { life: { untilMs } };

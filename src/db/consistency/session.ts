@@ -1,5 +1,6 @@
 import { VersionVector } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isClosed } from "../../core/metadata/resharding.ts";
 import {
@@ -13,7 +14,7 @@ import {
 import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { stampOf } from "../tokens/follower-sessions.ts";
-import { joinSeen, MAX_TOKEN_ENTRIES, SHORT_TOKENS_LEVEL, type Tokens } from "../tokens/tokens.ts";
+import { joinSeen, MAX_TOKEN_ENTRIES, type Tokens } from "../tokens/tokens.ts";
 import { isLineOfAnyShard, renumbered, SHARD_PARTITIONS } from "../tokens/vector-codec.ts";
 import { toJson } from "../values/json.ts";
 import { isCounting, readLevel, usualLevel } from "./levels.ts";
@@ -190,7 +191,7 @@ export function sessionText(local: LocalShard, seen: readonly PartitionSeen[]): 
 /** One token. If it doesn't fit, a list of tokens in a cluster with homes, or else an abbreviated token. */
 function listedText({ tokens, plane }: LocalShard, seen: readonly PartitionSeen[]): string | null {
   const token = tokens.session(seen) ?? (plane.state?.homes.size ? sessionList(tokens, seen) : null);
-  return token ?? ((plane.state?.featureLevel ?? 0) >= SHORT_TOKENS_LEVEL ? tokens.abbreviatedSession(seen) : null);
+  return token ?? (hasFeature(plane.state, "shortTokens") ? tokens.abbreviatedSession(seen) : null);
 }
 
 /** What one shard adds to a session that may span all shards of its home, numbered as in tokens. It omits the writes

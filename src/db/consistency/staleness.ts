@@ -1,13 +1,7 @@
+import { requireFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isClosed } from "../../core/metadata/resharding.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
-import {
-  type LateOwner,
-  type ReplicaApi,
-  type StalenessBound,
-  Unavailable,
-  WATERMARKS_LEVEL,
-} from "../../replica/api.ts";
+import { type LateOwner, type ReplicaApi, type StalenessBound, Unavailable } from "../../replica/api.ts";
 import { formatDuration } from "../../runtime/config/units.ts";
 import type { Context } from "../context.ts";
 import { type LocalShard, livesHere } from "../local-shard.ts";
@@ -47,7 +41,7 @@ export async function catchesUp({ replica }: Pick<LocalShard, "replica">): Promi
 /** Throws `level-not-final`. The node that receives a request must call this before it calls a holder, because a holder of an earlier
  *  release would ignore the bound. */
 export function mustOfferBound({ plane }: Pick<LocalShard, "plane">, { bound }: Pick<Context, "bound">): void {
-  if (bound) needsLevel(plane.state, WATERMARKS_LEVEL, "reads with maxStaleness");
+  if (bound) requireFeature(plane.state, "watermarks", "reads with maxStaleness");
 }
 
 /** Waits for the context's bound, if it has one, and returns the owners that were left out. Throws 504 `staleness-not-met`. */

@@ -2,6 +2,7 @@ import type { BackOp, Op, Row } from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { equalBytes, toBase64Url, utf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { ignoreTransient, type WriteRequest } from "../../replica/api.ts";
@@ -24,7 +25,7 @@ import {
 } from "../values/file-values.ts";
 import type { Content } from "../values/values.ts";
 import { mayNameFile, type Origin, referenceIn, refusingFileIds, setsFileField } from "./references.ts";
-import { chunksOfFiles, FILES_LEVEL, hashOfPart, type Part, Staging, tryToHold } from "./staging.ts";
+import { chunksOfFiles, hashOfPart, type Part, Staging, tryToHold } from "./staging.ts";
 
 /** An error lists at most this many missing parts. */
 const LISTED_PARTS = 20;
@@ -91,7 +92,7 @@ export class Attaching {
 
   /** Before this level no record has a file, so `$file` is a name like any other. */
   get #hasLevel(): boolean {
-    return (this.#local.plane.state?.featureLevel ?? 0) >= FILES_LEVEL;
+    return hasFeature(this.#local.plane.state, "files");
   }
 
   async #resolve(op: Op | BackOp, row: Row): Promise<Op | BackOp> {

@@ -4,9 +4,9 @@ import { markIndexOf } from "../../cluster/placement/shard-map.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromBase64Url, fromUtf8, toBase64, toBase64Url, toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { filesMarkKey, markKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
+import { requireFeature } from "../../core/kernel/features.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { isEncrypted } from "../../core/metadata/default-key.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
 import { mustBeOpen, type WriteRequest } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
 import type { Chunks } from "../../replica/chunks/chunks.ts";
@@ -22,7 +22,6 @@ import { REMOVE_ALL, seenIn } from "../rows/rows.ts";
 // garbage collector. The record's key is in the reserved range of marks, which no client can name, list or follow. Each write creates its
 // own field, so that two nodes which receive the same part don't create a conflict.
 
-export const FILES_LEVEL = 4;
 /** An upload expires this long after its last part. */
 export const UPLOAD_TTL_MS = 86_400_000;
 /** Unfinished uploads of one caller, in one shard of a bucket. The largest atomic batch has a quarter as many records. */
@@ -59,7 +58,7 @@ export function hashOfPart({ digest }: Part): string {
 
 /** The chunks of a replica, for work with files. From now on all nodes fetch and sweep chunks. */
 export function chunksOfFiles(local: LocalShard): Chunks {
-  needsLevel(local.plane.state, FILES_LEVEL, "files");
+  requireFeature(local.plane.state, "files", "files");
   if (!local.placement) throw new InputError("no-chunks", "this node has no store for the chunks of files");
   local.placement.chunks.announce();
   return chunksAt(local);

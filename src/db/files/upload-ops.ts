@@ -39,9 +39,6 @@ export const ADD_PART: ShardOp<Upload & { readonly added: Part }, null> = {
 const detailsSchema = z.object({ part: z.int(), size: z.int(), hash: z.string() });
 export type PartDetails = z.infer<typeof detailsSchema>;
 
-/** From this feature level on, all holders know DESCRIBE_PARTS and the `hash` of `attach`. */
-export const PART_DETAILS_LEVEL = 5;
-
 export const DESCRIBE_PARTS: ShardOp<Upload, PartDetails[]> = {
   name: "upload-part-details",
   // It needs the right to write, and must go to the holder that receives the writes.

@@ -1,6 +1,6 @@
 import type { Row } from "../../../crdt/index.ts";
 import { EVERYWHERE, type Shard, shardsOf } from "../../cluster/placement/shard-map.ts";
-import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { type Home, homeOf, isInside } from "../../core/metadata/homes.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Semaphore } from "../../storage/mutex.ts";
@@ -74,9 +74,9 @@ export class BucketMirror {
   }
 
   get isServed(): boolean {
-    const level = this.#router.everywhere.plane.state?.featureLevel ?? 0;
+    const mayHaveHome = hasFeature(this.#router.everywhere.plane.state, "gatewayHomes");
     const home = this.#home;
-    return !home || (level >= GATEWAY_HOMES_LEVEL && !(home.outside === "refuse" && this.isOutside));
+    return !home || (mayHaveHome && !(home.outside === "refuse" && this.isOutside));
   }
 
   /** True while the listener has all records, and receives their changes. */

@@ -1,5 +1,5 @@
 import { allShards, EVERYWHERE, hashTagOf } from "../../cluster/placement/shard-map.ts";
-import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { nameOfHome } from "../../core/metadata/generations.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
@@ -107,7 +107,7 @@ export class ObjectRouter {
   async atAll<O>(op: ShardOp<null, O>): Promise<O[]> {
     const router = this.#router;
     const { state } = router.everywhere.plane;
-    if (!state?.homes.size || state.featureLevel < GATEWAY_HOMES_LEVEL)
+    if (!state?.homes.size || !hasFeature(state, "gatewayHomes"))
       return [await router.one(EVERYWHERE, op, contextOf(null), null)];
     return whileUnmoved(router, (now) => {
       const leftOut = homesLeftOut(router, now);

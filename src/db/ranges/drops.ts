@@ -1,8 +1,9 @@
 import type { DropSurvey } from "../../cluster/placement/buckets/drops.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isEncrypted } from "../../core/metadata/default-key.ts";
 import { withoutExemption } from "../../core/metadata/default-key-commands.ts";
-import { DROPPED_KEYS_LEVEL, hasPlace, isExpired } from "../../core/metadata/dropped-keys.ts";
+import { hasPlace, isExpired } from "../../core/metadata/dropped-keys.ts";
 import { type Drop, dropOf, type EndedDrop } from "../../core/metadata/drops.ts";
 import { presentSchema } from "../../core/metadata/record-schemas.ts";
 import { type ControlState, sorted } from "../../core/metadata/state.ts";
@@ -58,7 +59,7 @@ export class Drops {
     const survey = await this.#survey(state, bucket, null);
     if (survey.records > 0 || survey.away.size > 0 || dropOf(state, bucket) || state.buckets.has(bucket)) return survey;
     const isKeyLeft = hasPlace(state.bucketKeys.get(bucket)) || isExpired(state, bucket);
-    if (isKeyLeft && state.featureLevel >= DROPPED_KEYS_LEVEL) return survey;
+    if (isKeyLeft && hasFeature(state, "droppedKeys")) return survey;
     throw new ProblemError("no-such-bucket", `there is no bucket ${bucket}: it has neither records nor settings`);
   }
 

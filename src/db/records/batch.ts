@@ -1,8 +1,8 @@
 import type { Op } from "../../../crdt/index.ts";
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
+import { requireFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
 import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api.ts";
 import { RefusedItem, Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -237,7 +237,7 @@ async function writeTogether(
   { items }: Batch,
   parsed: readonly ParsedItem[],
 ): Promise<ItemOutcome[]> {
-  needsLevel(local.plane.state, 2, "atomic batches");
+  requireFeature(local.plane.state, "atomicBatches", "atomic batches");
   for (const [at, request] of parsed.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = parsed.filter(isRequest);
   const keyed = withMarks(requests, local.idempotency.marksOf(context, context.caller.name, requests));

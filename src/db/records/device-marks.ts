@@ -2,10 +2,9 @@ import { hashKey } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { toBase64Url } from "../../core/kernel/bytes.ts";
 import { marksOfDevice } from "../../core/kernel/device-mark-keys.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
+import { requireFeature } from "../../core/kernel/features.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
-import { SEEN_LEVEL } from "./seen.ts";
 
 // Where the marks of a device are stored. A mark says which of the device's edits were applied, long after nodes have forgotten their
 // receipts (edits/marks.ts).
@@ -22,6 +21,6 @@ export function marksOf(
   device: string,
 ): string {
   if (!DEVICE.test(device)) throw new InputError("bad-device", "a device's id is 1 to 64 of A-Z a-z 0-9 _ -");
-  needsLevel(plane.state, SEEN_LEVEL, "the marks of devices");
+  requireFeature(plane.state, "offlineEdits", "the marks of devices");
   return marksOfDevice(toBase64Url(hashKey(env.sha256, config.cluster.salt, device, caller.name).slice(0, HASH_BYTES)));
 }

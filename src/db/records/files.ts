@@ -1,20 +1,12 @@
 import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, toBase64Url, toHex } from "../../core/kernel/bytes.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
+import { hasFeature, requireFeature } from "../../core/kernel/features.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { digestOfParts, filesIn } from "../files/attach.ts";
-import { FILES_LEVEL, type Upload } from "../files/staging.ts";
-import {
-  ADD_PART,
-  ADMIT_PART,
-  DESCRIBE_PARTS,
-  END_UPLOAD,
-  LIST_PARTS,
-  PART_DETAILS_LEVEL,
-  type PartDetails,
-} from "../files/upload-ops.ts";
+import type { Upload } from "../files/staging.ts";
+import { ADD_PART, ADMIT_PART, DESCRIBE_PARTS, END_UPLOAD, LIST_PARTS, type PartDetails } from "../files/upload-ops.ts";
 import type { ObjectBodies } from "../objects/object-bodies.ts";
 import { retryDuringHandoff } from "../objects/object-router.ts";
 import { atOneShard } from "../router/one-shard.ts";
@@ -88,7 +80,7 @@ export class Files {
 
   /** The parts that a holder has. There are no details while a holder may be of an earlier release. */
   async parts(context: Context, upload: Upload): Promise<{ parts: number[]; details?: PartDetails[] }> {
-    if ((this.#router.everywhere.plane.state?.featureLevel ?? 0) < PART_DETAILS_LEVEL)
+    if (!hasFeature(this.#router.everywhere.plane.state, "partDetails"))
       return { parts: await this.#callHolder(LIST_PARTS, context, upload) };
     const details = await this.#callHolder(DESCRIBE_PARTS, context, upload);
     return { parts: details.map(({ part }) => part), details };
@@ -157,7 +149,7 @@ export class Files {
     // The holder checks this, too. A caller without the right must not learn where the bucket lives.
     caller.mustRecord("write", bucket, key);
     checkUpload(upload);
-    needsLevel(this.#router.everywhere.plane.state, FILES_LEVEL, "files");
+    requireFeature(this.#router.everywhere.plane.state, "files", "files");
   }
 
   async #callHolder<I extends Upload, O>(

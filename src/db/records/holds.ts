@@ -1,16 +1,9 @@
 import type { Row } from "../../../crdt/index.ts";
-import { COPIES_LEVEL, dotKey, hasCounterOf } from "../../../crdt/index.ts";
+import { dotKey, hasCounterOf } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
-import {
-  type ReadResult,
-  RefusedItem,
-  Unavailable,
-  WATERMARKS_LEVEL,
-  type WriteRequest,
-  type WriteResult,
-} from "../../replica/api.ts";
+import { hasFeature, requireFeature } from "../../core/kernel/features.ts";
+import { type ReadResult, RefusedItem, Unavailable, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
@@ -53,7 +46,7 @@ export async function changeHold<T>(
 ): Promise<T> {
   const { bucket, key, action } = request;
   context.caller.mustRecord("write", bucket, key);
-  needsLevel(local.plane.state, COPIES_LEVEL, "holds");
+  requireFeature(local.plane.state, "holds", "holds");
   local.replica.owners.mustServe(bucket);
   const options = termsOf(local, context, request);
   const following = followSession(
@@ -173,7 +166,7 @@ async function end(local: LocalShard, context: Context, place: RowKey, { how, op
  *  it throws, unless this node has seen a record at that key expire or be deleted. */
 async function readAfterArrival({ replica }: LocalShard, place: RowKey): Promise<ReadResult> {
   const first = await replica.read(place);
-  if (first.row.cells.size > 0 || replica.owners.featureLevel < WATERMARKS_LEVEL) return first;
+  if (first.row.cells.size > 0 || !hasFeature(replica.owners, "watermarks")) return first;
   const hasAll = await catchesUp({ replica });
   const read = await replica.read(place);
   if (hasAll || read.row.cells.size > 0 || read.ended || (await replica.deletion(place))) return read;

@@ -2,8 +2,8 @@ import { z } from "zod";
 import type { Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { toHex, utf8 } from "../../core/kernel/bytes.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
@@ -131,7 +131,7 @@ export class Locks {
     const { config, plane } = router.everywhere;
     const isRead = request.action === "claims";
     context.caller.must(isRead ? "read" : "write", LOCKS_BUCKET);
-    if (!livesHere(router.everywhere, LOCKS_BUCKET) && (plane.state?.featureLevel ?? 0) < GATEWAY_HOMES_LEVEL)
+    if (!livesHere(router.everywhere, LOCKS_BUCKET) && !hasFeature(plane.state, "gatewayHomes"))
       throw new ProblemError("has-a-home", `bucket ${LOCKS_BUCKET} must live everywhere`, { status: 409 });
     const key = { bucket: LOCKS_BUCKET, key: checkKey(name, config.limits.keyBytes) };
     return atOneShard(

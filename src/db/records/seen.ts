@@ -2,9 +2,9 @@ import { type BackOp, type Dot, dotKey, type Op, VersionVector } from "../../../
 import { isSettled } from "../../core/conflicts/settled.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { Reader } from "../../core/kernel/bytes.ts";
+import { requireFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../core/metadata/moves.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
 import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api.ts";
 import { covers, rangesMark } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
@@ -18,9 +18,6 @@ import { readSeen } from "../tokens/vector-codec.ts";
 
 // Writes of a client that follows the change feed. Its token says what the client had received, so one token is the causal context of all
 // its records, even absent ones. If a node can't tell whether a value was seen, it treats the value as unseen and keeps it as a sibling.
-
-/** From this feature level on, all members support device marks, and their tokens record what a reader has received. */
-export const SEEN_LEVEL = 3;
 
 /** How long a write waits for what its writer saw. Nodes that can reach each other need less. */
 const ARRIVAL_MS = 1_000;
@@ -100,7 +97,7 @@ export async function meetClaim(
   targets: readonly Target[],
   refusal: (at: number, error: InputError) => Error = (_, error) => error,
 ): Promise<ResolvedClaim> {
-  needsLevel(local.plane.state, SEEN_LEVEL, "writes that name a token of changes");
+  requireFeature(local.plane.state, "offlineEdits", "writes that name a token of changes");
   const coverage = token === "" ? null : openCoverage(local.tokens, token);
   const received: Received = coverage ? await receivedBy(local, coverage, isLate) : { seen: [], doubt: null };
   const vectors = new Map(received.seen.map(({ partition, vector }) => [partition, vector]));

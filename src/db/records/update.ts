@@ -1,7 +1,7 @@
 import type { Op, Row } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { present } from "../../core/kernel/assert.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
+import { requireFeature } from "../../core/kernel/features.ts";
 import { type CurrentRecord, RefusedItem, type WriteRequest, type WriteResult } from "../../replica/api.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -98,7 +98,7 @@ export async function applyUpdates(
   context: Context,
   { bucket, updates, isAtomic }: Updates,
 ): Promise<UpdateResults> {
-  if (isAtomic) needsLevel(local.plane.state, 2, "atomic batches");
+  if (isAtomic) requireFeature(local.plane.state, "atomicBatches", "atomic batches");
   const awaited = writeLevel(local, context, bucket);
   const requests = updates.map((update) => requestOf(local, context, bucket, update));
   if (!isReadable(local)) await mustBeReadable(local);

@@ -1,5 +1,5 @@
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
+import { requireFeature } from "../../core/kernel/features.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { checkBucket, checkKey } from "../keys.ts";
@@ -8,9 +8,6 @@ import type { ShardOp } from "./shard-op.ts";
 
 // Routing of calls that need exactly one shard: those about one key, and atomic batches. Nodes of earlier releases take such calls only as
 // whole HTTP requests.
-
-/** From this feature level on, all holders support these calls as shard operations. */
-const REMOTE_RECORDS_LEVEL = 4;
 
 /** Runs the operation on the shard that `find` returns. If the bucket has just moved, it runs on the new one. */
 export function atOneShard<I, O>(
@@ -26,7 +23,7 @@ export function atOneShard<I, O>(
   if (isHere(first)) return router.one(first, op, context, input, options);
   const send = async (shard: Shard): Promise<O> => {
     if (!isHere(shard))
-      needsLevel(router.everywhere.plane.state, REMOTE_RECORDS_LEVEL, "records in a shard of other nodes");
+      requireFeature(router.everywhere.plane.state, "remoteRecords", "records in a shard of other nodes");
     const session = (await router.sessions.shortened(context.session)) ?? context.session;
     return router.one(shard, op, { ...context, session }, input, options);
   };

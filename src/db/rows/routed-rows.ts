@@ -3,8 +3,8 @@ import { decodeRow, encodePartialRow, type Row } from "../../../crdt/index.ts";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
 import { EVERYWHERE, type Shard } from "../../cluster/placement/shard-map.ts";
 import { fromBase64Url, toBase64Url } from "../../core/kernel/bytes.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
-import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
 import { parseBody } from "../../runtime/transport/frames.ts";
 import { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -163,8 +163,7 @@ export class RoutedRows {
   }
 
   #mustBeServed(bucket: string): void {
-    const level = this.#router.everywhere.plane.state?.featureLevel ?? 0;
-    if (level < GATEWAY_HOMES_LEVEL) this.everywhere.mustLiveHere(bucket);
+    if (!hasFeature(this.#router.everywhere.plane.state, "gatewayHomes")) this.everywhere.mustLiveHere(bucket);
   }
 }
 

@@ -1,8 +1,8 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { Moved } from "../../cluster/placement/rpc/shard-rpc.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { MAX_CHARACTER } from "../../core/kernel/max-character.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { GATEWAY_HOMES_LEVEL } from "../../core/metadata/gateway-buckets.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import {
@@ -99,7 +99,7 @@ export class Rows {
     const { state } = this.#local.plane;
     const home = state && homeOf(state, bucket);
     if (!state || this.livesHere(bucket)) return;
-    if (!home || state.featureLevel >= GATEWAY_HOMES_LEVEL) throw new Moved();
+    if (!home || hasFeature(state, "gatewayHomes")) throw new Moved();
     const why = `bucket ${bucket} lives in home ${home.home}, and this gateway serves such buckets only after starling upgrade finalize`;
     throw new ProblemError("has-a-home", why, { status: 409 });
   }

@@ -80,7 +80,7 @@ export function feedTokenWithLine(
   return tokens.feedOfFacts([...short.filter(({ vector }) => vector.size > 0), ...besidesSeen(scope, checkpoint)]);
 }
 
-/** Needs SHORT_TOKENS_LEVEL. Returns null only while the reader has seen very many writes that this node is missing. */
+/** Needs the feature `shortTokens`. Returns null only while the reader has seen very many writes that this node is missing. */
 export function shortFeedToken(
   tokens: Pick<Tokens, "feedOfFacts">,
   scope: Scope,

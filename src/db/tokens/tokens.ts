@@ -2,7 +2,6 @@ import type { Dot, Row } from "../../../crdt/index.ts";
 import {
   digestOfDots,
   hashKey,
-  IDS_LEVEL,
   idOfDot,
   lastDots,
   type Names,
@@ -14,6 +13,7 @@ import {
 } from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
 import { type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
@@ -64,9 +64,6 @@ const VERSION_ENDED = 2;
 /** The version of a session token that names runs by their random bytes. */
 const VERSION_ABBREVIATED = 3;
 
-/** From this feature level on, all members read the short forms of session tokens and feed tokens. */
-export const SHORT_TOKENS_LEVEL = 4;
-
 /** What the writer had seen when it wrote with `Starling-Context` (WriteRequest.seen). */
 export type CausalContext =
   | { readonly dots: readonly Dot[]; readonly names?: Names; readonly ids?: readonly number[] }
@@ -101,10 +98,10 @@ export class Tokens {
   readonly #base: number;
   /** The prefix of each context of a home, because a context's dots mean nothing in another home. Only its ids do. */
   readonly #home: string;
-  readonly #featureLevel: () => number;
+  readonly #hasValueIds: () => boolean;
 
   constructor(parts: TokensParts) {
-    this.#featureLevel = parts.featureLevel ?? (() => 0);
+    this.#hasValueIds = () => hasFeature({ featureLevel: parts.featureLevel?.() ?? 0 }, "valueIds");
     const { number = 0, index = 0 } = parts.shard ?? {};
     this.#base = number * SHARD_PARTITIONS;
     this.#home = number === 0 ? "" : `${number - index}${HOME_SEPARATOR}`;
@@ -158,7 +155,7 @@ export class Tokens {
   }
 
   #needsNames(row: Row): boolean {
-    return this.#featureLevel() >= IDS_LEVEL && needsNames(row);
+    return this.#hasValueIds() && needsNames(row);
   }
 
   #ofCells(key: RowKey, row: Row, isPlain: boolean): string | null {
@@ -196,7 +193,7 @@ export class Tokens {
   /** Reads a context token. Throws InputError `bad-context` for anything that no node of this cluster made for this key. */
   openContext(key: RowKey, token: string): CausalContext {
     const isOfHome = this.isOfThisHome(token);
-    if (!isOfHome && this.#featureLevel() < IDS_LEVEL) throw new InputError("bad-context", OTHER_HOME);
+    if (!isOfHome && !this.#hasValueIds()) throw new InputError("bad-context", OTHER_HOME);
     const text = token.slice(token.indexOf(HOME_SEPARATOR) + 1);
     const fingerprintAt = text.indexOf(FINGERPRINT_SEPARATOR);
     if (fingerprintAt >= 0) {
@@ -216,7 +213,7 @@ export class Tokens {
 
   #byDots(dots: readonly Dot[], named?: ReturnType<typeof readNames>): CausalContext {
     if (named) return { dots, names: named.counters, ids: named.ids };
-    return this.#featureLevel() < IDS_LEVEL ? { dots } : { dots, ids: NO_IDS };
+    return this.#hasValueIds() ? { dots, ids: NO_IDS } : { dots };
   }
 
   /** The bytes are checked by their hash before they are read, because a few bytes can name a million dots. */
@@ -255,7 +252,7 @@ export class Tokens {
     return this.#signIfFits(token, MAX_TOKEN_CHARS);
   }
 
-  /** Like `session`, but a fifth of the size, for a session that has seen many writers. Needs SHORT_TOKENS_LEVEL. */
+  /** Like `session`, but a fifth of the size, for a session that has seen many writers. Needs the feature `shortTokens`. */
   abbreviatedSession(seen: readonly PartitionSeen[]): string | null {
     if (this.#hasTooManyRuns(seen)) return null;
     const vectors = seen.map((partitionSeen) => this.#unended(partitionSeen));

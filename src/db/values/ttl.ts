@@ -1,7 +1,6 @@
-import { EXPIRY_LEVEL } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
+import { requireFeature } from "../../core/kernel/features.ts";
 import { parseTimeMs } from "../../core/kernel/parse-time.ts";
-import { needsLevel } from "../../core/metadata/state.ts";
 import type { WriteRequest } from "../../replica/api.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { DatabaseDeps } from "../deps.ts";
@@ -39,7 +38,7 @@ export function lifeOf(local: Pick<DatabaseDeps, "plane">, ttlMs: number | null)
 }
 
 export function checkExpirySupported({ plane }: Pick<DatabaseDeps, "plane">): void {
-  needsLevel(plane.state, EXPIRY_LEVEL, "records that end");
+  requireFeature(plane.state, "expiry", "records that end");
 }
 
 /** Reads an expiry time, which must name its zone. Throws InputError `bad-expires`. */

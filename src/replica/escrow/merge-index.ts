@@ -1,4 +1,5 @@
-import { countersToMerge, IDS_LEVEL, type Row } from "../../../crdt/index.ts";
+import { countersToMerge, type Row } from "../../../crdt/index.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
@@ -20,7 +21,7 @@ export function mergeRows(
   after: Row,
   { self, featureLevel }: Pick<ReplicaSet, "self" | "featureLevel">,
 ): readonly IndexRow[] {
-  if (featureLevel < IDS_LEVEL) return NONE;
+  if (!hasFeature({ featureLevel }, "shareMerges")) return NONE;
   // The index row is written again with each change, because the record may be older than the index.
   const isDue = countersToMerge(after, self).length > 0;
   if (!isDue && countersToMerge(before, self).length === 0) return NONE;

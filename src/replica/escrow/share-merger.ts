@@ -1,4 +1,5 @@
-import { countersToMerge, IDS_LEVEL, type Op, type Row, type VersionVector } from "../../../crdt/index.ts";
+import { countersToMerge, type Op, type Row, type VersionVector } from "../../../crdt/index.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
@@ -79,7 +80,7 @@ export class ShareMerger {
   async #step(): Promise<number> {
     const { owners, pipeline } = this.#options;
     if (!this.#round && this.#queue.size === 0 && !this.#needsScan && this.#scanned === undefined) return IDLE_MS;
-    if (owners.featureLevel < IDS_LEVEL || !pipeline.runs.isLevel()) return POLL_MS;
+    if (!hasFeature(owners, "shareMerges") || !pipeline.runs.isLevel()) return POLL_MS;
     this.#round ??= await this.#begin();
     const { requests, vectors } = this.#round;
     if (![...vectors].every(([partition, vector]) => pipeline.runs.hasAllReached(partition, vector))) return POLL_MS;

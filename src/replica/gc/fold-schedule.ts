@@ -1,4 +1,5 @@
-import { type ActorIndex, type FoldTerms, IDS_LEVEL, mayFold, type Row } from "../../../crdt/index.ts";
+import { type ActorIndex, type FoldTerms, mayFold, type Row } from "../../../crdt/index.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { type ActorId, startOfActor } from "../../core/kernel/ids.ts";
 import { lastMoveMsOf } from "../../core/metadata/moves.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -54,7 +55,7 @@ export class FoldSchedule {
   #endedBeforeMs(atMs: number, mostOwners: number): number {
     const { actors, owners, tuning } = this.#options;
     const starts = this.#starts;
-    if (owners.featureLevel < IDS_LEVEL) return 0;
+    if (!hasFeature(owners, "folds")) return 0;
     if (starts.length < actors.size) {
       while (starts.length < actors.size) starts.push(actors.startAt(starts.length));
       starts.sort((a, b) => a - b);

@@ -1,6 +1,5 @@
 import type { Cell, Content, Dot, DotKey, Part, RegisterContent, Row, Stamp } from "../../../crdt/index.ts";
 import {
-  COPIES_LEVEL,
   compareDots,
   copiedRangesOf,
   countedAgain,
@@ -9,7 +8,6 @@ import {
   findCells,
   foldAmong,
   foldIn,
-  IDS_LEVEL,
   idOf,
   incarnationsAfter,
   inOrder,
@@ -33,6 +31,7 @@ import {
 } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
 import { InputError } from "../../core/kernel/assert.ts";
+import { hasFeature, levelWith } from "../../core/kernel/features.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { Receipt, ReceiptDuplicate } from "../idempotency/receipt-fields.ts";
 import { NOBODY } from "../types/share-owners.ts";
@@ -67,7 +66,7 @@ export interface SourceRow {
 /** @param heir the run that takes over the shares of counters with bounds that may be sold */
 export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
   const { row: stored, parts, doubled, ended } = source;
-  const hasIds = source.featureLevel >= IDS_LEVEL;
+  const hasIds = hasFeature(source, "valueIds");
   // With ids, sums move as they are stored, together with what cancels parts of them. So each count keeps its range.
   const row = hasIds ? withoutHidden(stored) : onceOf(stored);
   const lifetime = lifeOf(row);
@@ -114,7 +113,7 @@ function tombstonesOf(stored: Row): Value[] {
     .map(({ path, stamp, content }) => ({ path, stamp, untilMs: NEVER, content: { ...content, isLasting: true } }));
 }
 
-/** The values that stand for a counter without bounds, from IDS_LEVEL on. */
+/** The values that stand for a counter without bounds, with the feature `valueIds`. */
 function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: readonly ReceiptDuplicate[]): Value[] {
   const { path, stamp: last } = latest(cells);
   // The sums may come from concurrent creations of the record.
@@ -159,7 +158,7 @@ function joined(
   const { path, content, stamp } = latest(cells);
   if (content.kind !== "document")
     // The sums keep the ids of their runs, so sums that are migrated twice are counted once.
-    return countedAgain(cells, COPIES_LEVEL).map((sums) => ({
+    return countedAgain(cells, levelWith("pastSums")).map((sums) => ({
       path,
       stamp,
       untilMs,

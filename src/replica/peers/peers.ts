@@ -1,5 +1,6 @@
 import { type Layout, VersionVector } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { Address, Env, Stream, Timer } from "../../runtime/env/env.ts";
@@ -42,7 +43,7 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 import type { PeerSync } from "../types/status.ts";
 import type { Traces } from "../types/traces.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
-import { WATERMARKS_LEVEL, WatermarkCodec } from "../watermarks/codec.ts";
+import { WatermarkCodec } from "../watermarks/codec.ts";
 import { Stability } from "../watermarks/stability.ts";
 import { Watermarks } from "../watermarks/watermarks.ts";
 import type { Received } from "../write/jobs.ts";
@@ -71,7 +72,7 @@ export interface PeersOptions {
   readonly pipeline: Pipeline;
   readonly repair: MerkleRepair;
   readonly catchUp: CatchUp;
-  readonly copies: SnapshotServer;
+  readonly snapshots: SnapshotServer;
   readonly waiting: VectorWaiters;
   readonly vectors: VectorExchange;
   readonly readsShortVectors: boolean;
@@ -288,7 +289,7 @@ export class Peers implements PeerHost {
   }
 
   #inbound(): InboundPeers {
-    const { repair, copies, startRepair, onHint, owners, waiting } = this.#options;
+    const { repair, snapshots, startRepair, onHint, owners, waiting } = this.#options;
     const inbound = new InboundPeers(this, {
       sync: (message, caller) => this.comparisonWith(caller).answer(message),
       hint: onHint,
@@ -301,9 +302,9 @@ export class Peers implements PeerHost {
       },
     });
     inbound.rpc.handle(ROWS, repair.answerRows);
-    inbound.rpc.handle(COPY_OPEN, (request, caller) => copies.open(request, caller));
-    inbound.rpc.handle(COPY_READ, (request) => copies.read(request));
-    inbound.rpc.handle(COPY_CLOSE, ({ id }) => copies.close(id).then(() => null));
+    inbound.rpc.handle(COPY_OPEN, (request, caller) => snapshots.open(request, caller));
+    inbound.rpc.handle(COPY_READ, (request) => snapshots.read(request));
+    inbound.rpc.handle(COPY_CLOSE, ({ id }) => snapshots.close(id).then(() => null));
     inbound.rpc.handle(REPAIR, () => {
       startRepair();
       return null;
@@ -315,9 +316,9 @@ export class Peers implements PeerHost {
   #watermarksFor(caller: NodeId): () => Uint8Array | undefined {
     const codec = new WatermarkCodec(this.node, this.partitions.length);
     return () =>
-      this.#options.owners.featureLevel < WATERMARKS_LEVEL
-        ? undefined
-        : codec.encode(this.watermarks.own(), this.isRelayed(caller) ? this.runs.dotsOf(caller) : 0);
+      hasFeature(this.#options.owners, "watermarks")
+        ? codec.encode(this.watermarks.own(), this.isRelayed(caller) ? this.runs.dotsOf(caller) : 0)
+        : undefined;
   }
 
   // ---- PeerHost
@@ -335,7 +336,7 @@ export class Peers implements PeerHost {
   }
 
   get hasVectorDiffs(): boolean {
-    return this.#options.owners.featureLevel >= WATERMARKS_LEVEL;
+    return hasFeature(this.#options.owners, "watermarks");
   }
 
   isRelayed(node: NodeId): boolean {
@@ -359,7 +360,7 @@ export class Peers implements PeerHost {
   }
 
   sourcesChanged(): void {
-    if (this.#review || !this.#isStarted || this.#options.owners.featureLevel < WATERMARKS_LEVEL) return;
+    if (this.#review || !this.#isStarted || !hasFeature(this.#options.owners, "watermarks")) return;
     const { clock, timers } = this.env;
     this.#review = timers.after(
       Math.max(0, this.#reviewedMs + this.heartbeatMs / REVIEWS - clock.monotonicMs()),

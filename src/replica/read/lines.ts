@@ -1,6 +1,7 @@
-import { type ActorIndex, IDS_LEVEL, VersionVector } from "../../../crdt/index.ts";
+import { type ActorIndex, VersionVector } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { Writer } from "../../core/kernel/bytes.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { pollUntil } from "../../runtime/async/timeout.ts";
@@ -66,7 +67,7 @@ export class Lines {
 
   /** True if all members can read summaries. */
   get areInUse(): boolean {
-    return this.#options.owners.featureLevel >= IDS_LEVEL;
+    return hasFeature(this.#options.owners, "vectorSummaries");
   }
 
   get #index(): ActorIndex {

@@ -1,7 +1,7 @@
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import { digestOfText } from "../rows/run-table.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
-import { WATERMARKS_LEVEL } from "../watermarks/codec.ts";
 
 // Chooses the node from which a receiver gets each writer's entries. Each receiver decides by itself, and nothing is elected: a wrong
 // choice costs time or bytes, never data, because a source sends from its log and begins at the receiver's vectors.
@@ -9,8 +9,8 @@ import { WATERMARKS_LEVEL } from "../watermarks/codec.ts";
 /** Up to this number of owners, each writer pushes to all, and each pair of owners compares in each interval. */
 const FULL_MESH_MAX = 5;
 
-export function isFullMesh({ featureLevel, all }: Pick<ReplicaSet, "featureLevel" | "all">): boolean {
-  return featureLevel < WATERMARKS_LEVEL || all.length <= FULL_MESH_MAX;
+export function isFullMesh(owners: Pick<ReplicaSet, "featureLevel" | "all">): boolean {
+  return !hasFeature(owners, "relays") || owners.all.length <= FULL_MESH_MAX;
 }
 
 /** True if these two owners push to each other only by subscription, so that each entry crosses to a region once. */

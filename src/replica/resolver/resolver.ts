@@ -1,5 +1,5 @@
 import type { Op, Row } from "../../../crdt/index.ts";
-import { dotKey, IDS_LEVEL, idOf, idOfText } from "../../../crdt/index.ts";
+import { dotKey, idOf, idOfText } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
 import { contentOf, latest, originOf } from "../../core/conflicts/orderings.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
@@ -7,6 +7,7 @@ import { showRegister } from "../../core/conflicts/resolution-rules.ts";
 import { POLICY_AUTHOR } from "../../core/conflicts/settled.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { compareText } from "../../core/kernel/bytes.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
@@ -235,6 +236,12 @@ function assignWinner({ path, cells }: Conflict, policy: Policy, featureLevel: n
   const id = cell ? contentOf(cell).id : idOfText(String(cells.map(idOf).sort()));
   return {
     path,
-    slot: { op: "assign", contentType, bytes, origin, ...(featureLevel >= IDS_LEVEL && id !== undefined && { id }) },
+    slot: {
+      op: "assign",
+      contentType,
+      bytes,
+      origin,
+      ...(hasFeature({ featureLevel }, "valueIds") && id !== undefined && { id }),
+    },
   };
 }

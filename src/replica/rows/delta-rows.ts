@@ -1,5 +1,6 @@
 import { changesBetween, decodeRow, encodeRow, rowBytesMax, withChanges } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { Mutex } from "../../storage/mutex.ts";
 import type {
   Commit,
@@ -27,9 +28,6 @@ import { rowPages } from "./row-pages.ts";
 // deltas have cost as much as the full row, the full row is written again.
 
 const changesBucket = "$changes";
-
-/** Rows may be deferred from this feature level on. Earlier releases can't read delta rows. */
-const DEFERRED_ROWS_LEVEL = 3;
 
 /** A commit that changes deferred rows. These commits form a list, so that a read can tell which of them it has overlapped. */
 interface DeferringCommit {
@@ -144,7 +142,7 @@ export class DeltaRowStore implements Store {
     const id = rowId(row);
     const known = deferred.get(id);
     deferred.delete(id);
-    if (row instanceof LargeRow && this.#owners.featureLevel >= DEFERRED_ROWS_LEVEL && !isKeyGarbled(row, deferred)) {
+    if (row instanceof LargeRow && hasFeature(this.#owners, "deferredRows") && !isKeyGarbled(row, deferred)) {
       const stored = known ? known.stored : row.before;
       const changes = stored && changesBetween(stored, row.row);
       const written = (known?.written ?? 0) + (changes ? changes.cells.size + changes.stubs.size : 0);

@@ -11,7 +11,7 @@ const nameOf = (partition: number): string => `copy/${partition}`;
 const nameOfVector = (partition: number): string => `copy/${partition}/vector`;
 
 /** Where a commit puts the vector. "inside": into the checkpoint, where earlier releases expect it. A vector of an old cluster is larger
- *  than the rows of one commit, so from PACKED_VECTORS_LEVEL on the first commit writes it "beside" the checkpoint, and the later ones
+ *  than the rows of one commit, so with the feature `packedVectors` the first commit writes it "beside" the checkpoint, and the later ones
  *  know that it is "saved". */
 export type VectorPlace = "inside" | "beside" | "saved";
 

@@ -1,6 +1,5 @@
 import {
   ActorIndex,
-  PACKED_VECTORS_LEVEL,
   type PartitionState,
   packActors,
   packVectors,
@@ -10,6 +9,7 @@ import {
   VersionVector,
 } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { PackedVectors, StoreState, VectorEntry } from "../../storage/store.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
@@ -84,7 +84,7 @@ export class VectorPacker {
 
   /** @param state the partition's state after the next commit, if that changes it */
   isDue({ packed, state: current }: StoredPartition, { vector, floor }: VectorAndFloor = current): boolean {
-    if (this.#owners.featureLevel < PACKED_VECTORS_LEVEL) return false;
+    if (!hasFeature(this.#owners, "packedVectors")) return false;
     const rows = packed
       ? vector.beyond(packed.vector).size + floor.beyond(packed.floor).size
       : vector.size + floor.size;

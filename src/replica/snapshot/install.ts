@@ -8,12 +8,12 @@ import {
   foldStubs,
   isPresent,
   openRow,
-  PACKED_VECTORS_LEVEL,
   stateOfLeaf,
   unsentRow,
   wantsCopy,
 } from "../../../crdt/index.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { type GarbledRow, syncAuxRows } from "../repair/aux-row-sync.ts";
 import type { MerkleRepair, MerkleRepairOptions, PeerRow, StoredState } from "../repair/merkle-repair.ts";
 import { resum } from "../repair/merkle-repair.ts";
@@ -180,7 +180,7 @@ export class SnapshotInstaller {
       leaf,
       vector: lost.includes(leaf) ? stateOfLeaf(state, leaf).vector.encode() : null,
     }));
-    const mayBeBeside = this.#options.owners.featureLevel >= PACKED_VECTORS_LEVEL;
+    const mayBeBeside = hasFeature(this.#options.owners, "packedVectors");
     const place = this.#savedBeside.has(vector) ? "saved" : mayBeBeside ? "beside" : "inside";
     const settings = snapshotCheckpoint(p.id, state, place);
     await pipeline.adopt(batch, { floors, sums: pipeline.sumsToSave([p]), damaged, settings }, undo);

@@ -1,15 +1,15 @@
+import { hasFeature } from "../../core/kernel/features.ts";
 import { isRelayed } from "../relay/topology.ts";
 import { DETOURS_MAX } from "../sync/messages.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Detour, PeerSync } from "../types/status.ts";
-import { WATERMARKS_LEVEL } from "../watermarks/codec.ts";
 
 /** Returns the writers whose entries reach this node by a detour around a broken link. */
 export function detoursOf(
   owners: Pick<ReplicaSet, "self" | "featureLevel" | "all" | "regions">,
   peers: readonly Pick<PeerSync, "node" | "via" | "isSilent">[],
 ): Detour[] {
-  if (owners.featureLevel < WATERMARKS_LEVEL) return [];
+  if (!hasFeature(owners, "relays")) return [];
   const { self, regions } = owners;
   const detours = peers.flatMap(({ node, via, isSilent }) => {
     if (via === null || !isSilent) return [];

@@ -1,5 +1,5 @@
-import { COPIES_LEVEL } from "../../../crdt/index.ts";
 import { assert } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import type { Address } from "../../runtime/env/env.ts";
@@ -73,7 +73,7 @@ export class ReplicaSet {
   /** @param featureLevel null: nothing was agreed yet */
   agree(featureLevel: number | null): void {
     this.featureLevel = featureLevel ?? 1;
-    this.mayNoteCopies = featureLevel === null || featureLevel >= COPIES_LEVEL;
+    this.mayNoteCopies = featureLevel === null || hasFeature({ featureLevel }, "duplicates");
   }
 
   get all(): readonly Owner[] {

@@ -9,9 +9,6 @@ import type { RunSeqs } from "../rows/run-table.ts";
 // It has the exact seqs of the writer's current run, not their sum. The receiver can therefore check it against its own vectors, and it
 // holds however the entries arrived: pushed, relayed, pulled partition by partition, or in a snapshot.
 
-/** From this feature level on, all owners send watermarks and relay entries. */
-export const WATERMARKS_LEVEL = 4;
-
 export interface Watermark extends RunSeqs {
   /** A digest of the other entries that the writer vouches for (digests.ts). */
   readonly ownDigest: number;

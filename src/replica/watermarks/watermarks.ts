@@ -1,3 +1,4 @@
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { ageMs, type Instant, instantOf } from "../../runtime/transport/instant.ts";
@@ -6,7 +7,7 @@ import type { RunTable } from "../rows/run-table.ts";
 import type { Owner, ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { Waiters } from "../types/waiters.ts";
-import { WATERMARKS_LEVEL, type Watermark } from "./codec.ts";
+import type { Watermark } from "./codec.ts";
 import { PastDigests } from "./digests.ts";
 import { PendingWatermarks, type TimedWatermark } from "./pending.ts";
 
@@ -152,9 +153,9 @@ export class Watermarks {
     this.#take(node, { watermark, made: made.monotonicMs > now.monotonicMs ? now : made, isReached });
   }
 
-  /** Below WATERMARKS_LEVEL, the vectors that a peer reported in a round of anti-entropy substitute for its watermark. */
+  /** Without the feature `watermarks`, the vectors that a peer reported in a round of anti-entropy substitute for its watermark. */
   noteRound(node: NodeId, began: Instant): void {
-    if (this.#options.owners.featureLevel >= WATERMARKS_LEVEL) return;
+    if (hasFeature(this.#options.owners, "watermarks")) return;
     const unreached = this.#options.partitions.map((partition) => ({
       partition,
       shown: partition.shown.get(node)?.vector,

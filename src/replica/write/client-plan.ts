@@ -1,10 +1,8 @@
 import {
   type Alike,
-  COPIES_LEVEL,
   countingFor,
   type Dot,
   type Entry,
-  IDS_LEVEL,
   type LifeWish,
   onlyRemoves,
   planRecord,
@@ -15,6 +13,7 @@ import {
   withWaiting,
 } from "../../../crdt/index.ts";
 import { withTraces, writerOf } from "../../core/conflicts/field-provenance.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";
 import { sparingNewer } from "../idempotency/late-retry.ts";
@@ -72,7 +71,7 @@ function sharedWith(
   plan: Plan,
   { ops, hasOwnValues = false }: WriteRequest,
 ): PlannedWrite {
-  if (batch.context.owners.featureLevel < COPIES_LEVEL) return { plan };
+  if (!hasFeature(batch.context.owners, "duplicates")) return { plan };
   const alike = alikeOf(row, plan.adds, ops, !hasOwnValues);
   return { plan: alike.shared ? { ...plan, adds: withWaiting(plan.adds, alike.shared) } : plan, alike };
 }
@@ -93,11 +92,11 @@ function planOf(
     refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, owners.featureLevel, wish));
   const next = { actor, seq: batch.stateNow(place.partition).vector.seq(actor) + 1 };
   const shown = (): Row => expiryFilter.show(row, wish.nowMs).row;
-  const plan =
-    owners.featureLevel < IDS_LEVEL
-      ? planWith(ops, seen)
-      : planExactly({ request, stored: row, shown, next }, ops, seen, planWith);
-  const isMerged = owners.featureLevel >= 2 && policies.of(request.bucket, request.key).name === "json-merge";
+  const plan = hasFeature(owners, "valueIds")
+    ? planExactly({ request, stored: row, shown, next }, ops, seen, planWith)
+    : planWith(ops, seen);
+  const isMerged =
+    hasFeature(owners, "mergeAncestors") && policies.of(request.bucket, request.key).name === "json-merge";
   if (!isMerged) return plan;
   return { ...plan, adds: withTraces(shown(), plan, writerOf(request, next, plan.removes)) };
 }

@@ -12,6 +12,7 @@ import {
 } from "../../../crdt/index.ts";
 import { withDates } from "../../core/conflicts/offline-timestamps.ts";
 import { InputError } from "../../core/kernel/assert.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { mustLeaveHolds } from "../escrow/hold.ts";
 import { checkSame } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
@@ -137,7 +138,7 @@ function addRequestMetadata(
   const { requestId } = request;
   if (request.mark) entry.request = request.mark;
   if (alike) entry.alike = alike;
-  if (requestId !== undefined && batch.context.owners.featureLevel >= 2) entry.requestId = requestId;
+  if (requestId !== undefined && hasFeature(batch.context.owners, "requestIds")) entry.requestId = requestId;
   // A node must have the preceding request before this entry. Otherwise it would treat a retry of that request as new, and undo this write.
   const last = batch.context.owners.mayNoteCopies ? author.lastTaken(working.id) : undefined;
   if (last && last.actor !== author.actor) entry.after = last;

@@ -1,12 +1,5 @@
-import {
-  type Dot,
-  type Entry,
-  type Hlc,
-  IDS_LEVEL,
-  MAX_REMOVES,
-  needsIncarnations,
-  type Stamp,
-} from "../../../crdt/index.ts";
+import { type Dot, type Entry, type Hlc, MAX_REMOVES, needsIncarnations, type Stamp } from "../../../crdt/index.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 import type { Write, WriteRequest } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -54,7 +47,7 @@ export function stampInRecord(
   request?: WriteRequest,
 ): Stamp {
   const { owners, expiryFilter } = batch.context;
-  if (owners.featureLevel < IDS_LEVEL || !needsIncarnations(adds)) return stamp;
+  if (!hasFeature(owners, "valueIds") || !needsIncarnations(adds)) return stamp;
   const next = { actor, seq: nextSeq(batch, working, actor) };
   return stampWithIncarnations(stamp, expiryFilter.show(working.row, nowMs).row, next, request);
 }

@@ -3,6 +3,7 @@ import { type CommandRequest, OutcomeUnknown, type PlaneApi } from "../../cluste
 import { WaitLog } from "../../cluster/control-plane/wait-log.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, fromBase64, toHex } from "../../core/kernel/bytes.ts";
+import { hasFeature } from "../../core/kernel/features.ts";
 import { afterKeyrings, firstSecurity, type Keyrings } from "../../core/metadata/key-rotation.ts";
 import type { AgreedSecurity, Security } from "../../core/metadata/schemas.ts";
 import { nodeIn, sorted } from "../../core/metadata/state.ts";
@@ -279,7 +280,7 @@ export class CredentialRotation {
     const { state } = this.#parts.plane;
     const { issuer, gossipKeys } = this.#credentials;
     const [gossipKey] = gossipKeys;
-    if (!state || state.featureLevel < 2 || !issuer || gossipKey === undefined) return;
+    if (!state || !hasFeature(state, "agreedSecurity") || !issuer || gossipKey === undefined) return;
     const { certificate } = issuer;
     const authority = { key: keyOf(certificate), certificate: derOf(certificate), bridge: null, trusted: true };
     const hash = toHex(this.#parts.env.sha256(fromBase64(gossipKey)));

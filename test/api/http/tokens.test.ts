@@ -7,7 +7,6 @@ import {
   dotKey,
   EMPTY_ROW,
   hashKey,
-  IDS_LEVEL,
   openRow,
   type Row,
   rowDigest,
@@ -15,6 +14,7 @@ import {
   writeDots,
 } from "../../../crdt/index.ts";
 import { toBase64Url, Writer } from "../../../src/core/kernel/bytes.ts";
+import { levelWith } from "../../../src/core/kernel/features.ts";
 import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
 import { equalMacs, Mac } from "../../../src/core/kernel/mac.ts";
 import { rowMark } from "../../../src/db/tokens/etag.ts";
@@ -69,7 +69,12 @@ describe("tokens", () => {
     );
 
   test.each([2, 65, 1_024])("the context of a map of %i fields has the subtotal of its counter", (fields) => {
-    const tokens = new Tokens({ sha256, salt: new Uint8Array(16), clusterId: "c", featureLevel: () => IDS_LEVEL });
+    const tokens = new Tokens({
+      sha256,
+      salt: new Uint8Array(16),
+      clusterId: "c",
+      featureLevel: () => levelWith("valueIds"),
+    });
     const stamp = { hlc: { ms: 1, counter: 0 }, author: "a", suspect: false };
     const counter = { kind: "counter", base: 0, plus: 2n, minus: 0n, cancelled: { plus: 0n, minus: 0n } } as const;
     const row = openRow(EMPTY_ROW);

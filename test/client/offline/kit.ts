@@ -1,5 +1,4 @@
 import { expect } from "vitest";
-import { IDS_LEVEL } from "../../../crdt/index.ts";
 import {
   type Counter,
   connect,
@@ -11,6 +10,7 @@ import {
 import type { Edit } from "../../../src/client/offline/device.ts";
 import { openOn } from "../../../src/client/offline/offline.ts";
 import type { Offline, OfflineOptions } from "../../../src/client/offline/types.ts";
+import { levelWith } from "../../../src/core/kernel/features.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";
 import { served } from "../served.ts";
 import { MemoryDevice, type MemoryTab } from "./memory-device.ts";
@@ -126,7 +126,7 @@ export async function deviceKit(options: Partial<Options> = {}, limits: Paramete
     queued: (device?: MemoryDevice): Edit[] =>
       [...(device ?? kit.device).queue.values()].filter(({ isConfirmed }) => !isConfirmed),
   };
-  kit.setLevel(IDS_LEVEL);
+  kit.setLevel(levelWith("namedEdits"));
   return kit;
 }
 

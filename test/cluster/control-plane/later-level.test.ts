@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { present } from "../../../src/core/kernel/assert.ts";
+import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import { decodeControl, encodeControl } from "../../../src/core/metadata/codec.ts";
-import { LEVEL_KNOWN } from "../../../src/core/metadata/state.ts";
 import { decodeStateTransfer, encodeStateTransfer } from "../../../src/core/metadata/state-transfer.ts";
 import { MemoryRaftStore, type RaftImage } from "../../../src/storage/memory/raft-store.ts";
 import { inCluster, planeOf, voters } from "./clusters.ts";

@@ -2,8 +2,8 @@ import { describe, expect, it } from "vitest";
 import type { CommandRequest } from "../../../src/cluster/control-plane/api.ts";
 import { present } from "../../../src/core/kernel/assert.ts";
 import { toHex, utf8 } from "../../../src/core/kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import { parseNodeId } from "../../../src/core/kernel/ids.ts";
-import { LEVEL_KNOWN } from "../../../src/core/metadata/state.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
 import { type NodeSpec, type SimCluster, THREE_REGIONS } from "../../sim/cluster.ts";
 import {

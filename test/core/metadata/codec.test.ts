@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { fromUtf8, utf8 } from "../../../src/core/kernel/bytes.ts";
+import { LEVEL_KNOWN } from "../../../src/core/kernel/features.ts";
 import { RECENT_MAX } from "../../../src/core/metadata/apply.ts";
 import {
   COMMAND_BYTES_MAX,
@@ -18,7 +19,7 @@ import { HOMES_MAX, SHARDS_MAX, SHARDS_OF_NODE_MAX } from "../../../src/core/met
 import { ISSUERS_MAX } from "../../../src/core/metadata/issuers.ts";
 import { SCHEMA_BYTES_MAX, SCHEMAS_MAX } from "../../../src/core/metadata/record-schemas.ts";
 import { MANY_BYTES_MAX, MAX } from "../../../src/core/metadata/schemas.ts";
-import { type ControlState, LEVEL_KNOWN } from "../../../src/core/metadata/state.ts";
+import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { COLUMNS_MAX, PATH_CHARS_MAX, TABLES_MAX } from "../../../src/core/metadata/tables.ts";
 import { TEXT_BYTES_MAX, TEXTS_MAX } from "../../../src/core/metadata/texts.ts";
 import { Cluster, FOUNDING, foundersOf, hashOfText, instanceOf, nodeNamed } from "./cluster.ts";

@@ -1,9 +1,9 @@
 import { expect, it } from "vitest";
 import { BUCKET_TYPES } from "../../../crdt/type-names.ts";
 import { POLICIES, POLICY_NAMES } from "../../../src/core/conflicts/policy-names.ts";
+import { LEVEL_KNOWN, levelWith } from "../../../src/core/kernel/features.ts";
 import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import { policySchema } from "../../../src/core/metadata/schemas.ts";
-import { LEVEL_KNOWN } from "../../../src/core/metadata/state.ts";
 
 it("what nodes of level 1 can't read takes level 2", () => {
   const kind = "set-policy";
@@ -39,7 +39,7 @@ it("each policy takes the level of its table: for a new one, a level that no rel
     const policy = policySchema.parse({ show, ...(show === "region-order" && { regions: ["eu"] }) });
     return [show, levelNeeded({ kind: "set-policy", policy })] as const;
   });
-  expect(levels).toEqual(POLICY_NAMES.map((name) => [name, POLICIES[name].level]));
+  expect(levels).toEqual(POLICY_NAMES.map((name) => [name, levelWith(POLICIES[name].feature)]));
   expect(levels.filter(([, level]) => level > LEVEL_KNOWN)).toEqual([]);
   expect(levels.filter(([, level]) => level <= RELEASED).map(([name]) => name)).toEqual([
     "lww",

@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest";
-import { IDS_LEVEL } from "../../../crdt/index.ts";
 import { Policies } from "../../../src/core/conflicts/policy.ts";
+import { levelWith } from "../../../src/core/kernel/features.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import type { AgreedTable } from "../../../src/core/metadata/tables.ts";
 import { Materializer } from "../../../src/db/sql/materializer.ts";
@@ -114,7 +114,7 @@ it("a table's mark doesn't list earlier runs, and the table resumes from it", as
   await cluster.kernel.run(async () => {
     const member = await cluster.start("eu");
     const { replica, node } = member;
-    replica.owners.featureLevel = IDS_LEVEL;
+    replica.owners.featureLevel = levelWith("valueIds");
     const { keeper, files } = keep(member);
     for (let run = 0; run < 50; run++) {
       await replica.write(put("k", `${run}`));

@@ -5,13 +5,13 @@ import {
   EMPTY_ROW,
   foldIn,
   garbageIn,
-  IDS_LEVEL,
   namesOf,
   type Op,
   type Row,
   sealsIn,
 } from "../../../crdt/index.ts";
 import { InputError, present } from "../../../src/core/kernel/assert.ts";
+import { levelWith } from "../../../src/core/kernel/features.ts";
 import { Unavailable, type WriteRequest } from "../../../src/replica/api.ts";
 import type { StoreImage } from "../../../src/storage/memory/image.ts";
 import { type Member, ReplicaCluster, write } from "../../replica/cluster.ts";
@@ -46,7 +46,7 @@ class Schedule {
     this.#state = Math.imul(seed, 0x9e3779b1);
     this.#nodes = ["eu", "us", "ap"].slice(0, 2 + this.#below(2));
     this.#cluster = new ReplicaCluster(seed, this.#nodes);
-    this.#cluster.featureLevel = IDS_LEVEL;
+    this.#cluster.featureLevel = levelWith("folds");
     this.#cluster.envOf = (env) => ({
       ...env,
       log: heardLog(env.log, ({ event, fields }) => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
-import { boundedIn, IDS_LEVEL } from "../../../crdt/index.ts";
+import { boundedIn } from "../../../crdt/index.ts";
 import { present } from "../../../src/core/kernel/assert.ts";
+import { hasFeature } from "../../../src/core/kernel/features.ts";
 import { mergeBucket } from "../../../src/replica/escrow/merge-index.ts";
 import { sumOf } from "../../../src/replica/escrow/share-shortage.ts";
 import { SimCluster } from "../cluster.ts";
@@ -18,7 +19,7 @@ class Shop extends SimCluster {
   async open(): Promise<void> {
     await allReady(this);
     await this.until(
-      () => this.names.every((name) => this.replica(name).owners.featureLevel >= IDS_LEVEL),
+      () => this.names.every((name) => hasFeature(this.replica(name).owners, "shareMerges")),
       60_000,
       "level 5",
     );

@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { DECLARED } from "../../api/http/declared-routes.ts";
 import { cliPage } from "./cli.ts";
+import { featureLevelsPage } from "./feature-levels.ts";
 import { httpPage, responseNames } from "./http-api.ts";
 import { metricsPage } from "./metrics.ts";
 
@@ -10,6 +11,7 @@ it.each([
   ["docs/reference/http-api.md", () => httpPage(routes)],
   ["docs/reference/cli.md", cliPage],
   ["docs/reference/metrics.md", metricsPage],
+  ["docs/reference/feature-levels.md", featureLevelsPage],
   ["src/api/http/response-names.ts", () => responseNames(routes)],
 ])("%s is as the code has it (`npm run reference` writes it)", async (file, textOf) => {
   await expect(textOf()).toMatchFileSnapshot(`../../../${file}`);

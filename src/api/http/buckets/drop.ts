@@ -1,13 +1,12 @@
+import { requireFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { dropOf } from "../../../core/metadata/drops.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
-import { needsLevel } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/api.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
 import { checkWrite, commitChange, proposalOf, redirectToLeader, stateOf, timeoutOf } from "../handler/control.ts";
 import { mustBeDestroyedEverywhere } from "../security/bucket-keys.ts";
-import { RULES_LEVEL } from "./settings.ts";
 
 /** `POST /v1/buckets/{bucket}/drop`: starts to drop a bucket with its records and settings. A repeated request returns the running drop. */
 export async function startDrop(api: Api, call: HttpRequest, name: string): Promise<Response> {
@@ -17,7 +16,7 @@ export async function startDrop(api: Api, call: HttpRequest, name: string): Prom
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const bucket = check(bucketName, name, "bad-bucket");
-  needsLevel(stateOf(api), RULES_LEVEL, "drops of buckets");
+  requireFeature(stateOf(api), "bucketDrops", "drops of buckets");
   const change = { kind: "drop-bucket", bucket } as const;
   const state = await api.plane.read(timeoutOf(call));
   const preview = api.plane.preview(proposalOf(api, call, change));
@@ -44,7 +43,7 @@ export async function cancelDrop(api: Api, call: HttpRequest, name: string): Pro
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const bucket = check(bucketName, name, "bad-bucket");
-  needsLevel(stateOf(api), RULES_LEVEL, "drops of buckets");
+  requireFeature(stateOf(api), "bucketDrops", "drops of buckets");
   await commitChange(api, call, { kind: "end-drop", bucket, since: null, outcome: "cancelled" });
   return jsonResponse(api, call, await api.db.drops.status(bucket));
 }

@@ -1,8 +1,9 @@
 import type { z } from "@hono/zod-openapi";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { requireFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { type Bucket, bucketName } from "../../../core/metadata/schemas.ts";
-import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import { check, checkExpirySupported, parseTtlMs, TTL_MS_MAX, type View } from "../../../db/api.ts";
 import { formatDuration, formatSize, parseDurationMs, parseSizeBytes } from "../../../runtime/config/units.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
@@ -20,8 +21,6 @@ import { settingsRequest } from "./schemas.ts";
 
 // The handlers that read and change a bucket's settings: TTL, type, quota and history.
 
-/** The feature level that these settings need. Nodes of earlier levels can read them, but would not enforce them. */
-export const RULES_LEVEL = 3;
 /** The most attempts to propose a change while concurrent changes of the same bucket win. */
 const ATTEMPTS_MAX = 4;
 
@@ -81,7 +80,7 @@ function changeOf(
   };
   if (ttlMs) checkExpirySupported(api);
   if (Object.values(named).some((value) => value !== null))
-    needsLevel(stateOf(api), RULES_LEVEL, "a bucket's type, quota and history");
+    requireFeature(stateOf(api), "bucketRules", "a bucket's type, quota and history");
   return ({ ttlMs: oldTtlMs, ...old }) => {
     const next = ttlMs === undefined ? oldTtlMs : ttlMs;
     return { ...old, ...named, ...(typeof next === "number" && { ttlMs: next }) };

@@ -1,5 +1,6 @@
 import type { CommandRequest } from "../../../cluster/control-plane/api.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { clientAddressOf, parseJson, parseTags, stateOf, urlOf, whyTooWeak } from "../../../db/api.ts";
 import { checkType, mediaType, readBody } from "../../listener/body.ts";
@@ -33,7 +34,7 @@ export function proposalOf(
   ifVersion: number | null = null,
 ): CommandRequest {
   const reason = reasonOf(call.headers.get("starling-reason")) ?? null;
-  const request = (api.plane.state?.featureLevel ?? 1) >= 2 ? { request: call.id } : {};
+  const request = hasFeature(api.plane.state, "requestIds") ? { request: call.id } : {};
   return {
     ...change,
     ...request,

@@ -1,5 +1,6 @@
+import { hasFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { GATEWAY_BUCKETS, GATEWAY_HOMES_LEVEL, type Gateway } from "../../../core/metadata/gateway-buckets.ts";
+import { GATEWAY_BUCKETS, type Gateway } from "../../../core/metadata/gateway-buckets.ts";
 import { BUCKET_KEY } from "../../../storage/blobs/manifest.ts";
 import type { Api } from "../handler/api.ts";
 
@@ -11,9 +12,9 @@ export async function mustBeFreeOfGateways(api: Api, bucket: string, advice = ""
       status: 409,
     });
   const gateway = GATEWAY_BUCKETS.get(bucket);
-  const mayHaveHome = (api.plane.state?.featureLevel ?? 0) >= GATEWAY_HOMES_LEVEL;
+  const mayHaveHome = hasFeature(api.plane.state, "gatewayHomes");
   if (gateway && !mayHaveHome && (await mayBeOn(api, gateway))) throw refusal("gateway-bucket", gateway.name);
-  if ((api.plane.state?.featureLevel ?? 0) >= GATEWAY_HOMES_LEVEL) return;
+  if (mayHaveHome) return;
   // Nodes of earlier releases would garbage-collect the files of its objects.
   if ((await api.replica.read({ bucket, key: BUCKET_KEY })).row.cells.size > 0)
     throw refusal("has-objects", "the object store");

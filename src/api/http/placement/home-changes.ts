@@ -3,6 +3,7 @@ import { initialPlacement } from "../../../cluster/placement/balancer/initial-pl
 import { regionChangesOfHomes, sharedBackupWarnings } from "../../../cluster/placement/balancer/residency.ts";
 import type { CensusResult } from "../../../cluster/placement/load/bucket-census.ts";
 import { compareText } from "../../../core/kernel/bytes.ts";
+import { hasFeature, requireFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import type { Result } from "../../../core/metadata/apply.ts";
 import { gatewayBucketsTaken } from "../../../core/metadata/gateway-buckets.ts";
@@ -17,12 +18,11 @@ import {
   homeName,
   homeOf,
   homeSettingsSchema,
-  PUBLIC_HASH_LEVEL,
   SHARDS_USUAL,
 } from "../../../core/metadata/homes.ts";
 import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { name } from "../../../core/metadata/schemas.ts";
-import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/api.ts";
 import { checkParameters, flagOf, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, baseHeaders, jsonResponse } from "../handler/api.ts";
@@ -66,7 +66,7 @@ export async function putHome(api: Api, call: HttpRequest, id: string): Promise<
   if (redirect) return redirect;
   const home = check(homeName, id, "bad-home");
   const requested = requestIn(api, await readSmallJson(call, REQUEST_BYTES));
-  needsLevel(stateOf(api), 3, "homes");
+  requireFeature(stateOf(api), "homes", "homes");
   const state = await api.plane.read(timeoutOf(call));
   const old = homeNamed(state, home);
   const settings = settingsOf(requested, old);
@@ -149,7 +149,7 @@ async function validateChange(
   const old = homeNamed(state, home);
   mustHaveNodes(state, settings, old);
   // In a home of one shard, any keys may share a transaction. So clients must not spread them over the holders.
-  const isPublic = !old && settings.shards > 1 && state.featureLevel >= PUBLIC_HASH_LEVEL;
+  const isPublic = !old && settings.shards > 1 && hasFeature(state, "publicHash");
   const ask: ProposedChange = {
     kind: "set-home",
     home,

@@ -1,5 +1,6 @@
 import { z } from "@hono/zod-openapi";
 import { regionChangesOfMove } from "../../../cluster/placement/balancer/residency.ts";
+import { requireFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { GATEWAY_BUCKETS, gatewayBucketsOutside } from "../../../core/metadata/gateway-buckets.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
@@ -7,7 +8,7 @@ import { EVERYWHERE_NAME, type Home, homeOf, isInside } from "../../../core/meta
 import type { EndedMove, Move } from "../../../core/metadata/moves.ts";
 import { homeNamed } from "../../../core/metadata/resharding.ts";
 import { bucketName, name } from "../../../core/metadata/schemas.ts";
-import { type ControlState, needsLevel, sorted } from "../../../core/metadata/state.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import { check, ownSettingsOf, type View } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse, rfc3339 } from "../handler/api.ts";
@@ -88,7 +89,7 @@ async function startMove(api: Api, call: HttpRequest, named: string): Promise<Re
   const bucket = check(bucketName, named, "bad-bucket");
   const { to, dryRun = false } = check(moveRequest, await readSmallJson(call), "bad-move");
   const state = stateOf(api);
-  needsLevel(state, 3, "homes");
+  requireFeature(state, "homes", "homes");
   if (!homeOf(state, bucket)) await mustBeFreeOfGateways(api, bucket);
   const command = { kind: "move-bucket", bucket, to } as const;
   const key = state.bucketKeys.get(bucket);
@@ -165,7 +166,7 @@ async function changeMove(api: Api, call: HttpRequest, named: string, step: keyo
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const bucket = check(bucketName, named, "bad-bucket");
-  needsLevel(stateOf(api), 3, "homes");
+  requireFeature(stateOf(api), "homes", "homes");
   await commitChange(api, call, { kind: "change-move", bucket, step });
   return jsonResponse(api, call, await viewOfBucket(api, bucket));
 }

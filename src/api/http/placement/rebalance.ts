@@ -5,11 +5,11 @@ import type { Transfer } from "../../../cluster/placement/balancer/planned-layou
 import { requestedIn } from "../../../cluster/placement/balancer/planner.ts";
 import { progressOf } from "../../../cluster/placement/balancer/progress.ts";
 import { stepsOf } from "../../../cluster/placement/balancer/schedule.ts";
+import { requireFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { type Order, PLACING_LEVEL } from "../../../core/metadata/rebalancing.ts";
+import type { Order } from "../../../core/metadata/rebalancing.ts";
 import { REFUSALS, Refusal } from "../../../core/metadata/refusals.ts";
 import { name } from "../../../core/metadata/schemas.ts";
-import { needsLevel } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { forecastTransfers, type RebalanceForecast, transferView } from "../cluster/transfers.ts";
@@ -96,7 +96,7 @@ async function moveShard(api: Api, call: HttpRequest): Promise<Response> {
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const { dryRun = false, ...request } = check(shardMoveRequest, await readSmallJson(call), "bad-rebalance");
-  needsLevel(stateOf(api), PLACING_LEVEL, "moves of single shards");
+  requireFeature(stateOf(api), "shardPlacing", "moves of single shards");
   if (!api.placement) throw new ProblemError("not-found", "this node holds no shards");
   const inputs = api.placement.balancer.plannerInputs(await api.plane.read(timeoutOf(call)));
   const transfer = transferOrProblem(inputs, request);

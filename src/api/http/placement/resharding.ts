@@ -1,12 +1,13 @@
 import { initialPlacement } from "../../../cluster/placement/balancer/initial-placement.ts";
 import { reshardingWarnings, whyNoRoom } from "../../../cluster/placement/resharding/preflight.ts";
+import { requireFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import { nameOfHome } from "../../../core/metadata/generations.ts";
-import { type Home, type HomeSettings, homeOf, RESHARD_LEVEL } from "../../../core/metadata/homes.ts";
+import { type Home, type HomeSettings, homeOf } from "../../../core/metadata/homes.ts";
 import { PINS_MAX } from "../../../core/metadata/moves.ts";
 import { tooManyBuckets } from "../../../core/metadata/reshard-commands.ts";
 import { bucketsPinnedTo, reshardingOf } from "../../../core/metadata/resharding.ts";
-import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import type { View } from "../../../db/api.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { HttpRequest } from "../../listener/request.ts";
@@ -23,7 +24,7 @@ export async function checkedResharding(
   old: Readonly<Home>,
   settings: HomeSettings,
 ): Promise<{ readonly ask: ProposedChange; readonly warnings: readonly string[] }> {
-  needsLevel(state, RESHARD_LEVEL, "changes of a home's shards");
+  requireFeature(state, "resharding", "changes of a home's shards");
   mustChangeOnlyShards(old, settings);
   const home = nameOfHome(old.home);
   const isReversal = reshardingOf(state, home) !== undefined;

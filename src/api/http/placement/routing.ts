@@ -1,6 +1,6 @@
 import { z } from "@hono/zod-openapi";
+import { requireFeature } from "../../../core/kernel/features.ts";
 import { READS_BY } from "../../../core/metadata/homes.ts";
-import { needsLevel } from "../../../core/metadata/state.ts";
 import { check } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, parseQuery } from "../../listener/request.ts";
 import { type Api, jsonResponse } from "../handler/api.ts";
@@ -23,6 +23,6 @@ export async function putRouting(api: Api, call: HttpRequest): Promise<Response>
   const redirect = redirectToLeader(api, call);
   if (redirect) return redirect;
   const { reads } = check(routingRequest, await readSmallJson(call), "bad-routing");
-  needsLevel(stateOf(api), 3, "homes");
+  requireFeature(stateOf(api), "homes", "homes");
   return jsonResponse(api, call, { version: await commitChange(api, call, { kind: "set-routing", reads }), reads });
 }

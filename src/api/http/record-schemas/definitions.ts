@@ -1,8 +1,9 @@
 import { InputError } from "../../../core/kernel/assert.ts";
+import { requireFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { presentSchema, SCHEMAS_LEVEL, type SchemaVersion } from "../../../core/metadata/record-schemas.ts";
+import { presentSchema, type SchemaVersion } from "../../../core/metadata/record-schemas.ts";
 import type { PolicyPlace } from "../../../core/metadata/schemas.ts";
-import { needsLevel, placeOfPolicy, sorted } from "../../../core/metadata/state.ts";
+import { placeOfPolicy, sorted } from "../../../core/metadata/state.ts";
 import { RawJson, schemasOf, type View } from "../../../db/api.ts";
 import { checkParameters, type HttpRequest, integerOf, parseQuery } from "../../listener/request.ts";
 import { placeOf } from "../conflicts/policies.ts";
@@ -74,7 +75,7 @@ export async function putSchema(api: Api, call: HttpRequest, bucket: string): Pr
 /** The bucket and prefix for which a request proposes a schema. Throws if a schema could not take effect there. */
 export function placeForSchema(api: Api, call: HttpRequest, bucket: string, others: readonly string[]): PolicyPlace {
   const place = placeOf(call, bucket, others);
-  needsLevel(stateOf(api), SCHEMAS_LEVEL, "schemas");
+  requireFeature(stateOf(api), "schemas", "schemas");
   const [wildcard] = /\*|\{.*?\}|(?<=^|\/)[:$]\w+(?=\/|$)/.exec(place.prefix ?? "") ?? [];
   if (wildcard !== undefined)
     throw new InputError("bad-schema", `a schema's prefix is plain text, in which ${wildcard} would match only itself`);
@@ -84,7 +85,7 @@ export function placeForSchema(api: Api, call: HttpRequest, bucket: string, othe
 /** `DELETE /v1/schemas/{bucket}`: afterwards, the schema of the next shorter prefix applies. The history is kept. */
 export async function deleteSchema(api: Api, call: HttpRequest, bucket: string): Promise<Response> {
   const place = placeOf(call, bucket, ["timeoutMs"]);
-  needsLevel(stateOf(api), SCHEMAS_LEVEL, "schemas");
+  requireFeature(stateOf(api), "schemas", "schemas");
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
   const version = await commitChange(api, call, { kind: "set-schema", ...place, text: null });

@@ -1,7 +1,8 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
-import { EXACT_SCHEMAS_LEVEL, SCHEMA_BYTES_MAX } from "../../../core/metadata/record-schemas.ts";
-import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import { requireFeature } from "../../../core/kernel/features.ts";
+import { SCHEMA_BYTES_MAX } from "../../../core/metadata/record-schemas.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import { newerFeatureIn, parseExact, textAt, vetSchema } from "../../../db/api.ts";
 import { checkType, readBody } from "../../listener/body.ts";
 import type { HttpRequest } from "../../listener/request.ts";
@@ -29,7 +30,7 @@ export async function readSchema(call: HttpRequest, state: ControlState): Promis
   refuseDuplicateMembers(sent);
   vetSchema(text);
   const newer = newerFeatureIn(text);
-  if (newer) needsLevel(state, EXACT_SCHEMAS_LEVEL, newer);
+  if (newer) requireFeature(state, "exactSchemas", newer);
   return text;
 }
 

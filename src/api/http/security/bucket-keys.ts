@@ -1,16 +1,11 @@
 import { defaultKeyOf, nodesNeedingKey, nodesWithKey } from "../../../cluster/placement/shards/bucket-keys.ts";
 import { present } from "../../../core/kernel/assert.ts";
+import { requireFeature } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import {
-  DEFAULT_KEY,
-  DEFAULT_KEY_LEVEL,
-  hasDerivedKey,
-  plainBucketsOf,
-  whyTooMany,
-} from "../../../core/metadata/default-key.ts";
+import { DEFAULT_KEY, hasDerivedKey, plainBucketsOf, whyTooMany } from "../../../core/metadata/default-key.ts";
 import { hasPlace } from "../../../core/metadata/dropped-keys.ts";
 import { bucketName } from "../../../core/metadata/schemas.ts";
-import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import { check, namesOfBuckets } from "../../../db/api.ts";
 import type { KeyStateOf } from "../../../replica/encryption/bucket-keys.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
@@ -20,8 +15,6 @@ import { commitChange, redirectToLeader, stateOf, timeoutOf } from "../handler/c
 
 // The handlers of encryption at rest: they show, make and destroy the key of a bucket, and make the default key.
 
-/** The first feature level at which buckets can have keys. */
-const KEYS_LEVEL = 2;
 const POLL_MS = 50;
 
 /** `GET /v1/buckets/{bucket}/key`: the state of the bucket's key at each node that holds the bucket. */
@@ -38,7 +31,7 @@ export async function putBucketKey(api: Api, call: HttpRequest, name: string): P
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
   const bucket = check(bucketName, name, "bad-bucket");
-  needsLevel(stateOf(api), KEYS_LEVEL, "encrypted buckets");
+  requireFeature(stateOf(api), "encryptedBuckets", "encrypted buckets");
   mustNotBeDerived(
     api,
     bucket,
@@ -79,7 +72,7 @@ export async function putDefaultKey(api: Api, call: HttpRequest): Promise<Respon
   checkParameters(parseQuery(call.search), ["timeoutMs"]);
   const forwarded = redirectToLeader(api, call);
   if (forwarded) return forwarded;
-  needsLevel(stateOf(api), DEFAULT_KEY_LEVEL, "keys for all new buckets");
+  requireFeature(stateOf(api), "defaultKey", "keys for all new buckets");
   const committed = defaultKeyOf(stateOf(api));
   const { fingerprint, wrapped } = await api.bucketKeys.wrap(DEFAULT_KEY, committed);
   const existing = committed ? [] : await existingBuckets(api, call);

@@ -1,3 +1,4 @@
+import { hasFeature, levelWith } from "../../../core/kernel/features.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
 import {
   behindSecurity,
@@ -134,13 +135,13 @@ function securityOf({ security }: Api): ClusterSecurity {
 
 function committedSecurityOf(api: Api): AgreedSecurity {
   securityOf(api);
-  const { security, featureLevel } = stateOf(api);
-  if (security) return security;
+  const state = stateOf(api);
+  if (state.security) return state.security;
+  if (hasFeature(state, "agreedSecurity"))
+    throw new ProblemError("no-authority", "the members haven't agreed on their authority yet: try again in a moment");
   throw new ProblemError(
-    featureLevel < 2 ? "level-not-final" : "no-authority",
-    featureLevel < 2
-      ? "this takes feature level 2: run `starling upgrade finalize` first"
-      : "the members haven't agreed on their authority yet: try again in a moment",
+    "level-not-final",
+    `this takes feature level ${levelWith("agreedSecurity")}: run \`starling upgrade finalize\` first`,
   );
 }
 

@@ -127,7 +127,7 @@ export const SETTING_CALLS: Readonly<Record<string, Handler>> = Object.assign(
     "GET acl": (exchange) => xmlResponse("AccessControlPolicy", accessListXml(hasPublicAcl(exchange))),
     "PUT acl": async (exchange) => {
       const acl = aclFor(exchange, exchange.found.settings, await requestedAccessList(exchange), "");
-      // Below SETTINGS_LEVEL, every bucket is private.
+      // Without the feature `objectSettings`, every bucket is private.
       return allKnowSettings(exchange.storage.parts) ? set(exchange, "acl", acl, 200) : emptyResponse(200);
     },
     "GET policy": (exchange) => {

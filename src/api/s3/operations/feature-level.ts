@@ -1,10 +1,10 @@
+import { hasFeature, levelWith } from "../../../core/kernel/features.ts";
 import type { GatewayParts } from "../../gateway/gateway.ts";
-import { SETTINGS_LEVEL } from "../settings/bucket-settings.ts";
 import { s3Error } from "../wire/errors.ts";
 
 /** True if the cluster's feature level guarantees that all nodes support bucket settings, tags and access lists. */
 export function allKnowSettings({ plane }: Pick<GatewayParts, "plane">): boolean {
-  return (plane.state?.featureLevel ?? 0) >= SETTINGS_LEVEL;
+  return hasFeature(plane.state, "objectSettings");
 }
 
 /** Throws 501 while the cluster may have nodes that would ignore the feature. */
@@ -14,6 +14,6 @@ export function mustBeKnownToAll(parts: Pick<GatewayParts, "plane">, feature: st
     throw s3Error("SlowDown", "this node has not received the cluster's feature level yet: try again");
   throw s3Error(
     "NotImplemented",
-    `${feature} requires feature level ${SETTINGS_LEVEL}: run \`starling upgrade finalize\` first`,
+    `${feature} requires feature level ${levelWith("objectSettings")}: run \`starling upgrade finalize\` first`,
   );
 }

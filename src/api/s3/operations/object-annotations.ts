@@ -64,7 +64,7 @@ export const ANNOTATION_CALLS: Readonly<Record<string, Handler>> = {
   "PUT acl": async (exchange) => {
     const [canned, object] = [await requestedAccessList(exchange), await findObject(exchange)];
     const acl = aclFor(exchange, exchange.found.settings, canned, object.id);
-    // Below SETTINGS_LEVEL, every object is private.
+    // Without the feature `objectSettings`, every object is private.
     if (allKnowSettings(exchange.storage.parts)) await annotate(exchange, object, { acl });
     return emptyResponse(200, versionHeaders(exchange, object));
   },

@@ -7,9 +7,6 @@ import { type Tag, tagSchema } from "./tags.ts";
 
 // The settings of a bucket, and how concurrent changes to a setting merge: the result exposes less data and deletes less data.
 
-/** From this feature level on, all nodes obey settings, tags and access lists, and can compute a full-object checksum from the parts. */
-export const SETTINGS_LEVEL = 4;
-
 const BLOCKS = ["BlockPublicAcls", "IgnorePublicAcls", "BlockPublicPolicy", "RestrictPublicBuckets"] as const;
 export type PublicAccessBlock = Readonly<Record<(typeof BLOCKS)[number], boolean>>;
 export const blockSchema: z.ZodType<PublicAccessBlock> = z.record(z.enum(BLOCKS), flag.default(false));

@@ -1,12 +1,7 @@
-import {
-  encodeDifference,
-  type Layout,
-  PACKED_VECTORS_LEVEL,
-  packTable,
-  VersionVector,
-} from "../../../../crdt/index.ts";
+import { encodeDifference, type Layout, packTable, VersionVector } from "../../../../crdt/index.ts";
 import { present } from "../../../core/kernel/assert.ts";
 import { toBase64 } from "../../../core/kernel/bytes.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import type { ActorId } from "../../../core/kernel/ids.ts";
 import { EVERYWHERE_NAME } from "../../../core/metadata/homes.ts";
 import { Unavailable } from "../../../replica/api.ts";
@@ -108,7 +103,7 @@ class Backup {
 
   constructor(options: BackupOptions) {
     this.#options = options;
-    this.#format = options.circumstances().featureLevel >= PACKED_VECTORS_LEVEL ? 2 : 1;
+    this.#format = hasFeature(options.circumstances(), "packedVectors") ? 2 : 1;
     this.#throttle = new BackupThrottle(options.env);
     this.#files = new FileWriter(options.archive, options.layout);
     this.#objects = options.objects && new ObjectWriter(options.objects, options.archive, options.before);

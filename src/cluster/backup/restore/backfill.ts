@@ -1,5 +1,6 @@
-import { decodeEntry, includes, PACKED_VECTORS_LEVEL, VersionVector } from "../../../../crdt/index.ts";
+import { decodeEntry, includes, VersionVector } from "../../../../crdt/index.ts";
 import { fromBase64, utf8 } from "../../../core/kernel/bytes.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import { type ActorId, parseActorId } from "../../../core/kernel/ids.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { readableOf } from "../../../replica/encryption/envelope.ts";
@@ -77,7 +78,7 @@ function receiverOf({ number }: Shard, { cluster, featureLevel }: ControlState, 
       : vectorsIn((await (await send("GET", "/v1/partitions")).json()) as PartitionsResponse);
     return all.map((vector) => restrictedTo(runs, vector));
   };
-  return { receive, written: featureLevel >= PACKED_VECTORS_LEVEL ? ofRuns : ofAll };
+  return { receive, written: hasFeature({ featureLevel }, "packedVectors") ? ofRuns : ofAll };
 }
 
 /** The entries that a vector has for these runs. */

@@ -1,10 +1,11 @@
 import { hasRegionOrder } from "../../../core/conflicts/policy.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import { isEncrypted } from "../../../core/metadata/default-key.ts";
 import { hasPlace, withPlace } from "../../../core/metadata/dropped-keys.ts";
 import { isWithinHome, nameOfHome } from "../../../core/metadata/generations.ts";
 import { homeOf } from "../../../core/metadata/homes.ts";
 import type { BucketKey } from "../../../core/metadata/schemas.ts";
-import { type ControlState, FOLDS_LEVEL, sorted } from "../../../core/metadata/state.ts";
+import { type ControlState, sorted } from "../../../core/metadata/state.ts";
 import type { Plan } from "./plan.ts";
 import { rightsAfterRestore } from "./rights.ts";
 
@@ -102,7 +103,7 @@ export function restoredState(bootstrapped: ControlState, restored: Restored): R
     ...laterHomes(restored),
   ];
   // A restore is an upgrade, too.
-  const foldsSinceMs = newest.foldsSinceMs ?? (newest.featureLevel < FOLDS_LEVEL ? Math.floor(restored.nowMs) : null);
+  const foldsSinceMs = newest.foldsSinceMs ?? (hasFeature(newest, "folds") ? null : Math.floor(restored.nowMs));
   const folds = foldsSinceMs === null ? {} : { foldsSinceMs };
   return { state: { ...bootstrapped, ...copied, ...rights, ...keys, ...folds, tables, version }, leftOut };
 }

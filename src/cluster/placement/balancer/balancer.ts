@@ -1,5 +1,6 @@
 import { InputError } from "../../../core/kernel/assert.ts";
-import { type Order, PLACING_LEVEL } from "../../../core/metadata/rebalancing.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
+import type { Order } from "../../../core/metadata/rebalancing.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
 import type { Config } from "../../../runtime/config/types.ts";
@@ -147,8 +148,8 @@ export class Balancer {
   /** Moves a shard because of load only while nothing else moves: copying shards and moving buckets cause load themselves. */
   #withRelief({ loads }: Leadership, inputs: PlannerInputs, planned: Plan): Plan {
     const { env, config } = this.#options;
-    const { featureLevel, moves, sharding } = inputs.state;
-    if (!config.settings["homes.balance_load"] || featureLevel < PLACING_LEVEL) return planned;
+    const { moves, sharding } = inputs.state;
+    if (!config.settings["homes.balance_load"] || !hasFeature(inputs.state, "shardPlacing")) return planned;
     if (moves.size + planned.transfers.length + planned.corrections.length > 0 || sharding?.resharding) return planned;
     loads.note(inputs, env.clock.monotonicMs());
     const relief = relieveHotNode(inputs, loads.periods);

@@ -1,6 +1,6 @@
 import { decodeRow } from "../../../../crdt/index.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import { groupBy } from "../../../core/kernel/group-by.ts";
-import { GATEWAY_HOMES_LEVEL } from "../../../core/metadata/gateway-buckets.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { ChunkSource } from "../../../replica/chunks/fetch.ts";
 import type { MigratedRecord } from "../../../replica/migration/source.ts";
@@ -30,7 +30,7 @@ export async function mustHaveChunks(
   shards: readonly Shard[],
 ): Promise<void> {
   // Below this level no bucket of objects moves, and nodes may not know this call.
-  if (state.featureLevel < GATEWAY_HOMES_LEVEL) return;
+  if (!hasFeature(state, "gatewayHomes")) return;
   const replicas = shards.flatMap((shard) => serving(state, shard).map((node) => ({ node, shard: shard.number })));
   await allOf(
     [...groupBy(replicas, ({ node }) => node)].map(([node, own]) =>

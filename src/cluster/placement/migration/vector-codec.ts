@@ -1,13 +1,7 @@
-import {
-  ActorIndex,
-  PACKED_VECTORS_LEVEL,
-  packTable,
-  ShortVectors,
-  unpackTable,
-  VersionVector,
-} from "../../../../crdt/index.ts";
+import { ActorIndex, packTable, ShortVectors, unpackTable, VersionVector } from "../../../../crdt/index.ts";
 import { present } from "../../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../../core/kernel/bytes.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import { Unavailable } from "../../../replica/api.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { Mutex } from "../../../storage/mutex.ts";
@@ -76,7 +70,7 @@ export class VectorCodec {
 
   encode(shard: Shard, vectors: Vectors): EncodedVectors {
     const { state } = this.#options.replicas;
-    if (state.featureLevel < PACKED_VECTORS_LEVEL) return vectors.map((vector) => vector.encode());
+    if (!hasFeature(state, "packedVectors")) return vectors.map((vector) => vector.encode());
     const known = this.#knownOf(shard.number);
     const short = ShortVectors.of(known.actors, vectors, holding(state, shard));
     for (const [partition, vector] of vectors.entries()) known.keep(short, partition, vector);

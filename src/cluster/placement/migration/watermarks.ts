@@ -1,13 +1,7 @@
-import {
-  decodeDifference,
-  encodeDifference,
-  PACKED_VECTORS_LEVEL,
-  packTable,
-  unpackTable,
-  VersionVector,
-} from "../../../../crdt/index.ts";
+import { decodeDifference, encodeDifference, packTable, unpackTable, VersionVector } from "../../../../crdt/index.ts";
 import { present } from "../../../core/kernel/assert.ts";
 import { fromBase64, toBase64 } from "../../../core/kernel/bytes.ts";
+import { hasFeature } from "../../../core/kernel/features.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import { type LocalState, Unavailable } from "../../../replica/api.ts";
 import type { RunTable } from "../../../replica/rows/run-table.ts";
@@ -43,9 +37,9 @@ export class CutoverWatermarks {
   }
 
   /** Saves the table while the bucket is still open, so that `keep` has little to write. Rejects with Unavailable. */
-  prepare({ featureLevel }: ControlState): Promise<void> {
+  prepare(state: ControlState): Promise<void> {
     return this.#saving.run(async () => {
-      if (this.#table || featureLevel < PACKED_VECTORS_LEVEL) return;
+      if (this.#table || !hasFeature(state, "packedVectors")) return;
       const table = this.#runs.vectors();
       await this.#save(TABLE_NOTE, packTable(this.#runs.actors, table).map(toBase64).join(" "));
       this.#table = table;

@@ -1,4 +1,5 @@
-import { type ControlState, needsLevel } from "../../../core/metadata/state.ts";
+import { requireFeature } from "../../../core/kernel/features.ts";
+import type { ControlState } from "../../../core/metadata/state.ts";
 import type { ReplicaApi } from "../../../replica/api.ts";
 import { DocumentCompaction } from "../../../replica/documents/compaction.ts";
 import { Documents } from "../../../replica/documents/documents.ts";
@@ -28,7 +29,7 @@ export interface EditingParts {
 export function openEditing({ config, env, replica, plane, engines }: EditingParts, closers: Closer[]): Editing {
   const { timers, clock, log } = env;
   const { limits, replication } = config;
-  const mayEdit = (): void => needsLevel(plane.state, 2, "documents");
+  const mayEdit = (): void => requireFeature(plane.state, "documents", "documents");
   const documents = new Documents({ engines, replica, timers, limits, mayEdit });
   const hub = new Hub({ documents, replica, clock });
   const compaction = new DocumentCompaction({ replica, clock, timers, log, replication, engines: documents });

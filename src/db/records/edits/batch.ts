@@ -1,10 +1,10 @@
-import { AbsentValues, IDS_LEVEL, SIDES, VersionVector } from "../../../../crdt/index.ts";
+import { AbsentValues, SIDES, VersionVector } from "../../../../crdt/index.ts";
 import { InputError, present } from "../../../core/kernel/assert.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { markKey } from "../../../core/kernel/device-mark-keys.ts";
+import { requireFeature } from "../../../core/kernel/features.ts";
 import { fnv1a } from "../../../core/kernel/hashing.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { needsLevel } from "../../../core/metadata/state.ts";
 import { type Receipt, RefusedItem, type WriteRequest, type WriteResult } from "../../../replica/api.ts";
 import { mustBeReadable } from "../../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../../consistency/session.ts";
@@ -60,7 +60,7 @@ export function isEditBatch({ items, terms }: Batch): boolean {
 }
 
 export async function runEditBatch(local: LocalShard, context: Context, batch: Batch): Promise<BatchOutcome> {
-  needsLevel(local.plane.state, IDS_LEVEL, "edits that name their values");
+  requireFeature(local.plane.state, "namedEdits", "edits that name their values");
   const items = checkEditBatch(batch);
   const awaited = awaitedBy(local, context, items);
   const before = sessionOf(local, context);
