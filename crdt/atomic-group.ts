@@ -1,6 +1,6 @@
 import { InputError } from "../src/core/kernel/assert.ts";
 import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
-import { CLOSED } from "./version-vector.ts";
+import { SEQ_LIMIT } from "./version-vector.ts";
 
 // Atomic batches across partitions: the metadata that tells a replica when it has received all entries of a batch.
 
@@ -11,11 +11,11 @@ export interface Group {
   /** The last seq of the group in the entry's own partition. */
   readonly last: number;
   /** The group's entries in other partitions. Sorted by partition, each partition once. */
-  readonly elsewhere: readonly Run[];
+  readonly elsewhere: readonly SeqRange[];
 }
 
 /** The seqs from `first` to `last`, inclusive, in one partition. */
-export interface Run {
+export interface SeqRange {
   readonly partition: number;
   readonly first: number;
   readonly last: number;
@@ -33,7 +33,7 @@ export function writeGroup(out: Writer, { first, last, elsewhere }: Group): void
 export function readGroup(input: Reader): Group {
   const [first, last] = [input.uint(), input.uint()];
   mustBeRange(first, last);
-  const elsewhere: Run[] = [];
+  const elsewhere: SeqRange[] = [];
   const count = input.count(3);
   if (count >= MAX_GROUP) throw new InputError("bad-encoding", `a group has at most ${MAX_GROUP} entries`);
   for (let left = count; left > 0; left--) {
@@ -47,6 +47,6 @@ export function readGroup(input: Reader): Group {
 }
 
 function mustBeRange(first: number, last: number): void {
-  if (first < 1 || last < first || last >= CLOSED)
+  if (first < 1 || last < first || last >= SEQ_LIMIT)
     throw new InputError("bad-encoding", "a group has an invalid range of seqs");
 }

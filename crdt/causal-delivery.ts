@@ -1,5 +1,5 @@
 import type { ActorId } from "../src/core/kernel/ids.ts";
-import type { Run } from "./atomic-group.ts";
+import type { SeqRange } from "./atomic-group.ts";
 import { hasBase } from "./document.ts";
 import type { Entry } from "./entry.ts";
 import { lastSeq } from "./entry.ts";
@@ -86,7 +86,11 @@ function completeGroup(partitions: Partitions, at: number): readonly Member[] {
 
 /** The entries of a seq range that are not applied yet. Null if some are missing, or if earlier entries must come
  *  first. The list is empty if a snapshot of the partition has already brought the whole range. */
-function bufferedEntriesOf({ vector, early }: PartitionState, actor: ActorId, { first, last }: Run): Entry[] | null {
+function bufferedEntriesOf(
+  { vector, early }: PartitionState,
+  actor: ActorId,
+  { first, last }: SeqRange,
+): Entry[] | null {
   if (vector.seq(actor) < first - 1) return null;
   const buffered = new Map(early.filter((entry) => entry.actor === actor).map((entry) => [entry.first, entry]));
   const reached = vector.copy();

@@ -17,7 +17,7 @@ const UNKNOWN: Stamp = { hlc: HLC_ZERO, suspect: true, author: "" };
 
 /** The row as it may have been before some of its duplicates arrived. Each of these rows keeps at least one duplicate
  *  of each request. */
-export function* rowsBeforeCopies(row: Row): Generator<Row, void> {
+export function* rowsBeforeDuplicates(row: Row): Generator<Row, void> {
   const entries = duplicatingEntries(row).slice(0, ENTRIES_MAX);
   for (let choice = 1; choice < 2 ** entries.length; choice++) {
     const absent = new Set(entries.filter((_, i) => (choice >> i) & 1));

@@ -4,7 +4,7 @@ import { inOrder, isLeft, runsOf, SPLIT_BASE, sumsKey, toKeep } from "./counter.
 import { compareDots, type Dot } from "./dot.ts";
 import { EPOCH_VERSIONS } from "./duplicate-shares.ts";
 import { samePath } from "./path.ts";
-import type { Cell, Copies, Row } from "./row.ts";
+import type { Cell, Duplicates, Row } from "./row.ts";
 
 // Keeps a request counted once when a move or an undo rewrites a counter. duplicates.ts explains duplicates.
 //
@@ -22,7 +22,7 @@ function combine(join: (a: bigint, b: bigint) => bigint, a: Sums, b: Sums): Sums
 /** Splits each run's sums after their last duplicated increment. The first part moves to another base and is cancelled
  *  under the old base, so records of duplicates match nothing that still counts. Both parts only grow, so sums that are
  *  written twice are still counted once. */
-export function splitAtCopies(content: Content, path: readonly string[], copies: Copies | undefined): Content {
+export function splitAtDuplicates(content: Content, path: readonly string[], copies: Duplicates | undefined): Content {
   if (content.kind !== "past" || !copies) return content;
   const ends = new Map<string, Sums>();
   const stretches = copies.counts.flatMap((count) => (samePath(count.path, path) ? count.stretches : []));
@@ -69,7 +69,7 @@ function rejoinRuns(all: readonly RunSums[]): RunSums[] {
 
 /** The same as `splitAtDuplicates`, for a cell that a write removes.
  *  @param row as readers saw it before */
-export function splitCell(cell: Cell, row: Pick<Row, "cells">, copies: Copies | undefined): Cell {
+export function splitCell(cell: Cell, row: Pick<Row, "cells">, copies: Duplicates | undefined): Cell {
   const { path, content } = cell;
   if (
     (content.kind !== "counter" && content.kind !== "past") ||
@@ -77,11 +77,11 @@ export function splitCell(cell: Cell, row: Pick<Row, "cells">, copies: Copies | 
   )
     return cell;
   const slot = [...row.cells.values()].filter((other) => samePath(other.path, path));
-  return { ...cell, content: splitAtCopies({ kind: "past", runs: runsOf([cell], null, slot) }, path, copies) };
+  return { ...cell, content: splitAtDuplicates({ kind: "past", runs: runsOf([cell], null, slot) }, path, copies) };
 }
 
 /** The version with which a share is rewritten. If a duplicated request has changed the share, the version is in the next epoch. */
-export function versionPastCopies(share: Dot, version: number, copies: Copies | undefined): number {
+export function versionPastDuplicates(share: Dot, version: number, copies: Duplicates | undefined): number {
   const isDuplicated = copies?.changes?.flat(2).some((change) => compareDots(change.share, share) === 0);
   return isDuplicated ? version + EPOCH_VERSIONS : version;
 }

@@ -16,7 +16,16 @@ import {
 import type { Entry } from "./entry.ts";
 import { foldIn, higher, isBefore, type SumsName } from "./fold.ts";
 import { readPath, writePath } from "./path.ts";
-import type { Cell, CopiedValue, Copies, DuplicatedChange, DuplicatedCount, OpenRow, Row, ShareChange } from "./row.ts";
+import type {
+  Cell,
+  DuplicatedChange,
+  DuplicatedCount,
+  DuplicatedValue,
+  Duplicates,
+  OpenRow,
+  Row,
+  ShareChange,
+} from "./row.ts";
 
 // Duplicates: how a request is applied once although several nodes have accepted it.
 //
@@ -66,10 +75,10 @@ export interface Taken {
   readonly last: number;
 }
 
-export const NO_DUPLICATES: Copies = { values: [], counts: [] };
+export const NO_DUPLICATES: Duplicates = { values: [], counts: [] };
 
 /** Records that these entries wrote the same values. All these entries must have been applied here. */
-export function noteCopies(row: OpenRow, taken: readonly Taken[]): void {
+export function noteDuplicates(row: OpenRow, taken: readonly Taken[]): void {
   const places = new Map<string, Dot[]>();
   for (const cell of row.cells.values()) {
     const place = taken.some((entry) => isOf(cell.dot, entry)) ? placeOf(cell) : null;
@@ -85,9 +94,9 @@ export function noteCopies(row: OpenRow, taken: readonly Taken[]): void {
 }
 
 /** The union of both lists. Two values that share a dot are merged into one. */
-function joined(values: readonly CopiedValue[], others: readonly CopiedValue[]): CopiedValue[] {
-  const byDot = new Map<DotKey, CopiedValue>();
-  const all = new Set<CopiedValue>();
+function joined(values: readonly DuplicatedValue[], others: readonly DuplicatedValue[]): DuplicatedValue[] {
+  const byDot = new Map<DotKey, DuplicatedValue>();
+  const all = new Set<DuplicatedValue>();
   for (const value of [...values, ...others]) {
     const same = new Set(value.dots.flatMap((dot) => byDot.get(dotKey(dot)) ?? []));
     let merged = value;
@@ -137,7 +146,7 @@ export function noteChanges(row: OpenRow, change: DuplicatedChange): void {
 }
 
 /** Forgets all duplicates that were recorded for these entries, including their sums and their versions of shares. */
-export function forgetCopies(
+export function forgetDuplicates(
   row: OpenRow,
   taken: readonly Taken[],
   stretches: readonly (SeenSums & Pick<DuplicatedCount, "path">)[],
@@ -175,7 +184,7 @@ function continuesSums(content: Content): boolean {
  *  superseded (`isOver`). */
 export function updateDuplicates(row: OpenRow): void {
   if (!row.copies) return;
-  const values = row.copies.values.flatMap((value): CopiedValue[] => {
+  const values = row.copies.values.flatMap((value): DuplicatedValue[] => {
     const dots = value.dots.filter((dot) => row.cells.has(dotKey(dot)));
     if (dots.length === value.dots.length) return [value];
     return dots.length === 0 ? [] : [{ dots, isOver: true, stands: false }];
@@ -199,7 +208,7 @@ export function isCounted({ content }: Cell): boolean {
 export function joinDuplicates(row: OpenRow, peerRow: Row, isHere: (dot: Dot) => boolean): void {
   if (!peerRow.copies) return;
   const { values, counts } = row.copies ?? NO_DUPLICATES;
-  const known = peerRow.copies.values.flatMap((value): CopiedValue[] => {
+  const known = peerRow.copies.values.flatMap((value): DuplicatedValue[] => {
     const dots = value.dots.filter(isHere);
     return dots.length === 0 ? [] : [{ ...value, dots }];
   });
@@ -210,10 +219,10 @@ export function joinDuplicates(row: OpenRow, peerRow: Row, isHere: (dot: Dot) =>
 
 function duplicatesOf(
   row: OpenRow,
-  values: readonly CopiedValue[],
+  values: readonly DuplicatedValue[],
   counts: readonly DuplicatedCount[],
   changes = leftOf(row, row.copies?.changes ?? []),
-): Copies | undefined {
+): Duplicates | undefined {
   if (values.length + counts.length + changes.length === 0) return undefined;
   // Superseded values at the same place stay visible until a caller determines what replaced them (`letStand`).
   const visible = new Set(tanglesIn({ ...row, copies: { values, counts } }).flat());
@@ -229,10 +238,10 @@ function duplicatesOf(
 }
 
 /** Groups of two or more superseded values at the same place. They may have replaced each other, or another value replaced them. */
-export function tanglesIn(row: Row): readonly (readonly CopiedValue[])[] {
+export function tanglesIn(row: Row): readonly (readonly DuplicatedValue[])[] {
   const over = row.copies?.values.filter(({ isOver }) => isOver) ?? [];
   if (over.length < 2) return [];
-  const places = new Map<string, CopiedValue[]>();
+  const places = new Map<string, DuplicatedValue[]>();
   for (const value of over) {
     const cell = row.cells.get(dotKey(value.dots[0] as Dot));
     const place = cell && placeOf(cell);
@@ -242,7 +251,7 @@ export function tanglesIn(row: Row): readonly (readonly CopiedValue[])[] {
 }
 
 /** Sets which superseded values stay visible. */
-export function letStand(row: OpenRow, isStanding: (value: CopiedValue) => boolean): void {
+export function letStand(row: OpenRow, isStanding: (value: DuplicatedValue) => boolean): void {
   if (!row.copies) return;
   const values = row.copies.values.map((value) => ({ ...value, stands: value.isOver && isStanding(value) }));
   row.copies = { ...row.copies, values };
@@ -257,7 +266,7 @@ export function hiddenDots(row: Row): ReadonlySet<DotKey> {
 }
 
 /** Returns the row without the duplicates of superseded values. Its shares say which of their amounts don't count. */
-export function withoutCopies(row: Row): Row {
+export function withoutDuplicates(row: Row): Row {
   if (!row.copies) return row;
   const hidden = hiddenDots(row);
   const shown =
@@ -292,7 +301,7 @@ function compareStretches(a: SeenSums, b: SeenSums): number {
 
 // ---- in the stored row
 
-export function writeDuplicates(out: Writer, { values, counts, changes = [] }: Copies): void {
+export function writeDuplicates(out: Writer, { values, counts, changes = [] }: Duplicates): void {
   out.uint(values.length);
   for (const { dots, isOver, stands } of values) {
     out.u8(isOver ? (stands ? 2 : 1) : 0);
@@ -309,8 +318,8 @@ export function writeDuplicates(out: Writer, { values, counts, changes = [] }: C
 }
 
 /** Throws InputError on anything but what `writeDuplicates` makes of a row. */
-export function readDuplicates(input: Reader, cells: Row["cells"]): Copies {
-  const values = Array.from({ length: input.count(6) }, (): CopiedValue => {
+export function readDuplicates(input: Reader, cells: Row["cells"]): Duplicates {
+  const values = Array.from({ length: input.count(6) }, (): DuplicatedValue => {
     const state = input.u8();
     const dots = readDots(input, cells.size);
     if (state > 2 || dots.length === 0 || dots.some((dot) => !cells.has(dotKey(dot)))) throw malformed();

@@ -14,7 +14,7 @@ import type { Stamp } from "./hlc.ts";
 import { readStamp, writeStamp } from "./hlc.ts";
 import { readPath, writePath } from "./path.ts";
 import type { Cell } from "./row.ts";
-import { CLOSED } from "./version-vector.ts";
+import { SEQ_LIMIT } from "./version-vector.ts";
 
 // The log entry, which is the delta that replicas exchange, and its binary encoding.
 
@@ -29,7 +29,7 @@ export interface Entry {
   readonly removes: readonly Dot[];
   readonly stamp: Stamp;
   /** Identifies a request that its client may retry and that must be applied once. */
-  readonly request?: RequestMark;
+  readonly request?: IdempotencyKey;
   /** What this entry has in common with the entries that other nodes wrote for the same request. From feature level 3 on. */
   readonly alike?: Alike;
   /** The group of this entry: all its members are applied together. */
@@ -42,7 +42,7 @@ export interface Entry {
 }
 
 /** A request's idempotency key: hashes of the request's name and of its content. */
-export interface RequestMark {
+export interface IdempotencyKey {
   readonly id: Uint8Array;
   readonly body: Uint8Array;
 }
@@ -178,7 +178,7 @@ export function decodeEntry(bytes: Uint8Array): Entry {
   const { actor, first, group } = entry;
   const adds: Add[] = [];
   const count = input.count(2);
-  if (first < 1 || count > MAX_ADDS || first + Math.max(1, count) > CLOSED)
+  if (first < 1 || count > MAX_ADDS || first + Math.max(1, count) > SEQ_LIMIT)
     throw new InputError("bad-encoding", "an entry starts at 1 and adds at most 65,536 dots");
   for (let i = 0; i < count; i++) adds.push({ path: readPath(input), content: readContent(input) });
   const removes = readDots(input, MAX_REMOVES);

@@ -7,7 +7,7 @@ import { compareDots, type Dot, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { clientsPartOf } from "./escrow-counter.ts";
 import { foldAmong, isBefore, isSameName } from "./fold.ts";
-import { sealsIn } from "./fold-plan.ts";
+import { foldIntentsIn } from "./fold-plan.ts";
 import { planAtIntents } from "./fold-removal.ts";
 import { countersAmong, hasId, hidingIn, rangesIn, withoutHidden } from "./hidden-cells.ts";
 import { compareHlc } from "./hlc.ts";
@@ -20,7 +20,7 @@ import {
   replacingOps,
   seenValueOf,
   stockKey,
-  withCopiesIn,
+  withDuplicatesIn,
 } from "./names.ts";
 import { samePath, startsWith } from "./path.ts";
 import { type Cell, findCells, idOf, type Row, type TombstoneCell } from "./row.ts";
@@ -174,7 +174,7 @@ class Tombstones {
     const { shown, stored } = this.#write;
     if (names.ids.length + names.ranges.length === 0) return;
     const met = cellsMetBy(op, shown);
-    const ranges = withCopiesIn(stored, names.ranges);
+    const ranges = withDuplicatesIn(stored, names.ranges);
     const live: CountRange[] = [];
     for (const cells of countersAmong(met)) {
       const here = shownRangesOf(cells);
@@ -189,7 +189,7 @@ class Tombstones {
     const missing = {
       ids: names.ids.filter(([first, last]) => first !== last || !found.has(first)),
       ranges: [
-        ...subtract(names.ranges, withCopiesIn(stored, live)),
+        ...subtract(names.ranges, withDuplicatesIn(stored, live)),
         ...names.ranges.filter((range) => range.from === range.to && !sums.has(sumsKey(range))),
       ],
     };
@@ -268,8 +268,8 @@ class Tombstones {
    *  folds. */
   #makeRoom(needed: number): void {
     const { inUse } = hidingIn(this.#write.stored);
-    const intents = sealsIn(this.#write.stored);
-    const isOfIntent = ({ content: { intent, ranges } }: TombstoneCell): boolean =>
+    const intents = foldIntentsIn(this.#write.stored);
+    const isOfIntent = ({ content: { seal: intent, ranges } }: TombstoneCell): boolean =>
       intent !== undefined || intents.some(({ fold }) => ranges.some((range) => isSameName(range, fold)));
     const idle = this.#existing
       .filter((tombstone) => !isOfIntent(tombstone))

@@ -6,7 +6,7 @@ import type { Dot } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { foldAmong, foldOf, higher, holdExactly, isBefore, isSameName, type SumsName } from "./fold.ts";
 import { countersIn, garbageIn, hidingIn, onceOf, rangesIn } from "./hidden-cells.ts";
-import { copiedRangesOf, type DuplicatedRanges, shownRangesOf } from "./live-counts.ts";
+import { type DuplicatedRanges, duplicatedRangesOf, shownRangesOf } from "./live-counts.ts";
 import { cellsMetBy } from "./names.ts";
 import { samePath } from "./path.ts";
 import { type Cell, findCells, hasKind, isTombstone, type Row } from "./row.ts";
@@ -26,9 +26,9 @@ export interface FoldIntent extends Cell {
   readonly fold: SeenSums;
 }
 
-export function sealsIn(row: Row): FoldIntent[] {
+export function foldIntentsIn(row: Row): FoldIntent[] {
   return findCells(row, "tombstone").flatMap((cell) =>
-    isTombstone(cell) && cell.content.intent ? { ...cell, fold: cell.content.intent } : [],
+    isTombstone(cell) && cell.content.seal ? { ...cell, fold: cell.content.seal } : [],
   );
 }
 
@@ -44,7 +44,7 @@ export function countsBefore(shown: Row, path: Path, fold: SumsName): CountRange
 }
 
 function duplicatesOf(row: Row, path: Path, cells: readonly Cell[]): DuplicatedRanges[] {
-  return copiedRangesOf(cells, row.copies?.counts.filter((count) => samePath(count.path, path)) ?? []);
+  return duplicatedRangesOf(cells, row.copies?.counts.filter((count) => samePath(count.path, path)) ?? []);
 }
 
 /** A fold must not separate the duplicates of an increment, because it can't tell later which of its counts is the
@@ -76,10 +76,10 @@ export function mayFold(row: Row, path: Path, { lineMs, leastSums }: FoldTerms):
 
 /** Plans a fold intent for each counter of a record that has enough sums before the cutoff. A record with a TTL doesn't
  *  fold, because an expiry covers dots. `isPending`: another counter can get its fold intent after another round. */
-export function planSeals(row: Row, terms: FoldTerms, isStable: IsStable): { adds: Add[]; isPending: boolean } {
+export function planFoldIntents(row: Row, terms: FoldTerms, isStable: IsStable): { adds: Add[]; isPending: boolean } {
   const plan = { adds: [] as Add[], isPending: false };
   if (hasKind(row, "expiry")) return plan;
-  const [shown, intents, { hidden }] = [onceOf(row), sealsIn(row), hidingIn(row)];
+  const [shown, intents, { hidden }] = [onceOf(row), foldIntentsIn(row), hidingIn(row)];
   for (const cells of countersIn(row)) {
     const { path } = cells[0] as Cell;
     const cutoffMs = cutoffBetween(duplicatesOf(row, path, cells), terms.lineMs);
@@ -92,7 +92,7 @@ export function planSeals(row: Row, terms: FoldTerms, isStable: IsStable): { add
       plan.isPending = true;
     else {
       const intent = foldOf(cutoffMs, countsBefore(shown, path, cutoff));
-      plan.adds.push({ path, content: { ...EMPTY_TOMBSTONE, intent } });
+      plan.adds.push({ path, content: { ...EMPTY_TOMBSTONE, seal: intent } });
     }
   }
   return plan;
@@ -122,7 +122,7 @@ export interface FoldStep {
 /** Carries out or drops the fold intents that all owners have, and removes the sums that a fold ignores. */
 export function planFolds(row: Row, isStable: IsStable): FoldStep[] {
   const paths = new Map(garbageIn(row).folding.map(({ path }) => [JSON.stringify(path), path]));
-  const [shown, all] = [onceOf(row), sealsIn(row)];
+  const [shown, all] = [onceOf(row), foldIntentsIn(row)];
   return [...paths.values()].flatMap((path): FoldStep | [] => {
     const [cells, intents] = [counterAt(row, path), all.filter((intent) => samePath(intent.path, path))];
     const stored = foldAmong(cells);
@@ -146,7 +146,7 @@ function withoutSumsBefore(fold: SumsName, row: Row, path: Path, cells: readonly
   const removes = cells.filter((cell) => {
     const ranges = rangesIn(cell);
     if (cell.content.kind === "reset") return ranges.length > 0 && ranges.every(isOld);
-    return ranges.some(isOld) || copiedRangesOf([cell], []).some((group) => group.every(isOld));
+    return ranges.some(isOld) || duplicatedRangesOf([cell], []).some((group) => group.every(isOld));
   });
   const { hidden } = hidingIn(row);
   const replaced = removes.filter(({ dot }) => !hidden.has(dot));
@@ -154,7 +154,7 @@ function withoutSumsBefore(fold: SumsName, row: Row, path: Path, cells: readonly
   const ranges = replaced
     .flatMap(({ content }) => (content.kind === "ranges" ? content.ranges : []))
     .filter((range) => !isOld(range));
-  const copies = copiedRangesOf(replaced, []).filter((group) => !group.every(isOld));
+  const copies = duplicatedRangesOf(replaced, []).filter((group) => !group.every(isOld));
   const adds: Add[] = [];
   if (runs.length > 0) adds.push({ path, content: { kind: "past", runs: runs.sort(inOrder) } });
   if (ranges.length + copies.length > 0) adds.push({ path, content: { kind: "ranges", ranges, copies } });

@@ -4,8 +4,8 @@ import { sumsKey } from "./counter.ts";
 import { type Dot, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { foldAmong, foldIn, holdExactly, isBefore, isFold, isSameName, type SumsName } from "./fold.ts";
-import { cutoffAmong } from "./fold-line.ts";
-import { countsBefore, type FoldIntent, sealsIn } from "./fold-plan.ts";
+import { cutoffAmong } from "./fold-cutoff.ts";
+import { countsBefore, type FoldIntent, foldIntentsIn } from "./fold-plan.ts";
 import { countersAmong, countersIn, onceOf, rangesIn } from "./hidden-cells.ts";
 import { HLC_ZERO } from "./hlc.ts";
 import { shownRangesOf } from "./live-counts.ts";
@@ -38,7 +38,7 @@ interface Rows {
 function intentsMetBy(ops: readonly Op[], stored: Row): FoldIntent[] {
   const meets = (op: Op, { path }: FoldIntent): boolean =>
     isReset(op) ? samePath(path, op.path) : removesAllBelow(op) && startsWith(path, op.path);
-  return sealsIn(stored).filter((intent) => ops.some((op) => meets(op, intent)));
+  return foldIntentsIn(stored).filter((intent) => ops.some((op) => meets(op, intent)));
 }
 
 const isReset = (op: Op): boolean => "slot" in op && op.slot.op === "reset";
@@ -142,7 +142,7 @@ function rowAfter(stored: Row, { adds, removes }: Plan, actor: ActorId): Row {
 }
 
 /** Throws FoldedCounts if the operation brings back counts that a fold would ignore, or a fold that would ignore other counts. */
-export function mustFollowLine(stored: Row, op: Op | BackOp): void {
+export function mustFollowCutoff(stored: Row, op: Op | BackOp): void {
   const repeated = "slot" in op && op.slot.op === "increment" ? op.slot.repeats?.ranges : undefined;
   const restored = "back" in op ? op.back.flatMap((content) => (content.kind === "past" ? content.runs : [])) : [];
   const names: readonly SumsName[] = repeated ?? restored;

@@ -2,13 +2,13 @@ import { type Content, isOfCounter } from "./content.ts";
 import { type CountRange, intersect, rangesOfSums } from "./count-ranges.ts";
 import { sumsKey } from "./counter.ts";
 import { type DotKey, dotKey } from "./dot.ts";
-import { withoutCopies } from "./duplicates.ts";
+import { withoutDuplicates } from "./duplicates.ts";
 import { foldAmong, foldIn, isBefore } from "./fold.ts";
-import { ignoresSums } from "./fold-line.ts";
+import { ignoresSums } from "./fold-cutoff.ts";
 import {
   contentForReaders,
-  copiedRangesOf,
   type DuplicatedRanges,
+  duplicatedRangesOf,
   type LiveSums,
   liveSumsOf,
   sumsKeysOf,
@@ -41,7 +41,7 @@ export function onceOf(row: Row): Row {
 
 /** Returns the row as writers see it: without hidden cells. The sums of its counters are as stored, so that a write can continue them. */
 export function withoutHidden(row: Row): Row {
-  const once = withoutCopies(row);
+  const once = withoutDuplicates(row);
   if (!hasRemovals(row)) return once;
   const { hidden } = hidingIn(row);
   const left = filterRow(once, (cell) => !isTombstone(cell) && !hidden.has(cell.dot));
@@ -111,7 +111,10 @@ export function hidingIn(row: Row): Hiding {
     const { path } = cells[0] as Cell;
     const above = tombstones.filter((tombstone) => startsWith(path, tombstone.path));
     const removed = above.flatMap(({ content }) => content.ranges);
-    const duplicates = copiedRangesOf(cells, row.copies?.counts.filter((count) => samePath(count.path, path)) ?? []);
+    const duplicates = duplicatedRangesOf(
+      cells,
+      row.copies?.counts.filter((count) => samePath(count.path, path)) ?? [],
+    );
     const isPlain = cells.every(({ dot, content }) => content.kind !== "ranges" && !hidden.has(dot));
     const late = withIgnoredSums(cells);
     if (isPlain && removed.length + duplicates.length + late.length === 0) return [];
@@ -229,9 +232,9 @@ const NO_GARBAGE: Garbage = { hidden: [], idle: [], folding: [] };
 export function garbageIn(row: Row): Garbage {
   if (!hasRemovals(row)) return NO_GARBAGE;
   const { hidden, tombstones, counters, ignored, inUse } = hidingIn(row);
-  const folding = [...tombstones.filter(({ content }) => content.intent), ...ignored];
+  const folding = [...tombstones.filter(({ content }) => content.seal), ...ignored];
   const allBut = (used: Hiding["inUse"]): TombstoneCell[] =>
-    tombstones.filter((tombstone) => !used.has(tombstone) && !tombstone.content.intent);
+    tombstones.filter((tombstone) => !used.has(tombstone) && !tombstone.content.seal);
   if (hidden.size === 0) return { hidden: [], idle: allBut(inUse), folding };
   const left = new Set(
     (counters.length > 0 || hasKind(row, "reset") ? countersIn(row).flat() : [])

@@ -110,7 +110,7 @@ function excludedAmong(
 
 /** The duplicates of increments in one counter: those that its row records, and those that came with a move or from a
  *  device. */
-export function copiedRangesOf(cells: readonly Cell[], counts: readonly DuplicatedCount[]): DuplicatedRanges[] {
+export function duplicatedRangesOf(cells: readonly Cell[], counts: readonly DuplicatedCount[]): DuplicatedRanges[] {
   const recorded = counts.flatMap((count) =>
     SIDES.filter((side) => count[side] > 0n).map((side) =>
       count.stretches.map(({ actor, base, [side]: to }) => ({ actor, base, side, from: to - count[side], to })),

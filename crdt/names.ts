@@ -71,10 +71,10 @@ export function namedAmong(cells: readonly Cell[], { ids, ranges }: Names, store
   const isNamed = memberOf(ids);
   const named = cells.filter((cell) => hasId(cell) && isNamed(idOf(cell)));
   if (ranges.length === 0) return named;
-  const all = withCopiesIn(stored, ranges);
+  const all = withDuplicatesIn(stored, ranges);
   const sums = new Set(all.map(sumsKey));
   for (const counter of countersAmong(cells)) {
-    const unnamed = new Set(subtract(withCopiesIn(stored, shownRangesOf(counter)), all).map(sumsKey));
+    const unnamed = new Set(subtract(withDuplicatesIn(stored, shownRangesOf(counter)), all).map(sumsKey));
     const isWhole = (key: string): boolean => sums.has(key) && !unnamed.has(key);
     named.push(...counter.filter((cell) => !hasId(cell) && sumsKeysOf(cell).every(isWhole)));
   }
@@ -82,7 +82,7 @@ export function namedAmong(cells: readonly Cell[], { ids, ranges }: Names, store
 }
 
 /** These ranges, and the other duplicates of their increments that the stored row knows. */
-export function withCopiesIn(stored: Row, ranges: readonly CountRange[]): CountRange[] {
+export function withDuplicatesIn(stored: Row, ranges: readonly CountRange[]): CountRange[] {
   return withOtherDuplicates(
     ranges,
     hidingIn(stored).counters.flatMap(({ duplicates }) => duplicates),

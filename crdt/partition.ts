@@ -256,7 +256,7 @@ function takeDuplicates(row: OpenRow, remote: TravellingRow, isHere: (dot: Dot) 
 // ---- catch-up and healing
 
 /** Is the snapshot still needed? If the local vector reaches its floor by now, it is discarded, and the log brings the rest. */
-export function wantsCopy(p: PartitionState, floorOfSnapshot: VersionVector): boolean {
+export function wantsSnapshot(p: PartitionState, floorOfSnapshot: VersionVector): boolean {
   return !p.vector.reaches(floorOfSnapshot);
 }
 
@@ -285,7 +285,7 @@ export function mayHeal(p: PartitionState, damagedAt: VersionVector, vector: Ver
 }
 
 /** Does adopting a snapshot at V heal a leaf that was damaged at `damagedAt`? Must be called before the vector rises. */
-export function copyHeals(p: PartitionState, damagedAt: VersionVector, vector: VersionVector): boolean {
+export function snapshotHeals(p: PartitionState, damagedAt: VersionVector, vector: VersionVector): boolean {
   return vector.reaches(damagedAt) && vector.reaches(p.floor);
 }
 

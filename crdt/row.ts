@@ -45,14 +45,14 @@ export interface Row {
   readonly stubs: ReadonlyMap<DotKey, Dot>;
   /** The duplicates, present only if several nodes accepted the same request. `starlingdb/crdt` exports the field
    *  under this name. */
-  readonly copies?: Copies | undefined;
+  readonly copies?: Duplicates | undefined;
 }
 
 /** A row while a rule changes it. */
 export interface OpenRow {
   readonly cells: OpenCells;
   readonly stubs: Map<DotKey, Dot>;
-  copies?: Copies | undefined;
+  copies?: Duplicates | undefined;
 }
 
 /** A Map or a DotMap. */
@@ -62,9 +62,9 @@ interface OpenCells extends ReadonlyMap<DotKey, Cell> {
 }
 
 /** A row's record of requests that several nodes accepted. */
-export interface Copies {
+export interface Duplicates {
   /** Sorted by their first dots. */
-  readonly values: readonly CopiedValue[];
+  readonly values: readonly DuplicatedValue[];
   /** Sorted by their paths, then by their first stretches. */
   readonly counts: readonly DuplicatedCount[];
   /** Changes of counters with bounds. Absent if there are none. */
@@ -72,7 +72,7 @@ export interface Copies {
 }
 
 /** A register's value, an element of a set or a flag that several nodes wrote for one request. */
-export interface CopiedValue {
+export interface DuplicatedValue {
   /** The dots of its live duplicates, in order. */
   readonly dots: readonly Dot[];
   /** True if the value is superseded: another duplicate was removed or replaced. The value is then hidden, unless

@@ -1,5 +1,5 @@
 import { type Dot, type DotKey, dotKey } from "./dot.ts";
-import { withoutCopies } from "./duplicates.ts";
+import { withoutDuplicates } from "./duplicates.ts";
 import { addedCells, type Entry } from "./entry.ts";
 import { isMergedInto, type ShareContent } from "./escrow-share.ts";
 import { amountIn } from "./exact-removal.ts";
@@ -81,7 +81,7 @@ function isShare(cell: Cell): cell is ShareCell {
 
 /** The shares of a row, also the hidden ones. Duplicates of retried requests don't count in their amounts. */
 function sharesOf(row: Row): ShareCell[] {
-  return findCells(withoutCopies(row), "share").filter(isShare);
+  return findCells(withoutDuplicates(row), "share").filter(isShare);
 }
 
 function hasCountAfter({ counted, uncounted }: ShareContent, version: number): boolean {

@@ -65,7 +65,7 @@ export interface TombstoneContent {
   readonly stock?: RemovedStock;
   /** Present if this cell is a fold intent. It hides nothing, and announces this fold of the counter at its path
    *  (fold.ts). `starlingdb/crdt` exports the field under this name. */
-  readonly intent?: SeenSums;
+  readonly seal?: SeenSums;
 }
 
 /** What the remover knew of a counter with bounds. It serves to report the concurrent changes that the removal has taken with it. */
@@ -87,7 +87,7 @@ export const EMPTY_TOMBSTONE: TombstoneContent = {
   isLasting: false,
 };
 
-export function namesSomething({ ids, ranges, intent }: TombstoneContent): boolean {
+export function namesSomething({ ids, ranges, seal: intent }: TombstoneContent): boolean {
   return ids.length + ranges.length > 0 || intent !== undefined;
 }
 
@@ -96,7 +96,7 @@ const WITH_STOCK = 2;
 const WITH_INTENT = 4;
 
 export function writeTombstone(out: Writer, content: TombstoneContent): void {
-  const { ids, elements, ranges, isLasting, stock, intent } = content;
+  const { ids, elements, ranges, isLasting, stock, seal: intent } = content;
   out.u8((isLasting ? LASTING : 0) | (stock ? WITH_STOCK : 0) | (intent ? WITH_INTENT : 0)).uint(ids.length);
   for (const [first, last] of ids) out.uint(first).uint(last - first);
   out.uint(elements.length);
@@ -127,7 +127,7 @@ export function readTombstone(input: Reader): TombstoneContent {
     elements,
     ranges,
     isLasting,
-    ...(flags & WITH_INTENT && { intent: readIntent(input) }),
+    ...(flags & WITH_INTENT && { seal: readIntent(input) }),
     ...(flags & WITH_STOCK && { stock: readStock(input) }),
   };
 }

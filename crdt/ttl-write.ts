@@ -3,7 +3,7 @@ import type { Dot } from "./dot.ts";
 import { compareDots, dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import type { Cell, Row } from "./row.ts";
-import { type End, type ExpiredSet, endCell, type Life, lifeOf, markCells, phaseAt } from "./ttl.ts";
+import { type End, type ExpiredSet, endCell, expiredSetCells, type Life, lifeOf, phaseAt } from "./ttl.ts";
 import type { BackOp, Op, Seen } from "./write.ts";
 import { planWrite } from "./write.ts";
 
@@ -89,10 +89,10 @@ export function planRecord(
   const covering = known === "blind" || !lifetime ? known : [...known, ...sumsToExtend(lifetime, values, ttl)];
   const end = nextEnd({ life: lifetime, nowMs: ttl.nowMs, left, adds, seen: covering, begins }, ttl);
   const added: Add[] = end ? [endCell(end.atMs, end.covers, adds.length)] : [];
-  const expiredSets = lifetime?.expiredSets ?? [];
+  const expiredSets = lifetime?.marks ?? [];
   const isInExpiredSet = waiting.every((dot) => expiredSets.some(({ has }) => has(dot)));
   const addsExpiredSet = waiting.length > 0 && adds.length + added.length > 0 && (end !== null || !isInExpiredSet);
-  if (addsExpiredSet) added.push(...markCells(waiting, left, expired.sureMs));
+  if (addsExpiredSet) added.push(...expiredSetCells(waiting, left, expired.sureMs));
   const gone = [...expired.gone];
   if (lifetime) gone.push(...endsToRemove(lifetime, { left, covers: end?.covers ?? [], waiting, addsExpiredSet }));
   if (added.length + gone.length === 0) return { adds, removes };
@@ -172,7 +172,7 @@ function roughSize({ content }: Cell): number {
   return content.kind === "element" ? 64 + content.element.length : 128;
 }
 
-function endDots({ ends, expiredSets }: Life): Dot[] {
+function endDots({ ends, marks: expiredSets }: Life): Dot[] {
   return [...ends.map(({ dot }) => dot), ...expiredSets.flatMap(({ dots }) => dots)];
 }
 
@@ -192,12 +192,12 @@ interface After {
 }
 
 /** The expiries that no longer apply to any value, with their expired sets. */
-function endsToRemove({ ends, expiredSets }: Life, { left, covers, waiting, addsExpiredSet }: After): Dot[] {
+function endsToRemove({ ends, marks: expiredSets }: Life, { left, covers, waiting, addsExpiredSet }: After): Dot[] {
   const covered = new Set(covers);
   const others = left.filter((dot) => !covered.has(dot));
   const isNeeded = ({ atMs, covers: holdsFor }: End): boolean =>
     waiting.some(holdsFor) || others.some(atMs === Number.POSITIVE_INFINITY ? () => true : holdsFor);
-  const needed = new Set<ExpiredSet | undefined>(ends.filter(isNeeded).map(({ expiredSet }) => expiredSet));
+  const needed = new Set<ExpiredSet | undefined>(ends.filter(isNeeded).map(({ mark: expiredSet }) => expiredSet));
   const isOld = (expiredSet: ExpiredSet): boolean =>
     !waiting.some(expiredSet.has) || (addsExpiredSet && !needed.has(expiredSet));
   return [
@@ -251,7 +251,7 @@ function nextEnd(
 function endOfAll(lifetime: Life | null, nowMs: number): number | null {
   if (!lifetime) return null;
   const { row, untilMs } = phaseAt(lifetime, nowMs);
-  if (lifetime.expiredSets.length === 0 && lifetime.ends.length === 1)
+  if (lifetime.marks.length === 0 && lifetime.ends.length === 1)
     return Number.isFinite(untilMs) && lifetime.lasting.cells.size === 0 ? untilMs : null;
   const { cells } = row;
   let lastMs = Number.NEGATIVE_INFINITY;

@@ -5,7 +5,7 @@ import type { Dot, DotKey } from "./dot.ts";
 import { dotKey } from "./dot.ts";
 import type { Add } from "./entry.ts";
 import { MAX_DEPTH } from "./path.ts";
-import type { Cell, CopiedValue, Row } from "./row.ts";
+import type { Cell, DuplicatedValue, Row } from "./row.ts";
 import { filterRow, hasKind } from "./row.ts";
 
 // TTLs as a CRDT. A record's expiry ("end" in identifiers) is a cell of its row like any other: one dot, which a later
@@ -34,7 +34,7 @@ export interface Life {
   readonly untilMs: (dot: Dot) => number;
   readonly ends: readonly End[];
   /** The expired sets. `starlingdb/crdt` exports the field under this name. */
-  readonly expiredSets: readonly ExpiredSet[];
+  readonly marks: readonly ExpiredSet[];
 }
 
 export interface Phase {
@@ -47,7 +47,7 @@ export interface End {
   readonly dot: Dot;
   /** Milliseconds of wall-clock time. Infinity: the values never expire, even if a concurrent write sets an expiry. */
   readonly atMs: number;
-  readonly expiredSet: ExpiredSet | undefined;
+  readonly mark: ExpiredSet | undefined;
   readonly covers: (dot: Dot) => boolean;
 }
 
@@ -90,11 +90,11 @@ function endsInParts(row: Row): boolean {
 /** Returns null if no value in the row has an expiry. */
 export function lifeOf(row: Row): Life | null {
   if (!hasKind(row, "expiry")) return null;
-  const { ends, expiredSets } = endsIn(row);
+  const { ends, marks: expiredSets } = endsIn(row);
   const values = filterRow(row, (cell) => !isEnd(cell) && cell.content.kind !== "tombstone");
   const lastMs = ends.length === 0 ? NEVER : Math.max(...ends.map(({ atMs }) => atMs));
   const lasting = filterRow(values, ({ dot }) => !ends.some(({ covers }) => covers(dot)));
-  const all = { values, endMs: lastMs === NEVER ? null : lastMs, lasting, ends, expiredSets };
+  const all = { values, endMs: lastMs === NEVER ? null : lastMs, lasting, ends, marks: expiredSets };
   if (expiredSets.length > 0 || (ends.length > 1 && endsInParts(row)))
     return { ...all, ...timesOf(values, ends, row.copies?.values) };
   const untilMs = (dot: Dot): number => (ends.some(({ covers }) => covers(dot)) ? lastMs : NEVER);
@@ -122,7 +122,7 @@ export function endsOf(row: Row): readonly number[] {
   if (!endsInParts(row)) return lastEndOf(row);
   const lifetime = lifeOf(row);
   if (!lifetime) return NO_ENDS;
-  const { values, phases, ends, expiredSets } = lifetime;
+  const { values, phases, ends, marks: expiredSets } = lifetime;
   const dots = [...values.cells.values()].map(({ dot }) => dot);
   const idle = [
     ...ends.filter(({ covers }) => !dots.some(covers)).map(({ atMs }) => atMs),
@@ -154,21 +154,21 @@ export function valuesOf(row: Row): Row {
   if (!hasExpiredSet(row)) return filterRow(row, (cell) => !isEnd(cell));
   const lifetime = lifeOf(row);
   if (!lifetime) return row;
-  const { values, expiredSets, untilMs } = lifetime;
+  const { values, marks: expiredSets, untilMs } = lifetime;
   return filterRow(
     values,
     ({ dot }) => !expiredSets.some((expiredSet) => expiredSet.has(dot) && untilMs(dot) <= expiredSet.sureMs),
   );
 }
 
-function endsIn({ cells }: Row): Pick<Life, "ends" | "expiredSets"> {
+function endsIn({ cells }: Row): Pick<Life, "ends" | "marks"> {
   const expiredSets = new Map<DotKey, ExpiredSet>();
   for (const [key, cell] of cells)
     if (isEnd(cell) && cell.path.length === 1) expiredSets.set(key, expiredSetFrom(cells, cell));
   const ends: End[] = [];
   for (const cell of cells.values())
     if (isEnd(cell) && cell.path.length === 0) ends.push(endFrom(cell, expiredSets.get(dotKey(after(cell.dot)))));
-  return { ends, expiredSets: [...expiredSets.values()] };
+  return { ends, marks: [...expiredSets.values()] };
 }
 
 function after({ actor, seq }: Dot): Dot {
@@ -180,7 +180,7 @@ function endFrom({ dot, content }: EndCell, expiredSet: ExpiredSet | undefined):
   const seen = coverOf(content);
   const isOwn = ({ actor, seq }: Dot): boolean => dot.actor === actor && seq < dot.seq && seq >= dot.seq - content.own;
   const covers = (value: Dot): boolean => (seen(value) || isOwn(value)) && !expiredSet?.has(value);
-  return { dot, atMs: content.atMs ?? Number.POSITIVE_INFINITY, expiredSet, covers };
+  return { dot, atMs: content.atMs ?? Number.POSITIVE_INFINITY, mark: expiredSet, covers };
 }
 
 function coverOf({ seen }: Pick<ExpiryContent, "seen">): (dot: Dot) => boolean {
@@ -205,7 +205,7 @@ function expiredSetFrom(cells: Row["cells"], first: EndCell): ExpiredSet {
 function timesOf(
   values: Row,
   ends: readonly End[],
-  duplicated: readonly CopiedValue[] = [],
+  duplicated: readonly DuplicatedValue[] = [],
 ): Pick<Life, "untilMs" | "phases"> {
   const covering = new Map<DotKey, readonly End[]>();
   const apart = new Map(ends.map((end) => [end, new Set<End>()]));
@@ -213,7 +213,7 @@ function timesOf(
     const by = ends.filter(({ covers }) => covers(dot));
     if (by.length > 0) covering.set(key, by);
     for (const end of ends)
-      if (end.expiredSet?.has(dot))
+      if (end.mark?.has(dot))
         for (const other of by) {
           apart.get(end)?.add(other);
           apart.get(other)?.add(end);
@@ -257,7 +257,7 @@ function seenOf(dots: readonly Dot[]): ExpiryContent["seen"] {
 /** The cells of an expired set that has the expired values, but not the values that stay. An expiry covers all earlier
  *  dots of an actor. So if an actor wrote both kinds alternately, each cell after the first takes some dots out of the
  *  expired set again, or puts them back. Dots that the last cell can't express are in no expired set. */
-export function markCells(expired: readonly Dot[], kept: readonly Dot[], sureMs: number): Add[] {
+export function expiredSetCells(expired: readonly Dot[], kept: readonly Dot[], sureMs: number): Add[] {
   const sorted = [...expired.map((dot) => ({ dot, isOver: true })), ...kept.map((dot) => ({ dot, isOver: false }))];
   sorted.sort((a, b) => b.dot.seq - a.dot.seq);
   const parts: Dot[][] = [];

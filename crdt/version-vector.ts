@@ -11,7 +11,7 @@ import { hashOfActor, VectorDigest } from "./vector-digest.ts";
 // Version vectors: the causal context by which a replica tells a deleted value from one that hasn't arrived (I5).
 
 /** The seqs of all entries are below this number. */
-export const CLOSED: number = Number.MAX_SAFE_INTEGER;
+export const SEQ_LIMIT: number = Number.MAX_SAFE_INTEGER;
 
 /** The seqs of an actor after `from`, up to and including `to`. */
 export interface MissingRange {

@@ -58,7 +58,7 @@ function open(deps: DatabaseDeps, shard: Shard, policies: Policies, idempotency:
     salt,
     clusterId,
     endedRuns: deps.replica.owners.endedRuns,
-    lines: deps.replica.lines,
+    summaries: deps.replica.summaries,
     shard,
     featureLevel: () => deps.replica.owners.featureLevel,
   });

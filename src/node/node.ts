@@ -411,7 +411,7 @@ function openPlane(config: Config, env: Env, parts: PlaneParts): Promise<Control
     owners: replica.owners,
     peerListener: replica.peerListener,
     localState: replica,
-    copy: replica,
+    replica,
     chunks: parts.chunks,
     addresses,
     hasShards,

@@ -8,17 +8,9 @@ import type { FollowerSync } from "./peers/follower-sync.ts";
 import type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 import type { DocumentStore } from "./read/documents.ts";
 import type { ReplicaEvent } from "./read/event-bus.ts";
-import type { Lines } from "./read/lines.ts";
+import type { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
-import type {
-  Deletion,
-  Page,
-  PartitionSeen,
-  PeerHint,
-  ReadResult,
-  WriteRequest,
-  WriteResult,
-} from "./types/records.ts";
+import type { ClientWrite, Deletion, Page, PartitionSeen, PeerHint, ReadResult, WriteResult } from "./types/records.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { Loss, PeerSync, Ready, RepairProgress, ReplicaSizes, ReplicaStatus } from "./types/status.ts";
 import type { Watermarks } from "./watermarks/watermarks.ts";
@@ -33,13 +25,12 @@ export { levelOf as roomLevelOf } from "./limits/disk-space.ts";
 export type { FollowerRpc } from "./peers/follower-rpc.ts";
 export type { ChangedKeys, FeedPosition } from "./read/changed-keys.ts";
 export type { ReplicaEvent } from "./read/event-bus.ts";
-export { type Lines, START_BITS_MODULUS } from "./read/lines.ts";
 export { dotsIn } from "./read/log-positions.ts";
+export { START_BITS_MODULUS, type VectorSummaries } from "./read/vector-summaries.ts";
 export { asOneWriter, type WriterSums, writerSumsOf } from "./read/writer-sums.ts";
 export { detoursOf } from "./status/detours.ts";
 export { isPlaceholder, placeholderOf, randomOfActor } from "./types/abbreviated-actors.ts";
 export { mustBeOpen } from "./types/bucket-rules.ts";
-export { isLine, LINE_DETAILS } from "./types/line.ts";
 export * from "./types/records.ts";
 export { RetiredActors, type RunsBefore } from "./types/retired-actors.ts";
 export type * from "./types/status.ts";
@@ -47,6 +38,7 @@ export type { GrayReason } from "./types/status.ts";
 export { type Loss, totalLoss } from "./types/status.ts";
 export { ignoreTransient, isTransient } from "./types/transient-errors.ts";
 export { Unavailable } from "./types/unavailable.ts";
+export { isSummary, SUMMARY_DETAILS } from "./types/vector-summary.ts";
 export { isMet, type Level, levelName, levelOf } from "./types/write-levels.ts";
 export type { LateOwner, StalenessBound } from "./watermarks/watermarks.ts";
 export type { ConflictChange } from "./write/conflict-tracker.ts";
@@ -61,11 +53,11 @@ export interface ReplicaApi {
   readonly owners: ReplicaSet;
   readonly ignoredCounts: Pick<IgnoredCounts, "recent">;
   /** Knows which nodes have a write on disk, and waits until enough of them do. */
-  readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "refresh" | "join" | "secondCopy">;
+  readonly durability: Pick<Durability, "holders" | "isPossible" | "reach" | "refresh" | "join" | "secondReplica">;
   /** Knows how stale this replica can be, and waits until it is fresh enough. */
   readonly watermarks: Pick<Watermarks, "stalenessMs" | "reach">;
   /** Shortens vectors for tokens, whatever the number of past runs. */
-  readonly lines: Lines;
+  readonly summaries: VectorSummaries;
   /** Only a follower has it. */
   readonly followerSync?: Pick<FollowerSync, "run" | "reach"> | null;
   readonly documents: Pick<DocumentStore, "read" | "all" | "settled" | "isKnownToAll" | "replace" | "list">;
@@ -78,10 +70,10 @@ export interface ReplicaApi {
 
   /** Plans, applies and commits one write; resolves when it is durable here (I1). A request that changes nothing
    *  (removing what is absent) commits nothing and has no dots. */
-  write(request: WriteRequest): Promise<WriteResult>;
+  write(request: ClientWrite): Promise<WriteResult>;
   /** Like `write` for each request, but all accepted requests share one transaction. A refused request doesn't hold back the others.
    *  @param isAtomic either all requests are applied together, at every node, or none is: then each result is the same refusal */
-  writeAll(requests: readonly WriteRequest[], isAtomic?: boolean): Promise<(WriteResult | Error)[]>;
+  writeAll(requests: readonly ClientWrite[], isAtomic?: boolean): Promise<(WriteResult | Error)[]>;
 
   /** Applies log entries as other nodes send them. Resolves with the gaps that keep some of them from being applied. */
   receive(bodies: readonly Uint8Array[]): Promise<Received>;

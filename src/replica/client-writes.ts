@@ -1,7 +1,7 @@
 import { type Dot, dotKey, lastSeq, namesSomething, type Row } from "../../crdt/index.ts";
 import { present } from "../core/kernel/assert.ts";
 import type { ActorId } from "../core/kernel/ids.ts";
-import { RefusedItem, type WriteRequest, type WriteResult } from "./api.ts";
+import { type ClientWrite, RefusedItem, type WriteResult } from "./api.ts";
 import { mayMissShares } from "./escrow/moved-shares.ts";
 import { mayNeedShares } from "./escrow/share-transfers.ts";
 import { type ExpiryFilter, withEnd } from "./expiry/expiry-filter.ts";
@@ -29,7 +29,7 @@ export class ClientWrites {
     this.#forwardedReads = forwardedReads;
   }
 
-  #admit(request: WriteRequest): void {
+  #admit(request: ClientWrite): void {
     const { owners, config } = this.#options;
     owners.mustServe(request.bucket);
     owners.keys.mustHaveSome();
@@ -37,10 +37,10 @@ export class ClientWrites {
     this.#parts.room.admit(request);
   }
 
-  readonly #mayMissResolution = ({ bucket, key, seen, settles }: WriteRequest): boolean =>
+  readonly #mayMissResolution = ({ bucket, key, seen, settles }: ClientWrite): boolean =>
     seen !== "blind" && !settles && this.#options.policies.of(bucket, key).settles;
 
-  async #write(sent: readonly WriteRequest[], isAtomic: boolean): Promise<Results> {
+  async #write(sent: readonly ClientWrite[], isAtomic: boolean): Promise<Results> {
     const { escrow, pipeline, ofNode, store } = this.#parts;
     const requests = sent.some(this.#mayMissResolution)
       ? await Promise.all(
@@ -56,12 +56,12 @@ export class ClientWrites {
     return hasMissingWrites(results) ? this.#writeAgain(requests, isAtomic, results) : results;
   }
 
-  #writeAgain(requests: readonly WriteRequest[], isAtomic: boolean, results: Results): Promise<Results> {
+  #writeAgain(requests: readonly ClientWrite[], isAtomic: boolean, results: Results): Promise<Results> {
     const { escrow, waiting } = this.#parts;
     return writeAgain((late) => escrow.write(late, isAtomic), waiting, { requests, isAtomic, results });
   }
 
-  async write(request: WriteRequest): Promise<WriteResult> {
+  async write(request: ClientWrite): Promise<WriteResult> {
     this.#admit(request);
     const mayWait = this.#forwardedReads.hasAny() || this.#parts.ofNode.clockCheck.isPending;
     const isPlain = !mayWait && !mayNeedShares(request) && !mayMissShares(request) && !this.#mayMissResolution(request);
@@ -72,7 +72,7 @@ export class ClientWrites {
     return resultOf(present(result, "one request has one result"), this.#parts.expiryFilter);
   }
 
-  async writeAll(requests: readonly WriteRequest[], isAtomic: boolean): Promise<(WriteResult | Error)[]> {
+  async writeAll(requests: readonly ClientWrite[], isAtomic: boolean): Promise<(WriteResult | Error)[]> {
     const refused = new Map<number, Error>();
     const admitted = requests.filter((request, i) => {
       try {
@@ -103,8 +103,9 @@ function resultOf(
   const written = entry && "adds" in entry ? entry : null;
   const dots: Dot[] = [];
   if (written) addDots(dots, written.actor, written.first, lastSeq(written));
-  if (repeated) for (const { actor, first, last } of repeated.copies.toReversed()) addDots(dots, actor, first, last);
-  const removed = written?.removes ?? repeated?.copies.flatMap((duplicate) => duplicate.removed) ?? [];
+  if (repeated)
+    for (const { actor, first, last } of repeated.duplicates.toReversed()) addDots(dots, actor, first, last);
+  const removed = written?.removes ?? repeated?.duplicates.flatMap((duplicate) => duplicate.removed) ?? [];
   const shown = expiryFilter.show(row);
   const result = {
     row: shown.row,

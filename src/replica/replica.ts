@@ -6,6 +6,7 @@ import { pollUntil } from "../runtime/async/timeout.ts";
 import type { PeerListener } from "../runtime/transport/listener.ts";
 import type { JournalRecord, KeyRange, OpeningCount, OpeningRange, RowKey, StoreState } from "../storage/store.ts";
 import type {
+  ClientWrite,
   Deletion,
   PartitionSeen,
   PeerHint,
@@ -15,7 +16,6 @@ import type {
   ReplicaApi,
   ReplicaEvent,
   ReplicaStatus,
-  WriteRequest,
   WriteResult,
 } from "./api.ts";
 import { ClientWrites } from "./client-writes.ts";
@@ -36,18 +36,18 @@ import { DocumentStore } from "./read/documents.ts";
 import { EventBus } from "./read/event-bus.ts";
 import { ForwardedReads } from "./read/forwarded-reads.ts";
 import { LastDeletes } from "./read/last-deletes.ts";
-import { Lines } from "./read/lines.ts";
 import { hasSums, type LogEnd, seenAtDots, seenAtSums } from "./read/log-positions.ts";
 import { readWrites } from "./read/reader.ts";
 import { StoredRecords } from "./read/stored-records.ts";
+import { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
-import { Repairs } from "./repair/repair-run.ts";
+import { Repairs } from "./repair/repair-pass.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
 import { peerViews, sizesOf, statusOf } from "./status.ts";
-import { isLine } from "./types/line.ts";
 import type { ReplicaSet } from "./types/replica-set.ts";
 import type { BadEntry } from "./types/status.ts";
+import { isSummary } from "./types/vector-summary.ts";
 import type { Watermarks } from "./watermarks/watermarks.ts";
 import type { OfNode, Parts, ReplicaOptions } from "./wiring.ts";
 import { connectReadiness, followerSyncOf, makeParts, openStored } from "./wiring.ts";
@@ -77,7 +77,7 @@ export class Replica implements ReplicaApi {
   readonly readiness: Readiness;
   readonly followerSync: FollowerSync | null;
   readonly followerRpc: FollowerRpc;
-  readonly lines: Lines;
+  readonly summaries: VectorSummaries;
   readonly ends: ExpiredKeys;
   readonly ignoredCounts: IgnoredCounts;
   readonly actorRetirement: ActorRetirement;
@@ -134,7 +134,8 @@ export class Replica implements ReplicaApi {
     this.vectors = parts.peers.vectors;
     this.watermarks = parts.peers.watermarks;
     this.ends = new ExpiredKeys(options.store, parts.expiryFilter, parts.earliestNowMs);
-    this.lines = new Lines({ ...parts, env: options.env, owners: this.owners, partitions, logEnd: () => this.#logEnd });
+    const { env, owners } = options;
+    this.summaries = new VectorSummaries({ ...parts, env, owners, partitions, logEnd: () => this.#logEnd });
     this.owners.endedRuns.vectors = () => partitions.map(({ state }) => state.vector);
     const others = (): Peers["outgoing"] => parts.peers.outgoing;
     this.actorRetirement = new ActorRetirement({
@@ -152,7 +153,7 @@ export class Replica implements ReplicaApi {
       owners: this.owners,
       localState: this,
       isPushedBy: (node) => parts.peers.peerListener.isCalledBy(node, "delta"),
-      copiedAtMs: () => parts.catchUp.copiedAtMs,
+      snapshotAtMs: () => parts.catchUp.snapshotAtMs,
     });
     connectReadiness(options, parts, this.readiness);
     this.followerSync = followerSyncOf(options, parts, this.readiness);
@@ -243,11 +244,11 @@ export class Replica implements ReplicaApi {
     return this.#parts.pipeline.actor;
   }
 
-  write(request: WriteRequest): Promise<WriteResult> {
+  write(request: ClientWrite): Promise<WriteResult> {
     return this.#writes.write(request);
   }
 
-  writeAll(requests: readonly WriteRequest[], isAtomic = false): Promise<(WriteResult | Error)[]> {
+  writeAll(requests: readonly ClientWrite[], isAtomic = false): Promise<(WriteResult | Error)[]> {
     return this.#writes.writeAll(requests, isAtomic);
   }
 
@@ -325,8 +326,8 @@ export class Replica implements ReplicaApi {
   waitFor(seen: readonly PartitionSeen[], timeoutMs: number): Promise<PartitionSeen[]> {
     const known = seen.filter(({ partition }) => partition < this.#partitions.length);
     const missing = this.#parts.waiting.wait(known, timeoutMs);
-    if (!seen.some(isLine)) return missing;
-    return Promise.all([missing, this.lines.unmet(seen.filter(isLine), timeoutMs)]).then((both) => both.flat());
+    if (!seen.some(isSummary)) return missing;
+    return Promise.all([missing, this.summaries.unmet(seen.filter(isSummary), timeoutMs)]).then((both) => both.flat());
   }
 
   noteShownElsewhere(key: RowKey, seen: PartitionSeen): void {
@@ -341,7 +342,7 @@ export class Replica implements ReplicaApi {
   }
 
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[] {
-    return this.#parts.peers.notEverywhere(seen).filter((part) => !this.lines.isEverywhere(part));
+    return this.#parts.peers.notEverywhere(seen).filter((part) => !this.summaries.isEverywhere(part));
   }
 
   unsettledDeletes(bucket: string): PartitionSeen[] {

@@ -87,7 +87,7 @@ export interface Tuning {
   readonly heartbeatMs?: number;
   readonly folding?: Partial<FoldTuning>;
   /** These sizes may differ between nodes. */
-  readonly copySizes?: SnapshotSizes;
+  readonly snapshotSizes?: SnapshotSizes;
   /** False: the node doesn't announce that it reads the short form of vectors, like a node of an earlier release. */
   readonly readsShortVectors?: boolean;
 }
@@ -151,7 +151,8 @@ export function connectReadiness(
   readiness: Readiness,
 ): void {
   const mayHaveExpiries = watchEnds(store, expiryFilter);
-  readiness.isClockUnchecked = () => ofNode.clockCheck.isPending && (mayHaveExpiries() || catchUp.copiedAtMs !== null);
+  readiness.isClockUnchecked = () =>
+    ofNode.clockCheck.isPending && (mayHaveExpiries() || catchUp.snapshotAtMs !== null);
   peers.rounds.isReady = () => readiness.check(true).ready;
   escrow.exchange.isReady = () => readiness.check().ready;
   expiryHorizon.isAlive = (node) => readiness.peerReports.isAlive(node);
@@ -261,7 +262,7 @@ export function makeParts(
     env,
     store: logRepair.refusing(options.store),
     pipeline,
-    sizes: options.tuning?.copySizes ?? SNAPSHOT_SIZES,
+    sizes: options.tuning?.snapshotSizes ?? SNAPSHOT_SIZES,
     onDamage: events.onDamage,
     reached: async (partition: number, vector: VersionVector, timeoutMs: number) =>
       (await waiting.wait([{ partition, vector }], timeoutMs)).length === 0,

@@ -147,7 +147,7 @@ function makeCommit(each: Step, naive: NaiveStore): Commit {
 async function runReads(store: Store, query: Query) {
   const { bucket, prefix, after, limit, maxBytes, slots, partition, actor, seq } = query;
   const everyKey = BUCKETS.flatMap((each) => KEYS.map((key) => ({ bucket: each, key })));
-  const snapshot = await store.openCopy([{ from: slots[0], to: slots[1] }]);
+  const snapshot = await store.openSnapshot([{ from: slots[0], to: slots[1] }]);
   const inSnapshot = await snapshot.read(0, Number.POSITIVE_INFINITY);
   await snapshot.close();
   const afterKey = after === undefined ? undefined : { bucket, key: after };

@@ -334,8 +334,8 @@ function damageClaims(subject: StoreSubject): void {
       subject,
       write,
       async (store) => {
-        await expect(store.openCopy([{ from: 0, to: 3 }])).rejects.toThrow(/row b\/b is damaged/);
-        const snapshot = await store.openCopy([{ from: 2, to: 3 }]);
+        await expect(store.openSnapshot([{ from: 0, to: 3 }])).rejects.toThrow(/row b\/b is damaged/);
+        const snapshot = await store.openSnapshot([{ from: 2, to: 3 }]);
         expect(await snapshot.read(0, 1000)).toEqual(rows.slice(2));
         await snapshot.close();
       },

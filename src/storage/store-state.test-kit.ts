@@ -306,7 +306,7 @@ function lifecycleClaims(subject: StoreSubject): void {
     await Promise.all([commit, store.close(), store.close()]);
     await expect(store.readRows([{ bucket: "b", key: "k" }])).rejects.toThrow("closed");
     await expect(store.commit(commitOf({}))).rejects.toThrow("closed");
-    await expect(store.openCopy([{ from: 0, to: 1 }])).rejects.toThrow("closed");
+    await expect(store.openSnapshot([{ from: 0, to: 1 }])).rejects.toThrow("closed");
     const again = await subject.open(dataDir);
     expect(await again.readRows([{ bucket: "b", key: "k" }])).toEqual([rowOf("b", "k", "v")]);
     await again.close();

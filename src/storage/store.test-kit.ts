@@ -1,9 +1,9 @@
 import { describe } from "vitest";
 import { openingClaims } from "./store-conflict-index.test-kit.ts";
-import { snapshotClaims } from "./store-copies.test-kit.ts";
 import { logClaims } from "./store-log.test-kit.ts";
 import { randomClaims } from "./store-random.test-kit.ts";
 import { rowClaims } from "./store-rows.test-kit.ts";
+import { snapshotClaims } from "./store-snapshots.test-kit.ts";
 import { stateClaims } from "./store-state.test-kit.ts";
 import type { StoreSubject } from "./store-subject.test-kit.ts";
 

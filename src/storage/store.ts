@@ -54,7 +54,7 @@ export interface Store {
   /** Takes a consistent snapshot of the rows in these slots, as of the last commit before this call. Later commits don't affect it. If
    *  the rows exceed `maxBytes`, the snapshot has only the leading ranges that fit, but at least one. Rejects with "damaged" in the
    *  message if a row's checksum is bad. */
-  openCopy(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreCopy>;
+  openSnapshot(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreSnapshot>;
 
   /** Data that came from peers and isn't part of this node's data yet. */
   readonly staging: Staging;
@@ -95,7 +95,7 @@ export interface LogSurvey {
 
 export type LogSpan = Pick<LogRecord, "partition" | "actor" | "first" | "last">;
 
-export interface StoreCopy {
+export interface StoreSnapshot {
   /** Returns rows of the snapshot in slot order, from row number `offset` on: about `maxBytes` of them, and at least
    *  one if there are more. */
   read(offset: number, maxBytes: number): Promise<StoredRow[]>;

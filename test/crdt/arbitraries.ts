@@ -3,7 +3,19 @@
 import fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";
 import type { SeenSums } from "../../crdt/count-ranges.ts";
-import type { Cell, Content, Copies, Dot, Entry, Hlc, Origin, Row, Run, Stamp, Trace } from "../../crdt/index.ts";
+import type {
+  Cell,
+  Content,
+  Dot,
+  Duplicates,
+  Entry,
+  Hlc,
+  Origin,
+  Row,
+  SeqRange,
+  Stamp,
+  Trace,
+} from "../../crdt/index.ts";
 import {
   compareDots,
   dotKey,
@@ -76,7 +88,7 @@ export const stamp: fc.Arbitrary<Stamp> = fc.record(
 export const path = fc.oneof(fc.array(text, { maxLength: 2 }), fc.constant(Array<string>(16).fill("f")));
 export const cell: fc.Arbitrary<Cell> = fc.record({ dot, path, content, stamp });
 /** Some that its cells allow; null for none. */
-function copiesIn({ cells }: Row): fc.Arbitrary<Copies | null> {
+function copiesIn({ cells }: Row): fc.Arbitrary<Duplicates | null> {
   const dots = [...cells.values()].map((c) => c.dot).sort(compareDots);
   const stretches = fc
     .uniqueArray(seen, { minLength: 2, maxLength: 3, selector: (s) => `${s.actor} ${s.base}` })
@@ -99,7 +111,7 @@ export const row: fc.Arbitrary<Row> = fc
   })
   .chain((plain) => fc.option(copiesIn(plain)).map((copies) => (copies ? { ...plain, copies } : plain)));
 const bytesOf = (length: number): fc.Arbitrary<Uint8Array> => fc.uint8Array({ minLength: length, maxLength: length });
-const run: fc.Arbitrary<Run> = fc
+const run: fc.Arbitrary<SeqRange> = fc
   .record({ partition: fc.nat(3), first: fc.integer({ min: 1, max: 300 }), more: fc.nat(2) })
   .map(({ partition, first, more }) => ({ partition, first, last: first + more }));
 export const entry: fc.Arbitrary<Entry> = fc

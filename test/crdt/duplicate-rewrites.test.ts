@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Content } from "../../crdt/content.ts";
 import { countedAgain, counter } from "../../crdt/counter.ts";
-import { rejoined, splitAtCopies } from "../../crdt/duplicate-rewrites.ts";
+import { rejoined, splitAtDuplicates } from "../../crdt/duplicate-rewrites.ts";
 import { levelWith } from "../../src/core/kernel/features.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 
@@ -26,12 +26,12 @@ test.each([
   [100n, 0n],
 ])("sums of %d with %d cancelled count once after a split, also if the whole run turns up again", (plus, cancelled) => {
   const whole = past(plus, cancelled);
-  const split = splitAtCopies(whole, [], COPIES);
+  const split = splitAtDuplicates(whole, [], COPIES);
   const movedAgain = countedAgain(cellsOf(split), levelWith("pastSums"));
   for (const contents of [[split], [split, split], [split, whole], [...movedAgain, past(plus)]])
     expect(counter.show(cellsOf(...contents) as never)).toBe(plus - cancelled);
   expect(counter.show(cellsOf(...movedAgain, past(plus + 1n)) as never)).toBe(plus - cancelled + 1n);
-  expect(splitAtCopies(split, [], COPIES)).toEqual(split);
-  expect(splitAtCopies(split, ["other"], COPIES)).toEqual(split);
+  expect(splitAtDuplicates(split, [], COPIES)).toEqual(split);
+  expect(splitAtDuplicates(split, ["other"], COPIES)).toEqual(split);
   expect(rejoined(split)).toEqual(whole);
 });

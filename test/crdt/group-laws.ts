@@ -2,7 +2,7 @@
 
 import fc from "fast-check";
 import type { Law } from "../../crdt/contract.test-kit.ts";
-import type { Content, Dot, Entry, Group, PartitionState, Partitions, Run } from "../../crdt/index.ts";
+import type { Content, Dot, Entry, Group, PartitionState, Partitions, SeqRange } from "../../crdt/index.ts";
 import {
   applyEntry,
   copyPartition,
@@ -73,7 +73,7 @@ function entriesOf(made: readonly Commit[]): Written[] {
 }
 
 function groupOf(all: readonly Omit<Written, "commit">[], at: number): Group {
-  const runs = [...new Set(all.map(({ partition }) => partition))].sort().map((partition): Run => {
+  const runs = [...new Set(all.map(({ partition }) => partition))].sort().map((partition): SeqRange => {
     const own = all.filter((one) => one.partition === partition).map(({ entry }) => entry);
     return {
       partition,
@@ -81,7 +81,7 @@ function groupOf(all: readonly Omit<Written, "commit">[], at: number): Group {
       last: Math.max(...own.map((e) => lastSeq(e))),
     };
   });
-  const here = runs.find(({ partition }) => partition === at) as Run;
+  const here = runs.find(({ partition }) => partition === at) as SeqRange;
   return { first: here.first, last: here.last, elsewhere: runs.filter((run) => run !== here) };
 }
 

@@ -2,7 +2,7 @@
 // every value is an element of a set. Views of a PartitionHost, made anew when it changed.
 
 import type { Cell, Dot, Entry, Op, Row } from "../../crdt/index.ts";
-import { CLOSED, dotKey, joinAnswers, lastSeq, planWrite, VersionVector } from "../../crdt/index.ts";
+import { dotKey, joinAnswers, lastSeq, planWrite, SEQ_LIMIT, VersionVector } from "../../crdt/index.ts";
 import { assert, present } from "../../src/core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
@@ -57,9 +57,9 @@ const keyOf = (key: number): string => `k${key}`;
 const fromKey = (key: string): number => Number(key.slice(1));
 
 const toVector = (vector: ModelVector): VersionVector =>
-  new VersionVector([...vector].map(([actor, seq]) => [actorOf(actor), seq === END ? CLOSED : seq]));
+  new VersionVector([...vector].map(([actor, seq]) => [actorOf(actor), seq === END ? SEQ_LIMIT : seq]));
 const fromVector = (vector: VersionVector): ModelVector =>
-  new Map(vector.entries().map(([actor, seq]) => [numberOf(actor), seq === CLOSED ? END : seq]));
+  new Map(vector.entries().map(([actor, seq]) => [numberOf(actor), seq === SEQ_LIMIT ? END : seq]));
 
 const STAMP = { hlc: { ms: 1, counter: 0 }, author: "model", suspect: false };
 const element = (value: string): Cell["content"] => ({ kind: "element", element: utf8(value) });
@@ -254,7 +254,7 @@ export const partitionExports: ModelExports = {
   holdings: (p: P, actor: number): Holdings => p.host.holdings(actorOf(actor)),
   poolVerdict: (all: Holdings[]) => {
     const verdict = poolVerdict(all);
-    const shape = { upTo: verdict.upTo === CLOSED ? END : verdict.upTo, later: verdict.later.map(fromEntry) };
+    const shape = { upTo: verdict.upTo === SEQ_LIMIT ? END : verdict.upTo, later: verdict.later.map(fromEntry) };
     verdicts.set(shape, verdict);
     return shape;
   },

@@ -1,6 +1,6 @@
 // What goes wrong in the world: links, processes, disks; and what operators do: configurations, force removal, closing.
 
-import { CLOSED } from "../../crdt/index.ts";
+import { SEQ_LIMIT } from "../../crdt/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { nodeOfActor } from "../../src/core/kernel/ids.ts";
@@ -134,7 +134,7 @@ function close(env: Env, node: EnvNode): void {
 /** Every member, guests too, says what it holds of it. */
 function closeActor(env: Env, actor: ActorId): void {
   const members = env.nodes.filter((n) => !n.gone);
-  if (members.some((n) => n.disk.state.vector.seq(actor) === CLOSED) && env.closed.has(actor)) return;
+  if (members.some((n) => n.disk.state.vector.seq(actor) === SEQ_LIMIT) && env.closed.has(actor)) return;
   const verdict = poolVerdict(members.map((n) => n.disk.holdings(actor)));
   env.closed.set(actor, verdict);
   for (const n of members) if (env.isOwner(n) || n.disk.state.vector.size > 0) n.disk.close(actor, verdict);

@@ -9,8 +9,6 @@ import {
   adoptRow,
   adoptVector,
   applyEntry,
-  CLOSED,
-  copyHeals,
   copyPartition,
   digestDelta,
   dotKey,
@@ -29,11 +27,13 @@ import {
   repairRow,
   rowDigest,
   rowInventory,
+  SEQ_LIMIT,
+  snapshotHeals,
   stateOfLeaf,
   takeReady,
   unsentRow,
   VersionVector,
-  wantsCopy,
+  wantsSnapshot,
 } from "../../crdt/index.ts";
 import { fnv1a } from "../../src/core/kernel/hashing.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
@@ -249,7 +249,7 @@ export class PartitionHost {
   /** Begins with what was not sent: what comes from now on must not be taken for what had come before. */
   adopt(copy: Copy): void {
     const isStale = [...copy.unsent.keys()].some((leaf) => this.damaged.has(leaf));
-    if (this.adopting || isStale || !wantsCopy(this.state, copy.floor)) return;
+    if (this.adopting || isStale || !wantsSnapshot(this.state, copy.floor)) return;
     this.adopting = { copy, left: LEAVES };
     this.adoptSome([...copy.unsent.keys()]);
   }
@@ -268,7 +268,7 @@ export class PartitionHost {
     const { vector } = copy;
     const heals = leaves.filter((leaf) => {
       const at = this.damaged.get(leaf);
-      return at && copyHeals(this.at(leaf), at, vector);
+      return at && snapshotHeals(this.at(leaf), at, vector);
     });
     const removedAbove = this.#removedAbove(vector);
     const keys = [...new Set([...this.rows.keys(), ...copy.rows.keys()])].filter((k) => leaves.includes(leafOfKey(k)));
@@ -364,10 +364,10 @@ export class PartitionHost {
     const { vector } = this.state;
     for (const [actor, { upTo, later }] of this.closed) {
       const have = vector.seq(actor);
-      if (have < upTo || have === CLOSED) continue;
+      if (have < upTo || have === SEQ_LIMIT) continue;
       const next = later.find((entry) => !includes(vector, entry));
       if (next) return next;
-      vector.rise(actor, CLOSED);
+      vector.rise(actor, SEQ_LIMIT);
     }
     return null;
   }

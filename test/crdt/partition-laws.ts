@@ -10,7 +10,6 @@ import {
   adoptRow,
   adoptVector,
   applyEntry,
-  copyHeals,
   copyPartition,
   dotKey,
   EMPTY_ROW,
@@ -22,10 +21,11 @@ import {
   mayDrop,
   mayHeal,
   openRow,
+  snapshotHeals,
   takeReady,
   unsentRow,
   VersionVector,
-  wantsCopy,
+  wantsSnapshot,
 } from "../../crdt/index.ts";
 import { MAX_EARLY, MAX_EARLY_REMOVES } from "../../crdt/partition.ts";
 import { InternalError } from "../../src/core/kernel/assert.ts";
@@ -210,7 +210,7 @@ const ofLogs: Law[] = [
     },
   ),
   law("a copy is wanted only below the floor of its log", [vector, vector], (v, floor) => {
-    same(wantsCopy(partition(v), floor), !reaches(v, floor), "wanted");
+    same(wantsSnapshot(partition(v), floor), !reaches(v, floor), "wanted");
   }),
   law(
     "a leaf heals from a vector between its damage and now",
@@ -219,7 +219,7 @@ const ofLogs: Law[] = [
       const p = partition(v, floor);
       const isAbove = reaches(theirs, at) && reaches(theirs, floor);
       same(mayHeal(p, at, theirs), isAbove && reaches(v, theirs), "by rows");
-      same(copyHeals(p, at, theirs), isAbove, "by a copy");
+      same(snapshotHeals(p, at, theirs), isAbove, "by a copy");
     },
   ),
 ];

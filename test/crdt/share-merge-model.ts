@@ -27,7 +27,7 @@ import {
   planWrite,
   sharedBy,
   type VersionVector,
-  withoutCopies,
+  withoutDuplicates,
   withWaiting,
 } from "../../crdt/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
@@ -113,7 +113,7 @@ export class Run {
     if (name !== undefined && receipts.has(toHex(idOf(name)))) return false;
     const isHeard = (dot: Dot): boolean => this.#haveAll((vector) => vector.covers(dot));
     const ops = countingFor(row, [{ path: [], slot }], this.mayCountFor, isHeard);
-    const { adds, removes } = planWrite(withoutCopies(row), ops, "blind", this.actor, levelWith("shareMerges"));
+    const { adds, removes } = planWrite(withoutDuplicates(row), ops, "blind", this.actor, levelWith("shareMerges"));
     if (adds.length + removes.length === 0) return false;
     const [shared, first] = [sharedBy(row, adds), state.vector.seq(this.actor) + 1];
     const stamp = { hlc: { ms: first, counter: 0 }, author: "a", suspect: false };

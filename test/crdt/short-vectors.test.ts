@@ -2,9 +2,9 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import {
   ActorIndex,
-  CLOSED,
   packActors,
   packVectors,
+  SEQ_LIMIT,
   ShortVectors,
   unpackActors,
   unpackVectors,
@@ -118,7 +118,7 @@ describe("the packed form of vectors", () => {
   it("keeps seqs of any size, and stores a floor as its difference", () => {
     const entries = new Map(history(1_200));
     const [first, second, third] = [...entries.keys()] as [ActorId, ActorId, ActorId];
-    const vector = vectorOf(entries.set(first, 70_000).set(second, CLOSED));
+    const vector = vectorOf(entries.set(first, 70_000).set(second, SEQ_LIMIT));
     const floor = vectorOf(entries.set(first, 0).set(third, 5));
     const index = new ActorIndex();
     const packed = packVectors(index, [vector, floor]);

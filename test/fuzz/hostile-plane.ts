@@ -69,7 +69,7 @@ export class HostilePlane {
       owners: new ReplicaSet(parseNodeId(SELF), owners),
       peerListener: this.peerListener,
       localState: { remembered: new Map(), remember: () => Promise.resolve(true) },
-      copy: {
+      replica: {
         isCaughtUp: () => true,
         written: () => [],
         isHandedOver: () => false,

@@ -25,7 +25,7 @@ export const ofTheDevices: readonly Mutant[] = [
   ]),
   batch("mark-in-another-batch", atNode(/leaves no mark/), [
     "const outcomes = await writeAllWithFiles(",
-    "await local.replica.writeAll([this.#markRequest([])], true);\n    const outcomes = await writeAllWithFiles(",
+    "await local.replica.writeAll([this.#writeOfMark([])], true);\n    const outcomes = await writeAllWithFiles(",
   ]),
   sender("drop-on-401", drawn(39), ["[401, 408,", "[408,"]),
   inFile("src/client/offline/legacy/sight.ts")("hidden-value-counts-as-seen", QUEUE, [

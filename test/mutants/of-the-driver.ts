@@ -118,8 +118,8 @@ export const ofTheDriver: readonly Mutant[] = [
   wire("driver-terms-go-back", BY_WIRE, ["if (term < previousTerm || term > head.term", "if (term > head.term"]),
   records("driver-log-may-end-early", BY_STORE, ["if (endIndex !== lastIndex)", "if (endIndex > lastIndex)"]),
   records("driver-checksum-without-place", BY_STORE, [
-    "  const body = verifiedBody(sealed, [name, position]);",
-    "  const body = verifiedBody(sealed, [name, position]) ?? sealed.subarray(CHECKSUM_BYTES);",
+    "  const body = verifiedBody(checksummed, [name, position]);",
+    "  const body = verifiedBody(checksummed, [name, position]) ?? checksummed.subarray(CHECKSUM_BYTES);",
   ]),
   records("driver-compact-forgets-commit", BY_STORE, [
     "const committed = Math.max(state.hardState.committed, index);",

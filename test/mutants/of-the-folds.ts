@@ -19,13 +19,13 @@ export const ofTheFolds: readonly Mutant[] = [
   fold("digest-is-amount", rule(/of the same amount/), ["DIGESTS + digestOf(united)", "DIGESTS"]),
   fold("digest-not-additive", rule(/across two folds/), ["if (!isFold(range)) digest", "if (true) digest"]),
   plan("seal-of-unstable-sums", rule(/waits until all owners/), ["!old.every(({ dot }) => isStable(dot))", "false"]),
-  plan("lower-seal-folds", rule(/waits until all owners/), ["isSameName(seal.fold, fold) && isStable", "isStable"]),
+  plan("lower-seal-folds", rule(/waits until all owners/), ["isSameName(intent.fold, fold) && isStable", "isStable"]),
   plan("fold-without-check", rule(/after an increment/), [
     "holdExactly([fold], countsBefore(shown, path, fold))",
     "true",
   ]),
   plan("fold-escapes-ttl", rule(/after a TTL/), [' && !hasKind(row, "expiry");', ";"]),
-  plan("fold-splits-duplicates", rule(/separate the copies/), ["=> separates(fold, copies)", "=> false"]),
+  plan("fold-splits-duplicates", rule(/separate the copies/), ["=> separates(fold, duplicates)", "=> false"]),
   plan("fold-drops-newer-sums", rule(/keeps the value/), ["if (runs.length > 0) adds", "if (false) adds"]),
   plan("fold-removes-newer-resets", rule(/leaves a reset/), ["&& ranges.every(isOld)", "&& ranges.some(isOld)"]),
   removal("no-translation", rule(/across two folds/), ["before(folds)))) return met;", "before(folds)))) return [];"]),
@@ -35,23 +35,23 @@ export const ofTheFolds: readonly Mutant[] = [
   removal("any-removal-names-seal", rule(/removal of a part/), ["return has === 0n;", "return true;"]),
   removal("removal-skips-seal", rule(/takes the concurrent fold/), ["return has === 0n;", "return false;"]),
   removal("dots-miss-the-fold", rule(/with dots only/), ["all.length > 0 && !all.some", "false && !all.some"]),
-  removal("repeat-before-the-line", rule(/a repeated count/), [" || isBefore(name, line))", ")"]),
-  inFile("crdt/fold-line.ts")("line-ignores-tombstones", rule(/a repeated count/), [
-    "content.ranges.filter(isFold)",
-    "content.ranges.filter(() => false)",
+  removal("repeat-before-the-line", rule(/a repeated count/), [" || isBefore(name, cutoff))", ")"]),
+  inFile("crdt/fold-cutoff.ts")("line-ignores-tombstones", rule(/a repeated count/), [
+    ".filter(isFold)",
+    ".filter(() => false)",
   ]),
   inFile("crdt/counter.ts")("past-takes-the-fold", rule(/in its cell/), [
     "isEarlierRun(dot.actor, actor) &&\n      !foldIn(content)",
     "isEarlierRun(dot.actor, actor)",
   ]),
-  inFile("crdt/exact-removal.ts")("cap-drops-seal", rule(/the cap on tombstones/), ["!isOfSeal(tombstone)", "true"]),
-  inFile("crdt/tombstone.ts")("move-drops-seal", rule(/a seal moves too/), [" || seal !== undefined", ""]),
+  inFile("crdt/exact-removal.ts")("cap-drops-seal", rule(/the cap on tombstones/), ["!isOfIntent(tombstone)", "true"]),
+  inFile("crdt/tombstone.ts")("move-drops-seal", rule(/a seal moves too/), [" || intent !== undefined", ""]),
   inFile("src/replica/write/folded-counters.ts")("past-while-sealed", rule(/where the fold finds them/), [
     'op.slot.apart ?? "continue"',
     "op.slot.apart",
   ]),
   inFile("src/replica/write/planner.ts")("run-continues-below-line", TWINS, [
-    "if (line && start",
+    "if (cutoff && start",
     "if (false && start",
   ]),
   inFile("src/replica/gc/fold-writes.ts")("fold-before-seal-is-stable", rule(/waits until all owners/), [

@@ -3,12 +3,12 @@
 import { type Finder, inFile, type Mutant } from "./mutant.ts";
 
 const by = (named: RegExp): Finder => ({ tests: "test/sim/scenarios/old-tokens.test.ts", named });
-const lines = inFile("src/replica/read/lines.ts");
+const lines = inFile("src/replica/read/vector-summaries.ts");
 
 export const ofTheLines: readonly Mutant[] = [
-  lines("token-line-without-digest", by(/a session waits/), ["seen && matches(index, seen, line, cut) ?", "seen ?"]),
+  lines("token-line-without-digest", by(/a session waits/), ["seen && matches(index, seen, summary, cut) ?", "seen ?"]),
   lines("context-line-without-digest", by(/a set and a counter/), [
-    "if (!matches(index, here, line, cut))",
+    "if (!matches(index, here, summary, cut))",
     "if (false)",
   ]),
   lines("context-covers-later-runs", by(/a set and a counter/), [
@@ -16,7 +16,7 @@ export const ofTheLines: readonly Mutant[] = [
     "return vector;",
   ]),
   inFile("src/db/consistency/session.ts")("read-ignores-line", by(/a session waits/), [
-    "part.partition === only || isLine(part)",
+    "part.partition === only || isSummary(part)",
     "part.partition === only",
   ]),
 ];

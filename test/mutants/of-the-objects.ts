@@ -37,8 +37,8 @@ const inPlacement = (file: string) => inFile(`src/cluster/placement/${file}.ts`)
 
 const inHomes: readonly Mutant[] = [
   inPlacement("shards/handoff")("shard-erased-with-its-chunks", SEEDS, [
-    "this.held.chunks.isHandedOver(this.#mark)",
-    "this.#mark",
+    "this.held.chunks.isHandedOver(this.#target)",
+    "this.#target",
   ]),
   inPlacement("migration/coordinator")("switch-before-chunks", SEEDS, [
     "if (positions.mayHaveChunks)",

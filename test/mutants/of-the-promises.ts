@@ -47,13 +47,13 @@ const ofRequests: readonly Mutant[] = [
     "if ((actors.get(actor) ?? 0) < last) actors.set(actor, last);",
     "if ((actors.get(actor) ?? 0) > last) actors.set(actor, last);",
   ]),
-  inFile("src/replica/write/local-write.ts")("promise-rights-before-all-have-heard", drawn(12), [
+  inFile("src/replica/write/client-plan.ts")("promise-rights-before-all-have-heard", drawn(12), [
     "(dot) => hasAllHeard(place.partition, dot)",
     "(dot) => hasAllHeard(place.partition, dot) || true",
   ]),
   inFile("src/db/records/derived-write.ts")("promise-patch-ignores-its-name", drawn(1818), [
-    "const mark = owners.mayNoteCopies",
-    "const mark = !owners.mayNoteCopies",
+    "const idempotencyKey = owners.mayNoteDuplicates",
+    "const idempotencyKey = !owners.mayNoteDuplicates",
   ]),
 ];
 
@@ -126,7 +126,10 @@ const outside: readonly Mutant[] = [
   inFile("src/replica/escrow/hold.ts")(
     "promise-hold-comes-back-twice",
     { tests: "test/sim/scenarios/holds.test.ts", named: /both sides of a cut end it/ },
-    ["const named = { mark: markOf(id, sha256), hasWaited: true };", "const named = { hasWaited: true };"],
+    [
+      "const named = { idempotencyKey: idempotencyKeyOf(id, sha256), hasWaited: true };",
+      "const named = { hasWaited: true };",
+    ],
   ),
 ];
 

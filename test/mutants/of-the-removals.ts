@@ -21,11 +21,11 @@ export const ofTheRemovals: readonly Mutant[] = [
     "for (const [at, ranges] of [])",
   ]),
   inFile("crdt/live-counts.ts")("hidden-copy-is-collected", by("deletes", /collection of a concurrent/), [
-    "withOtherCopies(counting, copies).map",
+    "withOtherDuplicates(counting, groups).map",
     "counting.map",
   ]),
   inFile("crdt/names.ts")("hidden-copy-counts-as-named", by("deletes", /with an earlier context/), [
-    "withCopiesIn(stored, shownRangesOf(counter))",
+    "withDuplicatesIn(stored, shownRangesOf(counter))",
     "shownRangesOf(counter)",
   ]),
   removal("no-tombstone-for-stock", written(/no-tombstone-for-stock$/), [
@@ -97,7 +97,7 @@ export const ofTheRemovals: readonly Mutant[] = [
     "last",
   ]),
   carried("move-forgets-copies", written(/move-forgets-copies$/), [
-    "copiedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? [])",
+    "duplicatedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? [])",
     "[]",
   ]),
   inFile("src/db/records/edits/marks.ts")("mark-is-last-number", written(/mark-is-last-number$/), [

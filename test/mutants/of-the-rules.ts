@@ -11,7 +11,7 @@ const BY_MAP: Finder = { laws: "map" };
 const BY_PARTITION: Finder = { laws: "partition" };
 const BY_ENV: Finder = { env: "all" };
 
-/** The model's own (mutants.mjs), by its names, in our code: in the rules, or where the rule lives in the env. */
+/** The bugs that the executable model was checked with, by their names, in our code: in the rules, or where the rule lives in the env. */
 export const ofTheModel: readonly Mutant[] = [
   rules("vector-after-repair", BY_MAP, [
     "  return lost.length;",
@@ -133,7 +133,10 @@ export const ofTheModel: readonly Mutant[] = [
     "(vector.covers(cell.dot) && !holders.some((holder) => holder.vector.reaches(vector)))",
     "(vector === null && holders.length === 0)",
   ]),
-  rules("close-without-buffers", BY_PARTITION, ["all.flatMap(({ waiting }) => waiting)", "all.flatMap(() => [])"]),
+  host("close-without-buffers", { env: ["force", "loss"], from: 796 }, [
+    "all.flatMap(({ waiting }) => waiting)",
+    "all.flatMap(() => [])",
+  ]),
   faults("close-asks-owners-only", { env: ["guests", "force", "members"], nodes: 4, from: 2_877 }, [
     "const members = env.nodes.filter((n) => !n.gone);",
     "const members = env.nodes.filter((n) => !n.gone && env.owners.includes(n.id));",
@@ -245,12 +248,12 @@ export const ofTheRules: readonly Mutant[] = [
   ]),
   rules("unsent-leaf-taken-as-it-is-now", BY_PARTITION, ["=> requestedAt.covers(dot))", "=> dot && requestedAt)"]),
   rules("copy-always-wanted", BY_PARTITION, [
-    "return !p.vector.reaches(floorOfCopy);",
-    "return p !== null || floorOfCopy;",
+    "return !p.vector.reaches(floorOfSnapshot);",
+    "return p !== null || floorOfSnapshot;",
   ]),
   rules("copy-never-wanted", BY_PARTITION, [
-    "return !p.vector.reaches(floorOfCopy);",
-    "return p === null || !floorOfCopy;",
+    "return !p.vector.reaches(floorOfSnapshot);",
+    "return p === null || !floorOfSnapshot;",
   ]),
   rules("copy-heals-from-one-behind", BY_PARTITION, [
     "  return vector.reaches(damagedAt) && vector.reaches(p.floor);\n",
@@ -286,23 +289,6 @@ export const ofTheRules: readonly Mutant[] = [
     "  if (!entry.group && placesOf(entry) > 1) return false;\n",
     "",
   ]),
-  rules("close-before-level", BY_PARTITION, [
-    "if (have < upTo || have === CLOSED) continue;",
-    "if (upTo < 0 || have === CLOSED) continue;",
-  ]),
-  rules("close-forgets-later", BY_PARTITION, [
-    "    if (next) return next;\n    p.vector.rise",
-    "    if (next && upTo < 0) return next;\n    p.vector.rise",
-  ]),
-  rules("close-never-ends", BY_PARTITION, ["    p.vector.rise(actor, CLOSED);\n", ""]),
-  rules("holdings-of-everybody", BY_PARTITION, [
-    "entry.actor === actor && lastSeq(entry) > have)",
-    "lastSeq(entry) > have)",
-  ]),
-  rules("holdings-of-the-past", BY_PARTITION, [" && lastSeq(entry) > have) };", ") };"]),
-  rules("pool-takes-the-least", BY_PARTITION, ["Math.max(0, ...all.map", "Math.min(CLOSED, ...all.map"]),
-  rules("pool-takes-overlaps", BY_PARTITION, ["lastSeq(entry) > upTo && !overlaps", "lastSeq(entry) > upTo"]),
-  rules("pool-out-of-order", BY_PARTITION, ["later.sort((a, b) => a.first - b.first)", "later"]),
   rules("join-forgets-stubs", BY_MAP, ["(row.stubs.has(key) || (vector.covers", "(vector === null || (vector.covers"]),
   rules("join-believes-any-absence", { env: ["reads", "traceless"] }, [
     " && !holders.some((holder) => holder.vector.reaches(vector))",

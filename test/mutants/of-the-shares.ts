@@ -26,8 +26,8 @@ export const ofTheShares: readonly Mutant[] = [
   ]),
   merge("share-forgets-dropped-moves", MODEL, ["netGiven(gone, share.settled)", "netGiven([], share.settled)"]),
   duplicates("share-merged-request-counts-twice", law(/accepts again/), [
-    "const unmerged = copies.filter((copy) => !copy.some(isMerged));",
-    "const unmerged = copies;",
+    "const unmerged = duplicates.filter((duplicate) => !duplicate.some(isMerged));",
+    "const unmerged = duplicates;",
   ]),
   counter("share-merged-loses-hold", MODEL, [" || isMergedInto(name, share)", ""]),
   inFile("crdt/taken-stock.ts")("share-merged-is-taken-twice", law(/delete/), [

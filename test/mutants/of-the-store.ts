@@ -21,7 +21,7 @@ export const ofTheStore: readonly Mutant[] = [
     "void this.#options.log.append(stream, encoded.payload);",
   ]),
   log("store-starts-with-commits-missing", by(/refuses a file that is older/), [
-    "stream ? isCompleteAfter(stream, mark.seq) :",
+    "stream ? isCompleteAfter(stream, position.seq) :",
     "stream ? true :",
   ]),
   log("store-removes-unflushed-segments", by(/keeps the commits of a shard/), [
@@ -41,7 +41,7 @@ export const ofTheStore: readonly Mutant[] = [
     "void 0;",
   ]),
   writer("store-lets-earlier-versions-in", by(/raises the schema version/), [
-    "needsLog: mark !== null",
+    "needsLog: position !== null",
     "needsLog: false",
   ]),
   log("store-log-grows-with-quiet-shards", by(/keeps its limit/), [

@@ -39,7 +39,7 @@ export const ofTheKernel: readonly Mutant[] = [
   dots("dots-unsorted", BY_KERNEL, ["return [...dots].sort(compareDots);", "return dots;"]),
   dots("dots-touching-accepted", BY_KERNEL, [" || touches || ", " || (touches && first < 0) || "]),
   dots("dots-without-bound", BY_KERNEL, ["dots.length + length > maxDots", "dots.length + length > 2 * maxDots"]),
-  dots("empty-actors-accepted", BY_KERNEL, ["    if (runs === 0) throw", "    if (runs < 0) throw"]),
+  dots("empty-actors-accepted", BY_KERNEL, ["    if (ranges === 0) throw", "    if (ranges < 0) throw"]),
   dots("dot-actors-unsorted-accepted", BY_KERNEL, [
     "if (compareText(previousActor, actor) >= 0) throw",
     "if (compareText(previousActor, actor) > 9) throw",
@@ -73,7 +73,7 @@ export const ofTheKernel: readonly Mutant[] = [
     "if (removes.some((dot) => dot.actor === actor && dot.seq >= first))",
     "if (removes.length > MAX_ADDS)",
   ]),
-  entries("entry-overflow-accepted", BY_KERNEL, [" || first + Math.max(1, count) > CLOSED", ""]),
+  entries("entry-overflow-accepted", BY_KERNEL, [" || first + Math.max(1, count) > SEQ_LIMIT", ""]),
   entries("entry-from-zero-accepted", BY_KERNEL, ["if (first < 1 || count", "if (first < 0 || count"]),
   inFile("crdt/path.ts")("depth-without-bound", BY_KERNEL, ["if (length > MAX_DEPTH)", "if (length > 2 ** 32)"]),
   entries("dots-numbered-from-zero", BY_MAP, ["seq: entry.first + i }", "seq: entry.first + i - 1 }"]),

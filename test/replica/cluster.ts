@@ -4,7 +4,7 @@ import { PROFILES } from "../../gossip/index.ts";
 import { Policies } from "../../src/core/conflicts/policy.ts";
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import { parseNodeId, parseRegion } from "../../src/core/kernel/ids.ts";
-import type { WriteRequest } from "../../src/replica/api.ts";
+import type { ClientWrite } from "../../src/replica/api.ts";
 import { Replica } from "../../src/replica/replica.ts";
 import { ReplicaSet } from "../../src/replica/types/replica-set.ts";
 import type { Tuning } from "../../src/replica/wiring.ts";
@@ -174,15 +174,15 @@ export class ReplicaCluster {
   }
 }
 
-export function put(key: string, value: string, more: Partial<WriteRequest> = {}): WriteRequest {
+export function put(key: string, value: string, more: Partial<ClientWrite> = {}): ClientWrite {
   return write(key, [{ path: [], slot: { op: "assign", contentType: "text/plain", bytes: utf8(value) } }], more);
 }
 
-export function write(key: string, ops: readonly Op[], more: Partial<WriteRequest> = {}): WriteRequest {
+export function write(key: string, ops: readonly Op[], more: Partial<ClientWrite> = {}): ClientWrite {
   return { bucket: "test", key, ops, seen: "blind", author: "tester", ...more };
 }
 
-export const del = (key: string): WriteRequest => write(key, [{ path: [], removeAll: true }]);
+export const del = (key: string): ClientWrite => write(key, [{ path: [], removeAll: true }]);
 
 /** A row's registers, counter and set elements as plain values. */
 export function valuesOf(row: Row): { registers: string[]; counter: bigint | null; elements: unknown[] } {

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { VersionVector } from "../../crdt/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
-import type { WriteRequest } from "../../src/replica/api.ts";
+import type { ClientWrite } from "../../src/replica/api.ts";
 import type { Replica } from "../../src/replica/replica.ts";
 import { SnapshotReader } from "../../src/replica/sync/snapshot-reader.ts";
 import type { Link } from "../../src/runtime/transport/link.ts";
@@ -38,7 +38,7 @@ async function cutLogs({ cluster }: Scene, names: readonly string[]): Promise<vo
   await cluster.until(() => names.every((name) => isCut(cluster.at(name))), "cut");
 }
 
-const many = (value: string): WriteRequest[] => Array.from({ length: 300 }, (_, i) => put(`k${i}`, value));
+const many = (value: string): ClientWrite[] => Array.from({ length: 300 }, (_, i) => put(`k${i}`, value));
 
 describe("the connection on which copies travel", () => {
   it("is opened again when it was reset", async () => {

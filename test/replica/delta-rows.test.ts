@@ -118,7 +118,7 @@ describe("rows that are late", () => {
     }
 
     async #copied(): Promise<void> {
-      const copy = await this.#store.openCopy([{ from: 0, to: 2 ** 32 }]);
+      const copy = await this.#store.openSnapshot([{ from: 0, to: 2 ** 32 }]);
       const found = await copy.read(0, ALL.maxBytes);
       expect(new Map(found.map(textOf))).toEqual(this.#expected());
       await copy.close();

@@ -1,13 +1,13 @@
 import { describe, expect, it } from "vitest";
 import type { Op } from "../../crdt/index.ts";
-import type { WriteRequest } from "../../src/replica/api.ts";
+import type { ClientWrite } from "../../src/replica/api.ts";
 import { DiskSpaceMonitor, levelOf, logRoomOf } from "../../src/replica/limits/disk-space.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
 import type { Store } from "../../src/storage/store.ts";
 import { makeTestEnv } from "../api/http/test-env.ts";
 
 const GIB = 2 ** 30;
-const write = (op: Op, more: Partial<WriteRequest> = {}): WriteRequest => ({
+const write = (op: Op, more: Partial<ClientWrite> = {}): ClientWrite => ({
   bucket: "b",
   key: "k",
   ops: [op],

@@ -88,7 +88,7 @@ describe("a bucket with a key", () => {
       for (const name of ["eu", "us"]) await cluster.agree(name, key);
 
       const secret = `${CANARY} 2`;
-      await cluster.at("eu").write(put("k", secret, { mark, reason: secret }));
+      await cluster.at("eu").write(put("k", secret, { idempotencyKey: mark, reason: secret }));
       const edit = { op: "edit", engine: "yjs", update: utf8(secret) } as const;
       await cluster.at("eu").write(write("doc", [{ path: [], slot: edit }]));
       cluster.kernel.cut("eu", "us");

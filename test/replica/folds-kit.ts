@@ -13,16 +13,16 @@ import {
   namesOf,
   type Op,
   onceOf,
+  planFoldIntents,
   planFolds,
   planRecord,
-  planSeals,
   type Row,
   samePath,
   withoutHidden,
 } from "../../crdt/index.ts";
 import { levelWith } from "../../src/core/kernel/features.ts";
 import { type ActorId, makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
-import type { WriteRequest } from "../../src/replica/api.ts";
+import type { ClientWrite } from "../../src/replica/api.ts";
 import { planExactly } from "../../src/replica/write/exact-plan.ts";
 
 // One row, changed by the planners of the write path and of the collector, without a replica.
@@ -93,8 +93,8 @@ export class OneRow {
     return change;
   }
 
-  write(actor: ActorId, op: Op | BackOp, more: Partial<WriteRequest> = {}): Change {
-    const request: WriteRequest = { bucket: "b", key: "k", ops: [op], seen: "blind", author: "tester", ...more };
+  write(actor: ActorId, op: Op | BackOp, more: Partial<ClientWrite> = {}): Change {
+    const request: ClientWrite = { bucket: "b", key: "k", ops: [op], seen: "blind", author: "tester", ...more };
     const seen = request.seen === "blind" ? "blind" : "dots" in request.seen ? request.seen.dots : [];
     const wish = { nowMs: 0, ...(request.life && { endMs: 2e12 }) };
     const input = { request, stored: this.row, shown: () => this.shown, next: { actor, seq } };
@@ -105,13 +105,13 @@ export class OneRow {
   }
 
   /** What a device that shows the record now would say in an edit with this operation. */
-  sight(op: Op): Partial<WriteRequest> {
+  sight(op: Op): Partial<ClientWrite> {
     const namings = [{ op, names: namesOf(cellsMetBy(op, this.shown)), absent: "ignore" } as const];
     return { seen: { dots: [] }, named: { id: seq, namings } };
   }
 
   seal(lineMs: number, leastSums = 1, isStable: (dot: Dot) => boolean = () => true): Change {
-    return this.add(COLLECTOR, { adds: planSeals(this.row, { lineMs, leastSums }, isStable).adds, removes: [] });
+    return this.add(COLLECTOR, { adds: planFoldIntents(this.row, { lineMs, leastSums }, isStable).adds, removes: [] });
   }
 
   fold(isStable: (dot: Dot) => boolean = () => true, actor: ActorId = COLLECTOR): Change[] {

@@ -4,19 +4,19 @@ import {
   type Cell,
   closeRow,
   countedAgain,
+  cutoffOf,
   type DotKey,
   EMPTY_ROW,
   encodeRow,
+  foldIntentsIn,
   garbageIn,
   ignoredIn,
   largeCells,
-  lineOf,
   mayHide,
   namesOf,
   type Op,
   openRow,
   runsOf,
-  sealsIn,
   TOMBSTONES_MAX,
   VersionVector,
 } from "../../crdt/index.ts";
@@ -100,7 +100,7 @@ describe("a fold", () => {
     record.seal(40);
     record.apply(concurrent);
     record.fold();
-    expect([record.value(), record.folds, sealsIn(record.row)]).toEqual([value, 0, []]);
+    expect([record.value(), record.folds, foldIntentsIn(record.row)]).toEqual([value, 0, []]);
   });
 
   it("doesn't separate the copies of an increment", () => {
@@ -110,7 +110,7 @@ describe("a fold", () => {
     const copies = { values: [], counts: [{ path: [], plus: 20n, minus: 0n, stretches }] };
     const record = new OneRow({ ...plain.row, copies });
     record.foldBefore(25);
-    expect([record.value(), startOfActor(lineOf(record.row)?.actor ?? A)]).toEqual([-279n, 20]);
+    expect([record.value(), startOfActor(cutoffOf(record.row)?.actor ?? A)]).toEqual([-279n, 20]);
     // The receipt of the second copy may arrive after the seal.
     plain.seal(25);
     const late = new OneRow({ ...plain.row, copies });
@@ -153,7 +153,12 @@ describe("a fold", () => {
     };
     const moved = new OneRow();
     moved.add(LATER, { adds: valuesToCarry(source, LATER), removes: [] });
-    expect([moved.value(), moved.folds, cellsOf(moved).length, sealsIn(moved.row).length]).toEqual([-279n, 1, 3, 1]);
+    expect([moved.value(), moved.folds, cellsOf(moved).length, foldIntentsIn(moved.row).length]).toEqual([
+      -279n,
+      1,
+      3,
+      1,
+    ]);
   });
 });
 
@@ -196,7 +201,7 @@ describe("at a seal", () => {
     const folds = record.copy().fold();
     record.write(LATER, { path: ["n"], removeAll: true });
     churn(TOMBSTONES_MAX);
-    expect(sealsIn(record.row)).toHaveLength(1);
+    expect(foldIntentsIn(record.row)).toHaveLength(1);
     record.apply(...folds);
     expect(record.value(["n"])).toBe(null);
   });

@@ -1,14 +1,14 @@
 import { describe, expect, it } from "vitest";
-import type { Op, RequestMark } from "../../crdt/index.ts";
+import type { IdempotencyKey, Op } from "../../crdt/index.ts";
 import { encodeElement, VersionVector } from "../../crdt/index.ts";
 import { levelWith } from "../../src/core/kernel/features.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
-import type { PartitionSeen, WriteRequest } from "../../src/replica/api.ts";
+import type { ClientWrite, PartitionSeen } from "../../src/replica/api.ts";
 import { del, ReplicaCluster, valuesOf, write } from "./cluster.ts";
 
 const NODES = ["eu", "us", "ap"] as const;
 const by = (n: number): Op[] => [{ path: [], slot: { op: "increment", by: BigInt(n) } }];
-const markOf = (n: number): RequestMark => {
+const markOf = (n: number): IdempotencyKey => {
   const id = new Uint8Array(16);
   new DataView(id.buffer).setUint32(0, n);
   return { id, body: new Uint8Array(8) };
@@ -34,11 +34,13 @@ describe("a request that names itself", () => {
         const names = round === 0 ? 0 : 500;
         for (let i = 0; i < requests; i++) {
           const at = NODES[rng.below(3)] as string;
-          await cluster.at(at).write(write("n", by(1 + (i % 3)), { mark: markOf(names + i) }));
+          await cluster.at(at).write(write("n", by(1 + (i % 3)), { idempotencyKey: markOf(names + i) }));
           if (round === 1)
-            await cluster.at(at === "eu" ? "us" : "eu").write(write("n", by(1 + (i % 3)), { mark: markOf(names + i) }));
+            await cluster
+              .at(at === "eu" ? "us" : "eu")
+              .write(write("n", by(1 + (i % 3)), { idempotencyKey: markOf(names + i) }));
           const add: Op[] = [{ path: [], slot: { op: "add", elements: [encodeElement(i)] } }];
-          await cluster.at(at).write(write("s", add, { mark: markOf(1_000 + names + i) }));
+          await cluster.at(at).write(write("s", add, { idempotencyKey: markOf(1_000 + names + i) }));
         }
         if (round === 1) {
           // Longer than the log where that is short: what was taken twice meets by copies.
@@ -58,7 +60,7 @@ describe("a request that names itself", () => {
     await cluster.kernel.run(async () => {
       await cluster.startAll();
       for (const other of ["eu", "ap"]) cluster.kernel.cut("us", other);
-      for (const name of ["eu", "us"]) await cluster.at(name).write(write("n", by(5), { mark: markOf(1) }));
+      for (const name of ["eu", "us"]) await cluster.at(name).write(write("n", by(5), { idempotencyKey: markOf(1) }));
       cluster.kernel.heal();
       await cluster.converged();
       for (const other of ["eu", "ap"]) cluster.kernel.cut("us", other);
@@ -72,7 +74,7 @@ describe("a request that names itself", () => {
 
   describe("that eu and us count during a cut, before us deletes the counter,", () => {
     const both = async (cluster: ReplicaCluster, n: number): Promise<void> => {
-      for (const name of ["eu", "us"]) await cluster.at(name).write(write("n", by(1), { mark: markOf(n) }));
+      for (const name of ["eu", "us"]) await cluster.at(name).write(write("n", by(1), { idempotencyKey: markOf(n) }));
     };
     const atEu = (cluster: ReplicaCluster, n: number): Promise<unknown> => cluster.at("eu").write(write("n", by(n)));
     const cases: [string, (cluster: ReplicaCluster) => Promise<unknown>, bigint | null][] = [
@@ -82,7 +84,7 @@ describe("a request that names itself", () => {
       ["keeps an unseen increment before it", (cluster) => atEu(cluster, 10).then(() => both(cluster, 1)), 15n],
       ["keeps an unseen increment after it", (cluster) => both(cluster, 1).then(() => atEu(cluster, 10)), 15n],
     ];
-    const deletes = [del("n"), { ...del("n"), mark: markOf(9) }];
+    const deletes = [del("n"), { ...del("n"), idempotencyKey: markOf(9) }];
     it.each(cases)("%s", async (_, duringCut, expected) => {
       for (const deletion of deletes) {
         const cluster = new ReplicaCluster(8, NODES);
@@ -111,8 +113,8 @@ describe("a request that names itself", () => {
     const cluster = new ReplicaCluster(5, NODES);
     const { kernel } = cluster;
     const keys = ["n", "m"];
-    const marked = (n: number): WriteRequest[] =>
-      keys.map((key, i) => write(`${key}${n}`, by(5), { mark: markOf(10 * n + i) }));
+    const marked = (n: number): ClientWrite[] =>
+      keys.map((key, i) => write(`${key}${n}`, by(5), { idempotencyKey: markOf(10 * n + i) }));
     await kernel.run(async () => {
       await cluster.startAll();
       kernel.cut("eu", "us");
@@ -145,14 +147,14 @@ describe("a request that names itself", () => {
     const cluster = new ReplicaCluster(4, NODES);
     await cluster.kernel.run(async () => {
       await cluster.startAll();
-      const first = await cluster.at("eu").write(write("n", by(5), { mark: markOf(1) }));
+      const first = await cluster.at("eu").write(write("n", by(5), { idempotencyKey: markOf(1) }));
       await cluster.converged();
       await cluster.at("us").write(del("n"));
       await cluster.converged();
-      const again = await cluster.at("ap").write(write("n", by(5), { mark: markOf(1) }));
+      const again = await cluster.at("ap").write(write("n", by(5), { idempotencyKey: markOf(1) }));
       expect([first.isRepeated, again.isRepeated]).toEqual([false, true]);
       expect(await counterAt(cluster, "ap")).toBeNull();
-      const other = write("n", by(5), { mark: { ...markOf(1), body: new Uint8Array(8).fill(1) } });
+      const other = write("n", by(5), { idempotencyKey: { ...markOf(1), body: new Uint8Array(8).fill(1) } });
       await expect(cluster.at("ap").write(other)).rejects.toMatchObject({ slug: "other-body" });
     });
     expect(cluster.failures).toEqual([]);
@@ -172,8 +174,8 @@ it.each([
     for (const name of names) {
       const request = name === "us" ? 2 : 1;
       const mark = { ...markOf(1), body: new Uint8Array(8).fill(request) };
-      await cluster.at(name).write(write("s", adding(request), { mark }));
-      await cluster.at(name).write(write("n", by(request), { mark }));
+      await cluster.at(name).write(write("s", adding(request), { idempotencyKey: mark }));
+      await cluster.at(name).write(write("n", by(request), { idempotencyKey: mark }));
     }
     cluster.kernel.heal();
     for (const other of ["eu", "ap"]) cluster.kernel.cut("us", other);

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Row } from "../../crdt/index.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
-import type { WriteRequest } from "../../src/replica/api.ts";
+import type { ClientWrite } from "../../src/replica/api.ts";
 import type { Accepted } from "../../src/replica/write/jobs.ts";
 import type { Pipeline } from "../../src/replica/write/pipeline.ts";
 import type { Env } from "../../src/runtime/env/env.ts";
@@ -11,7 +11,7 @@ import { withPipeline } from "./with-pipeline.ts";
 
 const KEY = { bucket: "b", key: "k" };
 
-function assign(value: string, guard?: (row: Row) => void): WriteRequest {
+function assign(value: string, guard?: (row: Row) => void): ClientWrite {
   const slot = { op: "assign", contentType: "text/plain", bytes: utf8(value) } as const;
   return { ...KEY, ops: [{ path: [], slot }], seen: "blind", author: "a", ...(guard && { guard }) };
 }
@@ -174,7 +174,7 @@ describe("when a commit has ended", () => {
 
 describe("many writers at once", () => {
   /** What happens first when these are written at once, and one more in each turn of the loop when `othersCome`. */
-  async function orderOf(jobs: readonly (readonly WriteRequest[])[], othersCome: boolean): Promise<string[]> {
+  async function orderOf(jobs: readonly (readonly ClientWrite[])[], othersCome: boolean): Promise<string[]> {
     const order: string[] = [];
     await withPipeline(async (pipeline, failures, { store, env }) => {
       const commit = store.commit.bind(store);
@@ -182,7 +182,7 @@ describe("many writers at once", () => {
         order.push("commit");
         return commit(parts);
       };
-      const write = (requests: readonly WriteRequest[]) => pipeline.write(requests).then(() => order.push("answer"));
+      const write = (requests: readonly ClientWrite[]) => pipeline.write(requests).then(() => order.push("answer"));
       const written = jobs.map(write);
       while (othersCome && !order.includes("answer")) {
         await nextTurn(env);

@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { hashKey, leafOf, partitionOf, slotOf } from "../../crdt/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { utf8 } from "../../src/core/kernel/bytes.ts";
-import type { WriteRequest } from "../../src/replica/api.ts";
+import type { ClientWrite } from "../../src/replica/api.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
 import { sha256 } from "../../src/runtime/env/real/env.ts";
 import { damageRow } from "../../src/storage/memory/store.ts";
@@ -18,7 +18,7 @@ const KEYS = Array.from({ length: 20_000 }, (_, i) => {
 const VALUE = "x".repeat(0.9 * MIB);
 
 /** A row of 3.6 MiB. */
-function putFour(key: string): WriteRequest {
+function putFour(key: string): ClientWrite {
   const slot = { op: "assign", contentType: "text/plain", bytes: utf8(VALUE) } as const;
   return write(
     key,
@@ -39,7 +39,7 @@ function keysOfOneLeaf(count: number): typeof KEYS {
 }
 
 /** Garbles the rows of these writes on the disk of us. Returns the leaves that are still damaged there after a while. */
-async function damagedAfter(writes: readonly WriteRequest[]): Promise<number> {
+async function damagedAfter(writes: readonly ClientWrite[]): Promise<number> {
   const cluster = new ReplicaCluster(1, ["eu", "us"]);
   let damaged = 0;
   await cluster.kernel.run(async () => {

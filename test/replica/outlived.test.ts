@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import type { Op } from "../../crdt/index.ts";
 import { levelWith } from "../../src/core/kernel/features.ts";
-import type { WriteRequest } from "../../src/replica/api.ts";
+import type { ClientWrite } from "../../src/replica/api.ts";
 import { del, ReplicaCluster, write } from "./cluster.ts";
 
 // eu and us take one request during a cut. Then a writer that has seen only the copy of us deletes the record, or gives it an end.
@@ -26,8 +26,8 @@ const REQUESTS: Readonly<Record<string, readonly [first: Op, ...repeated: Op[]]>
 type Removal = (cluster: ReplicaCluster, heal: () => Promise<void>) => Promise<unknown>;
 
 function afterHeal(
-  seenOf: (read: Awaited<ReturnType<typeof readAt>>) => WriteRequest["seen"],
-  request: WriteRequest = del("k"),
+  seenOf: (read: Awaited<ReturnType<typeof readAt>>) => ClientWrite["seen"],
+  request: ClientWrite = del("k"),
 ): Removal {
   return async (cluster, heal) => {
     const seen = seenOf(await readAt(cluster, "us"));
@@ -67,7 +67,7 @@ async function fieldsLeft(request: string, removal: string, news?: Op): Promise<
     await cluster.kernel.sleep(10_000);
     for (const other of ["us", "ap"]) cluster.kernel.cut("eu", other);
     if (news) await cluster.at("eu").write(write("k", [news]));
-    for (const name of ["eu", "us"]) await cluster.at(name).write(write("k", repeated, { mark: MARK }));
+    for (const name of ["eu", "us"]) await cluster.at(name).write(write("k", repeated, { idempotencyKey: MARK }));
     await REMOVALS[removal]?.(cluster, heal);
     await heal();
     await cluster.kernel.sleep(90_000);

@@ -36,7 +36,7 @@ it("a node that can't catch up is ready after 10 minutes only if no other one is
 
 it("a node with old data isn't ready while copies come, however long that takes", { timeout: 60_000 }, async () => {
   const cluster = new ReplicaCluster(1, ["eu", "us", "ap"], { historyMs: 2_000 });
-  cluster.tuning = { copySizes: { partBytes: 1_000, answerBytes: 1_000, stepBytes: 1_000 } };
+  cluster.tuning = { snapshotSizes: { partBytes: 1_000, answerBytes: 1_000, stepBytes: 1_000 } };
   const writeAll = (value: string): Promise<unknown> =>
     cluster.at("eu").writeAll(Array.from({ length: 500 }, (_, i) => put(`k${i}`, value.repeat(1_000))));
   const isCut = (name: string): boolean =>
@@ -89,7 +89,7 @@ it("a node that never had all data isn't ready before it has, whoever goes away"
 
 it("a node that is cut off while copies come shows no records together, for 10 minutes: one half may be missing", async () => {
   const cluster = new ReplicaCluster(1, ["eu", "us", "ap"], { historyMs: 2_000 });
-  cluster.tuning = { copySizes: { partBytes: 1_000, answerBytes: 1_000, stepBytes: 1_000 } };
+  cluster.tuning = { snapshotSizes: { partBytes: 1_000, answerBytes: 1_000, stepBytes: 1_000 } };
   await cluster.kernel.run(async () => {
     await cluster.startAll();
     const { readiness } = cluster.at("ap");

@@ -29,7 +29,7 @@ let keys = 0;
 async function write(cluster: ReplicaCluster): Promise<string[] | undefined> {
   const request = put(`k${keys++}`, "x");
   const replica = cluster.at("a");
-  const holders = await replica.durability.secondCopy.reach([wroteOf(await replica.write(request))]);
+  const holders = await replica.durability.secondReplica.reach([wroteOf(await replica.write(request))]);
   for (const { id } of holders ?? []) expect((await cluster.at(id).read(request)).row.cells.size).toBe(1);
   return holders?.map(({ id }) => id);
 }

@@ -111,7 +111,7 @@ describe("a counter that nodes share", () => {
       const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
       const stock: Op = { path: ["stock"], slot: { op: "bound", value: 100n, min: 0n, max: null } };
       const name: Op = { path: ["name"], slot: { op: "assign", contentType: "text/plain", bytes: utf8("a seat") } };
-      await shop.at("ap").write(write("tickets", [name, stock], { mark }));
+      await shop.at("ap").write(write("tickets", [name, stock], { idempotencyKey: mark }));
       await shop.converged();
       await shop.until(() => shop.at("ap").hasHandedOn(), "handed on");
       await shop.converged();
@@ -163,7 +163,7 @@ describe("a counter that nodes share", () => {
         const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
         const bound: Op[] = [{ path: [], slot: { op: "bound", value: 90n, min: 10n, max: 110n } }];
         if (waitMs > 100) shop.kernel.cut("eu", "us");
-        const both = ["eu", "us"].map((name) => shop.at(name).write(write("tickets", bound, { mark })));
+        const both = ["eu", "us"].map((name) => shop.at(name).write(write("tickets", bound, { idempotencyKey: mark })));
         await Promise.all(both);
         await shop.kernel.sleep(waitMs);
         shop.kernel.heal();
@@ -186,7 +186,7 @@ describe("a counter that nodes share", () => {
       await shop.startAll();
       const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
       for (const other of ["eu", "ap"]) shop.kernel.cut("us", other);
-      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", begin, { mark }));
+      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", begin, { idempotencyKey: mark }));
       for (const name of ["eu", "us"]) await shop.sellOut(name, 60);
       shop.kernel.heal();
       await shop.kernel.sleep(5_000);
@@ -202,7 +202,7 @@ describe("a counter that nodes share", () => {
       await shop.converged();
       const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
       for (const other of ["us", "ap"]) shop.kernel.cut("eu", other);
-      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { mark }));
+      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { idempotencyKey: mark }));
       shop.members.get("us")?.node.crash();
       await shop.start("us");
       for (const name of ["eu", "us", "ap"]) await shop.sellOut(name);
@@ -223,7 +223,7 @@ describe("a counter that nodes share", () => {
       await shop.open();
       const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
       for (const other of ["us", "ap"]) shop.kernel.cut("eu", other);
-      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { mark }));
+      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { idempotencyKey: mark }));
       await shop.until(() => shop.at("us").hasHandedOn(), "handed on");
       await shop.kernel.sleep(1_000);
       shop.members.get("us")?.node.crash();
@@ -247,7 +247,7 @@ describe("a counter that nodes share", () => {
       await shop.open();
       const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
       for (const other of ["eu", "ap"]) shop.kernel.cut("us", other);
-      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { mark }));
+      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { idempotencyKey: mark }));
       shop.kernel.heal();
       await shop.converged();
       for (const other of ["eu", "ap"]) shop.kernel.cut("us", other);
@@ -268,7 +268,7 @@ describe("a counter that nodes share", () => {
     await shop.kernel.run(async () => {
       await shop.startAll();
       const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
-      await shop.at("eu").write(write("tickets", begin, { mark }));
+      await shop.at("eu").write(write("tickets", begin, { idempotencyKey: mark }));
       await shop.sellOut("eu");
       expect(shop.sold).toBe(100);
     });
@@ -281,7 +281,7 @@ describe("a counter that nodes share", () => {
       const mark = { id: new Uint8Array(16).fill(1), body: new Uint8Array(8).fill(1) };
       for (const other of ["eu", "ap"]) shop.kernel.cut("us", other);
       shop.at(early).owners.agree(2);
-      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { mark }));
+      for (const name of ["eu", "us"]) await shop.at(name).write(write("tickets", by(50), { idempotencyKey: mark }));
       shop.at(early).owners.agree(levelWith("duplicates"));
       shop.kernel.heal();
       await shop.kernel.sleep(5_000);

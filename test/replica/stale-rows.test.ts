@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 import { encodeRow } from "../../crdt/index.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
-import type { WriteRequest } from "../../src/replica/api.ts";
+import type { ClientWrite } from "../../src/replica/api.ts";
 import type { WireRow } from "../../src/replica/sync/messages.ts";
 import type { Link } from "../../src/runtime/transport/link.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
@@ -24,7 +24,7 @@ function withRowOf(older: StoreImage, image: StoreImage): StoreImage {
 }
 
 /** What each node shows for a key that was written twice, kept as first written by the disk of ap, and then changed. */
-async function valuesAfter(seed: number, change: WriteRequest): Promise<string[][]> {
+async function valuesAfter(seed: number, change: ClientWrite): Promise<string[][]> {
   const cluster = new ReplicaCluster(seed, [...OTHERS, "ap"]);
   const shown: string[][] = [];
   await cluster.kernel.run(async () => {

@@ -11,7 +11,7 @@ import {
   type SlotRange,
   type Staging,
   type Store,
-  type StoreCopy,
+  type StoreSnapshot,
 } from "../../src/storage/store.ts";
 import { unknownState } from "../../src/storage/store-errors.ts";
 import { COMMIT_MS, type DiskPace, NOTICE_MS, OPEN_MS, READ_MS } from "./disk-pace.ts";
@@ -288,7 +288,7 @@ class SimStore implements Store {
   scanKeys: Store["scanKeys"] = (range) => this.#later("keys", () => this.#inner.scanKeys(range));
   pageSlots: Store["pageSlots"] = (...range) => this.#later("slots", () => this.#inner.pageSlots(...range));
   placeRows: Store["placeRows"] = () => this.#later("rows", () => this.#inner.placeRows());
-  /** As of this call, like `openCopy`. */
+  /** As of this call, like `openSnapshot`. */
   buckets: Store["buckets"] = (listing) => {
     const counting = this.#inner.buckets(listing);
     counting.catch(() => {});
@@ -312,8 +312,8 @@ class SimStore implements Store {
     });
 
   /** As of this call: commits may follow before it is there. */
-  openCopy(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreCopy> {
-    const opening = this.#inner.openCopy(slots, maxBytes);
+  openSnapshot(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreSnapshot> {
+    const opening = this.#inner.openSnapshot(slots, maxBytes);
     opening.catch(() => {}); // told below, if anybody is left to hear it
     return this.#later("copy", async () => {
       const copy = await opening;

@@ -1,16 +1,16 @@
 import { VersionVector } from "../../crdt/index.ts";
 import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { joinSeen } from "../../src/db/tokens/tokens.ts";
-import { isLineOfAnyShard, renumbered, SHARD_PARTITIONS } from "../../src/db/tokens/vector-codec.ts";
+import { isSummaryOfAnyShard, renumbered, SHARD_PARTITIONS } from "../../src/db/tokens/vector-codec.ts";
 import { isPlaceholder, placeholderOf, randomOfActor } from "../../src/replica/api.ts";
-import { Lines } from "../../src/replica/read/lines.ts";
+import { VectorSummaries } from "../../src/replica/read/vector-summaries.ts";
 import type { Replica } from "../../src/replica/replica.ts";
-import { cutOf, filledIn, isLine, lineIn } from "../../src/replica/types/line.ts";
 import type { PartitionSeen } from "../../src/replica/types/records.ts";
+import { cutOf, filledIn, isSummary, summaryIn } from "../../src/replica/types/vector-summary.ts";
 
 // Tells the checkers what the line in a session token covers. A line is only a digest, so its vectors are noted when a replica draws it.
 
-const { cover } = Lines.prototype;
+const { cover } = VectorSummaries.prototype;
 
 export class SessionLines {
   /** By the line's entries: the vectors that it stands for. */
@@ -25,25 +25,25 @@ export class SessionLines {
 
   /** Notes the lines that these replicas draw, until the returned function is called. */
   watch(replicas: () => readonly Replica[]): () => void {
-    const note = (lines: Lines, drawn: readonly PartitionSeen[]): void => {
-      const replica = replicas().find((one) => one.lines === lines);
+    const note = (lines: VectorSummaries, drawn: readonly PartitionSeen[]): void => {
+      const replica = replicas().find((one) => one.summaries === lines);
       const line = drawn.at(-1);
-      if (replica && line && isLine(line)) this.#note(replica, line);
+      if (replica && line && isSummary(line)) this.#note(replica, line);
     };
-    Lines.prototype.cover = function (this: Lines, seen, detail) {
+    VectorSummaries.prototype.cover = function (this: VectorSummaries, seen, detail) {
       const drawn = cover.call(this, seen, detail);
       if (drawn !== seen) note(this, drawn);
       return drawn;
     };
     return () => {
-      Lines.prototype.cover = cover;
+      VectorSummaries.prototype.cover = cover;
     };
   }
 
   #note(replica: Replica, line: PartitionSeen): void {
     if (this.#covered.has(keyOf(line))) return;
     const index = replica.vectors.runs.actors;
-    const cut = cutOf({ index, owners: [...replica.owners.regions.keys()] }, lineIn(line));
+    const cut = cutOf({ index, owners: [...replica.owners.regions.keys()] }, summaryIn(line));
     const covered = replica.vectors.runs.vectors().map((vector, partition) => {
       return { partition, vector: filledIn(index, vector, cut, []) };
     });
@@ -55,7 +55,7 @@ export class SessionLines {
     if (!session.some(({ vector }) => vector.entries().some(([actor]) => isPlaceholder(actor)))) return session;
     const names = new Map(this.#writers().map((actor) => [placeholderOf(randomOfActor(actor)), actor]));
     const parts = session.flatMap((part) => {
-      if (!isLineOfAnyShard(part)) return [{ ...part, vector: withNames(part.vector, names) }];
+      if (!isSummaryOfAnyShard(part)) return [{ ...part, vector: withNames(part.vector, names) }];
       const covered = this.#covered.get(keyOf(part));
       if (!covered) throw new Error(`no replica has drawn the line ${keyOf(part)}`);
       return renumbered(covered, part.partition - (part.partition % SHARD_PARTITIONS));

@@ -120,7 +120,7 @@ class Run {
         layout: plan.layout,
         heartbeatMs: plan.pace.heartbeatMs,
         // With the usual sizes all that a small cluster has is adopted in one step.
-        ...(plan.seed % 2 === 1 && { copySizes: smallCopies(plan) }),
+        ...(plan.seed % 2 === 1 && { snapshotSizes: smallCopies(plan) }),
       }),
       config: (config) => ({
         ...config,

@@ -1,4 +1,4 @@
-import type { Dot, RequestMark, Row, SlotOp } from "../../crdt/index.ts";
+import type { Dot, IdempotencyKey, Row, SlotOp } from "../../crdt/index.ts";
 import { OutOfBounds } from "../../crdt/index.ts";
 import { project } from "../../src/core/conflicts/projection.ts";
 import { InputError, present } from "../../src/core/kernel/assert.ts";
@@ -109,7 +109,7 @@ class Sale extends ReplicaCluster {
     this.kernel.heal();
   }
 
-  #nextMark(): RequestMark {
+  #nextMark(): IdempotencyKey {
     const id = new Uint8Array(16);
     new DataView(id.buffer).setUint32(0, ++this.#named);
     return { id, body: new Uint8Array(8) };
@@ -149,7 +149,7 @@ class Sale extends ReplicaCluster {
     return answer;
   }
 
-  async #ask(name: Name, by: number, mark?: RequestMark): Promise<Answer> {
+  async #ask(name: Name, by: number, mark?: IdempotencyKey): Promise<Answer> {
     const { node } = present(this.members.get(name), "all were started");
     if (!node.alive) return "failed";
     try {
@@ -162,7 +162,7 @@ class Sale extends ReplicaCluster {
   }
 
   /** Null when it died meanwhile. */
-  async #operate(name: Name, slot: SlotOp, mark?: RequestMark): Promise<Dot | null> {
+  async #operate(name: Name, slot: SlotOp, mark?: IdempotencyKey): Promise<Dot | null> {
     const guard = ({ cells }: { readonly cells: ReadonlyMap<unknown, unknown> }): void => {
       // A disk that went back to before the counter was begun: its node would begin one without bounds.
       if (cells.size === 0 && slot.op === "increment") throw new InputError("precondition-failed", "no such record");
@@ -170,7 +170,7 @@ class Sale extends ReplicaCluster {
     const death = new Promise<null>((resolve) => {
       this.#onDeath.get(name)?.add(resolve);
     });
-    const request = write(KEY, [{ path: [], slot }], { guard, ...(mark && { mark }) });
+    const request = write(KEY, [{ path: [], slot }], { guard, ...(mark && { idempotencyKey: mark }) });
     const result = await Promise.race([this.at(name).write(request), death]);
     if (!result) return null;
     this.#valueIn(result.row);

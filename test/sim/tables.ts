@@ -93,7 +93,7 @@ interface Machine {
 }
 
 class SimTable implements TableFile {
-  readonly mark: Watermark | null;
+  readonly watermark: Watermark | null;
   readonly notes: ReadonlyMap<string, string>;
   readonly #kept: Kept;
   readonly #machine: Machine;
@@ -101,7 +101,7 @@ class SimTable implements TableFile {
   constructor(kept: Kept, machine: Machine) {
     this.#kept = kept;
     this.#machine = machine;
-    this.mark = kept.mark;
+    this.watermark = kept.mark;
     this.notes = new Map(kept.notes);
   }
 

@@ -7,7 +7,7 @@ import { Connection } from "../../src/storage/sqlite/connection.ts";
 import { IndexDamagedError } from "../../src/storage/sqlite/indexes.ts";
 import { pageSlots, scanKeys } from "../../src/storage/sqlite/reads.ts";
 import { rowFields } from "../../src/storage/sqlite/row-codec.ts";
-import { openCopy } from "../../src/storage/sqlite/snapshot.ts";
+import { openSnapshot } from "../../src/storage/sqlite/snapshot.ts";
 import type { StoredRow } from "../../src/storage/store.ts";
 
 // Pages of rows, read from a table without types and constraints, so that a test can store what damage leaves.
@@ -86,7 +86,7 @@ it("ends a snapshot before the range in which it has measured 2^19 rows", async 
   await connection.exec(`DROP INDEX rows_by_key; WITH RECURSIVE many(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM many LIMIT ${2 ** 19})
     INSERT INTO rows (slot) SELECT 7 FROM many`);
   const ranges = [0, 2, 5].map((from) => ({ from, to: from + (from === 0 ? 2 : 3) }));
-  const copy = await openCopy(join(folder, "data.db"), join(folder, "copy.db"), ranges, 999, (begin) => begin());
+  const copy = await openSnapshot(join(folder, "data.db"), join(folder, "copy.db"), ranges, 999, (begin) => begin());
   expect([copy.ranges, await copy.read(0, 999)]).toEqual([2, ROWS]);
   await copy.close();
 });

@@ -111,7 +111,7 @@ describe("a data directory", () => {
     await writeFile(join(dataDir, "copies", "1.db"), "half a copy");
     const store = await open(dataDir);
     expect(await readdir(join(dataDir, "copies"))).toEqual([]);
-    const copy = await store.openCopy([{ from: 0, to: 1 }]);
+    const copy = await store.openSnapshot([{ from: 0, to: 1 }]);
     expect(await readdir(join(dataDir, "copies"))).toEqual(["1.db"]);
     await copy.close();
     expect(await readdir(join(dataDir, "copies"))).toEqual([]);
@@ -293,7 +293,7 @@ describe("a SQLite file whose structure is broken", () => {
     ["reads a key", "rows", (store) => store.readRows([{ bucket: "b", key: "a" }])],
     ["lists a bucket", "rows", (store) => store.scanKeys({ bucket: "b", prefix: "", limit: 1, maxBytes: 1 })],
     ["scans a leaf", "rows", (store) => rowsInSlots(store, 0, 9)],
-    ["copies", "rows", (store) => store.openCopy([{ from: 0, to: 9 }])],
+    ["copies", "rows", (store) => store.openSnapshot([{ from: 0, to: 9 }])],
     ["reads a deletion", "deletions", (store) => store.readDeletion({ bucket: "b", key: "d" })],
   ];
   it.each(reads)("stops the store that %s: nothing is read or written any more", async (_, tree, read) => {

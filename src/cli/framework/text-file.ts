@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
-import { encodingOf, textOf, withoutMark } from "../../core/kernel/text-encoding.ts";
+import { encodingOf, textOf, withoutBom } from "../../core/kernel/text-encoding.ts";
 import { CliError, EXIT } from "./exit.ts";
 
 // Reads the files that commands are given, and handles their encodings and byte order marks.
@@ -59,7 +59,7 @@ export function fileValue(
 ): { type: string; bytes: Uint8Array } {
   if (type === null) return { type: isUtf8(bytes) ? TEXT_TYPE : BYTES_TYPE, bytes };
   if (!isJsonType(type) && !isTextType(type)) return { type, bytes };
-  if (isUtf8(bytes)) return { type, bytes: isJsonType(type) ? withoutMark(bytes) : bytes };
+  if (isUtf8(bytes)) return { type, bytes: isJsonType(type) ? withoutBom(bytes) : bytes };
   return { type, bytes: withFileName(file, () => utf8(textOf(bytes))) };
 }
 

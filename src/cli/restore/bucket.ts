@@ -18,6 +18,7 @@ import { inTemporaryDirectory } from "../framework/temporary.ts";
 import { formatCount } from "../output/format.ts";
 import { preview } from "../output/output.ts";
 import { terminal } from "../output/prompt.ts";
+import { BodyEncryptor, withoutPlainBodies } from "./body-encryptor.ts";
 import { columnsOf, type Difference, differences, type ExportLine, isSame } from "./export-diff.ts";
 import { coverMoment } from "./fresh-backup.ts";
 import { expiryCheck } from "./lifecycle.ts";
@@ -39,7 +40,6 @@ import { withLivePolicies } from "./policies.ts";
 import { confirmExposure, confirmMemberships, fetchLiveSets, isEncryptedNow, reopenIfDropped } from "./protection.ts";
 import { noteSideEffects, printResult } from "./report.ts";
 import { bucketRecordOf, changedSettings, changedVersioning, type Versioning } from "./s3-settings.ts";
-import { BodyEncryptor, withoutPlainBodies } from "./sealing.ts";
 import { restoreSettings, unsureText } from "./settings.ts";
 import { DELETES_NOTHING, type Outcome, predictRefusals, writeChanges } from "./writes.ts";
 

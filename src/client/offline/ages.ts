@@ -1,6 +1,6 @@
 import { type Path, placeOf } from "../places.ts";
-import { aheadMsOf } from "./copy.ts";
 import type { Clock, Device, Edit, Part, Saw } from "./device.ts";
+import { aheadMsOf } from "./local-store.ts";
 
 // How long ago an edit was made. Nodes date its values by that, so that conflict policies compare the times of edits and not of arrivals.
 

@@ -5,11 +5,11 @@ import { downloadOf, partOf } from "../files.ts";
 import { throwIfAborted } from "../signals.ts";
 import type { AttachedFile, DownloadOptions } from "../types.ts";
 import type { Link } from "./connection.ts";
-import type { Copy } from "./copy.ts";
+import type { LocalStore } from "./local-store.ts";
 
 /** @param link used only for this download, because any tab may download and only the leader has a link */
 export async function download(
-  store: Pick<Copy, "unsent" | "refused" | "device">,
+  store: Pick<LocalStore, "unsent" | "refused" | "device">,
   link: Link,
   key: string,
   file: AttachedFile,

@@ -1,4 +1,3 @@
-import { type Copy, exists } from "./copy.ts";
 import type { Edit, FeedRecord, News, Place } from "./device.ts";
 import {
   confirmed,
@@ -12,6 +11,7 @@ import {
   RESTORED,
   withNews,
 } from "./journal.ts";
+import { exists, type LocalStore } from "./local-store.ts";
 
 // Turns the events of the change feed between two tokens into one change of the local store.
 
@@ -35,7 +35,7 @@ export interface FeedGroup {
 }
 
 export function newsOf(
-  store: Copy,
+  store: LocalStore,
   group: FeedGroup,
   position: Pick<Place, "token" | "needsAnswer" | "valueBytesMax">,
 ): News {

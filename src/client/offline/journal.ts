@@ -1,9 +1,9 @@
 import { placeOf } from "../places.ts";
 import { numberIn } from "./batch.ts";
-import type { Copy } from "./copy.ts";
 import { dependentsOf } from "./dependent-edits.ts";
 import type { Count, Edit, FeedRecord, Mark, NumberRange, Place, Refusal, Taken } from "./device.ts";
 import { partsOf } from "./edit-index.ts";
+import type { LocalStore } from "./local-store.ts";
 import { idIn, rangesIn, rangesLeft } from "./names.ts";
 import { type Item, itemsOf, withPart } from "./values.ts";
 
@@ -39,7 +39,7 @@ function has(marks: Marks, index: number | string, n: number): boolean {
 }
 
 /** Undefined if no mark of this device has ever listed the edit. */
-export function isInMark({ sending, place }: Copy, { taken }: Edit, marks = place.marks): boolean | undefined {
+export function isInMark({ sending, place }: LocalStore, { taken }: Edit, marks = place.marks): boolean | undefined {
   const places = taken?.at.filter(([device]) => device === sending.device);
   return places?.length ? places.some(([, index, n]) => has(marks, index, n)) : undefined;
 }
@@ -57,7 +57,7 @@ export function marksAfter(before: Marks = {}, events: readonly MarkEvent[], isW
 
 /** Returns the edits about which the marks report something new. A listed edit that a node has after all joins the journal, and so does
  *  an edit that waits to be sent again. */
-export function withNews(store: Copy, events: readonly MarkEvent[], marks: Marks): Edit[] {
+export function withNews(store: LocalStore, events: readonly MarkEvent[], marks: Marks): Edit[] {
   const changed = new Map<string, Edit>();
   const byId = new Map(store.queue.map((edit) => [edit.id, edit]));
   for (const { index, batches } of events)
@@ -103,7 +103,7 @@ export interface Loss {
 }
 
 /** Returns the confirmed edits that the cluster has lost, and the waiting edits that depend on them. All have their refusal. */
-export function lostEdits(store: Copy, { why, isMove, marks, batches, counted, sharded }: Loss): Edit[] {
+export function lostEdits(store: LocalStore, { why, isMove, marks, batches, counted, sharded }: Loss): Edit[] {
   const lastBatch = Math.max(0, ...batches.map(numberIn).filter(Boolean));
   const hasChanged = ({ key }: { key: string }): unknown =>
     sharded && sharded.get(key)?.revision !== store.records.get(key)?.revision;
@@ -133,7 +133,7 @@ export function lostEdits(store: Copy, { why, isMove, marks, batches, counted, s
 }
 
 /** True if the device has seen that others removed a value of this edit. */
-function wasRemoved(store: Copy, edit: Edit): boolean {
+function wasRemoved(store: LocalStore, edit: Edit): boolean {
   return partsOf(edit).some((part) => {
     const synced = store.synced(part.key);
     if (synced?.without?.includes(edit.id as number)) return false;
@@ -153,7 +153,10 @@ function wasRemoved(store: Copy, edit: Edit): boolean {
 
 /** Returns the edits that leave the journal, and `Place.dropped` after that.
  *  @param mustGo true for an edit whose values may no longer stay on the disk */
-export function dropping(store: Copy, mustGo?: (edit: Edit) => unknown): { gone: Edit[]; dropped: Place["dropped"] } {
+export function dropping(
+  store: LocalStore,
+  mustGo?: (edit: Edit) => unknown,
+): { gone: Edit[]; dropped: Place["dropped"] } {
   const dropped = { ...store.place.dropped };
   let excess = store.journal.chars - JOURNAL_CHARS_MAX;
   const gone = (excess > 0 || mustGo ? store.journal.all() : []).filter((edit) => {

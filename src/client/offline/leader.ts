@@ -1,9 +1,9 @@
 import { StarlingError } from "../errors.ts";
 import { type Link, RECONNECT, type Requester } from "./connection.ts";
-import { type Copy, UNTRIED } from "./copy.ts";
 import type { FeedRecord, News, Status } from "./device.ts";
 import { type FeedGroup, newsOf } from "./feed-group.ts";
 import type { MarkEvent } from "./journal.ts";
+import { type LocalStore, UNTRIED } from "./local-store.ts";
 import { makeSave, type Save } from "./persistence.ts";
 import { Sender } from "./sender.ts";
 
@@ -29,7 +29,7 @@ function emptyGroup(): FeedGroup {
 /** The work of the one tab that connects to the cluster. It follows the feed of one node, and sends the queue to that node once
  *  the feed has reported which of this device's edits the node has. */
 export class Leader {
-  readonly #store: Copy;
+  readonly #store: LocalStore;
   readonly #link: Link;
   readonly #save: Save;
   readonly #sender: Sender;
@@ -49,7 +49,7 @@ export class Leader {
   #isWoken = false;
   #wake?: () => void;
 
-  constructor(store: Copy, link: Link) {
+  constructor(store: LocalStore, link: Link) {
     this.#store = store;
     this.#link = link;
     this.#save = makeSave(store);

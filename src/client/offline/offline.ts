@@ -11,10 +11,10 @@ import { applied, checkSizes } from "./apply.ts";
 import { joined } from "./batch.ts";
 import { checkKey, checkParts } from "./checks.ts";
 import { Link } from "./connection.ts";
-import { Copy } from "./copy.ts";
 import type { Device, Edit, News, Part, Refusal, Status } from "./device.ts";
 import { download } from "./download.ts";
 import { Leader } from "./leader.ts";
+import { LocalStore } from "./local-store.ts";
 import { sightAgain, sightOf } from "./sight.ts";
 import type { Offline, OfflineEditOptions, OfflineOptions, RefusedEdit, UnsentEdit } from "./types.ts";
 import { isOfUpgrade, upgraded } from "./upgrade.ts";
@@ -32,7 +32,7 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
     device.close();
     throw refused("version must be a whole number, and upgrade needs one", "bad-option");
   }
-  const store = new Copy(device, options);
+  const store = new LocalStore(device, options);
   const newLink = (): Link => new Link(device, bucket.source(), options);
   let isLeading = false;
   // Notifications wait while the disk is read. Otherwise the older state of the disk would replace their changes.
@@ -61,7 +61,7 @@ export async function openOn<S>(device: Device, bucket: NamedBucket<S>, options:
 }
 
 class OpenStore {
-  readonly #store: Copy;
+  readonly #store: LocalStore;
   readonly #newLink: () => Link;
   /** The refused edits that `arrived` has reported, or that an earlier run of the application has left. */
   #reported: readonly Edit[];
@@ -76,7 +76,7 @@ class OpenStore {
   /** The calls of `arrived` that wait. They run before the application's listeners, which may dismiss a refused edit at once. */
   readonly #waiting = new Set<() => void>();
 
-  constructor(store: Copy, newLink: () => Link) {
+  constructor(store: LocalStore, newLink: () => Link) {
     this.#store = store;
     this.#newLink = newLink;
     store.listeners.add(() => {

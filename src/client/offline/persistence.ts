@@ -1,6 +1,6 @@
-import { type Copy, exists } from "./copy.ts";
 import type { Change, News } from "./device.ts";
 import { confirmed } from "./journal.ts";
+import { exists, type LocalStore } from "./local-store.ts";
 
 // 50,000 records as values of their own take six times as long to read as in blocks, and fifty times as long to write.
 const BLOCK_RECORDS = 500;
@@ -12,7 +12,7 @@ const LOOSE_MAX = 2_000;
  *  @param make is called when all earlier steps are done */
 export type Save = (make: () => News) => Promise<boolean>;
 
-export function makeSave(store: Copy): Save {
+export function makeSave(store: LocalStore): Save {
   // What the disk has refused so far: the next step writes it, too.
   let owed: Change[] = [];
   let turn = Promise.resolve(true);

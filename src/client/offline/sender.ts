@@ -2,10 +2,10 @@ import { StarlingError } from "../errors.ts";
 import { type AskForUpload, PART_MS, UPLOAD_TRIES, upload } from "../files.ts";
 import { CHARS_MAX, type Ending, joined, nameOf, numberIn, type Wire } from "./batch.ts";
 import type { Link } from "./connection.ts";
-import type { Copy } from "./copy.ts";
 import { dependentsOf } from "./dependent-edits.ts";
 import type { Edit, Refusal, Sending } from "./device.ts";
 import type { FeedGroup } from "./feed-group.ts";
+import type { LocalStore } from "./local-store.ts";
 import type { Save } from "./persistence.ts";
 import { upgradedQueue } from "./upgrade.ts";
 import { namedWire } from "./wire.ts";
@@ -35,7 +35,7 @@ interface Attempt {
 
 /** Sends the queue, one batch at a time, to the node whose feed is live. */
 export class Sender {
-  readonly #store: Copy;
+  readonly #store: LocalStore;
   readonly #link: Link;
   readonly #save: Save;
   #legacyWire?: Wire;
@@ -53,7 +53,7 @@ export class Sender {
   /** How often nodes have reported missing parts of the first edit's files. */
   #timesIncomplete = 0;
 
-  constructor(store: Copy, link: Link, save: Save) {
+  constructor(store: LocalStore, link: Link, save: Save) {
     this.#store = store;
     this.#link = link;
     this.#save = save;

@@ -2,11 +2,11 @@ import { type Op, onlyRemoves } from "../op.ts";
 import { isObject, memberOf, type Path, placeOf, removes } from "../places.ts";
 import { plain } from "../typed-values.ts";
 import { hasBounds } from "./apply.ts";
-import type { Copy } from "./copy.ts";
 import { dependentsOf, whileListed } from "./dependent-edits.ts";
 import type { Edit, Part, Refusal, Saw } from "./device.ts";
 import { type Pending, partsOf } from "./edit-index.ts";
 import { legacySight } from "./legacy/sight.ts";
+import type { LocalStore } from "./local-store.ts";
 import { sawEdit } from "./names.ts";
 import { type Item, itemsOf, meets, withPart } from "./values.ts";
 
@@ -25,7 +25,7 @@ const OLD = "it is over 30 days old, and may bring back what was removed since";
 type Sight = Omit<Edit, "n" | "parts">;
 
 /** Returns what a new edit with these parts stores beside them. */
-export function sightOf(store: Copy, parts: readonly Part[]): Sight {
+export function sightOf(store: LocalStore, parts: readonly Part[]): Sight {
   const id = store.newId();
   const { place, sending, device } = store;
   const made = { name: device.newName(), atMs: device.nowMs(), clock: sending.clock, losses: place.losses };
@@ -40,7 +40,7 @@ export function sightOf(store: Copy, parts: readonly Part[]): Sight {
 }
 
 /** Returns what a listed edit stores when it is sent again. It has a refusal if it must return to the list. */
-export function sightAgain(store: Copy, old: Edit): Sight {
+export function sightAgain(store: LocalStore, old: Edit): Sight {
   const { n: _, parts, refusal, ...kept } = old;
   const { slug, detail, warning } = refusal as Refusal;
   const same = {
@@ -77,7 +77,7 @@ function withNewId(sight: Sight, id: number): Sight {
 }
 
 /** The author may have seen edits that were refused, too, and have been sent again under new ids. */
-function withNewOwnIds(store: Copy, { key, saw }: Pending): Saw {
+function withNewOwnIds(store: LocalStore, { key, saw }: Pending): Saw {
   const own = [...(saw?.own ?? [])];
   const newIds = new Map<number, number>();
   for (const { edit } of store.work(key))
@@ -96,7 +96,7 @@ function withNewOwnIds(store: Copy, { key, saw }: Pending): Saw {
   };
 }
 
-function sawOf(store: Copy, part: Part, id: number): Saw {
+function sawOf(store: LocalStore, part: Part, id: number): Saw {
   const { key, ops, ttl, onlyIf } = part;
   const [synced, onTop, shown] = [store.synced(key), store.onTop(key), store.items(key)];
   // A waiting edit may hide a received value. If that edit is refused, this one must still remove the value.
@@ -160,7 +160,7 @@ function unseenBy(part: Part, shown: readonly Item[]): Saw["unseen"] {
 }
 
 /** A tab gives its edits consecutive ids, so one range normally covers all that show on top of a record. */
-function ownIds(store: Copy, key: string): [number, number][] {
+function ownIds(store: LocalStore, key: string): [number, number][] {
   const ranges: [number, number][] = [];
   const listed = store.refused;
   const ids = store.onTop(key).map(({ edit }) => edit.id ?? 0);
@@ -175,7 +175,7 @@ function ownIds(store: Copy, key: string): [number, number][] {
 }
 
 /** Returns the expiry time that a node must compare with that of its record. Undefined if the edit is meant for any. */
-function expiresOf(store: Copy, { key, ops, ttl, onlyIf }: Part): Saw["expires"] {
+function expiresOf(store: LocalStore, { key, ops, ttl, onlyIf }: Part): Saw["expires"] {
   const [synced, waiting] = [store.records.get(key), store.pending.get(key)];
   // An edit that needs its record is meant to expire with it. A TTL is meant for values whose earlier expiry time the author saw.
   const mayEnd = (ttl ? synced?.until : onlyIf) || waiting?.some((part) => part.ttl);
@@ -185,7 +185,7 @@ function expiresOf(store: Copy, { key, ops, ttl, onlyIf }: Part): Saw["expires"]
   return ttl || isClaim ? synced?.expires : undefined;
 }
 
-function changedBy(store: Copy, { key }: Part, outer: Op): Path[] | undefined {
+function changedBy(store: LocalStore, { key }: Part, outer: Op): Path[] | undefined {
   const [{ value }, path] = placeOf(outer);
   if (value === undefined || store.shown(key).error) return undefined;
   // Not the value that shows: the application may have changed that one in place.

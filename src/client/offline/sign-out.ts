@@ -3,8 +3,8 @@
 import { StarlingError } from "../errors.ts";
 import { checkNames } from "../options.ts";
 import { browserStorage } from "./browser.ts";
-import { Copy } from "./copy.ts";
 import type { Device } from "./device.ts";
+import { LocalStore } from "./local-store.ts";
 import type { OfflineStorage } from "./storage/types.ts";
 
 export interface RemoveOptions {
@@ -105,7 +105,7 @@ function ownerOf(name: string): Owner | [] {
 async function countWaiting(device: Device, person: string): Promise<number> {
   // Most queues are empty, and then the records need not be read.
   if ((await device.queued(0)).length === 0) return 0;
-  const store = new Copy(device, { person });
+  const store = new LocalStore(device, { person });
   await store.load();
   return store.unsent.length + store.queue.filter(({ refusal }) => refusal).length;
 }

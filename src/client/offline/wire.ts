@@ -2,17 +2,17 @@ import { onlyRemoves } from "../op.ts";
 import { placeOf } from "../places.ts";
 import { assignedBy, sentMsOf } from "./ages.ts";
 import { ITEMS_MAX, itemOf, type Wire } from "./batch.ts";
-import type { Copy } from "./copy.ts";
 import type { Edit } from "./device.ts";
 import { type Pending, partsOf } from "./edit-index.ts";
 import { isInMark } from "./journal.ts";
+import type { LocalStore } from "./local-store.ts";
 import { idIn, sawEdit } from "./names.ts";
 import { meets, ownCounts, withPart } from "./values.ts";
 
 // Batches of edits that name their values. Each part of an edit is one item. An edit is applied once by its id, so edits may be grouped
 // differently when they are sent again.
 
-export function namedWire(store: Copy, bucket: string): Wire {
+export function namedWire(store: LocalStore, bucket: string): Wire {
   return {
     firstBatch,
     requestOf(edits, isLate) {
@@ -41,7 +41,7 @@ function firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[] {
 }
 
 /** Returns the members `offline` and `edit` of an item. */
-function editMembersOf(store: Copy, part: Pending): object {
+function editMembersOf(store: LocalStore, part: Pending): object {
   const { edit, key, ops, onlyIf, saw, counts } = part;
   const { place, sending, device } = store;
   const listed = store.refused.flatMap((other) => (other.isAsked ? partsOf(other) : []));

@@ -54,9 +54,9 @@ export class Invitations {
     }
     const nowMs = this.#env.clock.wallMs();
     if (Math.abs(nowMs - request.atMs) > CLOCK_SKEW_MS)
-      return secret.seal(request, { node, state: "other-time", atMs: Math.floor(nowMs) });
+      return secret.encrypt(request, { node, state: "other-time", atMs: Math.floor(nowMs) });
     if (!this.#isNew(request, nowMs)) return null;
-    return secret.seal(request, await this.#respondWithinLimit(request, node, nowMs, respond));
+    return secret.encrypt(request, await this.#respondWithinLimit(request, node, nowMs, respond));
   }
 
   #current(): SharedSecret | null {

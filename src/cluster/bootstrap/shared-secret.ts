@@ -56,7 +56,7 @@ export class SharedSecret {
     return equalMacs(this.#macOf(data), fromHex(mac)) ? data : null;
   }
 
-  seal(request: BootstrapRequest, response: BootstrapResponse): Uint8Array {
+  encrypt(request: BootstrapRequest, response: BootstrapResponse): Uint8Array {
     const key = this.#keyFor("answer", request.nonce);
     return this.#crypto.aead.seal(key, utf8(JSON.stringify(response)), utf8(request.node));
   }

@@ -10,14 +10,14 @@ import type { PlaneOptions } from "./options.ts";
 
 // Proposes the retirement of actors through Raft, so that all nodes prune their version vectors alike.
 
-export interface ActorRetirementProposerOptions extends Pick<PlaneOptions, "config" | "copy" | "owners"> {
+export interface ActorRetirementProposerOptions extends Pick<PlaneOptions, "config" | "replica" | "owners"> {
   readonly env: Pick<Env, "clock">;
   readonly state: () => ControlState | null;
   readonly isLeader: () => boolean;
   readonly propose: (proposal: CommandRequest, timeoutMs: number) => Promise<Result>;
 }
 
-type RunsToEnd = NonNullable<ReturnType<PlaneOptions["copy"]["actorRetirement"]["former"]>>;
+type RunsToEnd = NonNullable<ReturnType<PlaneOptions["replica"]["actorRetirement"]["former"]>>;
 
 /** Short, because the node's other periodic checks wait meanwhile. A later tick retries. */
 const PROPOSE_TIMEOUT_MS = 1_000;
@@ -37,7 +37,7 @@ export class ActorRetirementProposer {
   }
 
   async tick(): Promise<void> {
-    const { config, env, owners, copy: replica } = this.#options;
+    const { config, env, owners, replica } = this.#options;
     const state = this.#options.state();
     if (state === null || !hasFeature(state, "retiredRuns")) return;
     owners.endedRuns.agree(state.endedRuns);
@@ -51,7 +51,7 @@ export class ActorRetirementProposer {
 
   /** Checks one former member at each call: there may be hundreds. */
   #former({ removed, members, endedRuns }: ControlState): RunsToEnd | null {
-    const { env, copy: replica, isLeader } = this.#options;
+    const { env, replica, isLeader } = this.#options;
     if (removed.ids.size === 0 || !isLeader()) return null;
     const dueMs = env.clock.wallMs() - FORMER_MS;
     const hasRoom = endedRuns.size < MAX.endedRuns;

@@ -81,7 +81,7 @@ export class ControlPlane implements PlaneApi {
   }
 
   private constructor(options: PlaneOptions) {
-    const { env, localState, config, copy: replica, onGone } = options;
+    const { env, localState, config, replica, onGone } = options;
     this.#options = options;
     this.#openedMs = env.clock.monotonicMs();
     this.#ticker = new PeriodicTask(env, () => this.#tick());
@@ -130,7 +130,7 @@ export class ControlPlane implements PlaneApi {
     this.#lifecycle = new MemberLifecycle({
       self: config.node.id,
       env,
-      copy: replica,
+      replica,
       hasShards: options.hasShards,
       chunks: options.chunks,
       state: () => this.state,

@@ -29,7 +29,7 @@ export type ReplicaPosition = Parameters<Replica["isHandedOver"]>[0];
 export interface MemberLifecycleOptions {
   readonly self: string;
   readonly env: Env;
-  readonly copy: ReplicaProgress;
+  readonly replica: ReplicaProgress;
   /** True while this node has a shard's folder, or the placement table assigns it a shard. */
   readonly hasShards: () => boolean;
   /** The files of this node's objects. Keep calling with the same position. */
@@ -112,7 +112,7 @@ export class MemberLifecycle {
   }
 
   async #activate(): Promise<void> {
-    const { self, copy: replica, isSettled } = this.#options;
+    const { self, replica, isSettled } = this.#options;
     if (!replica.isCaughtUp()) this.why = "copying the data before it owns any";
     else if (!isSettled()) this.why = "its membership is not committed yet";
     else await this.#propose({ kind: "activate", member: self, by: self, reason: "it has caught up", ifVersion: null });
@@ -121,7 +121,7 @@ export class MemberLifecycle {
   /** Leaves only after the group no longer depends on this node's vote. Otherwise the group might lose its quorum, because no node
    *  calls a former member. */
   async #leave(cluster: string, { role }: Readonly<Member>, drainingMs: number): Promise<void> {
-    const { self, copy: replica } = this.#options;
+    const { self, replica } = this.#options;
     const isDrainNoticed = drainingMs >= DRAIN_MS_MIN;
     if (isDrainNoticed && !this.#options.hasShards() && replica.hasHandedOn()) this.#toHandOver ??= replica.written();
     // Writes after that position are handed over once the node has left and accepts no more.

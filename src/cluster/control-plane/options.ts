@@ -20,7 +20,7 @@ export interface PlaneOptions {
   readonly owners: ReplicaSet;
   readonly peerListener: PeerListener;
   readonly localState: LocalState;
-  readonly copy: ReplicaProgress & { readonly actorRetirement: Pick<Replica["actorRetirement"], "own" | "former"> };
+  readonly replica: ReplicaProgress & { readonly actorRetirement: Pick<Replica["actorRetirement"], "own" | "former"> };
   /** True while this node has a shard's folder, or the placement table assigns it a shard. */
   readonly hasShards: () => boolean;
   /** Absent on a node without files of objects. */

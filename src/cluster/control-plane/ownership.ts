@@ -14,13 +14,13 @@ const LOST_NOTE = "copy.lost";
 /** Applies the committed owners of the data (I11). A node that owns nothing serves no requests for data. Nor does a node whose data
  *  directory was emptied: the cluster still counts it as an owner, and data that it hasn't copied yet would look deleted. */
 export class Ownership {
-  readonly #options: Pick<PlaneOptions, "config" | "owners" | "copy" | "localState">;
+  readonly #options: Pick<PlaneOptions, "config" | "owners" | "replica" | "localState">;
   readonly #contradiction: () => string | null;
   #isLost: boolean;
 
   /** @param contradiction why the node's settings don't match the committed state; null if they do */
   constructor(
-    options: Pick<PlaneOptions, "config" | "owners" | "copy" | "localState">,
+    options: Pick<PlaneOptions, "config" | "owners" | "replica" | "localState">,
     contradiction: () => string | null,
   ) {
     this.#options = options;
@@ -48,12 +48,12 @@ export class Ownership {
    *  data before, and has lost them. Copying may already have finished, though. */
   onFirstState({ members }: ControlState): void {
     const hadLog = (members.get(this.#options.config.node.id)?.instance ?? null) !== null;
-    if (hadLog && !this.#options.owners.isFollower && !this.#options.copy.isCaughtUp()) this.#setLost(true);
+    if (hadLog && !this.#options.owners.isFollower && !this.#options.replica.isCaughtUp()) this.#setLost(true);
   }
 
   /** Checks whether the replica is complete again. Called each second. */
   tick(state: ControlState | null): void {
-    const { owners, copy: replica } = this.#options;
+    const { owners, replica } = this.#options;
     if (!this.#isLost || !(owners.others.length === 0 || replica.isCaughtUp())) return;
     this.#setLost(false);
     this.follow(state);

@@ -10,7 +10,7 @@ export interface Policy {
   /** The control plane version that set the policy; 1 if none was ever set. */
   readonly version: number;
   /** A fingerprint that changes whenever the policy might pick a different winner. */
-  readonly mark: string;
+  readonly fingerprint: string;
   /** For `region-order`: the position of each node's region in the order. Nodes of other regions come after all of these. */
   readonly ranks: ReadonlyMap<string, number>;
   /** True if the policy also resolves the conflicts that it can decide (replica/resolver/resolver.ts). */
@@ -20,7 +20,7 @@ export interface Policy {
 const NO_RANKS: ReadonlyMap<string, number> = new Map();
 
 /** The default policy. */
-export const LWW: Policy = { name: "lww", version: 1, mark: "1", ranks: NO_RANKS, settles: false };
+export const LWW: Policy = { name: "lww", version: 1, fingerprint: "1", ranks: NO_RANKS, settles: false };
 
 /** A policy as the control plane stores it. */
 export interface PolicyDefinition {
@@ -36,7 +36,7 @@ export function policyOf(definition: PolicyDefinition, version: number, regions:
   // The fingerprint also hashes the content, because a version can be reused: recovery from a lost quorum drops
   // versions that no survivor had.
   const content = JSON.stringify([name, [...ranks]]);
-  return { name, version, mark: `${version}.${fnv1a(utf8(content)).toString(36)}`, ranks, settles: settle };
+  return { name, version, fingerprint: `${version}.${fnv1a(utf8(content)).toString(36)}`, ranks, settles: settle };
 }
 
 function ranksOf(order: readonly string[], regions: ReadonlyMap<string, string>): ReadonlyMap<string, number> {
@@ -92,9 +92,9 @@ export class Policies {
   }
 
   /** A fingerprint that changes whenever the policies of this bucket might pick different winners. */
-  markOf(bucket: string): string {
+  fingerprintOf(bucket: string): string {
     this.#refresh();
-    return (this.#table.get(bucket) ?? []).map(({ prefix, policy }) => `${policy.mark} ${prefix}`).join("\n");
+    return (this.#table.get(bucket) ?? []).map(({ prefix, policy }) => `${policy.fingerprint} ${prefix}`).join("\n");
   }
 
   get all(): readonly Scoped[] {

@@ -25,10 +25,10 @@ export function markKey(devicePrefix: string, shardIndex: number): string {
 /** Unfinished file uploads are hidden in the same way (db/files/staging.ts). A device's hash is longer than "upload", so can't collide. */
 export const UPLOAD_KEYS: string = `${MARK_KEYS}upload/`;
 /** A record with this prefix says that its bucket has had files. */
-export const FILES_MARKS: string = `${MARK_KEYS}files/`;
+export const FILES_FLAG_KEYS: string = `${MARK_KEYS}files/`;
 
-export function filesMarkKey(shardIndex: number): string {
-  return markKey(FILES_MARKS, shardIndex);
+export function filesFlagKey(shardIndex: number): string {
+  return markKey(FILES_FLAG_KEYS, shardIndex);
 }
 
 export function shardIndexOfMark(key: string): number {

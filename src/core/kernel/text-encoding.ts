@@ -72,7 +72,7 @@ export class TextTranscoder {
     this.#start = null;
     const encoding = encodingOf(start);
     if (encoding !== "UTF-8") this.#decoder = new TextDecoder(encoding, { fatal: true });
-    return this.#decode(encoding === "UTF-8" ? withoutMark(start) : start);
+    return this.#decode(encoding === "UTF-8" ? withoutBom(start) : start);
   }
 
   #decode(bytes: Uint8Array, stream = true): Uint8Array {
@@ -85,7 +85,7 @@ export class TextTranscoder {
   }
 }
 
-export function withoutMark(text: Uint8Array): Uint8Array {
+export function withoutBom(text: Uint8Array): Uint8Array {
   return startsWith(text, UTF8_BOM) ? text.subarray(UTF8_BOM.length) : text;
 }
 

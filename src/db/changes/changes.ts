@@ -1,7 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
-import { LINE_DETAILS } from "../../replica/api.ts";
+import { SUMMARY_DETAILS } from "../../replica/api.ts";
 import { mustBeReadable } from "../consistency/readiness.ts";
 import { meetForSnapshot } from "../consistency/session.ts";
 import type { Context } from "../context.ts";
@@ -12,7 +12,7 @@ import type { Router } from "../router/router.ts";
 import {
   type FeedCheckpoint,
   feedToken,
-  feedTokenWithLine,
+  feedTokenWithSummary,
   hasSameRanges,
   isHomeToken,
   openCoverage,
@@ -130,19 +130,19 @@ const ARRIVAL_MS = 1_000;
 async function resolveStart({ replica }: LocalShard, { start, beforeSnapshot }: Opening): Promise<FeedStart> {
   if (typeof start === "string") return { from: start, beforeSnapshot };
   const { reached, policies, sums } = start;
-  const seen = await (sums ? replica.seenAtSums(sums, ARRIVAL_MS) : replica.lines.expand(reached.seen, ARRIVAL_MS));
+  const seen = await (sums ? replica.seenAtSums(sums, ARRIVAL_MS) : replica.summaries.expand(reached.seen, ARRIVAL_MS));
   return seen ? { from: { reached: { ...reached, seen }, policies } } : { from: "snapshot", beforeSnapshot: reached };
 }
 
 /** The ways to write a token, from the most exact to the shortest. */
 function tokenMakers(
-  { tokens, plane, replica: { lines: summaries } }: LocalShard,
+  { tokens, plane, replica: { summaries } }: LocalShard,
   scope: Scope,
   position: FeedCheckpoint,
 ): (() => string | null)[] {
   if (summaries.areInUse)
-    return LINE_DETAILS.map(
-      (detail) => () => feedTokenWithLine(tokens, scope, position, summaries.shorten(position.reached.seen, detail)),
+    return SUMMARY_DETAILS.map(
+      (detail) => () => feedTokenWithSummary(tokens, scope, position, summaries.shorten(position.reached.seen, detail)),
     );
   const full = (): string | null => feedToken(tokens, scope, position);
   const hasShort = hasFeature(plane.state, "shortTokens");

@@ -4,7 +4,7 @@ import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import { shardIndexOfMark } from "../../core/kernel/device-mark-keys.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
-import { rangesMark } from "../../security/auth/covered-keys.ts";
+import { rangesFingerprint } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import { isCounting, usualLevel } from "../consistency/levels.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -30,7 +30,7 @@ export function idsHeaders(
   if (!state || !hasIds(local)) return {};
   return {
     "starling-ids": String(homeOf(state, bucket)?.first ?? 0),
-    "starling-rights": String(rangesMark(scopeFor(caller, bucket, prefix).ranges)),
+    "starling-rights": String(rangesFingerprint(scopeFor(caller, bucket, prefix).ranges)),
   };
 }
 

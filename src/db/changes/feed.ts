@@ -14,7 +14,7 @@ import { RecordNames } from "../records/edits/names.ts";
 import { lastDots, MissingBatches, markEvent } from "../records/legacy-offline/events.ts";
 import { vectorOf } from "../records/seen.ts";
 import { isServedBy } from "../router/bucket-home.ts";
-import { type FeedCheckpoint, policyMark, type Scope } from "../tokens/feed-token.ts";
+import { type FeedCheckpoint, policyHash, type Scope } from "../tokens/feed-token.ts";
 import { toJson } from "../values/json.ts";
 import { viewsOfPhases } from "../values/record-line.ts";
 import type { Found } from "../values/record-view.ts";
@@ -298,7 +298,7 @@ export class Feed {
   }
 
   get #policiesNow(): number {
-    return policyMark(this.#local.policies.markOf(this.#options.scope.bucket));
+    return policyHash(this.#local.policies.fingerprintOf(this.#options.scope.bucket));
   }
 
   get #isOutdated(): boolean {

@@ -95,7 +95,7 @@ export function followScope(
 
 function beginBucket(local: LocalShard, bucket: string, pace: Pace): BucketReaders {
   const wakes = new Set<() => void>();
-  const policiesNow = (): string => local.policies.markOf(bucket);
+  const policiesNow = (): string => local.policies.fingerprintOf(bucket);
   let policies = policiesNow();
   const stop = local.plane.onChange(() => {
     const previous = policies;

@@ -14,7 +14,7 @@ import {
   openHomeToken,
   type Scope,
 } from "../tokens/feed-token.ts";
-import { formsOf, holderMark, type ReportedPosition, type ResumePoint, readPlaces } from "../tokens/shard-positions.ts";
+import { formsOf, holderHash, type ReportedPosition, type ResumePoint, readPlaces } from "../tokens/shard-positions.ts";
 import { ANEW, LINES, type Texts } from "./feed-forms.ts";
 import { MergedFeed } from "./merged-feed.ts";
 import type { Readers, Subscription } from "./readers.ts";
@@ -100,7 +100,7 @@ export class HomeFeeds {
     const { scope, form, session } = subscription;
     if (!state || !isServedBy(this.#router.everywhere, scope.bucket, shard)) throw new Moved();
     const pieceBytes = Math.max(AHEAD_BYTES.each, AHEAD_BYTES.all / home.shards);
-    const lastHolder = holdersOf(state, shard)?.holds.find((node) => holderMark(node) === resumed.teller);
+    const lastHolder = holdersOf(state, shard)?.holds.find((node) => holderHash(node) === resumed.teller);
     const { start, beforeSnapshot } = resumed;
     const ofDevice = scope.marks && beforeSnapshot && { beforeSnapshot };
     return this.#feeds.open(

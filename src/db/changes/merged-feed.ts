@@ -5,7 +5,7 @@ import { HEARTBEAT_MS } from "../event-queue.ts";
 import { problemOf } from "../problems.ts";
 import { FeedFailover } from "../router/feed-failover.ts";
 import type { Scope } from "../tokens/feed-token.ts";
-import { type FullPlace, holderMark, type ReportedPosition, type ResumePoint } from "../tokens/shard-positions.ts";
+import { type FullPlace, holderHash, type ReportedPosition, type ResumePoint } from "../tokens/shard-positions.ts";
 import { toJson } from "../values/json.ts";
 import { ANEW, EARLY, type Form, type Texts } from "./feed-forms.ts";
 import type { ShardChunk, ShardFeed } from "./shard-feeds.ts";
@@ -144,7 +144,7 @@ export class MergedFeed implements Texts {
       if (part.failover.isStopped || !isWanted(part)) continue;
       this.#ready.delete(part);
       if (piece.isSnapshot) this.#restart(piece.isLost ? part : null);
-      else this.#passOne(part, piece, holderMark(node));
+      else this.#passOne(part, piece, holderHash(node));
     }
   }
 

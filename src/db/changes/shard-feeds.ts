@@ -158,7 +158,7 @@ export class ShardFeeds {
         if (!chunk) return null;
         if (isEmpty(chunk)) continue;
         const [before, after] = [chunk.before, chunk.after].map(
-          (checkpoint) => checkpoint && shardPositionOf(local.env.sha256, checkpoint, local.replica.lines),
+          (checkpoint) => checkpoint && shardPositionOf(local.env.sha256, checkpoint, local.replica.summaries),
         );
         if (!scope.marks || !chunk.after || !after) return { ...chunk, before, after };
         const failed = (error: unknown): null => this.#failed(held, feed, error);

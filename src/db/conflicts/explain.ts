@@ -24,7 +24,7 @@ const LOST_SHOWN = 64;
 
 /** The partition's vector without the earlier runs that have no value in the row. */
 function vectorFor({ replica }: LocalShard, { partition, contextVector: vector, row }: ReadResult): VersionVector {
-  const [last] = replica.lines.shorten([{ partition, vector }]);
+  const [last] = replica.summaries.shorten([{ partition, vector }]);
   const ofRow = [...row.cells.values()].map(({ dot: { actor } }) => [actor, vector.seq(actor)] as const);
   return (last?.vector ?? vector).with(new Map(ofRow));
 }

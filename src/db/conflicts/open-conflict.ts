@@ -1,7 +1,7 @@
 import type { Row } from "../../../crdt/index.ts";
 import { conflictId, conflictsOf, keyHashOfConflict, type Settling } from "../../core/conflicts/conflict.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { ReadResult, WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { ClientWrite, ReadResult, WriteResult } from "../../replica/api.ts";
 import type { AuditEvent } from "../../security/audit/line.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
@@ -60,7 +60,7 @@ export function settlingRequest(
   { row, id }: Pick<OpenConflict, "row" | "id">,
   { ops, dots }: Settling,
   reason: string | undefined,
-): WriteRequest {
+): ClientWrite {
   const { bucket, key, keyHash } = row;
   return {
     bucket,

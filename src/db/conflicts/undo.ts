@@ -6,7 +6,7 @@ import { bringBack, UNDOES } from "../../core/conflicts/undo.ts";
 import { fromBase64Url, fromUtf8, toBase64Url } from "../../core/kernel/bytes.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { JournalEntry, ReadResult, WriteRequest } from "../../replica/api.ts";
+import type { ClientWrite, JournalEntry, ReadResult } from "../../replica/api.ts";
 import { RefusedItem, readJournalRecord } from "../../replica/api.ts";
 import { inspectDocument } from "../../replica/documents/inspect.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
@@ -197,9 +197,9 @@ function unexpired({ lost, endMs }: JournalEntry, nowMs: number): readonly Cell[
 }
 
 interface RestoringWrite {
-  readonly ops: WriteRequest["ops"];
+  readonly ops: ClientWrite["ops"];
   readonly dots: readonly Dot[];
-  readonly life: Pick<WriteRequest, "life">;
+  readonly life: Pick<ClientWrite, "life">;
 }
 
 /** Builds the writes that restore values with their expiry times. Documents come first, each in its own write that removes nothing:

@@ -62,7 +62,7 @@ export function isDurableAtOnce(
   { dots, isRepeated }: WriteResult,
 ): boolean {
   if (dots.length === 0 || isRepeated) return false;
-  return level === "node" || (level === "auto" && !replica.durability.secondCopy.isPossible);
+  return level === "node" || (level === "auto" && !replica.durability.secondReplica.isPossible);
 }
 
 /** Waits until the writes are durable enough. Resolves with false if that takes too long; null if there is nothing to wait for. */
@@ -76,7 +76,7 @@ export function waitsFor(
   if (level === "node") return null;
   if (level !== "auto") return durability.reach(wrote, level, timeoutMs);
   // Level `auto` only tries to reach one more owner: `Starling-Durable` reports the result.
-  return isNew ? (durability.secondCopy.reach(wrote)?.then(() => true) ?? null) : null;
+  return isNew ? (durability.secondReplica.reach(wrote)?.then(() => true) ?? null) : null;
 }
 
 /** Which owners have some writes, and how many of each region. */

@@ -4,18 +4,18 @@ import { hasFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { isClosed } from "../../core/metadata/resharding.ts";
 import {
-  isLine,
-  LINE_DETAILS,
+  isSummary,
   levelName,
   type PartitionSeen,
   type ReadResult,
+  SUMMARY_DETAILS,
   Unavailable,
 } from "../../replica/api.ts";
 import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, livesHere, vectorView } from "../local-shard.ts";
 import { stampOf } from "../tokens/follower-sessions.ts";
 import { joinSeen, MAX_TOKEN_ENTRIES, type Tokens } from "../tokens/tokens.ts";
-import { isLineOfAnyShard, renumbered, SHARD_PARTITIONS } from "../tokens/vector-codec.ts";
+import { isSummaryOfAnyShard, renumbered, SHARD_PARTITIONS } from "../tokens/vector-codec.ts";
 import { toJson } from "../values/json.ts";
 import { isCounting, readLevel, usualLevel } from "./levels.ts";
 
@@ -86,7 +86,7 @@ export async function meetSession(
   const only = partition?.();
   await mustHaveSeen(
     local,
-    only === undefined ? seen : seen.filter((part) => part.partition === only || isLine(part)),
+    only === undefined ? seen : seen.filter((part) => part.partition === only || isSummary(part)),
     timeoutMs,
   );
   return seen;
@@ -101,7 +101,7 @@ export async function mustHaveSeen(
   const missing = wanted.length === 0 ? [] : await local.replica.waitFor(wanted, timeoutMs);
   mustHaveEndedRuns(local);
   if (missing.length === 0) return;
-  if (missing.some(isLine))
+  if (missing.some(isSummary))
     throw new ProblemError(
       "session-not-met",
       `after ${Math.round(timeoutMs)} ms this node is missing data that the session has seen, or can't verify that it has the data while another node is unreachable: retry, or use the node that the session used last. If no node serves the session, begin a new one`,
@@ -180,8 +180,8 @@ function notJoined(level: string, missing: readonly string[], timeoutMs: number)
 export function sessionText(local: LocalShard, seen: readonly PartitionSeen[]): string | null {
   const { replica } = local;
   let text = listedText(local, seen);
-  for (const detail of text === null && replica.lines.areInUse ? LINE_DETAILS : []) {
-    const covered = replica.lines.cover(seen, detail);
+  for (const detail of text === null && replica.summaries.areInUse ? SUMMARY_DETAILS : []) {
+    const covered = replica.summaries.cover(seen, detail);
     text = listedText(local, orLast(replica.notEverywhere(covered), covered));
     if (text !== null) break;
   }
@@ -202,7 +202,7 @@ export function sessionPart({ replica, shard, plane }: LocalShard, seen: readonl
   const entries = left.reduce((sum, { vector }) => sum + vector.size, 0);
   const shards = plane.state?.homes.get(shard.home)?.shards ?? 1;
   const room = replica.connectivity() === "full" ? left.length * MAX_TOKEN_ENTRIES : MAX_TOKEN_ENTRIES / shards;
-  const part = entries > room && replica.lines.areInUse ? replica.lines.cover(left, "sums") : left;
+  const part = entries > room && replica.summaries.areInUse ? replica.summaries.cover(left, "sums") : left;
   return renumbered([...part], shard.number * SHARD_PARTITIONS);
 }
 
@@ -247,7 +247,8 @@ export function sessionAfter(
 ): string | null {
   // Routed clients write at all holders, so a partition's vector names all of them. Usually only one write is not fully replicated yet.
   const added = isRouted(local) ? orLast(local.replica.notEverywhere(now), now) : now;
-  const kept = before.length < TRIM_PARTITIONS && !before.some(isLine) ? before : local.replica.notEverywhere(before);
+  const kept =
+    before.length < TRIM_PARTITIONS && !before.some(isSummary) ? before : local.replica.notEverywhere(before);
   const isFirst = kept.length === 0 && added.length === 1;
   const seen = isFirst ? added : joinSeen([...kept, ...added]);
   return local.tokens.session(seen) ?? trimmedText(local, seen);
@@ -256,7 +257,7 @@ export function sessionAfter(
 /** The header for a session that doesn't fit as it is. Like `orLast`, it always names a partition. */
 export function trimmedText(local: LocalShard, seen: readonly PartitionSeen[]): string | null {
   const bare = seen
-    .filter((part) => !isLineOfAnyShard(part))
+    .filter((part) => !isSummaryOfAnyShard(part))
     .map(({ partition }) => ({ partition, vector: new VersionVector() }));
   return sessionText(local, orLast(local.replica.notEverywhere(seen), bare));
 }

@@ -1,4 +1,4 @@
-import { isLine, type PartitionSeen } from "../../replica/api.ts";
+import { isSummary, type PartitionSeen } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import { isRouted, type LocalShard, partitionOfKey } from "../local-shard.ts";
@@ -25,7 +25,7 @@ export function followSession(
   if (local.replica.owners.others.length === 0 || !seen.some(({ partition }) => partition < SHARD_PARTITIONS))
     return null;
   const written = new Set(keys.map((key) => partitionOfKey(local, key)));
-  const wanted = seen.filter((part) => written.has(part.partition) || isLine(part));
+  const wanted = seen.filter((part) => written.has(part.partition) || isSummary(part));
   return wanted.length === 0 ? null : waitInOrder(local, context, wanted);
 }
 
@@ -40,6 +40,6 @@ function waitInOrder(local: LocalShard, context: Context, wanted: readonly Parti
   const connectivity = local.replica.connectivity();
   // Vector summaries are checked all the same, because only a summary that is met here can be replaced in the response.
   if (connectivity === "partial" && !isRouted(local))
-    return wanted.some(isLine) ? local.replica.waitFor(wanted, 0) : null;
+    return wanted.some(isSummary) ? local.replica.waitFor(wanted, 0) : null;
   return local.replica.waitFor(wanted, connectivity === "catching-up" ? WRITE_ORDER_AT_START_MS : WRITE_ORDER_MS);
 }

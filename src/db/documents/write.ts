@@ -87,7 +87,9 @@ export async function replaceText(
       const result = await putText(local.documents, key, engineAt(read) ?? "yjs", change, editor);
       if (result) return result;
       // A request with an idempotency key is stored even if it changed nothing, because the text may differ when the request is retried.
-      return named.mark ? local.replica.write({ ...requestOf(key, [], terms), ...named }) : asWritten(local, key);
+      return named.idempotencyKey
+        ? local.replica.write({ ...requestOf(key, [], terms), ...named })
+        : asWritten(local, key);
     },
     answer: (result) => {
       const ack = editAckOf(local, key, result, terms);

@@ -5,7 +5,7 @@ import { isJsonType } from "../../core/kernel/content-types.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import { ignoreTransient, type WriteRequest } from "../../replica/api.ts";
+import { type ClientWrite, ignoreTransient } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
 import { FILE_TYPE, MANIFEST_TYPE, piecesIn } from "../../storage/blobs/manifest.ts";
@@ -45,7 +45,7 @@ export function digestOfParts(sha256: Sha256, digests: readonly string[]): strin
 export class Attaching {
   readonly #local: LocalShard;
   readonly #context: Context;
-  readonly #request: WriteRequest;
+  readonly #request: ClientWrite;
   readonly #pins: () => Pins;
   readonly #used: { readonly staging: Staging; readonly row: Row }[] = [];
   /** True if the write names chunks that other nodes may be missing. */
@@ -53,7 +53,7 @@ export class Attaching {
   #hasFiles = false;
 
   /** @param pins keep the chunks until the write is made */
-  constructor(local: LocalShard, context: Context, request: WriteRequest, pins: () => Pins) {
+  constructor(local: LocalShard, context: Context, request: ClientWrite, pins: () => Pins) {
     this.#local = local;
     this.#context = context;
     this.#request = request;
@@ -62,7 +62,7 @@ export class Attaching {
 
   /** The write to pass to the replica. An error is deferred to the write's guard, which runs after the idempotency lookup: a retry of a
    *  request that was applied must succeed, although its upload is gone. */
-  async resolved(origin: Origin): Promise<WriteRequest> {
+  async resolved(origin: Origin): Promise<ClientWrite> {
     const fields = this.#hasLevel ? this.#request.ops.filter(setsFileField) : [];
     const request =
       fields.length > 0
@@ -78,7 +78,7 @@ export class Attaching {
       return this.#hasFiles ? { ...request, ops } : request;
     } catch (refusal) {
       if (!(refusal instanceof InputError)) throw refusal;
-      const guard: WriteRequest["guard"] = () => {
+      const guard: ClientWrite["guard"] = () => {
         throw refusal;
       };
       return { ...request, guard };

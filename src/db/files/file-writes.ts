@@ -1,6 +1,6 @@
 import { present } from "../../core/kernel/assert.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
 import { notMet } from "../consistency/durability.ts";
 import { writeLevel } from "../consistency/levels.ts";
@@ -15,10 +15,10 @@ import { chunksOfFiles } from "./staging.ts";
 // straight through. Idempotency keys are computed earlier, from what the client sent, so they don't depend on an upload
 // that is gone at the time of a retry.
 
-const namesFile = ({ ops }: WriteRequest): boolean => ops.some(mayNameFile) || ops.some(setsFileField);
+const namesFile = ({ ops }: ClientWrite): boolean => ops.some(mayNameFile) || ops.some(setsFileField);
 
 /** Like `replica.write`. */
-export function writeWithFiles(local: LocalShard, context: Context, request: WriteRequest): Promise<WriteResult> {
+export function writeWithFiles(local: LocalShard, context: Context, request: ClientWrite): Promise<WriteResult> {
   if (!namesFile(request)) return local.replica.write(request);
   return attachAndWrite(local, context, [request], false, "client").then(([result]) =>
     result instanceof Error ? Promise.reject(result) : present(result, "each has a result"),
@@ -29,7 +29,7 @@ export function writeWithFiles(local: LocalShard, context: Context, request: Wri
 export function writeAllWithFiles(
   local: LocalShard,
   context: Context,
-  requests: readonly WriteRequest[],
+  requests: readonly ClientWrite[],
   isAtomic = false,
   origin: Origin = "client",
 ): Promise<(WriteResult | Error)[]> {
@@ -40,7 +40,7 @@ export function writeAllWithFiles(
 async function attachAndWrite(
   local: LocalShard,
   context: Context,
-  requests: readonly WriteRequest[],
+  requests: readonly ClientWrite[],
   isAtomic: boolean,
   origin: Origin,
 ): Promise<(WriteResult | Error)[]> {
@@ -54,7 +54,7 @@ async function attachAndWrite(
   );
   let results: (WriteResult | Error)[];
   try {
-    const resolved: WriteRequest[] = [];
+    const resolved: ClientWrite[] = [];
     for (const [at, request] of requests.entries()) resolved.push((await attachings[at]?.resolved(origin)) ?? request);
     results = await local.replica.writeAll(resolved, isAtomic);
   } finally {
@@ -77,7 +77,7 @@ async function attachAndWrite(
 async function awaitReplication(
   local: LocalShard,
   context: Context,
-  { bucket, key }: WriteRequest,
+  { bucket, key }: ClientWrite,
   result: WriteResult,
 ): Promise<ProblemError | null> {
   const awaited = writeLevel(local, context, bucket);

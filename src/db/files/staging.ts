@@ -3,11 +3,11 @@ import { type Cell, compareHlc, encodeElement, hashKey, type Op, type Row } from
 import { markIndexOf } from "../../cluster/placement/shard-map.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { fromBase64Url, fromUtf8, toBase64, toBase64Url, toHex, utf8 } from "../../core/kernel/bytes.ts";
-import { filesMarkKey, markKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
+import { filesFlagKey, markKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
 import { requireFeature } from "../../core/kernel/features.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { isEncrypted } from "../../core/metadata/default-key.ts";
-import { mustBeOpen, type WriteRequest } from "../../replica/api.ts";
+import { type ClientWrite, mustBeOpen } from "../../replica/api.ts";
 import type { Pins } from "../../replica/chunks/chunk-store.ts";
 import type { Chunks } from "../../replica/chunks/chunks.ts";
 import { ChunkMissing } from "../../replica/chunks/fetch.ts";
@@ -76,7 +76,7 @@ export function tryToHold(chunks: Chunks, pins: Pins, body: Body): Promise<boole
 export class Staging {
   readonly #local: LocalShard;
   readonly #chunks: Chunks;
-  readonly #by: Pick<WriteRequest, "author" | "requestId">;
+  readonly #by: Pick<ClientWrite, "author" | "requestId">;
   readonly #callerPrefix: string;
   readonly #rowKey: RowKey;
 
@@ -202,7 +202,7 @@ export class Staging {
   /** A node that starts looks for missing chunks only in the buckets that have this record. */
   async #markBucket(): Promise<void> {
     const { replica, shard } = this.#local;
-    const place = { bucket: this.#rowKey.bucket, key: filesMarkKey(shard.index) };
+    const place = { bucket: this.#rowKey.bucket, key: filesFlagKey(shard.index) };
     if ((await replica.read(place)).row.cells.size > 0) return;
     const ops: Op[] = [{ path: [], slot: { op: "add", elements: [encodeElement(true)] } }];
     await replica.write({ ...place, author: "starling", seen: "blind", ops, life: null });
@@ -213,7 +213,7 @@ export class Staging {
     return { path, slot: { op: "assign", contentType, bytes: utf8(text) } };
   }
 
-  async #write(ops: readonly Op[], guard?: WriteRequest["guard"]): Promise<void> {
+  async #write(ops: readonly Op[], guard?: ClientWrite["guard"]): Promise<void> {
     const life = { ttlMs: UPLOAD_TTL_MS };
     await this.#local.replica.write({
       ...this.#rowKey,

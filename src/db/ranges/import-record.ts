@@ -11,7 +11,7 @@ import {
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
-import type { Judge, ReplicaApi, WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { ClientWrite, Judge, ReplicaApi, WriteResult } from "../../replica/api.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import { isObject, member } from "../values/json.ts";
 import type { ImportedRecord } from "../values/record-line.ts";
@@ -61,9 +61,9 @@ export function writesOf(
   record: ImportedRecord,
   limits: Limits,
   writer: Writer,
-  { author, reason }: Pick<WriteRequest, "author" | "reason">,
+  { author, reason }: Pick<ClientWrite, "author" | "reason">,
   judge?: Judge,
-): WriteRequest[] {
+): ClientWrite[] {
   const { bucket, key, siblings, guard, life, lives } = record;
   const options = { ...(reason !== undefined && { reason }), ...(life !== undefined && { life }) };
   const common = { bucket, key, author, ...options, ...(judge && { judge }) };
@@ -71,11 +71,11 @@ export function writesOf(
   const [only] = parts;
   if (only && parts.length === 1 && siblings.length === 0) return [{ ...common, ops: only, seen: "blind", guard }];
   const writes = [
-    ...parts.map((ops): WriteRequest => ({ ...common, ops, seen: "blind" })),
+    ...parts.map((ops): ClientWrite => ({ ...common, ops, seen: "blind" })),
     ...roundsOf(siblings).flatMap((round) =>
       groupByLifetime(round, lives).flatMap(([lifetime, group]) =>
         partsOf(group, limits.opsPerRequest).map(
-          (ops): WriteRequest => ({ ...common, ...lifetime, ops, seen: { dots: [] } }),
+          (ops): ClientWrite => ({ ...common, ...lifetime, ops, seen: { dots: [] } }),
         ),
       ),
     ),
@@ -122,7 +122,7 @@ const WOULD_WRITE = new InputError("bad-record", "it was only asked");
 /** Writes the records in one transaction. Returns a result for each record: why it was refused, or the result of its last write. */
 export async function writeRecords(
   replica: Pick<ReplicaApi, "writeAll">,
-  records: readonly (readonly WriteRequest[])[],
+  records: readonly (readonly ClientWrite[])[],
 ): Promise<(WriteResult | Error)[]> {
   // Some writes are refused before their guard sees the record (for example a value that is too large). Probe for such refusals before
   // making the record's other writes.
@@ -143,7 +143,7 @@ export async function writeRecords(
   });
 }
 
-function asProbe(write: WriteRequest): WriteRequest {
+function asProbe(write: ClientWrite): ClientWrite {
   const guard = (): never => {
     throw WOULD_WRITE;
   };
@@ -156,14 +156,14 @@ function isBegun([first]: readonly (WriteResult | Error)[] = []): boolean {
   return first !== undefined && !(first instanceof Error) && first.isRepeated;
 }
 
-function unguarded({ guard: _, ...write }: WriteRequest): WriteRequest {
+function unguarded({ guard: _, ...write }: ClientWrite): ClientWrite {
   return write;
 }
 
 /** Writes all records, and returns their results by record. */
 async function resultsOf(
   replica: Pick<ReplicaApi, "writeAll">,
-  records: readonly (readonly WriteRequest[])[],
+  records: readonly (readonly ClientWrite[])[],
 ): Promise<(WriteResult | Error)[][]> {
   const results = (await replica.writeAll(records.flat())).values();
   return records.map((writes) => writes.map(() => results.next().value as WriteResult | Error));
@@ -196,7 +196,7 @@ function elementsOf(op: Op): number {
 function groupByLifetime(
   ops: readonly Op[],
   lives: ImportedRecord["lives"],
-): [Pick<WriteRequest, "life">, readonly Op[]][] {
+): [Pick<ClientWrite, "life">, readonly Op[]][] {
   if (!lives) return [[{}, ops]];
   return [...new Set(ops.map((op) => lives.get(op)))].map((life) => [
     { life: life ?? null },
@@ -224,7 +224,7 @@ const LAST_HLC = { ms: 2 ** 48 - 1, counter: 2 ** 16 - 1 };
 const FIRST_SEQ = 2 ** 14;
 
 /** The row that these writes would leave. Throws the error with which they would be refused. */
-function simulateWrites(row: Row, writes: readonly WriteRequest[], { actor, featureLevel }: Writer): Row {
+function simulateWrites(row: Row, writes: readonly ClientWrite[], { actor, featureLevel }: Writer): Row {
   const partition = emptyPartition();
   const { vector } = partition;
   vector.rise(actor, FIRST_SEQ);

@@ -26,7 +26,7 @@ export async function importRecords(
   const { caller } = context;
   caller.mustAnyRecord("write");
   // An invalid idempotency key fails the whole import.
-  router.everywhere.idempotency.markOf(context, caller.name, { bucket: "", key: "", ops: [] });
+  router.everywhere.idempotency.keyOf(context, caller.name, { bucket: "", key: "", ops: [] });
   const importer = importerFor(router, context, isDryRun);
   let isFirst = true;
   for await (const chunk of lines)

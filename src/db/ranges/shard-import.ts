@@ -3,7 +3,7 @@ import { InputError, InternalError, present } from "../../core/kernel/assert.ts"
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { NOT_UTF8 } from "../../core/kernel/text-encoding.ts";
 import { RefusedItem, type ReplicaApi, type WriteResult } from "../../replica/api.ts";
-import type { WriteRequest } from "../../replica/types/records.ts";
+import type { ClientWrite } from "../../replica/types/records.ts";
 import { Unavailable } from "../../replica/types/unavailable.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Principal } from "../../security/auth/principal.ts";
@@ -98,7 +98,7 @@ export class ShardImport implements Importer {
   readonly #context: Context;
   readonly #caller: Principal;
   readonly #isDryRun: boolean;
-  readonly #by: Pick<WriteRequest, "author" | "reason" | "requestId">;
+  readonly #by: Pick<ClientWrite, "author" | "reason" | "requestId">;
   readonly #inFlight = new Set<Promise<void>>();
   /** The keys of each batch that is being written. */
   readonly #writing = new Map<Promise<void>, ReadonlySet<string>>();
@@ -271,16 +271,16 @@ export class ShardImport implements Importer {
     return true;
   }
 
-  #withIdempotencyKeys({ line }: PendingLine, writes: readonly WriteRequest[]): readonly WriteRequest[] {
+  #withIdempotencyKeys({ line }: PendingLine, writes: readonly ClientWrite[]): readonly ClientWrite[] {
     if (this.#context.idempotencyKey === undefined) return writes;
     return writes.map((write, i) => {
-      const idempotencyKey = this.#local.idempotency.markOf(
+      const idempotencyKey = this.#local.idempotency.keyOf(
         this.#context,
         write.author,
         write,
         line * WRITES_OF_LINE + i,
       );
-      return idempotencyKey ? { ...write, mark: idempotencyKey } : write;
+      return idempotencyKey ? { ...write, idempotencyKey } : write;
     });
   }
 
@@ -312,7 +312,7 @@ function isWritten(outcome: Outcome): outcome is WriteResult {
 /** Tries each record against the replica's current data. The records don't see each other. */
 function tryRecords(
   replica: Pick<ReplicaApi, "writeAll">,
-  records: readonly (readonly WriteRequest[])[],
+  records: readonly (readonly ClientWrite[])[],
 ): Promise<Outcome[]> {
   return Promise.all(records.map((writes) => tryRecord(replica, writes)));
 }
@@ -321,9 +321,9 @@ function stopWith(row: Row): never {
   throw new DryRunAbort(row);
 }
 
-async function tryRecord(replica: Pick<ReplicaApi, "writeAll">, writes: readonly WriteRequest[]): Promise<Outcome> {
+async function tryRecord(replica: Pick<ReplicaApi, "writeAll">, writes: readonly ClientWrite[]): Promise<Outcome> {
   const { bucket, key, author } = present(writes[0], "a record has a write");
-  const last: WriteRequest = { bucket, key, author, ops: [], seen: "blind", guard: stopWith };
+  const last: ClientWrite = { bucket, key, author, ops: [], seen: "blind", guard: stopWith };
   const [result] = await replica.writeAll([...writes, last], true);
   if (!(result instanceof Error)) throw new InternalError("a batch was written although its last item refused");
   const refusal = result instanceof RefusedItem ? result.refusal : result;

@@ -1,7 +1,7 @@
 import type { Dot } from "../../../crdt/index.ts";
 import { dotKey, EMPTY_ROW, namedAmong, type Row } from "../../../crdt/index.ts";
 import type { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { durableAtOnce, durableText, holdersText, notMet, waitsFor } from "../consistency/durability.ts";
 import type { WriteLevel } from "../consistency/levels.ts";
@@ -83,7 +83,7 @@ export function acknowledge<T>(
 ): T | Promise<T> {
   const { answer: response, wrote, isRepeated } = outcome;
   if (awaited.level === "auto" && wrote.isNew) {
-    const second = local.replica.durability.secondCopy.reach([wrote]);
+    const second = local.replica.durability.secondReplica.reach([wrote]);
     if (!second) return render(response);
     return second.then((holders) =>
       render({ ...response, durable: holders ? holdersText(local, holders) : durableText(local, [wrote]) }),
@@ -103,7 +103,7 @@ export interface Written {
   readonly result: WriteResult;
   readonly recordView: RecordView | null;
   /** What the writer had seen, if the response doesn't include the record. */
-  readonly seen?: WriteRequest["seen"];
+  readonly seen?: ClientWrite["seen"];
 }
 
 /** The tokens with which a writer may replace the record. A writer that sent a context knows only the values that it covers, and the new
@@ -120,7 +120,7 @@ export function tokensOfWriter(
   return { context: local.tokens.contextOfCells(key, { ...EMPTY_ROW, cells: known }), tag: null };
 }
 
-function knownCells({ row, dots }: WriteResult, seen: Exclude<WriteRequest["seen"], "blind">): Row["cells"] {
+function knownCells({ row, dots }: WriteResult, seen: Exclude<ClientWrite["seen"], "blind">): Row["cells"] {
   const named = "names" in seen && seen.names ? namedAmong([...row.cells.values()], seen.names, row) : [];
   const known = new Set([...dots, ...("dots" in seen ? seen.dots : []), ...named.map(({ dot }) => dot)].map(dotKey));
   const isSeen = (dot: Dot): boolean => known.has(dotKey(dot)) || ("vector" in seen && seen.vector.covers(dot));

@@ -3,7 +3,7 @@ import type { Shown } from "../../core/conflicts/projection.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { requireFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { ClientWrite, PartitionSeen, WriteResult } from "../../replica/api.ts";
 import { RefusedItem, Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { durableText, waitsFor } from "../consistency/durability.ts";
@@ -18,7 +18,7 @@ import { checkBucket, checkKey, checkReason } from "../keys.ts";
 import type { LocalShard } from "../local-shard.ts";
 import { problemOf } from "../problems.ts";
 import { judgeOf } from "../rules/judge.ts";
-import { withMarks } from "../shard/idempotency.ts";
+import { withIdempotencyKeys } from "../shard/idempotency.ts";
 import type { WritePosition } from "../shard/write-position.ts";
 import { wroteOf } from "../shard/write-position.ts";
 import { etag } from "../tokens/etag.ts";
@@ -212,7 +212,7 @@ export async function untilDurable(
 }
 
 /** Null for a get. */
-type ParsedItem = WriteRequest | Error | null;
+type ParsedItem = ClientWrite | Error | null;
 type ItemOutcome = WriteResult | Error | null;
 
 async function writeEach(
@@ -224,8 +224,8 @@ async function writeEach(
   // If the request has an Idempotency-Key, each item is applied once.
   const requests = parsed.map((request, at) => {
     const idempotencyKey =
-      isRequest(request) && local.idempotency.markOf(context, context.caller.name, request, numbers?.[at] ?? at);
-    return idempotencyKey ? { ...request, mark: idempotencyKey } : request;
+      isRequest(request) && local.idempotency.keyOf(context, context.caller.name, request, numbers?.[at] ?? at);
+    return idempotencyKey ? { ...request, idempotencyKey } : request;
   });
   const written = (await writeAllWithFiles(local, context, requests.filter(isRequest))).values();
   return requests.map((request) => (isRequest(request) ? present(written.next().value, "each has a result") : request));
@@ -240,7 +240,7 @@ async function writeTogether(
   requireFeature(local.plane.state, "atomicBatches", "atomic batches");
   for (const [at, request] of parsed.entries()) if (request instanceof Error) throw refusedWhole(items, at, request);
   const requests = parsed.filter(isRequest);
-  const keyed = withMarks(requests, local.idempotency.marksOf(context, context.caller.name, requests));
+  const keyed = withIdempotencyKeys(requests, local.idempotency.keysOf(context, context.caller.name, requests));
   const results = await writeAllWithFiles(local, context, keyed, true);
   const [first] = results;
   if (first instanceof RefusedItem)
@@ -263,12 +263,12 @@ export function refusedWhole(items: readonly BatchItem[], at: number, refusal: E
   });
 }
 
-function isRequest(request: WriteRequest | Error | null): request is WriteRequest {
+function isRequest(request: ClientWrite | Error | null): request is ClientWrite {
   return request !== null && !(request instanceof Error);
 }
 
 /** Null for a get. */
-export function tryRequest(local: LocalShard, context: Context, item: BatchItem): WriteRequest | Error | null {
+export function tryRequest(local: LocalShard, context: Context, item: BatchItem): ClientWrite | Error | null {
   try {
     checkBucket(item.bucket);
     checkKey(item.key, local.config.limits.keyBytes);
@@ -280,13 +280,12 @@ export function tryRequest(local: LocalShard, context: Context, item: BatchItem)
   }
 }
 
-function requestOf(local: LocalShard, context: Context, item: Exclude<BatchItem, { action: "get" }>): WriteRequest {
+function requestOf(local: LocalShard, context: Context, item: Exclude<BatchItem, { action: "get" }>): ClientWrite {
   const { caller, requestId, reason: common } = context;
   const { bucket, key } = item;
   const reason = item.reason === undefined ? common : checkReason(item.reason);
   const conditions = guardOf(local, item, item.ifMatch ?? null, item.ifNoneMatch ?? null);
-  const seen: WriteRequest["seen"] =
-    item.context === undefined ? "blind" : local.tokens.openContext(item, item.context);
+  const seen: ClientWrite["seen"] = item.context === undefined ? "blind" : local.tokens.openContext(item, item.context);
   const life = lifeFrom(local, "ttl" in item ? item.ttl : undefined);
   const ops = withoutUndone(opsOf(local, item), seen);
   const guard = ops.length === 0 && life.life !== undefined ? ttlOnlyGuard(item, conditions) : conditions;
@@ -363,13 +362,13 @@ class ResultBuilder {
     this.#isMinimal = isMinimal;
   }
 
-  of(item: BatchItem, outcome: WriteResult | Error | null, request: WriteRequest | Error | null): Promise<ItemResult> {
+  of(item: BatchItem, outcome: WriteResult | Error | null, request: ClientWrite | Error | null): Promise<ItemResult> {
     if (outcome instanceof Error) return Promise.resolve(problemResult(outcome));
     if (outcome && request && isRequest(request)) return Promise.resolve(this.#written(item, outcome, request));
     return this.#read(item).catch(problemResult);
   }
 
-  #written(item: BatchItem, result: WriteResult, { seen }: WriteRequest): ItemResult {
+  #written(item: BatchItem, result: WriteResult, { seen }: ClientWrite): ItemResult {
     this.seen.push({ partition: result.partition, vector: result.vector });
     const view = this.#local.writtenViewOf(item, result);
     const isShown = item.action === "ops" && !this.#isMinimal && !this.#isFull;

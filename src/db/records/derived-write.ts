@@ -1,5 +1,5 @@
 import { InputError } from "../../core/kernel/assert.ts";
-import type { WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Context } from "../context.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -14,7 +14,7 @@ export interface DerivedWrite<A> {
   /** The request as the client sent it: the same in each retry. */
   readonly request: unknown;
   /** Makes the write, with the given members added to its request. */
-  readonly write: (named: Pick<WriteRequest, "mark" | "hasOwnValues">) => Promise<WriteResult>;
+  readonly write: (named: Pick<ClientWrite, "idempotencyKey" | "hasOwnValues">) => Promise<WriteResult>;
   readonly kind: ResultKind<A>;
   readonly answer: (result: WriteResult) => A;
 }
@@ -31,13 +31,13 @@ export async function writeDerived<A>(
   const author = context.caller.name;
   owners.mustServe(bucket);
   // Nodes below feature level 3 would revert one of two duplicates, and with it what others wrote into that duplicate.
-  const idempotencyKey = owners.mayNoteCopies
-    ? local.idempotency.markOf(context, author, { bucket, key, ops: request })
+  const idempotencyKey = owners.mayNoteDuplicates
+    ? local.idempotency.keyOf(context, author, { bucket, key, ops: request })
     : undefined;
   return local.idempotency.once(idempotencyKey, kind, async () => {
     const earlier =
-      idempotencyKey && (await countedBefore(local, { bucket, key, seen: "blind", author, mark: idempotencyKey }));
-    const result = earlier ?? (await write(idempotencyKey ? { mark: idempotencyKey, hasOwnValues: true } : {}));
+      idempotencyKey && (await countedBefore(local, { bucket, key, seen: "blind", author, idempotencyKey }));
+    const result = earlier ?? (await write(idempotencyKey ? { idempotencyKey, hasOwnValues: true } : {}));
     return outcomeOf(result, respond(result));
   });
 }
@@ -51,7 +51,7 @@ class NotYetApplied extends InputError {
 /** Returns the result of an idempotent request if this node has its receipt. Writes nothing. */
 export async function countedBefore(
   local: LocalShard,
-  request: Omit<WriteRequest, "ops" | "guard">,
+  request: Omit<ClientWrite, "ops" | "guard">,
 ): Promise<WriteResult | null> {
   const guard = (): never => {
     throw new NotYetApplied();

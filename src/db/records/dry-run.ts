@@ -1,7 +1,7 @@
 import type { Dot, Row } from "../../../crdt/index.ts";
 import { applyEntry, emptyPartition, openRow, planWrite } from "../../../crdt/index.ts";
 import { project } from "../../core/conflicts/projection.ts";
-import type { Judge, ReadResult, WriteRequest } from "../../replica/api.ts";
+import type { ClientWrite, Judge, ReadResult } from "../../replica/api.ts";
 import { ANONYMOUS } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -13,7 +13,7 @@ import { shownView } from "../values/values.ts";
 function tryWrites(
   local: LocalShard,
   read: RowKey & ReadResult,
-  writes: readonly { readonly ops: WriteRequest["ops"]; readonly dots: readonly Dot[] }[],
+  writes: readonly { readonly ops: ClientWrite["ops"]; readonly dots: readonly Dot[] }[],
 ): Row {
   const { bucket, key } = read;
   const actor = local.replica.actor();

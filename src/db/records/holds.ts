@@ -3,7 +3,7 @@ import { dotKey, hasCounterOf } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import { hasFeature, requireFeature } from "../../core/kernel/features.ts";
-import { type ReadResult, RefusedItem, Unavailable, type WriteRequest, type WriteResult } from "../../replica/api.ts";
+import { type ClientWrite, type ReadResult, RefusedItem, Unavailable, type WriteResult } from "../../replica/api.ts";
 import { ending, firstShare, type Hold, holdsIn, isKept, taking } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isReadable, mustBeReadable } from "../consistency/readiness.ts";
@@ -83,7 +83,7 @@ async function take(
   const { life: lifetime } = options;
   if (!lifetime || lifetime === "kept" || !("ttlMs" in lifetime))
     throw new InputError("bad-ttl", "a hold must expire: give it a TTL, as in ?ttl=10m");
-  const idempotencyKeys = local.idempotency.marksOf(context, options.author, [
+  const idempotencyKeys = local.idempotency.keysOf(context, options.author, [
     { ...place, ops: action, life: lifetime },
     { ...counter, ops: action, life: lifetime },
   ]);
@@ -98,7 +98,7 @@ async function take(
     const keyed = writes.map((write, i) => ({
       ...write,
       ...judgedBy(judgeOf(local, context.caller, write)),
-      ...(idempotencyKeys?.[i] && { mark: idempotencyKeys[i] }),
+      ...(idempotencyKeys?.[i] && { idempotencyKey: idempotencyKeys[i] }),
     }));
     const [record, taken] = await writeAtomically(local, keyed);
     // The hold ended before its request was retried.
@@ -127,8 +127,8 @@ const PARTS = { kept: 2, "given back": 3 };
 
 async function end(local: LocalShard, context: Context, place: RowKey, { how, options }: End): Promise<Outcome<Ack>> {
   // The key may have a newer hold when the request is retried.
-  const idempotencyKey = local.idempotency.markOf(context, options.author, { ...place, ops: how }, PARTS[how]);
-  const named = idempotencyKey && { mark: idempotencyKey, hasOwnValues: true };
+  const idempotencyKey = local.idempotency.keyOf(context, options.author, { ...place, ops: how }, PARTS[how]);
+  const named = idempotencyKey && { idempotencyKey, hasOwnValues: true };
   const idle = { ...place, ...attributionOf(options), ...named, ops: [], seen: { dots: [] } };
   for (let attempt = 0; attempt < TRIES; attempt++) {
     const read = await (how === "kept" ? local.replica.read(place) : readAfterArrival(local, place));
@@ -223,13 +223,13 @@ function attributionOf({
   author,
   requestId,
   reason,
-}: WriteTerms): Pick<WriteRequest, "author" | "requestId" | "reason"> {
+}: WriteTerms): Pick<ClientWrite, "author" | "requestId" | "reason"> {
   return { author, requestId, ...(reason !== undefined && { reason }) };
 }
 
 type Results = readonly [WriteResult, ...WriteResult[]];
 
-async function writeAtomically(local: LocalShard, writes: readonly WriteRequest[]): Promise<Results> {
+async function writeAtomically(local: LocalShard, writes: readonly ClientWrite[]): Promise<Results> {
   const results = await local.replica.writeAll(writes, true);
   for (const result of results) {
     if (result instanceof RefusedItem) throw result.refusal;

@@ -4,7 +4,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { toHex, utf8 } from "../../core/kernel/bytes.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { WriteRequest } from "../../replica/api.ts";
+import type { ClientWrite } from "../../replica/api.ts";
 import { Unavailable } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
@@ -240,7 +240,7 @@ class Lock {
     return row;
   }
 
-  #requestOf(ops: readonly Op[], seen: WriteRequest["seen"]): WriteRequest {
+  #requestOf(ops: readonly Op[], seen: ClientWrite["seen"]): ClientWrite {
     return { ...this.#key, ops, seen, author: this.#context.caller.name, requestId: this.#context.requestId };
   }
 

@@ -5,8 +5,8 @@ import { Reader } from "../../core/kernel/bytes.ts";
 import { requireFeature } from "../../core/kernel/features.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { ENDED_MOVES_MAX, type EndedMove } from "../../core/metadata/moves.ts";
-import type { PartitionSeen, WriteRequest, WriteResult } from "../../replica/api.ts";
-import { covers, rangesMark } from "../../security/auth/covered-keys.ts";
+import type { ClientWrite, PartitionSeen, WriteResult } from "../../replica/api.ts";
+import { covers, rangesFingerprint } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { catchesUp, isInSyncWithOwners } from "../consistency/staleness.ts";
@@ -185,7 +185,7 @@ async function receivedBy(local: LocalShard, { place }: TokenCoverage, isLate: b
   if ("seen" in place && !isInHome) {
     const seen = await (place.sums
       ? replica.seenAtSums(place.sums, timeoutMs)
-      : replica.lines.expand(place.seen, timeoutMs));
+      : replica.summaries.expand(place.seen, timeoutMs));
     return { ...place, seen: seen ?? [], doubt: seen && place.isSure ? null : "here" };
   }
   const inShards = isInHome && "inShards" in place ? readPlaces(place.inShards, shard.number - shard.index) : null;
@@ -206,11 +206,11 @@ export async function positionAt(
 ): Promise<FeedCheckpoint | null> {
   if ("vectors" in place) {
     const { reached, policies } = fromFull(place);
-    const seen = await replica.lines.expand(reached.seen, timeoutMs);
+    const seen = await replica.summaries.expand(reached.seen, timeoutMs);
     return seen && { reached: { ...reached, seen }, policies };
   }
   const seen = await replica.seenAtDots(place.dots);
-  return seen && fromShort(env.sha256, place, seen, replica.lines);
+  return seen && fromShort(env.sha256, place, seen, replica.summaries);
 }
 
 const OTHER_SCOPE = "this token of changes is for another bucket or prefix, so its reader never received this key";
@@ -222,7 +222,7 @@ function hasReceived(caller: Principal, coverage: TokenCoverage, target: RowKey)
   if (!isUnder(coverage, target)) throw new InputError("not-seen", coverage.prefixChars < 0 ? BEGAN_NOW : OTHER_SCOPE);
   if (coverage.ranges === 0) return true;
   const { ranges } = scopeFor(caller, target.bucket, target.key.slice(0, coverage.prefixChars));
-  return coverage.ranges === rangesMark(ranges) && covers(ranges, target.key);
+  return coverage.ranges === rangesFingerprint(ranges) && covers(ranges, target.key);
 }
 
 /** A context from before a move names nothing here. Its writer can't read the record again, so it isn't refused. */
@@ -259,7 +259,7 @@ export function ownDots({ row, dots, removed = [] }: WriteResult, seen: Seen): r
 
 /** Omits increments that a later operation resets or removes. Each increment would first absorb its node's sum, so the later operation
  *  would also remove unseen counts of others. A blind write removes those anyway, and keeps all its operations. */
-export function withoutUndone<T extends Op | BackOp>(ops: readonly T[], seen: WriteRequest["seen"]): readonly T[] {
+export function withoutUndone<T extends Op | BackOp>(ops: readonly T[], seen: ClientWrite["seen"]): readonly T[] {
   if (seen === "blind" || ops.length < 2) return ops;
   const undone = new Set<string>();
   const isKept = (op: T): boolean => {

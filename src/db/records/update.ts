@@ -2,7 +2,7 @@ import type { Op, Row } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { requireFeature } from "../../core/kernel/features.ts";
-import { type CurrentRecord, RefusedItem, type WriteRequest, type WriteResult } from "../../replica/api.ts";
+import { type ClientWrite, type CurrentRecord, RefusedItem, type WriteResult } from "../../replica/api.ts";
 import { Semaphore } from "../../storage/mutex.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { notMet, waitsFor } from "../consistency/durability.ts";
@@ -109,7 +109,8 @@ export async function applyUpdates(
   const results = await writeAllWithFiles(local, context, requests, isAtomic);
   const first = present(results[0], "there are updates");
   if (isAtomic && first instanceof Error) throw first instanceof RefusedItem ? first.refusal : first;
-  if (awaited.level === "auto" && !local.replica.durability.secondCopy.isPossible) return { results, unmet: undefined };
+  if (awaited.level === "auto" && !local.replica.durability.secondReplica.isPossible)
+    return { results, unmet: undefined };
   const positions = results.flatMap((result, at) =>
     result instanceof Error || !updates[at]?.ops ? [] : [wroteOf(result)],
   );
@@ -119,10 +120,10 @@ export async function applyUpdates(
   return { results, unmet: isMet ? undefined : notMet(local, awaited, wrote, "a retry would apply it again") };
 }
 
-function requestOf(local: LocalShard, { caller, requestId }: Context, bucket: string, update: Update): WriteRequest {
+function requestOf(local: LocalShard, { caller, requestId }: Context, bucket: string, update: Update): ClientWrite {
   const { key, ops } = update;
   caller.mustRecord(ops ? "write" : "read", bucket, key);
-  const revise = ({ row, expiresMs, nowMs }: CurrentRecord): Pick<WriteRequest, "ops" | "life"> | null => {
+  const revise = ({ row, expiresMs, nowMs }: CurrentRecord): Pick<ClientWrite, "ops" | "life"> | null => {
     const change = update.decide({ row, expiresMs, nowMs, policy: local.policies.of(bucket, key) });
     if (!change) return null;
     if (change.ops.length === 0) mustBeNoHold(row);

@@ -1,6 +1,6 @@
-import type { Op, RequestMark, Row } from "../../../crdt/index.ts";
+import type { IdempotencyKey, Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { PartitionSeen, WriteRequest } from "../../replica/api.ts";
+import type { ClientWrite, PartitionSeen } from "../../replica/api.ts";
 import { holdsIn, isKept } from "../../replica/escrow/hold.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { type WriteLevel, writeLevel } from "../consistency/levels.ts";
@@ -33,12 +33,12 @@ export interface WriteOptions extends RowKey {
 export interface WriteTerms {
   readonly author: string;
   readonly requestId: string;
-  readonly seen: WriteRequest["seen"];
+  readonly seen: ClientWrite["seen"];
   readonly reason: string | undefined;
-  readonly guard: WriteRequest["guard"];
-  readonly judge: WriteRequest["judge"];
-  readonly life: WriteRequest["life"];
-  readonly retry: WriteRequest["retry"];
+  readonly guard: ClientWrite["guard"];
+  readonly judge: ClientWrite["judge"];
+  readonly life: ClientWrite["life"];
+  readonly retry: ClientWrite["retry"];
   /** What the session had seen before this write. */
   readonly before: readonly PartitionSeen[];
   readonly awaited: WriteLevel;
@@ -73,7 +73,7 @@ export function termsOf(local: LocalShard, context: Context, options: WriteOptio
 }
 
 /** A node that has synced with all owners since the first attempt either has that attempt's receipt, or applies only the retry. */
-export function retryOf(local: LocalShard, { retryAgeMs }: Context): WriteRequest["retry"] {
+export function retryOf(local: LocalShard, { retryAgeMs }: Context): ClientWrite["retry"] {
   if (retryAgeMs === undefined || isInSyncWithOwners(local, retryAgeMs)) return undefined;
   const arrivalMs = Math.floor(local.env.clock.wallMs());
   return { firstSentMs: arrivalMs - retryAgeMs, arrivalMs };
@@ -96,13 +96,13 @@ export function requestOf(
   key: RowKey,
   ops: readonly Op[],
   terms: WriteTerms,
-  idempotencyKey?: RequestMark,
-): WriteRequest {
+  idempotencyKey?: IdempotencyKey,
+): ClientWrite {
   const { author, requestId, seen, reason, guard, judge, life, retry } = terms;
   const { bucket, key: name } = key;
   // Most requests are literals: an object that a spread has made slows down each function that reads it.
   const plain = idempotencyKey
-    ? { bucket, key: name, ops, seen, author, requestId, mark: idempotencyKey }
+    ? { bucket, key: name, ops, seen, author, requestId, idempotencyKey }
     : { bucket, key: name, ops, seen, author, requestId };
   const isPlain = reason === undefined && !guard && life === undefined && !retry;
   if (isPlain && !judge) return plain;
@@ -118,7 +118,7 @@ export function requestOf(
 }
 
 /** The guard of a write that changes only the TTL. Such a write stores no value, so it never undoes a concurrent write or delete. */
-export function ttlOnlyGuard({ bucket, key }: RowKey, conditions: WriteRequest["guard"]): WriteRequest["guard"] {
+export function ttlOnlyGuard({ bucket, key }: RowKey, conditions: ClientWrite["guard"]): ClientWrite["guard"] {
   return (row, ...rest) => {
     conditions?.(row, ...rest);
     if (row.cells.size === 0) throw new InputError("unknown", `there is no record ${bucket}/${key} at this node`);
@@ -138,7 +138,7 @@ export function guardOf(
   key: RowKey,
   ifMatch: string | null,
   ifNoneMatch: string | null,
-): WriteRequest["guard"] {
+): ClientWrite["guard"] {
   if (ifMatch === null && ifNoneMatch === null) return undefined;
   const wanted = ifMatch === null ? null : parseTags(ifMatch);
   const unwanted = ifNoneMatch === null ? null : parseTags(ifNoneMatch);

@@ -1,7 +1,7 @@
 import type { DotKey, Op, Row } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { failedWith, type Span } from "../../core/kernel/span.ts";
-import type { WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { ClientWrite, WriteResult } from "../../replica/api.ts";
 import { Unavailable } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isDurableAtOnce } from "../consistency/durability.ts";
@@ -66,7 +66,7 @@ async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
   local.replica.owners.mustServe(write.bucket);
   const effective = withoutUndone(ops, terms.seen);
   const request = requestOf(write, effective, terms);
-  const idempotencyKey = local.idempotency.markOf(context, terms.author, request);
+  const idempotencyKey = local.idempotency.keyOf(context, terms.author, request);
   if (!idempotencyKey) {
     // The fast path, which most writes take: each extra promise adds about 1 % to the cost of a write.
     if (context.span) return commitTraced(writing, request, context.span);
@@ -83,7 +83,7 @@ async function commit<T>(writing: Writing<T>, ops: readonly Op[]): Promise<T> {
 }
 
 /** Like `commit`, for a traced request: each step gets its own span. */
-async function commitTraced<T>(writing: Writing<T>, request: WriteRequest, span: Span): Promise<T> {
+async function commitTraced<T>(writing: Writing<T>, request: ClientWrite, span: Span): Promise<T> {
   const { local, context, render } = writing;
   const { awaited } = writing.terms;
   const committing = span.child("commit");
@@ -139,9 +139,9 @@ async function patchOnce(
   context: Context,
   key: RowKey,
   patch: unknown,
-  terms: WriteTerms & Pick<WriteRequest, "mark" | "hasOwnValues">,
+  terms: WriteTerms & Pick<ClientWrite, "idempotencyKey" | "hasOwnValues">,
 ): Promise<WriteResult> {
-  const { mark: idempotencyKey, hasOwnValues } = terms;
+  const { idempotencyKey, hasOwnValues } = terms;
   for (let attempt = 0; attempt < PATCH_TRIES; attempt++) {
     const { row } = await local.replica.read(key);
     const { ops, unseen } = mergePatchOps(row, patch, local.policies.of(key.bucket, key.key));
@@ -162,7 +162,7 @@ async function patchOnce(
       return await writeWithFiles(
         local,
         context,
-        idempotencyKey ? { ...request, mark: idempotencyKey, ...(hasOwnValues && { hasOwnValues }) } : request,
+        idempotencyKey ? { ...request, idempotencyKey, ...(hasOwnValues && { hasOwnValues }) } : request,
       );
     } catch (error) {
       if (!(error instanceof RowChanged)) throw error; // only a row that changed meanwhile is worth another try

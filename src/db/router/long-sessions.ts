@@ -4,7 +4,7 @@ import type { HeldShard } from "../../cluster/placement/shards/held-shard.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { EMPTY_BYTES, Reader, Writer } from "../../core/kernel/bytes.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
-import { isLine, levelOf, type PartitionSeen, randomOfActor, Unavailable } from "../../replica/api.ts";
+import { isSummary, levelOf, type PartitionSeen, randomOfActor, Unavailable } from "../../replica/api.ts";
 import { within } from "../../runtime/async/timeout.ts";
 import { LinkError } from "../../runtime/transport/link.ts";
 import { orLast, sessionText, trimmedText } from "../consistency/session.ts";
@@ -13,7 +13,7 @@ import { restamped } from "../tokens/follower-sessions.ts";
 import { joinSeen } from "../tokens/tokens.ts";
 import {
   byShardNumber,
-  isLineOfAnyShard,
+  isSummaryOfAnyShard,
   readSeen,
   renumbered,
   SHARD_PARTITIONS,
@@ -115,7 +115,7 @@ export class LongSessions {
     return seen.flatMap(unsettledHere).flatMap(({ partition, vector }) => {
       const beyond = vector.beyond(this.#settled.get(partition) ?? new VersionVector());
       if (beyond.size === 0 || isGone(Math.floor(partition / SHARD_PARTITIONS))) return [];
-      return [{ partition, vector: isLineOfAnyShard({ partition, vector }) ? vector : beyond }];
+      return [{ partition, vector: isSummaryOfAnyShard({ partition, vector }) ? vector : beyond }];
     });
   }
 
@@ -168,7 +168,7 @@ export class LongSessions {
       );
       const entries = vector.entries().filter(([actor]) => !randoms.has(randomOfActor(actor)));
       // Two vector summaries with one number have nothing in common.
-      const before = isLineOfAnyShard({ partition, vector }) ? undefined : this.#settled.get(partition);
+      const before = isSummaryOfAnyShard({ partition, vector }) ? undefined : this.#settled.get(partition);
       const settled = before ?? new VersionVector();
       settled.join(new VersionVector(entries));
       this.#settled.set(partition, settled, 1 + settled.size);
@@ -185,7 +185,7 @@ async function unsettledAt(
   const base = shard.number * SHARD_PARTITIONS;
   const seen = replica.notEverywhere(renumbered(requested, base));
   const isStuck = replica.readiness.peers().some(({ isUp }) => !isUp);
-  const [summaries, vectors] = [seen.filter(isLine), seen.filter((part) => !isLine(part))];
+  const [summaries, vectors] = [seen.filter(isSummary), seen.filter((part) => !isSummary(part))];
   if (summaries.length > 0 && !isStuck) await replica.waitFor(summaries, 0);
   if (vectors.length > 0 && !isStuck)
     await (waits ? replica.durability.reach(vectors, ALL, HOLDER_MS) : replica.durability.refresh(vectors, HOLDER_MS));

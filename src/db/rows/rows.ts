@@ -6,11 +6,11 @@ import { ProblemError } from "../../core/kernel/problem-error.ts";
 import { homeOf } from "../../core/metadata/homes.ts";
 import type { PartitionSeen } from "../../replica/api.ts";
 import {
+  type ClientWrite,
   type Level,
   levelName,
   type Page,
   RefusedItem,
-  type WriteRequest,
   type WriteResult,
 } from "../../replica/api.ts";
 import { EVERYBODY } from "../../security/auth/principal.ts";
@@ -33,8 +33,8 @@ export { ignoreTransient, isTransient, Unavailable } from "../../replica/api.ts"
 // get a projection. Their rights are about certificates, services and objects, so each protocol checks its own.
 
 /** One write of a gateway. Without `seen` it replaces this node's current values. */
-export type Change = Pick<WriteRequest, "bucket" | "key" | "ops" | "guard" | "life" | "reason" | "settles"> &
-  Partial<Pick<WriteRequest, "seen">>;
+export type Change = Pick<ClientWrite, "bucket" | "key" | "ops" | "guard" | "life" | "reason" | "settles"> &
+  Partial<Pick<ClientWrite, "seen">>;
 
 /** The client for which a gateway writes; null if the node writes by itself. */
 export type Writer = { readonly caller: Context["caller"]; readonly id: Context["requestId"] } | null;
@@ -211,7 +211,7 @@ export class Rows {
   async commit(writer: Writer, changes: readonly Change[]): Promise<WriteResult[]> {
     for (const { bucket } of changes) this.mustLiveHere(bucket);
     const by = writer ? { author: writer.caller.name, requestId: writer.id } : { author: "starling" };
-    const requests = changes.map((change): WriteRequest => {
+    const requests = changes.map((change): ClientWrite => {
       // The gateway has checked its client's rights, so only the schema check remains. Reserved keys hold its settings and uploads.
       const isJudged = writer !== null && !change.key.startsWith(MAX_CHARACTER);
       const judge = isJudged ? judgeOf(this.#local, EVERYBODY, change) : undefined;

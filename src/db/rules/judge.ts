@@ -4,7 +4,7 @@ import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { project } from "../../core/conflicts/projection.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import type { Effect } from "../../core/metadata/field-rules.ts";
-import type { Judge, WriteEffect, WriteRequest } from "../../replica/api.ts";
+import type { ClientWrite, Judge, WriteEffect } from "../../replica/api.ts";
 import { stepsCounted } from "../../runtime/async/counted-work.ts";
 import type { Principal, WriteRule } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -33,7 +33,7 @@ export function judgeOf(
 }
 
 /** The member to spread into a write request so that the request is validated. */
-export function judgedBy(judge: Judge | undefined): Pick<WriteRequest, "judge"> {
+export function judgedBy(judge: Judge | undefined): Pick<ClientWrite, "judge"> {
   return judge ? { judge } : {};
 }
 
@@ -52,7 +52,7 @@ class RecordJudge implements Judge {
     this.#policy = policy;
   }
 
-  check({ bucket, ops }: Pick<WriteRequest, "bucket" | "ops">, effect: WriteEffect): void {
+  check({ bucket, ops }: Pick<ClientWrite, "bucket" | "ops">, effect: WriteEffect): void {
     const { before, after, overBudget } = effect;
     // This includes deletes: a delete that passed would be undone by the retry of an earlier write to its key.
     if (overBudget && this.#validate) throw overBudget;

@@ -1,7 +1,7 @@
 import type { VersionVector } from "../../../crdt/index.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { PartitionSeen, ReplicaApi, WriteRequest, WriteResult } from "../../replica/api.ts";
+import type { ClientWrite, PartitionSeen, ReplicaApi, WriteResult } from "../../replica/api.ts";
 import { StoreFailedError, Unavailable } from "../../replica/api.ts";
 import { HoldsPlaces } from "../../replica/escrow/hold.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
@@ -73,7 +73,7 @@ export class Deletions {
    *  doesn't slow down each page */
   start(
     scope: DeletionScope,
-    by: Pick<WriteRequest, "author" | "reason" | "requestId">,
+    by: Pick<ClientWrite, "author" | "reason" | "requestId">,
     confirm: (wrote: readonly PartitionSeen[]) => Promise<void>,
   ): Deletion {
     this.mustHaveRoom();
@@ -117,7 +117,7 @@ export class Deletions {
   async #run(
     id: string,
     scope: DeletionScope,
-    by: Pick<WriteRequest, "author" | "reason" | "requestId">,
+    by: Pick<ClientWrite, "author" | "reason" | "requestId">,
   ): Promise<readonly PartitionSeen[]> {
     let wrote: readonly PartitionSeen[] = [];
     const vectorsAtStart = new Map(
@@ -127,7 +127,7 @@ export class Deletions {
     for await (const rows of this.#pages(scope)) {
       if (this.find(id)?.state !== "running") return [];
       const startedMs = clock.monotonicMs();
-      const requests = rows.flatMap(({ bucket, key, partition }): WriteRequest[] => {
+      const requests = rows.flatMap(({ bucket, key, partition }): ClientWrite[] => {
         const vector = vectorsAtStart.get(partition);
         return vector ? [deleting({ bucket, key }, vector, by)] : [];
       });
@@ -154,7 +154,7 @@ export class Deletions {
   }
 
   /** Returns the writes that have deleted a record. */
-  async #write(requests: readonly WriteRequest[]): Promise<WriteResult[]> {
+  async #write(requests: readonly ClientWrite[]): Promise<WriteResult[]> {
     const deleted: WriteResult[] = [];
     let left = requests;
     for (let attempt = 0; left.length > 0; attempt++) {
@@ -181,7 +181,7 @@ export class Deletions {
 function deleting(
   key: RowKey,
   vector: VersionVector,
-  by: Pick<WriteRequest, "author" | "reason" | "requestId">,
-): WriteRequest {
+  by: Pick<ClientWrite, "author" | "reason" | "requestId">,
+): ClientWrite {
   return { ...key, ...by, ops: [{ path: [], removeAll: true }], seen: { vector } };
 }

@@ -1,11 +1,11 @@
-import type { RequestMark } from "../../../crdt/index.ts";
+import type { IdempotencyKey } from "../../../crdt/index.ts";
 import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { toHex, Writer } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { WriteRequest } from "../../replica/api.ts";
+import type { ClientWrite } from "../../replica/api.ts";
 import { otherBody } from "../../replica/idempotency/deduplication.ts";
 import type { Context } from "../context.ts";
 import { fingerprintOf } from "./fingerprint.ts";
@@ -17,7 +17,7 @@ const NAME_CHARS_MAX = 128;
 const RESPONSE_CACHE_BYTES = 8 * 2 ** 20;
 
 /** The parts of a write that must be equal when a request is repeated. */
-interface Write extends Pick<WriteRequest, "bucket" | "key" | "life"> {
+interface Write extends Pick<ClientWrite, "bucket" | "key" | "life"> {
   readonly ops: unknown;
 }
 
@@ -66,14 +66,14 @@ export class Idempotency {
 
   /** The idempotency key of one write of a request; undefined if the request has no `Idempotency-Key`. `part` is the
    *  write's number in the request. Throws `bad-idempotency-key`. */
-  markOf(context: Context, author: string, write: Write, part = 0): RequestMark | undefined {
+  keyOf(context: Context, author: string, write: Write, part = 0): IdempotencyKey | undefined {
     const name = this.#nameOf(context);
     return name === null ? undefined : this.#keyFor(author, name, part, this.#bodyOf(asked(write)));
   }
 
   /** The idempotency keys of writes that are applied atomically. Each write has its own id, but all share one hash,
    *  which covers all the writes. */
-  marksOf(context: Context, author: string, writes: readonly Write[]): readonly RequestMark[] | null {
+  keysOf(context: Context, author: string, writes: readonly Write[]): readonly IdempotencyKey[] | null {
     const name = this.#nameOf(context);
     if (name === null) return null;
     const body = this.#bodyOf([author, name, writes.map(asked)]);
@@ -82,7 +82,7 @@ export class Idempotency {
 
   /** The idempotency key of one record's part of a device's edit. The edit's id alone identifies it, because an upgrade
    *  of the application may rewrite its operations. */
-  keyOfEdit(author: string, id: number, { bucket, key }: Pick<Write, "bucket" | "key">): RequestMark {
+  keyOfEdit(author: string, id: number, { bucket, key }: Pick<Write, "bucket" | "key">): IdempotencyKey {
     // No Idempotency-Key can have a line break.
     return this.#keyFor(author, `edit\n${bucket}/${key}`, id, new Uint8Array(REQUEST_BODY_BYTES));
   }
@@ -95,7 +95,7 @@ export class Idempotency {
     return name;
   }
 
-  #keyFor(author: string, name: string, part: number, body: Uint8Array): RequestMark {
+  #keyFor(author: string, name: string, part: number, body: Uint8Array): IdempotencyKey {
     const hash = new Writer().text(author).text(name).uint(part).finishInto(this.#sha256);
     return { id: hash.slice(0, REQUEST_ID_BYTES), body };
   }
@@ -107,7 +107,7 @@ export class Idempotency {
   /** Runs a request that has an idempotency key. A retry gets the first response again, or 409 while the first request
    *  is still running. */
   async once<A>(
-    idempotencyKey: RequestMark | undefined,
+    idempotencyKey: IdempotencyKey | undefined,
     kind: ResultKind<A>,
     run: () => Promise<Outcome<A>>,
   ): Promise<Outcome<A>> {
@@ -139,17 +139,17 @@ export class Idempotency {
 /** Gives the writes of an atomic batch their idempotency keys. A key's id includes the write's position, so a batch
  *  with the same `Idempotency-Key` in another order would be applied again. Each record therefore also checks whether
  *  it was the first record of such a batch. */
-export function withMarks(
-  requests: readonly WriteRequest[],
-  idempotencyKeys: readonly RequestMark[] | null,
-): readonly WriteRequest[] {
+export function withIdempotencyKeys(
+  requests: readonly ClientWrite[],
+  idempotencyKeys: readonly IdempotencyKey[] | null,
+): readonly ClientWrite[] {
   const [first] = requests;
   if (!idempotencyKeys || !first) return requests;
-  const firstMarkId = present(idempotencyKeys[0], "each write has a mark").id;
+  const firstKeyId = present(idempotencyKeys[0], "each write has an idempotency key").id;
   return requests.map((request, at) => ({
     ...request,
-    mark: present(idempotencyKeys[at], "each write has a mark"),
-    ...((request.key !== first.key || request.bucket !== first.bucket) && { firstMarkId }),
+    idempotencyKey: present(idempotencyKeys[at], "each write has an idempotency key"),
+    ...((request.key !== first.key || request.bucket !== first.bucket) && { firstKeyId }),
   }));
 }
 

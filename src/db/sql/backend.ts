@@ -33,7 +33,7 @@ export interface Copied {
 /** Receives the rows computed from one replica's records. Each call waits until the previous call has finished. */
 export interface TableSink {
   /** Null if the table is new and empty. */
-  readonly mark: Watermark | null;
+  readonly watermark: Watermark | null;
   /** Keys whose rows another replica has written since the watermark. This replica may never get those changes. */
   readonly doubted?: readonly string[];
   /** Replaces the rows after a key (null: from the first one on) by the next records, read directly from the node's data file, so

@@ -151,9 +151,9 @@ export class Materializer implements TableMaterializer {
     }
     if (this.#file) return this.#file;
     this.#file = await this.#parts.files.open(this.table);
-    const { mark: watermark } = this.#file;
+    const { watermark } = this.#file;
     const short = watermark && seenOf(watermark);
-    const seen = short && (await this.#parts.replica.lines.expand(short, 0));
+    const seen = short && (await this.#parts.replica.summaries.expand(short, 0));
     if (!watermark || !seen || !this.#hasAllOf(seen)) return this.#file;
     this.#changes = this.#parts.replica.changes((key) => this.#wants(key), seen);
     this.#policies = watermark.policies;
@@ -210,7 +210,7 @@ export class Materializer implements TableMaterializer {
   }
 
   get #policiesNow(): string {
-    return this.#parts.policies.markOf(this.table.declaration.bucket);
+    return this.#parts.policies.fingerprintOf(this.table.declaration.bucket);
   }
 
   /** Reads all records. Changes that happen from the first page on are applied afterwards, so the table ends in the current
@@ -401,7 +401,7 @@ export class Materializer implements TableMaterializer {
   }
 
   #watermark(): Watermark {
-    const seen = this.#parts.replica.lines
+    const seen = this.#parts.replica.summaries
       .shorten(this.#seen)
       .map(({ partition, vector }) => [partition, vector.encode()] as const);
     this.#lastWatermark = { seen, policies: this.#policies, endedMs: this.#expiredUpToMs };

@@ -31,13 +31,13 @@ export type OnChange = (materializer: TableMaterializer, keys?: readonly string[
 export interface MaterializerParts {
   readonly replica: Pick<
     ReplicaApi,
-    "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners" | "watermarks" | "lines"
+    "changes" | "scan" | "read" | "conflicts" | "buckets" | "owners" | "watermarks" | "summaries"
   > & {
     readonly ends: Pick<ExpiredKeys, "nowMs" | "between">;
     /** Brings all records to their place in the file that `TableSink.copy` reads. */
     readonly placeRows: () => Promise<void>;
   };
-  readonly policies: Pick<Policies, "of" | "markOf">;
+  readonly policies: Pick<Policies, "of" | "fingerprintOf">;
   readonly env: Pick<Env, "clock" | "timers" | "log">;
   readonly files: Pick<TableFiles, "copiesFrom" | "remove"> & { open(table: KeptTable): Promise<TableSink> };
   /** True if the table's bucket has left the replica, or may have left it by a state that this node doesn't know yet. */

@@ -16,7 +16,7 @@ import { type MaterializerParts, type OnChange, stateOf, type TableMaterializer 
 
 export interface TablesParts {
   readonly replica: MaterializerParts["replica"] & Pick<ReplicaApi, "subscribe">;
-  readonly policies: Pick<Policies, "of" | "markOf">;
+  readonly policies: Pick<Policies, "of" | "fingerprintOf">;
   readonly plane: { readonly state: Pick<ControlState, "tables"> | null; onChange(listener: () => void): () => void };
   readonly env: Pick<Env, "clock" | "timers" | "log">;
   readonly files: TableFiles;

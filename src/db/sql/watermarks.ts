@@ -15,7 +15,7 @@ export function seenOf({ seen }: Watermark): PartitionSeen[] | null {
   return seen.map(([partition, vector]) => ({ partition, vector: VersionVector.decode(vector) }));
 }
 
-export function markText({ seen, policies, endedMs = 0 }: Watermark): string {
+export function watermarkText({ seen, policies, endedMs = 0 }: Watermark): string {
   return JSON.stringify([policies, seen.map(([partition, vector]) => [partition, toBase64Url(vector)]), endedMs]);
 }
 

@@ -14,7 +14,7 @@ const HEX_DIGITS = utf8("0123456789abcdef");
 
 /** A hash that identifies a key and its live dots; only nodes of the cluster can compute it. It is the part of the row's digest that is
  *  not added into any sum: an attacker who knew the other part could search for sets of rows whose sums collide. */
-export function rowMark(digest: Digest): string {
+export function rowFingerprint(digest: Digest): string {
   // Not `toHex`: V8 keeps a text that grew by `+=` as a chain of its parts, and walks that chain for each header that
   // includes the fingerprint.
   const units = new Array<number>(2 * (digest.length - DIGEST_BYTES));
@@ -27,8 +27,8 @@ export function rowMark(digest: Digest): string {
 }
 
 /** The tag of a record. It is the same on all nodes that have the same live dots and the same policy. */
-export function recordTag(fingerprint: string, policy: Pick<Policy, "mark">): string {
-  return `${fingerprint}.${policy.mark}`;
+export function recordTag(fingerprint: string, policy: Pick<Policy, "fingerprint">): string {
+  return `${fingerprint}.${policy.fingerprint}`;
 }
 
 /** The inputs from which the tags of one key's record are computed. */
@@ -44,14 +44,14 @@ export interface TagInputs {
  *  same. */
 export function withRevision(tag: string, { sha256, salt, keyHash }: TagInputs, row: Row): string {
   const revision = revisionOf(row);
-  return revision === null ? tag : `${tag}-${rowMark(digestOfDots(sha256, salt, keyHash, revision))}`;
+  return revision === null ? tag : `${tag}-${rowFingerprint(digestOfDots(sha256, salt, keyHash, revision))}`;
 }
 
 /** The tag that responses carry for this row; null if the key is absent. */
-export function tagOfRow(inputs: TagInputs, row: Row, policy: Pick<Policy, "mark">): string | null {
+export function tagOfRow(inputs: TagInputs, row: Row, policy: Pick<Policy, "fingerprint">): string | null {
   if (row.cells.size === 0) return null;
   const { sha256, salt, keyHash } = inputs;
-  return withRevision(recordTag(rowMark(rowDigest(sha256, salt, keyHash, row)), policy), inputs, row);
+  return withRevision(recordTag(rowFingerprint(rowDigest(sha256, salt, keyHash, row)), policy), inputs, row);
 }
 
 export function etag(tag: string, view: ViewName): string {

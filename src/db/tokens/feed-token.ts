@@ -10,7 +10,7 @@ import {
   type WriterSums,
   writerSumsOf,
 } from "../../replica/api.ts";
-import { type RuleRange, rangesMark, under } from "../../security/auth/covered-keys.ts";
+import { type RuleRange, rangesFingerprint, under } from "../../security/auth/covered-keys.ts";
 import type { Principal } from "../../security/auth/principal.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { Tokens } from "./tokens.ts";
@@ -58,7 +58,7 @@ export interface FeedCheckpoint {
 }
 
 /** A hash of a bucket's policies. Different policies very likely have a different hash. */
-export function policyMark(policyTag: string): number {
+export function policyHash(policyTag: string): number {
   return fnv1a(utf8(policyTag));
 }
 
@@ -71,7 +71,7 @@ export function feedToken(tokens: Pick<Tokens, "feed">, scope: Scope, checkpoint
 }
 
 /** The token of a position whose vectors `VectorSummaries.shorten` has made. Returns null if it would be too long. */
-export function feedTokenWithLine(
+export function feedTokenWithSummary(
   tokens: Pick<Tokens, "feedOfFacts">,
   scope: Scope,
   checkpoint: FeedCheckpoint,
@@ -102,7 +102,7 @@ function besidesSeen(scope: Scope, { reached, policies }: FeedCheckpoint): Parti
     reached.endsMs,
     policies === null ? 0 : 1 + policies,
     reached.latestMs,
-    rangesMark(scope.ranges),
+    rangesFingerprint(scope.ranges),
     coverageCode(scope),
   ];
   return [
@@ -159,7 +159,7 @@ export function hasSameRanges(tokens: Pick<Tokens, "openFeed" | "openHomeFeed">,
   const hash = isHomeToken(text)
     ? readHead(tokens.openHomeFeed(text.slice(HOME_PREFIX.length))).ranges
     : factIn(tokens.openFeed(text), FACTS + 4);
-  return hash === rangesMark(scope.ranges);
+  return hash === rangesFingerprint(scope.ranges);
 }
 
 /** 0 for a reader that has not received all records. Otherwise it encodes the prefix's length, so that a writer can omit the prefix. */
@@ -211,7 +211,7 @@ export function isHomeToken(text: string): boolean {
 /** Returns null if the token would be too long. */
 export function homeToken(tokens: Pick<Tokens, "homeFeed">, scope: Scope, places: Uint8Array): string | null {
   const head = new Writer().uint(scopeHash(scope) + (scope.ranges ? HAS_RANGES : 0));
-  if (scope.ranges) head.uint(rangesMark(scope.ranges));
+  if (scope.ranges) head.uint(rangesFingerprint(scope.ranges));
   const token = tokens.homeFeed(head.uint(coverageCode(scope)).raw(places).finish(), HOME_PREFIX.length);
   return token === null ? null : HOME_PREFIX + token;
 }

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { equalBytes, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import { fnv1a, type Sha256 } from "../../core/kernel/hashing.ts";
-import { dotsIn, type Lines, type PartitionSeen } from "../../replica/api.ts";
+import { dotsIn, type PartitionSeen, type VectorSummaries } from "../../replica/api.ts";
 import { bytes, count } from "../../runtime/transport/frames.ts";
 import type { FeedCheckpoint } from "./feed-token.ts";
 import { readSeen, writeSeen } from "./vector-codec.ts";
@@ -16,7 +16,7 @@ const HASH_BYTES = 8;
 /** From feature level 5 on, the hash is the vectors' digest, which doesn't visit each run. One more byte tells it from a hash of their bytes. */
 const DIGEST_BYTES = HASH_BYTES + 1;
 
-type PositionSummaries = Pick<Lines, "areInUse" | "shorten" | "digestOf">;
+type PositionSummaries = Pick<VectorSummaries, "areInUse" | "shorten" | "digestOf">;
 
 function hashOf(sha256: Sha256, seen: readonly PartitionSeen[], summaries?: PositionSummaries | false): Uint8Array {
   return summaries
@@ -77,7 +77,7 @@ export function seenBytes(seen: readonly PartitionSeen[]): Uint8Array {
 // ---- in a token
 
 /** A two-byte hash of a node's name. If two holders have the same hash, the wrong one may be called, and the reader gets a snapshot. */
-export function holderMark(node: string): number {
+export function holderHash(node: string): number {
   return fnv1a(utf8(node)) & 0xffff;
 }
 

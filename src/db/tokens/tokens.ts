@@ -18,15 +18,15 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
 import { type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { type ContextSummaries, readContextSummary, writeContextSummary } from "./context-line.ts";
 import { needsNames, readNames, writeNames } from "./context-names.ts";
-import { rowMark } from "./etag.ts";
+import { type ContextSummaries, readContextSummary, writeContextSummary } from "./context-summary.ts";
+import { rowFingerprint } from "./etag.ts";
 import { withoutStamp } from "./follower-sessions.ts";
 import {
   BAD_SESSION,
   canAbbreviate,
   type Entries,
-  isLineOfAnyShard,
+  isSummaryOfAnyShard,
   readAbbreviated,
   readSeen,
   renumber,
@@ -64,7 +64,7 @@ const VERSION_ENDED = 2;
 /** The version of a session token that names runs by their random bytes. */
 const VERSION_ABBREVIATED = 3;
 
-/** What the writer had seen when it wrote with `Starling-Context` (WriteRequest.seen). */
+/** What the writer had seen when it wrote with `Starling-Context` (ClientWrite.seen). */
 export type CausalContext =
   | { readonly dots: readonly Dot[]; readonly names?: Names; readonly ids?: readonly number[] }
   | { readonly vector: VersionVector };
@@ -76,7 +76,7 @@ export interface TokensParts {
   /** Runs that have ended. If absent, tokens name all runs. */
   readonly endedRuns?: RetiredActors;
   /** If absent, a record with values of many runs has no context. */
-  readonly lines?: ContextSummaries;
+  readonly summaries?: ContextSummaries;
   /** The shard that creates and reads the tokens. If absent, the tokens are for the data that every node holds. */
   readonly shard?: { readonly number: number; readonly index: number };
   /** The cluster's current level. If absent, contexts name no ids. */
@@ -106,7 +106,7 @@ export class Tokens {
     this.#base = number * SHARD_PARTITIONS;
     this.#home = number === 0 ? "" : `${number - index}${HOME_SEPARATOR}`;
     this.#endedRuns = parts.endedRuns ?? new RetiredActors();
-    this.#summaries = parts.lines;
+    this.#summaries = parts.summaries;
     this.#sha256 = parts.sha256;
     this.#salt = parts.salt;
     this.#mac = new Mac(parts.sha256, parts.sha256(new Writer().raw(parts.salt).raw(utf8("tokens")).finish()));
@@ -220,7 +220,7 @@ export class Tokens {
   #openFingerprinted({ bucket, key }: RowKey, text: string, fingerprint: string): Dot[] {
     const written = text.length > MAX_TOKEN_CHARS ? EMPTY_BYTES : tryBase64Url(text);
     const keyHash = hashKey(this.#sha256, this.#salt, bucket, key);
-    const expected = rowMark(digestOfDots(this.#sha256, this.#salt, keyHash, written));
+    const expected = rowFingerprint(digestOfDots(this.#sha256, this.#salt, keyHash, written));
     if (!equalMacs(utf8(fingerprint), utf8(expected))) throw new InputError("bad-context", BAD_TOKEN_MESSAGES.context);
     return readDots(new Reader(written));
   }
@@ -242,7 +242,8 @@ export class Tokens {
     const token = this.#draft("session", "");
     const out = token.out.u8(VERSION);
     const only = seen.length === 1 ? seen[0] : undefined;
-    if (only && !isLineOfAnyShard(only)) writeOneSeen(out, renumber(only.partition, this.#base), this.#unended(only));
+    if (only && !isSummaryOfAnyShard(only))
+      writeOneSeen(out, renumber(only.partition, this.#base), this.#unended(only));
     else
       writeSeen(
         out,

@@ -3,7 +3,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { groupBy } from "../../core/kernel/group-by.ts";
 import { type ActorId, parseActorId } from "../../core/kernel/ids.ts";
-import { isLine, isPlaceholder, type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
+import { isPlaceholder, isSummary, type PartitionSeen, placeholderOf, randomOfActor } from "../../replica/api.ts";
 
 // Encodes the version vectors of partitions for tokens, and decodes them.
 
@@ -33,8 +33,8 @@ export function byShardNumber(seen: readonly PartitionSeen[]): Map<number, Parti
 
 export type Entries = readonly (readonly [ActorId, number])[];
 
-export function isLineOfAnyShard({ partition }: PartitionSeen): boolean {
-  return isLine({ partition: partition % SHARD_PARTITIONS });
+export function isSummaryOfAnyShard({ partition }: PartitionSeen): boolean {
+  return isSummary({ partition: partition % SHARD_PARTITIONS });
 }
 
 /** @param vectors the entries to write for each partition, if not all of them */
@@ -46,7 +46,7 @@ export function writeSeen(
   const actors = actorsOf(vectors);
   out.uint(actors.length);
   // Nodes that read vector summaries also read a placeholder as an empty name with its random bytes.
-  const hasSummary = seen.some(isLineOfAnyShard);
+  const hasSummary = seen.some(isSummaryOfAnyShard);
   for (const actor of actors)
     if (hasSummary && isPlaceholder(actor)) writeRandom(out.text(""), actor);
     else out.text(actor);

@@ -2,7 +2,7 @@ import type { Op, Phase, Row } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { WriteRequest } from "../../replica/api.ts";
+import type { ClientWrite } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { checkBucket } from "../keys.ts";
 import { forReaders, type ValueForm } from "./file-values.ts";
@@ -38,7 +38,7 @@ const LINE_MEMBERS = new Set([
   "expires",
 ]);
 
-export type ImportedLifetime = Exclude<WriteRequest["life"], "kept" | undefined>;
+export type ImportedLifetime = Exclude<ClientWrite["life"], "kept" | undefined>;
 
 export interface ImportedRecord extends RowKey {
   readonly ops: readonly Op[];

@@ -7,7 +7,7 @@ import { present } from "../../core/kernel/assert.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { idIn } from "../tokens/conflict-ids.ts";
-import { etag, recordTag, rowMark, withRevision } from "../tokens/etag.ts";
+import { etag, recordTag, rowFingerprint, withRevision } from "../tokens/etag.ts";
 import type { Tokens } from "../tokens/tokens.ts";
 import { type Representation, representationOf } from "./representation.ts";
 import { rfc3339 } from "./rfc3339.ts";
@@ -148,7 +148,7 @@ export class RecordView {
   #makeHash(): string {
     const { sha256, salt } = this.#parts;
     const { digest, row } = this.#found;
-    return rowMark(digest ?? rowDigest(sha256, salt, this.#keyHash, row));
+    return rowFingerprint(digest ?? rowDigest(sha256, salt, this.#keyHash, row));
   }
 
   get #keyHash(): Uint8Array {

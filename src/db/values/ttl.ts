@@ -1,7 +1,7 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { requireFeature } from "../../core/kernel/features.ts";
 import { parseTimeMs } from "../../core/kernel/parse-time.ts";
-import type { WriteRequest } from "../../replica/api.ts";
+import type { ClientWrite } from "../../replica/api.ts";
 import { parseDurationMs } from "../../runtime/config/units.ts";
 import type { DatabaseDeps } from "../deps.ts";
 
@@ -26,7 +26,7 @@ function checkTtlMs(ttlMs: number): number {
 }
 
 /** The lifetime that a write gives its record. Throws `level-not-final` if some nodes couldn't read it. */
-export function lifeFrom(local: Pick<DatabaseDeps, "plane">, ttl: string | undefined): Pick<WriteRequest, "life"> {
+export function lifeFrom(local: Pick<DatabaseDeps, "plane">, ttl: string | undefined): Pick<ClientWrite, "life"> {
   return ttl === undefined ? {} : { life: lifeOf(local, ttl === "none" ? null : parseTtlMs(ttl)) };
 }
 

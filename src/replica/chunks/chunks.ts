@@ -1,4 +1,4 @@
-import { FILES_MARKS } from "../../core/kernel/device-mark-keys.ts";
+import { FILES_FLAG_KEYS } from "../../core/kernel/device-mark-keys.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Config } from "../../runtime/config/types.ts";
 import type { BufferedResponse, Env } from "../../runtime/env/env.ts";
@@ -176,7 +176,7 @@ export class Chunks {
   #onReplicaEvent(event: ReplicaEvent): void {
     if (event.kind === "committed") {
       // Records with files may have arrived before `begin` was called, and before the marker record of their bucket.
-      if (event.key.key.startsWith(FILES_MARKS)) this.#resync.wantAll("of-objects");
+      if (event.key.key.startsWith(FILES_FLAG_KEYS)) this.#resync.wantAll("of-objects");
       else if (mayHaveBodies(event.row) && bodiesIn(event.row).length > 0) this.#resync.want(event.key);
     } else if (event.kind === "link") this.#resync.runNow();
   }
@@ -213,7 +213,7 @@ export class Chunks {
     const verb = target.slice(PREFIX.length, slash);
     const reply = (body: Uint8Array | null): BufferedResponse => {
       // A former holder hands over its chunks only once, so no node may rely on it to store chunks afterwards.
-      const isDone = body !== null && (verb === "get" || !this.#parts.replica.owners.isSealed);
+      const isDone = body !== null && (verb === "get" || !this.#parts.replica.owners.refusesEntries);
       return { status: isDone ? 200 : 404, headers: {}, body: isDone ? body : null };
     };
     return this.#handle(verb, target.slice(slash + 1), sent).then(reply, (error: unknown) => {

@@ -1,4 +1,4 @@
-import { FILES_MARKS } from "../../core/kernel/device-mark-keys.ts";
+import { FILES_FLAG_KEYS } from "../../core/kernel/device-mark-keys.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { type Body, BUCKET_KEY, bodiesIn, mayHaveBodies } from "../../storage/blobs/manifest.ts";
@@ -54,8 +54,8 @@ async function isOfObjects(parts: ScanParts, bucket: string): Promise<boolean> {
   ]);
   if (own.cells.size > 0 || (first !== undefined && mayHaveBodies(first.row))) return true;
   // Any record may have a file, so the first upload leaves a marker record in its bucket.
-  const [marker] = await storedRecords.page(bucket, FILES_MARKS, 1);
-  return marker?.key.startsWith(FILES_MARKS) ?? false;
+  const [marker] = await storedRecords.page(bucket, FILES_FLAG_KEYS, 1);
+  return marker?.key.startsWith(FILES_FLAG_KEYS) ?? false;
 }
 
 async function pause(parts: ScanParts): Promise<void> {

@@ -1,6 +1,6 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { WriteRequest, WriteResult } from "../api.ts";
+import type { ClientWrite, WriteResult } from "../api.ts";
 import type { DocumentState } from "./document-state.ts";
 import type { Engine } from "./engine.ts";
 
@@ -9,10 +9,10 @@ import type { Engine } from "./engine.ts";
 /** The author of an edit. With an idempotency key the edit is applied only once, and gets a log entry of its own. */
 export type Editor = Pick<
   EditRequest,
-  "author" | "reason" | "requestId" | "mark" | "hasOwnValues" | "life" | "isRevival"
+  "author" | "reason" | "requestId" | "idempotencyKey" | "hasOwnValues" | "life" | "isRevival"
 >;
 
-export interface EditRequest extends WriteRequest {
+export interface EditRequest extends ClientWrite {
   /** The write only restores content that the node had accepted before, so no rule or schema checks it. */
   readonly isRevival?: true;
 }
@@ -36,7 +36,7 @@ export interface EditBatch<Viewer> {
 }
 
 export function mayShareEntry(a: Editor, b: Editor): boolean {
-  return a.author === b.author && a.reason === b.reason && a.life === b.life && !a.mark && !b.mark;
+  return a.author === b.author && a.reason === b.reason && a.life === b.life && !a.idempotencyKey && !b.idempotencyKey;
 }
 
 /** The document was deleted while an edit was in flight. */

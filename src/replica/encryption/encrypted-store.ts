@@ -11,8 +11,8 @@ import type {
   SlotRange,
   Staging,
   Store,
-  StoreCopy,
   StoredRow,
+  StoreSnapshot,
 } from "../../storage/store.ts";
 import { damagedLog, damagedSnapshot } from "../../storage/store.ts";
 import { decodeRows, encodeRows } from "../snapshot/staged-rows.ts";
@@ -144,8 +144,8 @@ export class EncryptedStore implements Store {
     });
   }
 
-  async openCopy(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreCopy> {
-    const snapshot = await this.#inner.openCopy(slots, maxBytes);
+  async openSnapshot(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreSnapshot> {
+    const snapshot = await this.#inner.openSnapshot(slots, maxBytes);
     const read = async (offset: number, limit: number): Promise<StoredRow[]> =>
       (await snapshot.read(offset, limit)).map((row) => {
         const { body } = this.#decryptRow(row);

@@ -40,7 +40,7 @@ export interface Kind {
 
 export function encrypt(keyring: Keyring, { bucket, about, remains }: Kind, plain: Uint8Array): Uint8Array {
   const head = new Writer().u8(ENCRYPTED).bytes(remains(plain)).finish();
-  const ciphertext = keyring.seal(bucket, about, plain);
+  const ciphertext = keyring.encrypt(bucket, about, plain);
   return ciphertext ? concatBytes([head, ciphertext]) : head;
 }
 
@@ -76,10 +76,10 @@ export function kindOfRow(row: RowKey): Kind | null {
 
 /** Leaves out the hash of the request's body and what the request added to counters, because both leak information about values. */
 function remainsOfReceipt(plain: Uint8Array): Uint8Array {
-  const { mark, copies } = readReceipt(plain);
+  const { idempotencyKey, duplicates } = readReceipt(plain);
   return encodeReceipt({
-    mark: { ...mark, body: new Uint8Array(mark.body.length) },
-    copies: copies.map((duplicate) => ({ ...duplicate, counted: [], changed: [] })),
+    idempotencyKey: { ...idempotencyKey, body: new Uint8Array(idempotencyKey.body.length) },
+    duplicates: duplicates.map((duplicate) => ({ ...duplicate, counted: [], changed: [] })),
   });
 }
 

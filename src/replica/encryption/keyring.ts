@@ -85,7 +85,7 @@ export class Keyring {
   }
 
   /** Null if the key was destroyed. */
-  seal(bucket: string, about: string, plain: Uint8Array): Uint8Array | null {
+  encrypt(bucket: string, about: string, plain: Uint8Array): Uint8Array | null {
     const dataKey = this.#keys.get(this.nameOfKey(bucket));
     if (!dataKey) return null;
     let subkey = this.#writing.get(bucket);

@@ -1,4 +1,4 @@
-import type { Dot, RequestMark, Row } from "../../../crdt/index.ts";
+import type { Dot, IdempotencyKey, Row } from "../../../crdt/index.ts";
 import {
   boundedIn,
   compareDots,
@@ -14,7 +14,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { fromUtf8, utf8 } from "../../core/kernel/bytes.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 
 // Holds are reservations with a TTL: a hold takes an amount from a bounded counter for a while. A hold is an expiring record, written
 // atomically with the decrement. A client ends a hold by keeping it or giving it back, and a node ends it once it has expired. Either way,
@@ -72,7 +72,7 @@ export class HoldsPlaces extends InputError {
 }
 
 /** Throws HoldsPlaces if any of these dots is a hold that the request doesn't end. */
-export function mustLeaveHolds(row: Row, removes: readonly Dot[], { endsHolds = [] }: WriteRequest): void {
+export function mustLeaveHolds(row: Row, removes: readonly Dot[], { endsHolds = [] }: ClientWrite): void {
   // Looking up the dots costs more, and nearly all records have no expiry.
   if (removes.length === 0 || !hasKind(row, "expiry")) return; // every hold has an expiry
   for (const dot of removes) {
@@ -114,14 +114,14 @@ export function firstShare(row: Row, path: readonly string[]): Dot | null {
   return names.sort(compareDots)[0] ?? null;
 }
 
-type Attribution = Pick<WriteRequest, "author" | "reason" | "requestId">;
+type Attribution = Pick<ClientWrite, "author" | "reason" | "requestId">;
 
 /** The writes that take the amount and record the hold at `place`. They must be applied atomically. */
 export function taking(
   place: RowKey,
   taken: Taken,
-  { ttlMs, guard, ...attribution }: Attribution & Pick<WriteRequest, "guard"> & { readonly ttlMs: number },
-): WriteRequest[] {
+  { ttlMs, guard, ...attribution }: Attribution & Pick<ClientWrite, "guard"> & { readonly ttlMs: number },
+): ClientWrite[] {
   const { counter, by, heldFrom } = taken;
   const take = { op: "increment", by: -by, needsBounds: true, heldFrom } as const;
   const assign = { op: "assign", contentType: HOLD_TYPE, bytes: encode("held", taken) } as const;
@@ -143,8 +143,8 @@ export function ending(
   place: RowKey,
   holds: readonly Hold[],
   how: "kept" | "given back",
-  { sha256, guard, ...attribution }: Attribution & Pick<WriteRequest, "guard"> & { readonly sha256: Sha256 },
-): WriteRequest[] {
+  { sha256, guard, ...attribution }: Attribution & Pick<ClientWrite, "guard"> & { readonly sha256: Sha256 },
+): ClientWrite[] {
   const dots = holds.flatMap((hold) => hold.dots).sort(compareDots);
   const { bucket, key } = place;
   const record = { bucket, key, seen: { dots }, endsHolds: dots, ...attribution, ...(guard && { guard }) };
@@ -164,16 +164,16 @@ function releaseRequest(
   isKept: boolean,
   attribution: Attribution,
   sha256: Sha256,
-): WriteRequest {
+): ClientWrite {
   const { bucket, key, path } = counter;
   const release = { op: "release", by, heldFrom, isKept } as const;
   // This is not a retry of an older request, so it need not wait for writes to the counter that this node is missing.
-  const named = { mark: idempotencyKeyOf(id, sha256), hasWaited: true };
+  const named = { idempotencyKey: idempotencyKeyOf(id, sha256), hasWaited: true };
   return { bucket, key, ops: [{ path, slot: release }], seen: "blind", ...attribution, ...named };
 }
 
 /** The idempotency key is the same whether the hold is kept or given back, so that only one of the two is applied. */
-function idempotencyKeyOf(id: string, sha256: Sha256): RequestMark {
+function idempotencyKeyOf(id: string, sha256: Sha256): IdempotencyKey {
   const name = sha256(utf8(`end of hold ${id}`));
   return {
     id: name.slice(0, REQUEST_ID_BYTES),

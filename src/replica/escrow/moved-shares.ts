@@ -1,7 +1,7 @@
 import type { Cell, Dot, Row } from "../../../crdt/index.ts";
 import { dotKey, hasKind } from "../../../crdt/index.ts";
 import type { Log } from "../read/log-entry.ts";
-import { hasSeen, type WriteRequest } from "../types/records.ts";
+import { type ClientWrite, hasSeen } from "../types/records.ts";
 import { isShare, nameOf, type ShareCell, stateAt } from "./share-log.ts";
 
 // A transfer gives an escrow share a new dot, although no client has written. So a removal whose writer saw the share's last count also
@@ -11,19 +11,19 @@ import { isShare, nameOf, type ShareCell, stateAt } from "./share-log.ts";
 const STATES_MAX = 64;
 
 interface Rows {
-  readonly rows: { read(key: WriteRequest): Promise<Row | null | undefined> };
-  place(key: WriteRequest): { readonly partition: number };
+  readonly rows: { read(key: ClientWrite): Promise<Row | null | undefined> };
+  place(key: ClientWrite): { readonly partition: number };
 }
 
 /** True if the request removes a record or a field by a causal context, or gives them an expiry time. */
-export function mayMissShares({ seen, ops, life }: WriteRequest): boolean {
+export function mayMissShares({ seen, ops, life }: ClientWrite): boolean {
   if (seen === "blind") return false;
   if (life !== undefined && life !== "kept") return true;
   return ops.some((op) => "removeAll" in op || ("slot" in op && op.slot.op === "assign" && op.path.length === 0));
 }
 
 /** Adds `seenCounts` to a request. It names versions and not dots, because nodes may transfer again before the commit. */
-export async function withSeenCounts(log: Log, pipeline: Rows, request: WriteRequest): Promise<WriteRequest> {
+export async function withSeenCounts(log: Log, pipeline: Rows, request: ClientWrite): Promise<ClientWrite> {
   if (request.seen === "blind" || !mayMissShares(request)) return request;
   const row = await pipeline.rows.read(request);
   if (!row || !hasKind(row, "share")) return request;

@@ -11,7 +11,7 @@ import type { Peers } from "../peers/peers.ts";
 import { SyncBarrier } from "../peers/sync-barrier.ts";
 import { SHARE } from "../sync/messages.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
@@ -176,7 +176,7 @@ export class ShareExchange {
     return heldAt(row, counter.path);
   }
 
-  async #write(request: WriteRequest): Promise<Accepted> {
+  async #write(request: ClientWrite): Promise<Accepted> {
     const [result] = await this.#options.pipeline.write([request]);
     if (result instanceof Error) throw result;
     return present(result, "each request has a result");
@@ -241,6 +241,6 @@ export function heldAt(row: Row, path: readonly string[]): readonly Held[] {
   return boundedIn(row).find((counter) => samePath(counter.path, path))?.held ?? [];
 }
 
-function transferRequest({ bucket, key }: RowKey, op: Op): WriteRequest {
+function transferRequest({ bucket, key }: RowKey, op: Op): ClientWrite {
   return { bucket, key, ops: [op], seen: "blind", author: "starling", reason: "nodes share a counter's bounds" };
 }

@@ -5,7 +5,7 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey, Store } from "../../storage/store.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
 import { rowId } from "../rows/row-ids.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import type { Pipeline } from "../write/pipeline.ts";
@@ -34,7 +34,7 @@ export interface ShareMergerOptions {
 }
 
 interface Round {
-  readonly requests: readonly WriteRequest[];
+  readonly requests: readonly ClientWrite[];
   /** By partition, what this node had after it read the records. */
   readonly vectors: ReadonlyMap<number, VersionVector>;
 }
@@ -93,7 +93,7 @@ export class ShareMerger {
     const records = new Map((await this.#scanPage()).map((record) => [rowId(record), record]));
     for (const [id, record] of this.#queue) records.set(id, record);
     this.#queue.clear();
-    const requests: WriteRequest[] = [];
+    const requests: ClientWrite[] = [];
     for (const record of records.values()) {
       if (this.#task.isStopped) break;
       const row = await pipeline.rows.read(record).catch(ignoreTransient);
@@ -119,7 +119,7 @@ export class ShareMerger {
   }
 
   /** Resolves with false if a write must be tried again. */
-  async #write(requests: readonly WriteRequest[]): Promise<boolean> {
+  async #write(requests: readonly ClientWrite[]): Promise<boolean> {
     let isDone = true;
     for (let at = 0; at < requests.length && !this.#task.isStopped; at += STEP) {
       const part = requests.slice(at, at + STEP);

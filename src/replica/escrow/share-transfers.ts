@@ -8,7 +8,7 @@ import type { RowKey, Store, StoreState } from "../../storage/store.ts";
 import type { RowReader } from "../read/reader.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
 import { TAKE_SHARE } from "../sync/messages.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Accepted } from "../write/jobs.ts";
@@ -93,7 +93,7 @@ export class EscrowTransfers {
   }
 
   /** Like `Pipeline.write`. A request that is refused because other nodes hold the rest is retried with what they give. */
-  async write(sent: readonly WriteRequest[], isAtomic = false): Promise<(Accepted | Error)[]> {
+  async write(sent: readonly ClientWrite[], isAtomic = false): Promise<(Accepted | Error)[]> {
     const { store, pipeline } = this.#options;
     const requests =
       this.#hasAny && sent.some(mayMissShares)
@@ -120,7 +120,7 @@ export class EscrowTransfers {
 
   /** @param wasLevel false if the shares of earlier runs may still have been out of use when the requests were refused */
   async #retryWithTransfers(
-    requests: readonly WriteRequest[],
+    requests: readonly ClientWrite[],
     isAtomic: boolean,
     refused: readonly (Accepted | Error)[],
     wasLevel: boolean,
@@ -135,7 +135,7 @@ export class EscrowTransfers {
       const hasFound = outcome === "received" || (!hadOwn && runs.wasLevel);
       hadOwn = runs.wasLevel;
       // A request with an idempotency key may have been applied at the node that was called. If so, its entry has arrived by now.
-      if (hasFound || requests.some(({ mark }) => mark)) {
+      if (hasFound || requests.some(({ idempotencyKey }) => idempotencyKey)) {
         results = await this.#options.pipeline.write(requests, isAtomic);
         for (const [at, request] of requests.entries()) this.#afterWrite(request, results[at]);
       }
@@ -225,7 +225,7 @@ export class EscrowTransfers {
   // ---- prefetching
 
   /** To be called after a write, which may have taken from this node's share. */
-  #afterWrite({ bucket, key, ops }: WriteRequest, result: Accepted | Error | undefined): void {
+  #afterWrite({ bucket, key, ops }: ClientWrite, result: Accepted | Error | undefined): void {
     if (!result || result instanceof Error) return;
     for (const op of ops) {
       if (!("slot" in op) || (op.slot.op !== "increment" && op.slot.op !== "bound")) continue;
@@ -292,7 +292,7 @@ export class EscrowTransfers {
 }
 
 /** Could this write count in a counter with bounds? Only such writes need what other nodes hold. */
-export function mayNeedShares({ ops }: WriteRequest): boolean {
+export function mayNeedShares({ ops }: ClientWrite): boolean {
   for (const op of ops) if (!("removeAll" in op || ("slot" in op && op.slot.op === "assign"))) return true;
   return false;
 }

@@ -2,7 +2,7 @@ import { hasKind, type Row } from "../../../crdt/index.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { ExpiryFilter } from "./expiry-filter.ts";
@@ -52,9 +52,9 @@ export class ClockCheck {
   /** Resolves when these writes may be made. Throws Unavailable when that takes too long.
    *  @param stored returns the row with its expiry times; null if it is damaged */
   async admit(
-    requests: readonly WriteRequest[],
+    requests: readonly ClientWrite[],
     ttls: ReplicaSet["ttls"],
-    stored: (request: WriteRequest) => Promise<Row | null>,
+    stored: (request: ClientWrite) => Promise<Row | null>,
   ): Promise<void> {
     for (const request of requests) {
       if (!this.isPending) return;

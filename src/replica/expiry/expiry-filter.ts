@@ -1,8 +1,8 @@
 import type { Dot, Life, LifeWish, Phase, Row, SureTimes } from "../../../crdt/index.ts";
-import { compareDots, hasKind, lifeOf, mayHide, onceOf, phaseAt, rowsBeforeCopies } from "../../../crdt/index.ts";
+import { compareDots, hasKind, lifeOf, mayHide, onceOf, phaseAt, rowsBeforeDuplicates } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { dueMs, dueRows } from "./expiry-index.ts";
 
@@ -72,8 +72,8 @@ export class ExpiryFilter {
   }
 
   /** The values that a row may have had before all duplicates of its retried requests had arrived. */
-  *showBeforeCopies(stored: Row, nowMs: number): Generator<Row, void> {
-    for (const row of rowsBeforeCopies(stored)) yield this.show(row, nowMs).row;
+  *showBeforeDuplicates(stored: Row, nowMs: number): Generator<Row, void> {
+    for (const row of rowsBeforeDuplicates(stored)) yield this.show(row, nowMs).row;
   }
 
   /** Do readers see this row exactly as it is stored? That is true of most rows. A caller that keeps a row may cache the result. */
@@ -98,7 +98,7 @@ export class ExpiryFilter {
   }
 
   /** The expiry that a write proposes for its record: the requested one, or else the bucket's default. */
-  proposalOf(request: WriteRequest, nowMs: number): LifeWish {
+  proposalOf(request: ClientWrite, nowMs: number): LifeWish {
     const { bucket, life, settles = false } = request;
     const sure = (): SureTimes => this.horizonAt(request, nowMs);
     const ttlMs = this.#owners.ttls.get(bucket);

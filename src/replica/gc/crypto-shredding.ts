@@ -1,7 +1,7 @@
 import type { Store } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
 import type { Peers } from "../peers/peers.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { pagesOf, scopesOf } from "./bucket-scopes.ts";
@@ -31,7 +31,7 @@ export async function purgeShredded({ store, pipeline, owners, peers }: ErasingO
       continue;
     for await (const rows of pagesOf(store, records))
       await pipeline.write(
-        rows.map(({ key }): WriteRequest => {
+        rows.map(({ key }): ClientWrite => {
           return { bucket, key, ops: [{ path: [], removeAll: true }], seen: "blind", ...ERASED };
         }),
       );

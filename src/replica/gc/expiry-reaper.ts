@@ -10,7 +10,7 @@ import { type ExpiryFilter, OVER } from "../expiry/expiry-filter.ts";
 import type { ExpiryHorizon } from "../expiry/expiry-horizon.ts";
 import { dueBucket, dueMs, dueRow } from "../expiry/expiry-index.ts";
 import { recordOfAuxRow } from "../rows/aux-rows.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
@@ -148,7 +148,7 @@ export class ExpiryReaper {
     const records = due.map((row) => ({ ...recordOfAuxRow(row).record, slot: row.slot }));
     const reads = await store.readRows(records);
     const moved: Commit["rows"][number][] = [];
-    const removals: WriteRequest[] = [];
+    const removals: ClientWrite[] = [];
     const held: (() => Promise<boolean>)[] = [];
     let remaining = 0;
     for (const [i, record] of records.entries()) {

@@ -4,8 +4,8 @@ import {
   dotKey,
   EMPTY_ROW,
   incarnationsAfter,
+  planFoldIntents,
   planFolds,
-  planSeals,
   type Row,
   type Stamp,
   type VersionVector,
@@ -24,7 +24,7 @@ export function foldIntentOf(record: RowKey, stable: VersionVector, schedule: Fo
   return writeOf(record, (row) => {
     const terms = schedule.termsOf(record.bucket);
     if (!terms) return [];
-    const { adds, isPending } = planSeals(row, terms, (dot) => stable.covers(dot));
+    const { adds, isPending } = planFoldIntents(row, terms, (dot) => stable.covers(dot));
     if (isPending) schedule.add(record);
     return [{ adds, removes: [] }];
   });

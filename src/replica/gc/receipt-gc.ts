@@ -80,7 +80,7 @@ export class ReceiptGc {
   async #removeHidden(receipts: readonly RowRead[]): Promise<void> {
     const records = new Map<string, RowKey>();
     for (const row of receipts) {
-      if (!row.body || readReceipt(row.body).copies.length < 2) continue;
+      if (!row.body || readReceipt(row.body).duplicates.length < 2) continue;
       const { record } = recordOfAuxRow(row);
       records.set(`${record.bucket}/${record.key}`, record);
     }
@@ -98,7 +98,7 @@ export class ReceiptGc {
 
 function firstDayOf({ body }: RowRead): number {
   if (!body) return Number.NEGATIVE_INFINITY;
-  return dayOf(Math.min(...readReceipt(body).copies.map(({ atMs }) => atMs)));
+  return dayOf(Math.min(...readReceipt(body).duplicates.map(({ atMs }) => atMs)));
 }
 
 function hiddenIn(read: RowRead | undefined): Dot[] {

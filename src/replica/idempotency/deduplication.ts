@@ -3,8 +3,8 @@ import type {
   Alike,
   Dot,
   Entry,
+  IdempotencyKey,
   OpenRow,
-  RequestMark,
   Row,
   Sums,
   Taken,
@@ -12,11 +12,11 @@ import type {
 } from "../../../crdt/index.ts";
 import {
   compareDots,
-  forgetCopies,
+  forgetDuplicates,
   lastSeq,
   noteChanges,
-  noteCopies,
   noteCounts,
+  noteDuplicates,
   sharedBy,
 } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
@@ -24,7 +24,7 @@ import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import type { RowKey, StoredRow } from "../../storage/store.ts";
 import { addedSince, owedIn } from "../legacy/old-entries.ts";
 import { type KeyLocation, rowId } from "../rows/row-ids.ts";
-import type { IdempotentWrite, WriteRequest } from "../types/records.ts";
+import type { ClientWrite, IdempotentWrite } from "../types/records.ts";
 import type { Receipt, ReceiptCount, ReceiptDuplicate, ReceiptShareChange } from "./receipt-fields.ts";
 import { receiptRow } from "./receipts.ts";
 
@@ -33,7 +33,7 @@ import { receiptRow } from "./receipts.ts";
 // reach each other may all accept the request. Their writes are then duplicates of one value (crdt/duplicates.ts).
 
 /** Identifies a request at a record. The same idempotency key at another record is a different request. */
-function requestAt(record: RowKey, { id }: RequestMark): string {
+function requestAt(record: RowKey, { id }: IdempotencyKey): string {
   return `${rowId(record)}\0${toHex(id)}`;
 }
 
@@ -45,7 +45,7 @@ const NOTHING: readonly never[] = [];
 
 /** The metadata that an entry carries for nodes that accept the same request.
  *  @param before the row on which the entry's node builds */
-export function alikeOf(before: Row, adds: Entry["adds"], ops: WriteRequest["ops"], hasSameValues: boolean): Alike {
+export function alikeOf(before: Row, adds: Entry["adds"], ops: ClientWrite["ops"], hasSameValues: boolean): Alike {
   const counted: Sums[] = [];
   for (const { path, content } of adds) if (content.kind === "counter") counted.push(addedAt(path, ops));
   const shared = sharedBy(before, adds);
@@ -54,7 +54,7 @@ export function alikeOf(before: Row, adds: Entry["adds"], ops: WriteRequest["ops
 
 const isShare = ({ content }: Add): boolean => content.kind === "share";
 
-function addedAt(path: readonly string[], ops: WriteRequest["ops"]): Sums {
+function addedAt(path: readonly string[], ops: ClientWrite["ops"]): Sums {
   const at = JSON.stringify(path);
   let { plus, minus } = NONE;
   for (const op of ops) {
@@ -67,7 +67,7 @@ function addedAt(path: readonly string[], ops: WriteRequest["ops"]): Sums {
 
 /** @param before the row that the entry is applied to
  *  @param ops known only on the node that accepted the request */
-export function receiptOf(entry: Entry, before: Row, ops: WriteRequest["ops"]): Receipt | null {
+export function receiptOf(entry: Entry, before: Row, ops: ClientWrite["ops"]): Receipt | null {
   const { request: idempotencyKey, alike, actor, first, stamp } = entry;
   if (!idempotencyKey) return null;
   const removed = entry.removes.length > REMOVED_MAX ? [] : entry.removes;
@@ -83,7 +83,7 @@ export function receiptOf(entry: Entry, before: Row, ops: WriteRequest["ops"]): 
     counted: isOwed ? owedIn(ops) : countedBy(entry, before),
     changed: changedBy(entry),
   };
-  return { mark: idempotencyKey, copies: [duplicate] };
+  return { idempotencyKey, duplicates: [duplicate] };
 }
 
 function countedBy({ alike, actor, first, adds }: Entry, before: Row): readonly ReceiptCount[] {
@@ -109,8 +109,8 @@ function changedBy({ alike, actor, first, adds }: Entry): readonly ReceiptShareC
 }
 
 /** Throws `other-body` if the idempotency key was used for a different request. */
-export function checkSame(receipt: Receipt, idempotencyKey: RequestMark): void {
-  if (!equalBytes(receipt.mark.body, idempotencyKey.body)) throw otherBody();
+export function checkSame(receipt: Receipt, idempotencyKey: IdempotencyKey): void {
+  if (!equalBytes(receipt.idempotencyKey.body, idempotencyKey.body)) throw otherBody();
 }
 
 export function otherBody(): InputError {
@@ -123,14 +123,17 @@ export function otherBody(): InputError {
 /** Joins two receipts of one request: the result has what either of them knows. */
 export function joinReceipts(a: Receipt, b: Receipt): Receipt {
   const byDot = new Map(
-    [...a.copies, ...b.copies].map((duplicate) => [`${duplicate.actor}:${duplicate.first}`, duplicate]),
+    [...a.duplicates, ...b.duplicates].map((duplicate) => [`${duplicate.actor}:${duplicate.first}`, duplicate]),
   );
   const all = [...byDot.values()].sort((left, right) => compareDots(dotOf(left), dotOf(right)));
-  return { mark: a.mark, copies: areOtherRequests(a.mark, b.mark) ? all.map(withOwnValues) : all };
+  return {
+    idempotencyKey: a.idempotencyKey,
+    duplicates: areOtherRequests(a.idempotencyKey, b.idempotencyKey) ? all.map(withOwnValues) : all,
+  };
 }
 
 /** True if a client has used one key for two requests. A node that is missing the bucket's encryption key has only zeros as the body. */
-function areOtherRequests({ body: a }: RequestMark, { body: b }: RequestMark): boolean {
+function areOtherRequests({ body: a }: IdempotencyKey, { body: b }: IdempotencyKey): boolean {
   return !equalBytes(a, b) && a.some(Boolean) && b.some(Boolean);
 }
 
@@ -147,13 +150,13 @@ function dotOf({ actor, first }: Taken): Dot {
 /** Notes in a row the values that several nodes wrote for one request, considering only duplicates whose entries have
  *  arrived. Returns whether there are any. */
 export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector): boolean {
-  const all = receipt.copies;
+  const all = receipt.duplicates;
   const here = all.filter(({ actor, last }) => vector.covers({ actor, seq: last }));
   // Two duplicates may have been matched before a different request with the same key arrived. Nodes must converge in
   // any order of arrival.
   if (all.length > 2 && all.every(({ values }) => values === "own")) {
     const stretches = all.flatMap(({ actor, counted }) => counted.map((sums) => ({ ...sums, actor })));
-    forgetCopies(
+    forgetDuplicates(
       row,
       all,
       stretches,
@@ -161,7 +164,7 @@ export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector)
     );
   }
   if (here.length < 2 || here.some(({ values }) => values !== "alike")) return false;
-  noteCopies(row, here);
+  noteDuplicates(row, here);
   for (const { path, added } of here[0]?.counted ?? []) {
     const at = JSON.stringify(path);
     const stretches = here.flatMap(({ actor, counted }) =>
@@ -186,7 +189,7 @@ export interface Doubled {
   readonly place: KeyLocation;
   /** The duplicate to undo. */
   readonly duplicate: ReceiptDuplicate;
-  readonly idempotencyKey: RequestMark;
+  readonly idempotencyKey: IdempotencyKey;
   /** The last dot of the surviving duplicate. A node needs that duplicate to apply the correction, so as many disks
    *  have the request as before. */
   readonly after: Dot;
@@ -211,18 +214,18 @@ export class Receipts {
 
   /** Notes a receipt that the store has. */
   learn(record: RowKey, receipt: Receipt): void {
-    this.#known.set(requestAt(record, receipt.mark), receipt);
+    this.#known.set(requestAt(record, receipt.idempotencyKey), receipt);
   }
 
-  get(record: RowKey, idempotencyKey: RequestMark): Receipt | null {
+  get(record: RowKey, idempotencyKey: IdempotencyKey): Receipt | null {
     return this.#get(requestAt(record, idempotencyKey));
   }
 
   /** The record's receipt for the request's idempotency key. It may belong to a different request with the same key. */
   ofRequest(request: IdempotentWrite): Receipt | null {
-    const key = request.mark;
+    const key = request.idempotencyKey;
     if (!key) return null;
-    const firstId = request.firstMarkId;
+    const firstId = request.firstKeyId;
     return this.get(request, key) ?? (firstId ? this.get(request, { ...key, id: firstId }) : null);
   }
 
@@ -234,17 +237,18 @@ export class Receipts {
   /** Records that a request was applied here. Returns the receipt with all its known duplicates.
    *  @param mayNoteDuplicates true if all members read rows that know of duplicates */
   note(place: KeyLocation, receipt: Receipt, mayNoteDuplicates: boolean): Receipt {
-    const id = requestAt(place, receipt.mark);
+    const id = requestAt(place, receipt.idempotencyKey);
     const known = this.#get(id);
     if (!known) return this.#write(id, place, receipt);
     const joined = joinReceipts(known, receipt);
-    if (joined.copies.length === known.copies.length) return known;
-    const [surviving, ...others] = joined.copies;
-    const isOwed = !mayNoteDuplicates || joined.copies.some(({ values }) => values === "owed");
+    if (joined.duplicates.length === known.duplicates.length) return known;
+    const [surviving, ...others] = joined.duplicates;
+    const isOwed = !mayNoteDuplicates || joined.duplicates.some(({ values }) => values === "owed");
     if (!surviving || !isOwed) return this.#write(id, place, joined);
     const after = { actor: surviving.actor, seq: surviving.last };
-    for (const duplicate of others) this.#doubled.push({ place, duplicate, idempotencyKey: receipt.mark, after });
-    return this.#write(id, place, { mark: receipt.mark, copies: [surviving] });
+    for (const duplicate of others)
+      this.#doubled.push({ place, duplicate, idempotencyKey: receipt.idempotencyKey, after });
+    return this.#write(id, place, { idempotencyKey: receipt.idempotencyKey, duplicates: [surviving] });
   }
 
   #write(id: string, place: KeyLocation, receipt: Receipt): Receipt {
@@ -256,9 +260,9 @@ export class Receipts {
    *  @param record its rowId
    *  @param stored the receipts that are on disk */
   ofRecord(record: string, stored: readonly Receipt[]): Receipt[] {
-    const all = new Map(stored.map((receipt) => [toHex(receipt.mark.id), receipt]));
+    const all = new Map(stored.map((receipt) => [toHex(receipt.idempotencyKey.id), receipt]));
     for (const { place, receipt } of [...(this.#under?.written() ?? []), ...this.written()])
-      if (rowId(place) === record) all.set(toHex(receipt.mark.id), receipt);
+      if (rowId(place) === record) all.set(toHex(receipt.idempotencyKey.id), receipt);
     return [...all.values()];
   }
 

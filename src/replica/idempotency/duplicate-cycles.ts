@@ -1,4 +1,4 @@
-import type { CopiedValue, Dot, DotKey, OpenRow } from "../../../crdt/index.ts";
+import type { Dot, DotKey, DuplicatedValue, OpenRow } from "../../../crdt/index.ts";
 import { dotKey, letStand, tanglesIn } from "../../../crdt/index.ts";
 import type { Receipt, ReceiptDuplicate } from "./receipt-fields.ts";
 
@@ -27,7 +27,7 @@ export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[
     return;
   }
   const removers = new Map<DotKey, Request[]>();
-  const all = receipts.flatMap((receipt) => receipt.copies.map((duplicate): Request => ({ receipt, duplicate })));
+  const all = receipts.flatMap((receipt) => receipt.duplicates.map((duplicate): Request => ({ receipt, duplicate })));
   for (const request of all)
     for (const dot of request.duplicate.removed) {
       const known = removers.get(dotKey(dot));
@@ -44,7 +44,7 @@ export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[
   };
   const isSuperseded = (receipt: Receipt, seen: Set<Receipt>): boolean => {
     seen.add(receipt);
-    const removed = receipt.copies.flatMap((duplicate) =>
+    const removed = receipt.duplicates.flatMap((duplicate) =>
       dotsOf(duplicate).filter((dot) => !row.cells.has(dotKey(dot))),
     );
     return removed.some((dot) => {
@@ -67,6 +67,6 @@ function dotsOf({ actor, first, last }: ReceiptDuplicate): Dot[] {
   return Array.from({ length: last - first + 1 }, (_, i) => ({ actor, seq: first + i }));
 }
 
-function isOf({ dots: [dot] }: CopiedValue, { actor, first, last }: ReceiptDuplicate): boolean {
+function isOf({ dots: [dot] }: DuplicatedValue, { actor, first, last }: ReceiptDuplicate): boolean {
   return dot !== undefined && dot.actor === actor && dot.seq >= first && dot.seq <= last;
 }

@@ -54,7 +54,7 @@ export function outlivedDeletes(
 ): Dot[] {
   // A dot's absence from the row proves nothing (I5): some entry must have removed it explicitly.
   const removed = new Set<DotKey>(deleted.map(dotKey));
-  for (const duplicate of receipts.flatMap((receipt) => receipt.copies))
+  for (const duplicate of receipts.flatMap((receipt) => receipt.duplicates))
     for (const dot of duplicate.removed) if (!carriesForward(duplicate, dot)) removed.add(dotKey(dot));
   const wasSeen = (dot: Dot, path: Path): boolean =>
     removed.has(dotKey(dot)) ||
@@ -148,11 +148,11 @@ function duplicatesOf(
   receipts: readonly Receipt[],
 ): { duplicate: ReceiptDuplicate; others: ReceiptDuplicate[] } | null {
   for (const receipt of receipts) {
-    const duplicate = receipt.copies.find((candidate) => wrote(candidate, dot));
+    const duplicate = receipt.duplicates.find((candidate) => wrote(candidate, dot));
     if (duplicate)
       return {
         duplicate,
-        others: receipt.copies.filter((candidate) => candidate !== duplicate && candidate.values === "alike"),
+        others: receipt.duplicates.filter((candidate) => candidate !== duplicate && candidate.values === "alike"),
       };
   }
   return null;

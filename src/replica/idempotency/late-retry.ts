@@ -1,5 +1,5 @@
 import { type Cell, meets, onlyRemoves, type Row, removalsOf, samePath } from "../../../crdt/index.ts";
-import type { Retry, WriteRequest } from "../types/records.ts";
+import type { ClientWrite, Retry } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
 // A request without a context replaces what its node has. If it was already applied on the other side of a network partition, its retry
@@ -8,7 +8,7 @@ import { Unavailable } from "../types/unavailable.ts";
 /** Rewrites the request so that values newer than its first attempt stay as siblings. A removal of such a value is refused: the first
  *  attempt may have failed, and then the value would stay without a conflict.
  *  @param shown the row without what has expired */
-export function sparingNewer(shown: Row, request: WriteRequest, retry: Retry, maxDriftMs: number): WriteRequest {
+export function sparingNewer(shown: Row, request: ClientWrite, retry: Retry, maxDriftMs: number): ClientWrite {
   if (request.seen !== "blind") return request;
   // The author's previous write may be stamped by a clock that is ahead, and the items of one batch replace each other.
   const isNewer = ({ stamp: { author, hlc } }: Cell): boolean =>

@@ -1,4 +1,4 @@
-import type { Dot, RequestMark, ShareChange, Sums, Taken } from "../../../crdt/index.ts";
+import type { Dot, IdempotencyKey, ShareChange, Sums, Taken } from "../../../crdt/index.ts";
 import type { Reader, Writer } from "../../core/kernel/bytes.ts";
 
 // What an idempotency receipt holds, in the current format (receipts.ts) and in the old one
@@ -7,9 +7,9 @@ import type { Reader, Writer } from "../../core/kernel/bytes.ts";
 
 export interface Receipt {
   /** Identifies the request. */
-  readonly mark: RequestMark;
+  readonly idempotencyKey: IdempotencyKey;
   /** The entries that applied the request, in order of their dots. Usually there is one. */
-  readonly copies: readonly ReceiptDuplicate[];
+  readonly duplicates: readonly ReceiptDuplicate[];
 }
 
 /** What one duplicate of the request did, so that it can be matched with the others, or undone. */

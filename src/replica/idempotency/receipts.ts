@@ -54,7 +54,12 @@ export function keysOfDuplicates(entry: Entry, id: string, nowMs: number, hasOld
 
 /** The possible keys of receipts for further duplicates, besides those that a peer's receipt lists. */
 export function keysBeside(record: RowKey, receipt: Receipt): RowKey[] {
-  return keysOfDays(record, toHex(receipt.mark.id), [0, -1, 1], Math.min(...receipt.copies.map(({ atMs }) => atMs)));
+  return keysOfDays(
+    record,
+    toHex(receipt.idempotencyKey.id),
+    [0, -1, 1],
+    Math.min(...receipt.duplicates.map(({ atMs }) => atMs)),
+  );
 }
 
 function keysOfDays(record: RowKey, id: string, days: readonly number[], atMs: number): RowKey[] {
@@ -64,8 +69,8 @@ function keysOfDays(record: RowKey, id: string, days: readonly number[], atMs: n
 
 /** @param mayNoteDuplicates true if all members read receipts of several entries, and look for them here */
 export function receiptRow(place: KeyLocation, receipt: Receipt, nowMs: number, mayNoteDuplicates: boolean): StoredRow {
-  const id = toHex(receipt.mark.id);
-  const times = receipt.copies.map(({ atMs }) => atMs || nowMs);
+  const id = toHex(receipt.idempotencyKey.id);
+  const times = receipt.duplicates.map(({ atMs }) => atMs || nowMs);
   const [here] = mayNoteDuplicates ? keysOfDays(place, id, [0], Math.min(...times)) : oldKeys(place, id, nowMs);
   assert(here !== undefined, "each time has a bucket");
   const body = mayNoteDuplicates ? encodeReceipt(receipt) : encodeOld(receipt);
@@ -79,9 +84,9 @@ const VERSION = 2;
 const VALUES = ["own", "alike", "owed"] as const;
 
 export function encodeReceipt(receipt: Receipt): Uint8Array {
-  const { id, body } = receipt.mark;
-  const out = new Writer().u8(VERSION).bytes(id).bytes(body).uint(receipt.copies.length);
-  for (const { actor, first, last, atMs, values, counted, changed, removed, adds } of receipt.copies) {
+  const { id, body } = receipt.idempotencyKey;
+  const out = new Writer().u8(VERSION).bytes(id).bytes(body).uint(receipt.duplicates.length);
+  for (const { actor, first, last, atMs, values, counted, changed, removed, adds } of receipt.duplicates) {
     out.text(actor).uint(first).uint(last).uint(atMs);
     writeDots(out, removed);
     out.u8(VALUES.indexOf(values) * 2 + (adds ? 1 : 0)).uint(counted.length);
@@ -105,7 +110,7 @@ export function readReceipt(body: Uint8Array): Receipt {
     version === OLD_VERSION ? [readOld(input)] : Array.from({ length: input.count(6) }, () => readDuplicate(input));
   input.end();
   if (all.length === 0) throw new InputError("bad-encoding", "a receipt without an entry");
-  return { mark: key, copies: all };
+  return { idempotencyKey: key, duplicates: all };
 }
 
 function readDuplicate(input: Reader): ReceiptDuplicate {

@@ -70,10 +70,10 @@ export const OLD_VERSION = 1;
 
 /** Encodes a receipt with a single entry, as feature levels below 3 read it. */
 export function encodeOld(receipt: Receipt): Uint8Array {
-  const [only] = receipt.copies;
+  const [only] = receipt.duplicates;
   assert(only !== undefined, "a request counts by some entry");
   const { actor, first, last, counted } = only;
-  const out = new Writer().u8(OLD_VERSION).bytes(receipt.mark.id).bytes(receipt.mark.body);
+  const out = new Writer().u8(OLD_VERSION).bytes(receipt.idempotencyKey.id).bytes(receipt.idempotencyKey.body);
   out.text(actor).uint(first).uint(last).uint(counted.length);
   for (const { path, added } of counted) {
     const isNegative = added.minus > 0n;

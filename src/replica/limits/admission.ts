@@ -3,14 +3,14 @@ import { cellsBelow, countBelow, largeCells, MAX_DEPTH, MAX_STEP, register, same
 import { InputError } from "../../core/kernel/assert.ts";
 import { isWellFormed, utf8Length } from "../../core/kernel/bytes.ts";
 import type { Limits } from "../../runtime/config/types.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 
 // Admission control: the limits on keys, values and siblings. They refuse only local writes, because a merge never refuses (I3).
 
 const BUCKET = /^[a-z0-9._-]{1,64}$/;
 
 /** Refuses bad requests before a write is planned. A merge never refuses (I3). */
-export function checkRequest(request: WriteRequest, limits: Limits): void {
+export function checkRequest(request: ClientWrite, limits: Limits): void {
   checkKey(request.bucket, request.key, limits);
   if (request.ops.length > limits.opsPerRequest)
     throw new InputError(

@@ -1,7 +1,7 @@
 import { onlyRemoves } from "../../../crdt/index.ts";
 import type { Env, Timer } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import type { DiskSpaceLevel } from "../types/status.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
@@ -57,7 +57,7 @@ export class DiskSpaceMonitor {
   }
 
   /** Throws Unavailable `disk-full` if this write has to wait for disk space. */
-  admit({ ops, settles }: WriteRequest): void {
+  admit({ ops, settles }: ClientWrite): void {
     this.refresh();
     if (this.level === "ample" || this.level === "low") return;
     const freesSpace = settles === true || ops.every(onlyRemoves);

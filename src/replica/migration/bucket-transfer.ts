@@ -1,4 +1,4 @@
-import type { Dot, DotKey, Part, RequestMark, Row, VersionVector } from "../../../crdt/index.ts";
+import type { Dot, DotKey, IdempotencyKey, Part, Row, VersionVector } from "../../../crdt/index.ts";
 import { decodeRow, dotKey, EMPTY_ROW, isDocument } from "../../../crdt/index.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -44,7 +44,7 @@ export class BucketTransfer {
 
   /** Makes these records equal to those of the other replica. Requests that were applied there count as applied here, too (I14).
    *  @param ended the runs whose shares nobody may sell there */
-  async copy(
+  async migrate(
     bucket: string,
     records: readonly MigratedRecord[],
     attempt: number,
@@ -77,7 +77,7 @@ export class BucketTransfer {
   async putBeside(
     bucket: string,
     records: readonly MigratedRecord[],
-    idempotencyKeyOf: (of: MigratedRecord) => RequestMark,
+    idempotencyKeyOf: (of: MigratedRecord) => IdempotencyKey,
     ended: ReadonlySet<string>,
   ): Promise<void> {
     this.#requireSpace(["ample", "low"]);
@@ -93,7 +93,7 @@ export class BucketTransfer {
           { row, parts, next },
           valuesToCarry({ ...from, featureLevel: this.#options.owners.featureLevel }, next.actor),
         );
-      writes.push({ ...writeOf(at, null, plan), mark: idempotencyKeyOf(record) });
+      writes.push({ ...writeOf(at, null, plan), idempotencyKey: idempotencyKeyOf(record) });
       writes.push(...record.receipts.map((receipt) => receiptWriteOf(at, null, receipt)));
     }
     await this.#write(writes);
@@ -143,14 +143,14 @@ export class BucketTransfer {
     for (const receipt of receipts) {
       const keys = keysOfRequest(
         at,
-        toHex(receipt.mark.id),
-        receipt.copies[0]?.atMs || this.#options.expiryFilter.nowMs(),
+        toHex(receipt.idempotencyKey.id),
+        receipt.duplicates[0]?.atMs || this.#options.expiryFilter.nowMs(),
         true,
       );
       const known = (await this.#options.store.readRows(keys)).flatMap((read) =>
         read?.body ? readReceipt(read.body) : [],
       );
-      if (known.some((here) => here.copies.some(({ adds }) => adds))) doubled.push(receipt);
+      if (known.some((here) => here.duplicates.some(({ adds }) => adds))) doubled.push(receipt);
     }
     return doubled;
   }
@@ -187,7 +187,7 @@ function writeOf({ bucket, key }: RowKey, attempt: number | null, plan: Plan): M
 
 /** Changes no value, and only makes the receipt's request count as applied here. */
 function receiptWriteOf(at: RowKey, attempt: number | null, receipt: Receipt): MigrationWrite {
-  return { ...writeOf(at, attempt, () => []), mark: receipt.mark };
+  return { ...writeOf(at, attempt, () => []), idempotencyKey: receipt.idempotencyKey };
 }
 
 function removalOf(at: RowKey, attempt: number | null, isRemoved: (dot: Dot) => boolean): MigrationWrite {

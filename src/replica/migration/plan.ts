@@ -7,10 +7,10 @@ import {
   dotKey,
   ENGINES,
   endCell,
+  expiredSetCells,
   isMergedInto,
   lifeOf,
   MAX_REMOVES,
-  markCells,
   samePath,
 } from "../../../crdt/index.ts";
 import { originOf } from "../../core/conflicts/orderings.ts";
@@ -188,7 +188,7 @@ class Steps {
       this.#add(values.filter((value) => value.untilMs === untilMs));
       if (untilMs === NEVER) return;
       const end = endCell(untilMs, kept, this.#next.seq - first);
-      earlier = this.#push({ adds: [end, ...(earlier ? markCells([earlier], [], 1) : [])], removes: [] });
+      earlier = this.#push({ adds: [end, ...(earlier ? expiredSetCells([earlier], [], 1) : [])], removes: [] });
     }
   }
 

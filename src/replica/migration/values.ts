@@ -1,10 +1,10 @@
 import type { Cell, Content, Dot, DotKey, Part, RegisterContent, Row, Stamp } from "../../../crdt/index.ts";
 import {
   compareDots,
-  copiedRangesOf,
   countedAgain,
   documentValue,
   dotKey,
+  duplicatedRangesOf,
   findCells,
   foldAmong,
   foldIn,
@@ -22,10 +22,10 @@ import {
   STORES_ID,
   samePath,
   slotTypeOf,
-  splitAtCopies,
+  splitAtDuplicates,
   toKeep,
   valuesOf,
-  versionPastCopies,
+  versionPastDuplicates,
   withIncarnations,
   withoutHidden,
 } from "../../../crdt/index.ts";
@@ -71,7 +71,7 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
   const row = hasIds ? withoutHidden(stored) : onceOf(stored);
   const lifetime = lifeOf(row);
   const { cells } = valuesOf(row);
-  const twice = doubled.flatMap((receipt) => receipt.copies.slice(0, 1));
+  const twice = doubled.flatMap((receipt) => receipt.duplicates.slice(0, 1));
   const values: Value[] = [];
   const groups = new Map<string, { readonly cells: Cell[]; readonly untilMs: number }>();
   for (const cell of cells.values()) {
@@ -84,7 +84,7 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
       group.cells.push(cell);
     } else if (content.kind === "share")
       values.push({ path, stamp, untilMs, content: shareOf(cell, heir, ended, twice, stored.copies) });
-    else if (!doubled.some((receipt) => receipt.copies.some((duplicate) => isOf(duplicate, dot))))
+    else if (!doubled.some((receipt) => receipt.duplicates.some((duplicate) => isOf(duplicate, dot))))
       values.push({
         path,
         stamp,
@@ -96,7 +96,7 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
     if (hasIds && isOfCounter((ofGroup[0] as Cell).content)) values.push(...counterOf(ofGroup, untilMs, stored, twice));
     else
       for (const value of joined(ofGroup, untilMs, parts, twice))
-        values.push({ ...value, content: splitAtCopies(value.content, value.path, stored.copies) });
+        values.push({ ...value, content: splitAtDuplicates(value.content, value.path, stored.copies) });
   return [...values, ...tombstonesOf(stored)];
 }
 
@@ -130,7 +130,7 @@ function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: 
   const others = cells.filter(({ content }) => !foldIn(content));
   const all = runsOf(others, null, findCells(stored, "reset").filter(isHere)).filter(counts);
   const ranges = cells.flatMap(({ content }) => (content.kind === "ranges" ? content.ranges.filter(counts) : []));
-  const copies = copiedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? []);
+  const copies = duplicatedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? []);
   // A counter at zero is still a counter.
   const runs = toKeep(all).length + resets.length + ranges.length + folds.length > 0 ? toKeep(all) : all.sort(inOrder);
   const contents: Content[] = [
@@ -204,7 +204,7 @@ function shareOf(
     if (up !== null) up -= less.up;
   }
   const run = runOf(share, name);
-  const version = versionPastCopies(name, share.version, duplicates);
+  const version = versionPastDuplicates(name, share.version, duplicates);
   return { ...share, name, version, heir: run === NOBODY || ended.has(run) ? NOBODY : heir, value, down, up };
 }
 

@@ -17,7 +17,7 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { VectorWaiters, Waiters } from "../types/waiters.ts";
 import { isMet, type Level, type Placed } from "../types/write-levels.ts";
 import type { Peers } from "./peers.ts";
-import { SecondReplica } from "./second-copy.ts";
+import { SecondReplica } from "./second-replica.ts";
 
 // Tunable consistency: tracks the owners' acknowledgements, so that a request can wait for its consistency level.
 
@@ -50,7 +50,7 @@ export class Durability {
   readonly #self: NodeId;
   readonly #region: Region;
   /** What a write waits for unless it says otherwise. */
-  readonly secondCopy: SecondReplica;
+  readonly secondReplica: SecondReplica;
   #isStopped = false;
 
   constructor(options: DurabilityOptions) {
@@ -59,7 +59,7 @@ export class Durability {
     this.#region = options.config.node.region;
     const { env, owners, peers, waiters } = options;
     const holders = (seen: readonly PartitionSeen[]): readonly Owner[] => this.holders(seen);
-    this.secondCopy = new SecondReplica({ env, owners, region: this.#region, peers, waiters, holders });
+    this.secondReplica = new SecondReplica({ env, owners, region: this.#region, peers, waiters, holders });
   }
 
   stop(): void {
@@ -123,7 +123,7 @@ export class Durability {
 
   /** True if all other owners are reachable, and are all missing entries that this node has cut from its log. Only a snapshot can give
    *  them those writes. */
-  needsToBeCopied(): boolean {
+  mustServeSnapshot(): boolean {
     const { outgoing } = this.#options.peers;
     if (outgoing.length === 0 || !outgoing.every(({ isUp }) => isUp)) return false;
     return this.#options.partitions.some(({ state, acks }) => {

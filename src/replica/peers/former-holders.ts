@@ -6,7 +6,7 @@ import type { PeerListener } from "../../runtime/transport/listener.ts";
 import type { CatchUp } from "../snapshot/catch-up.ts";
 import { BulkLink } from "../sync/bulk-link.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
-import { COPY_OFFER } from "../sync/messages.ts";
+import { SNAPSHOT_OFFER } from "../sync/messages.ts";
 import type { WithFeatures } from "../sync/vector-exchange.ts";
 
 // Recovery of writes that only a former holder of a shard has, by a snapshot from that node.
@@ -37,7 +37,7 @@ export class FormerHolders {
   constructor(host: Host, catchUp: Pick<CatchUp, "offer" | "forget">) {
     this.#host = host;
     this.#catchUp = catchUp;
-    host.peerListener.rpc.handle(COPY_OFFER, async ({ floors }, { node, features }) => {
+    host.peerListener.rpc.handle(SNAPSHOT_OFFER, async ({ floors }, { node, features }) => {
       await this.#acceptOffer(node as NodeId, features, floors);
       return null;
     });

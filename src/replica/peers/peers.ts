@@ -28,7 +28,7 @@ import { checkGroup, decodeInParts } from "../sync/entries.ts";
 import { Gaps } from "../sync/gaps.ts";
 import type { BulkSource, PeerHost } from "../sync/host.ts";
 import { InboundPeers } from "../sync/inbound-peers.ts";
-import { COPY_CLOSE, COPY_OPEN, COPY_READ, REPAIR, ROWS } from "../sync/messages.ts";
+import { REPAIR, ROWS, SNAPSHOT_CLOSE, SNAPSHOT_OPEN, SNAPSHOT_READ } from "../sync/messages.ts";
 import { OutboundPeer } from "../sync/outbound-peer.ts";
 import { RoundSchedule } from "../sync/round-schedule.ts";
 import {
@@ -302,9 +302,9 @@ export class Peers implements PeerHost {
       },
     });
     inbound.rpc.handle(ROWS, repair.answerRows);
-    inbound.rpc.handle(COPY_OPEN, (request, caller) => snapshots.open(request, caller));
-    inbound.rpc.handle(COPY_READ, (request) => snapshots.read(request));
-    inbound.rpc.handle(COPY_CLOSE, ({ id }) => snapshots.close(id).then(() => null));
+    inbound.rpc.handle(SNAPSHOT_OPEN, (request, caller) => snapshots.open(request, caller));
+    inbound.rpc.handle(SNAPSHOT_READ, (request) => snapshots.read(request));
+    inbound.rpc.handle(SNAPSHOT_CLOSE, ({ id }) => snapshots.close(id).then(() => null));
     inbound.rpc.handle(REPAIR, () => {
       startRepair();
       return null;

@@ -51,7 +51,7 @@ export interface ReadinessOptions {
   /** Has this peer opened a link on which it pushes? */
   readonly isPushedBy: (node: NodeId) => boolean;
   /** When snapshot data last arrived (monotonic ms); null if none did. */
-  readonly copiedAtMs: () => number | null;
+  readonly snapshotAtMs: () => number | null;
 }
 
 /** Decides whether this replica is as current as its peers. After a start it may be days old. So it serves no reads, and reports that to
@@ -140,7 +140,7 @@ export class Readiness {
   /** The snapshots of partitions arrive one after the other, so for a while only part of an atomic write may be here.
    *  Everything is here once this node has what each reachable peer has reported since the last snapshot. */
   #isTorn(): boolean {
-    const snapshotAtMs = this.#options.copiedAtMs();
+    const snapshotAtMs = this.#options.snapshotAtMs();
     if (snapshotAtMs === null) return false;
     if (this.#torn?.snapshotAtMs !== snapshotAtMs) this.#torn = { snapshotAtMs, goals: new Map() };
     const { goals } = this.#torn;
@@ -179,7 +179,7 @@ export class Readiness {
       return READY;
     }
     const whom = names.sort().join(", ");
-    const stuckMs = nowMs - Math.max(this.#startedMs, this.#options.copiedAtMs() ?? 0);
+    const stuckMs = nowMs - Math.max(this.#startedMs, this.#options.snapshotAtMs() ?? 0);
     if (stuckMs > MAX_WAIT_MS && !this.peerReports.isOtherReady())
       return { ready: true, warning: `not caught up with ${whom} after 10 minutes, and no other node is ready` };
     return { ready: false, warning: `catching up with ${whom}` };

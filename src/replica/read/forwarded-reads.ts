@@ -2,7 +2,7 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { rowId } from "../rows/row-ids.ts";
-import type { PartitionSeen, WriteRequest } from "../types/records.ts";
+import type { ClientWrite, PartitionSeen } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 
@@ -42,7 +42,7 @@ export class ForwardedReads {
   }
 
   /** Resolves when this node has what forwarded reads returned for these records. Throws Unavailable when that takes too long. */
-  async arrived(requests: readonly WriteRequest[]): Promise<void> {
+  async arrived(requests: readonly ClientWrite[]): Promise<void> {
     // A write with a causal context replaces exactly what its author saw, even if those values haven't arrived.
     const ids = requests.filter(({ seen }) => seen === "blind").map(rowId);
     const wanted = ids.flatMap((id) => {

@@ -172,7 +172,7 @@ function withLog(store: Store, { readLog, readLogOf }: LogReads): Store {
     readDeletion: (key) => store.readDeletion(key),
     readJournal: (filter) => store.readJournal(filter),
     journalSize: (afterSeq) => store.journalSize(afterSeq),
-    openCopy: (...of) => store.openCopy(...of),
+    openSnapshot: (...of) => store.openSnapshot(...of),
     usage: () => store.usage(),
     placeRows: () => store.placeRows(),
     close: () => store.close(),

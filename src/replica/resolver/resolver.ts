@@ -12,7 +12,7 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import { PeriodicTask } from "../../runtime/async/periodic-task.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { OpeningPlace, RowKey } from "../../storage/store.ts";
-import { type ReplicaApi, type ScanResult, StoreFailedError, Unavailable, type WriteRequest } from "../api.ts";
+import { type ClientWrite, type ReplicaApi, type ScanResult, StoreFailedError, Unavailable } from "../api.ts";
 import type { ConflictChange } from "../write/conflict-tracker.ts";
 
 // Automatic conflict resolution. A policy only chooses the winner among siblings, so removing the others takes a write.
@@ -41,7 +41,7 @@ const NEW_MAX = 10_000;
 
 interface Resolution {
   readonly keyHash: Uint8Array;
-  readonly write: WriteRequest;
+  readonly write: ClientWrite;
 }
 
 /** What is known of a bucket's list of conflicts. */
@@ -143,7 +143,7 @@ export class ConflictResolver {
         });
   }
 
-  async #resolve(list: Listed | null, due: readonly WriteRequest[]): Promise<void> {
+  async #resolve(list: Listed | null, due: readonly ClientWrite[]): Promise<void> {
     if (due.length === 0 || this.#task.isStopped) return;
     const results = await this.#options.replica.writeAll(due);
     const settled = results.filter((result) => !(result instanceof Error)).length;
@@ -152,9 +152,9 @@ export class ConflictResolver {
     this.#options.env.log.info("conflicts.settled", { settled });
   }
 
-  async #dueOfNew(): Promise<WriteRequest[]> {
+  async #dueOfNew(): Promise<ClientWrite[]> {
     const untilMs = this.#options.env.clock.monotonicMs() - RESOLVE_AFTER_MS;
-    const due: WriteRequest[] = [];
+    const due: ClientWrite[] = [];
     for (const [name, { key, sinceMs }] of this.#new) {
       if (sinceMs > untilMs || due.length === PAGE.limit || this.#task.isStopped) break;
       this.#new.delete(name);
@@ -165,7 +165,7 @@ export class ConflictResolver {
   }
 
   /** The writes that resolve the conflicts on the next page of the bucket's list. */
-  async #dueIn(bucket: string, list: Listed): Promise<WriteRequest[]> {
+  async #dueIn(bucket: string, list: Listed): Promise<ClientWrite[]> {
     const { after } = list;
     const { rows, next } = await this.#options.replica.conflicts({ bucket, ...PAGE, ...(after && { after }) });
     const due = rows.flatMap((row) => {
@@ -208,7 +208,7 @@ export class ConflictResolver {
     const places = conflictsOf(row, policy).filter(({ kind, contested }) => kind === "siblings" && !contested);
     if (places.length === 0) return null;
     const dots = places.flatMap(({ cells }) => cells.map(({ dot }) => dot));
-    const write: WriteRequest = {
+    const write: ClientWrite = {
       bucket,
       key,
       ops: places.map((place) => assignWinner(place, policy, this.#options.replica.owners.featureLevel)),

@@ -1,7 +1,7 @@
 import type { Dot } from "../../../crdt/index.ts";
 import { isSettled, POLICY_AUTHOR } from "../../core/conflicts/settled.ts";
 import { entryAt, type Log } from "../read/log-entry.ts";
-import { hasSeen, type WriteRequest } from "../types/records.ts";
+import { type ClientWrite, hasSeen } from "../types/records.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
 // A policy that resolves conflicts rewrites the winner, possibly some seconds after a client has read the conflict. A writer that saw all
@@ -14,8 +14,8 @@ const ENTRIES_MAX = 64;
 export async function withSettledSeen(
   log: Log,
   pipeline: Pick<Pipeline, "rows" | "place">,
-  request: WriteRequest,
-): Promise<WriteRequest> {
+  request: ClientWrite,
+): Promise<ClientWrite> {
   const { seen } = request;
   if (seen === "blind") return request;
   const [isSeen, { partition }] = [hasSeen(seen), pipeline.place(request)];

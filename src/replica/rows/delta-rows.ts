@@ -13,8 +13,8 @@ import type {
   SlotPlace,
   SlotRange,
   Store,
-  StoreCopy,
   StoredRow,
+  StoreSnapshot,
 } from "../../storage/store.ts";
 import { commitOf } from "../../storage/store.ts";
 import { auxPrefix, isAuxRow, recordOfAuxRow } from "./aux-rows.ts";
@@ -232,14 +232,14 @@ export class DeltaRowStore implements Store {
   }
 
   /** Flushes the deferred rows in these slots first, because the inner store takes the snapshot. */
-  async openCopy(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreCopy> {
+  async openSnapshot(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreSnapshot> {
     const matches = ({ place }: DeferredRow): boolean =>
       slots.some(({ from, to }) => place.slot >= from && place.slot < to);
-    if (this.#isIdle) return this.#inner.openCopy(slots, maxBytes);
+    if (this.#isIdle) return this.#inner.openSnapshot(slots, maxBytes);
     const { snapshot } = await this.#mutex.run(async () => {
       await this.#flush(matches);
       // Release the mutex, so that commits continue while the snapshot is made.
-      return { snapshot: this.#inner.openCopy(slots, maxBytes) };
+      return { snapshot: this.#inner.openSnapshot(slots, maxBytes) };
     });
     return snapshot;
   }

@@ -1,4 +1,4 @@
-import { type VersionVector, wantsCopy } from "../../../crdt/index.ts";
+import { type VersionVector, wantsSnapshot } from "../../../crdt/index.ts";
 import type { NodeId } from "../../core/kernel/ids.ts";
 import { Backoff } from "../../runtime/async/backoff.ts";
 import type { Timer } from "../../runtime/env/env.ts";
@@ -54,7 +54,7 @@ export class CatchUp {
   /** Totals for all partitions that were queued since the queue was last empty. */
   #totals = { sinceMs: 0, partitions: 0, leavesCame: 0, bytes: 0 };
   /** When data last arrived (monotonic ms). */
-  copiedAtMs: number | null = null;
+  snapshotAtMs: number | null = null;
 
   constructor(options: CatchUpOptions, repair: MerkleRepair) {
     this.#options = options;
@@ -135,7 +135,7 @@ export class CatchUp {
     const { state } = this.#options.pipeline.partition(partition);
     if (this.#backoff.leftMs(partitionKey(partition)) > 0) return null;
     if (state.ahead) return () => this.#installer.resume(partition);
-    for (const [node, floor] of floors) if (!wantsCopy(state, floor)) floors.delete(node);
+    for (const [node, floor] of floors) if (!wantsSnapshot(state, floor)) floors.delete(node);
     if (floors.size === 0) return () => this.#end(wanted);
     const peer = this.#peerFor(wanted, nearestFirst);
     return peer && (() => this.#fetch(wanted, peer));
@@ -177,7 +177,7 @@ export class CatchUp {
       },
       received: (bytes: number) => {
         this.#totals.bytes += bytes;
-        this.copiedAtMs = this.#options.env.clock.monotonicMs();
+        this.snapshotAtMs = this.#options.env.clock.monotonicMs();
       },
     };
     const fetched = await new SnapshotFetcher(this.#options, this.#repair, peer, partition, progress)

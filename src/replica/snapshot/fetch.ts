@@ -1,4 +1,4 @@
-import { addDigest, readSum, rowInventory, type VersionVector, wantsCopy } from "../../../crdt/index.ts";
+import { addDigest, readSum, rowInventory, type VersionVector, wantsSnapshot } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, EMPTY_BYTES, equalBytes } from "../../core/kernel/bytes.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
@@ -85,7 +85,7 @@ export class SnapshotFetcher {
       const snapshot = await SnapshotReader.open(link, this.#options, { partition: this.#partition.id, ...request });
       const { leaves = this.#leaves, staged = [], more = 0 } = snapshot.opened;
       const { vector, floor } = await this.#vectorsOf(snapshot);
-      if (!wantsCopy(this.#partition.state, floor)) {
+      if (!wantsSnapshot(this.#partition.state, floor)) {
         snapshot.close();
         return null;
       }

@@ -54,7 +54,7 @@ export class IdempotentLeaves {
         const last = rows.at(-1);
         if (!last) break;
         for (const { slot, body } of rows)
-          if (body) for (const duplicate of readReceipt(body).copies) index.note(this.#leafOf(slot), duplicate);
+          if (body) for (const duplicate of readReceipt(body).duplicates) index.note(this.#leafOf(slot), duplicate);
         after = last.key;
       }
     return index;

@@ -3,14 +3,14 @@ import {
   adoptLeaves,
   adoptRow,
   adoptVector,
-  copyHeals,
   EMPTY_ROW,
   foldStubs,
   isPresent,
   openRow,
+  snapshotHeals,
   stateOfLeaf,
   unsentRow,
-  wantsCopy,
+  wantsSnapshot,
 } from "../../../crdt/index.ts";
 import { equalBytes } from "../../core/kernel/bytes.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
@@ -61,7 +61,7 @@ export class SnapshotInstaller {
     const available = new Set([...(await this.#options.store.staging.sums(partition)).keys(), ...fetched.unsent]);
     if ([...plan.left].some((leaf) => !available.has(leaf))) return false;
     const isBegun = await pipeline.alone(async () => {
-      if (!wantsCopy(p.state, fetched.floor) || fetched.unsent.some((leaf) => p.damaged.has(leaf))) return false;
+      if (!wantsSnapshot(p.state, fetched.floor) || fetched.unsent.some((leaf) => p.damaged.has(leaf))) return false;
       // The unsent leaves go first: writes that arrive from now on must not be mistaken for earlier ones.
       const chosen = await this.#unsent(p, fetched);
       await this.#adopt(p, plan, await this.#withStaged(p, plan, chosen));
@@ -152,7 +152,7 @@ export class SnapshotInstaller {
     const state = batch.state(p.id);
     const heals = touched.filter((leaf) => {
       const damage = p.damaged.get(leaf);
-      return damage && copyHeals(state, damage.vector, vector);
+      return damage && snapshotHeals(state, damage.vector, vector);
     });
     const opened = [...rowsOf(this.#options, localRows, chosen)].map(([id, { key, row: snapshotRow }]) => {
       const localRow = localRows.get(id);

@@ -9,7 +9,7 @@ import {
 } from "../../../crdt/index.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
-import { DamagedError, type Store, type StoreCopy, type StoredRow } from "../../storage/store.ts";
+import { DamagedError, type Store, type StoredRow, type StoreSnapshot } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
 import { MerkleDigests } from "../rows/merkle-digests.ts";
@@ -74,7 +74,7 @@ export class RawData {
 
   /** Takes a snapshot of these partitions, or of as many as fit in one snapshot. Rejects with Unavailable while a partition is damaged or
    *  incomplete, and if there isn't enough disk space. */
-  async copy(partitions: readonly number[]): Promise<RawRows> {
+  async snapshot(partitions: readonly number[]): Promise<RawRows> {
     const { pipeline, layout, store } = this.#options;
     const chosen = partitions.slice(0, await this.#countFitting()).map((id) => pipeline.partition(id));
     // The snapshot is of the last commit. No other commit may come between it and the vectors.
@@ -86,7 +86,7 @@ export class RawData {
         );
       const damaged = chosen.find((p) => p.damaged.size > 0);
       if (damaged) throw damagedPartition(damaged.id);
-      const opening = store.openCopy(chosen.map(({ id }) => slotsOf(layout, id)));
+      const opening = store.openSnapshot(chosen.map(({ id }) => slotsOf(layout, id)));
       opening.catch(() => {}); // reported where it is awaited
       return { opening, begun: chosen.map(capture) };
     });
@@ -129,11 +129,11 @@ function capture({ id, state, sums }: Partition): CapturedPartition {
 /** Rows as they are stored, of several partitions as of one commit. */
 export class RawRows {
   readonly #options: StoredOptions;
-  readonly #snapshot: StoreCopy;
+  readonly #snapshot: StoreSnapshot;
   readonly #partitions: ReadonlyMap<number, CapturedPartition>;
   #read = 0;
 
-  constructor(options: StoredOptions, snapshot: StoreCopy, partitions: readonly CapturedPartition[]) {
+  constructor(options: StoredOptions, snapshot: StoreSnapshot, partitions: readonly CapturedPartition[]) {
     this.#options = options;
     this.#snapshot = snapshot;
     this.#partitions = new Map(partitions.map((partition) => [partition.id, partition]));

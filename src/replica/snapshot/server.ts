@@ -3,7 +3,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { concatBytes, equalBytes } from "../../core/kernel/bytes.ts";
 import type { Timer } from "../../runtime/env/env.ts";
 import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
-import { DamagedError, type StoreCopy, type StoredRow } from "../../storage/store.ts";
+import { DamagedError, type StoredRow, type StoreSnapshot } from "../../storage/store.ts";
 import type { MerkleRepair, MerkleRepairOptions } from "../repair/merkle-repair.ts";
 import type { SnapshotOpen, SnapshotOpened, SnapshotRead, SnapshotRows } from "../sync/messages.ts";
 import type { WithFeatures } from "../sync/vector-exchange.ts";
@@ -28,7 +28,7 @@ const IDLE_MS = 60_000;
 const READ_BYTES = 2 ** 20;
 
 interface OpenSnapshot {
-  readonly snapshot: StoreCopy;
+  readonly snapshot: StoreSnapshot;
   timer: Timer;
   /** A row that is being sent in pieces, cached so that it is read only once. */
   large: { readonly offset: number; readonly row: StoredRow } | null;
@@ -89,7 +89,7 @@ export class SnapshotServer {
   }
 
   async #begin(request: SnapshotOpen): Promise<{
-    readonly opening: Promise<StoreCopy>;
+    readonly opening: Promise<StoreSnapshot>;
     readonly leaves: readonly number[];
     readonly staged: number[];
     readonly sums: Uint8Array;
@@ -113,7 +113,7 @@ export class SnapshotServer {
     if (!request.known && request.leaves) await this.#repair.scrubNow(p, request.leaves);
     if (request.leaves ? request.leaves.some((leaf) => p.damaged.has(leaf)) : p.damaged.size > 0) throw damaged();
     const maxBytes = request.known && !request.whole ? this.#options.sizes.partBytes : undefined;
-    const opening = store.openCopy(
+    const opening = store.openSnapshot(
       leaves.map((leaf) => slotsOf(layout, p.id, leaf)),
       maxBytes,
     );

@@ -104,7 +104,7 @@ const snapshotOpenReply = z.object({
   more: count.optional(),
 });
 export type SnapshotOpened = z.infer<typeof snapshotOpenReply>;
-export const COPY_OPEN = defineRpc("copy-open", snapshotOpenBody, snapshotOpenReply);
+export const SNAPSHOT_OPEN = defineRpc("copy-open", snapshotOpenBody, snapshotOpenReply);
 /** A row larger than `maxBytes` is sent in pieces; `skip` is the offset of the next piece. Without `maxBytes`, rows are never split. */
 const snapshotReadBody = z.object({
   id: count,
@@ -116,10 +116,14 @@ export type SnapshotRead = z.infer<typeof snapshotReadBody>;
 /** `left`: the remaining bytes of a row that is sent in pieces. Such a row is the only one in its response. */
 const snapshotReadReply = z.object({ rows: z.array(wireRow), left: count.optional() });
 export type SnapshotRows = z.infer<typeof snapshotReadReply>;
-export const COPY_READ = defineRpc("copy-read", snapshotReadBody, snapshotReadReply);
-export const COPY_CLOSE = defineRpc("copy-close", z.object({ id: count }), z.null());
+export const SNAPSHOT_READ = defineRpc("copy-read", snapshotReadBody, snapshotReadReply);
+export const SNAPSHOT_CLOSE = defineRpc("copy-close", z.object({ id: count }), z.null());
 /** A former holder offers its rows: the floor of its log in each partition. */
-export const COPY_OFFER = defineRpc("copy-offer", z.object({ floors: z.array(bytes).max(MAX_PARTITIONS) }), z.null());
+export const SNAPSHOT_OFFER = defineRpc(
+  "copy-offer",
+  z.object({ floors: z.array(bytes).max(MAX_PARTITIONS) }),
+  z.null(),
+);
 /** The presence state of a document at the sender, encoded as in the clients' protocol. Null requests the state. */
 export const hintBody = z.object({ bucket: text, key: text, presence: bytes.nullable() });
 

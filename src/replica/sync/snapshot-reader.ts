@@ -4,9 +4,9 @@ import type { Clock, Env } from "../../runtime/env/env.ts";
 import type { Link } from "../../runtime/transport/link.ts";
 import { callRpc } from "../../runtime/transport/rpc.ts";
 import {
-  COPY_CLOSE,
-  COPY_OPEN,
-  COPY_READ,
+  SNAPSHOT_CLOSE,
+  SNAPSHOT_OPEN,
+  SNAPSHOT_READ,
   type SnapshotOpen,
   type SnapshotOpened,
   type SnapshotRows,
@@ -63,7 +63,7 @@ export class SnapshotReader {
 
   /** Rejects with LinkError if the peer can't serve the snapshot. */
   static async open(link: Link, options: ReadingOptions, request: SnapshotOpen): Promise<SnapshotReader> {
-    const opened = await callRpc(link, COPY_OPEN, request, OPEN_TIMEOUT_MS);
+    const opened = await callRpc(link, SNAPSHOT_OPEN, request, OPEN_TIMEOUT_MS);
     return new SnapshotReader(link, options, opened);
   }
 
@@ -97,7 +97,7 @@ export class SnapshotReader {
 
   /** Asks the peer to close the snapshot, without waiting for the response. If the link broke, the peer closes it after a timeout. */
   close(): void {
-    callRpc(this.#link, COPY_CLOSE, { id: this.#opened.id }, READ_TIMEOUT_MS).catch(() => {});
+    callRpc(this.#link, SNAPSHOT_CLOSE, { id: this.#opened.id }, READ_TIMEOUT_MS).catch(() => {});
   }
 
   #read(offset: number): Promise<readonly WireRow[]> {
@@ -127,7 +127,7 @@ export class SnapshotReader {
   async #requestPage(offset: number, skip: number): Promise<SnapshotRows> {
     const body = { id: this.#opened.id, offset, maxBytes: this.#bytes, skip };
     const sentMs = this.#clock.monotonicMs();
-    const response = await callRpc(this.#link, COPY_READ, body, READ_TIMEOUT_MS);
+    const response = await callRpc(this.#link, SNAPSHOT_READ, body, READ_TIMEOUT_MS);
     const tookMs = this.#clock.monotonicMs() - sentMs;
     if (tookMs < TARGET_RESPONSE_MS / 2) this.#bytes = Math.min(this.#maxBytes, 2 * this.#bytes);
     if (tookMs > 2 * TARGET_RESPONSE_MS) this.#bytes = Math.max(Math.min(MIN_BYTES, this.#maxBytes), this.#bytes / 2);

@@ -5,11 +5,11 @@ import type {
   Digest,
   Dot,
   Entry,
+  IdempotencyKey,
   Names,
   Naming,
   Op,
   Phase,
-  RequestMark,
   Row,
   Stamp,
   ValueId,
@@ -26,7 +26,7 @@ import type { Receipt } from "../idempotency/receipts.ts";
 
 /** A change of one record that this node makes. Each kind has its own function in replica/write/: client-write.ts,
  *  migration-write.ts and gc-write.ts. */
-export type Write = WriteRequest | MigrationWrite | GcWrite;
+export type Write = ClientWrite | MigrationWrite | GcWrite;
 
 /** Who makes a write, and why. Both go into the write's stamp. */
 export interface Authorship {
@@ -37,14 +37,14 @@ export interface Authorship {
 /** A write that may have an idempotency key. */
 export interface IdempotentWrite extends RowKey {
   /** Identifies the request, so that it is applied once even if it is repeated, here or at another node. */
-  readonly mark?: RequestMark;
+  readonly idempotencyKey?: IdempotencyKey;
   /** The id of this atomic batch's first write. If this record has a receipt for it, the key was used for a batch in another order. */
-  readonly firstMarkId?: Uint8Array;
+  readonly firstKeyId?: Uint8Array;
 }
 
 /** A write that is given as operations. Clients send these. The node's own tasks use them, too, if they need no more
  *  than a client can do, as when they resolve a conflict. */
-export interface WriteRequest extends IdempotentWrite, Authorship {
+export interface ClientWrite extends IdempotentWrite, Authorship {
   /** Never set: only the other kinds of `Write` name their kind. */
   readonly kind?: undefined;
   readonly ops: readonly (Op | BackOp)[];
@@ -70,7 +70,7 @@ export interface WriteRequest extends IdempotentWrite, Authorship {
     row: Row,
     alike?: Iterable<Row>,
     ends?: Pick<ReadResult, "expiresMs" | "phases">,
-    seenCounts?: WriteRequest["seenCounts"],
+    seenCounts?: ClientWrite["seenCounts"],
     stored?: Row,
   ) => void;
   /** Validates the write's effect, inside the transaction. A request that was already applied is not validated again. */
@@ -94,7 +94,7 @@ export interface WriteRequest extends IdempotentWrite, Authorship {
   readonly span?: Span;
   /** Runs inside the transaction, and replaces `ops` and `life` by what suits the record at that moment. Null: nothing is written. Limits
    *  are checked before, on `ops`. It may run more than once. */
-  readonly revise?: (current: CurrentRecord) => Pick<WriteRequest, "ops" | "life"> | null;
+  readonly revise?: (current: CurrentRecord) => Pick<ClientWrite, "ops" | "life"> | null;
 }
 
 /** A record inside a transaction, after the earlier requests. */
@@ -135,7 +135,7 @@ export interface Judge {
   /** May the caller remove values at this path and below that this node can't inspect? True if absent. */
   mayRemoveUnseen?(path: readonly string[]): boolean;
   /** Throws InputError to refuse the write. */
-  check(request: Pick<WriteRequest, "bucket" | "ops">, effect: WriteEffect): void;
+  check(request: Pick<ClientWrite, "bucket" | "ops">, effect: WriteEffect): void;
 }
 
 /** The rows have all siblings, and nothing that has expired. */
@@ -175,7 +175,7 @@ export interface PlannedEntry {
   readonly stamp?: Stamp;
 }
 
-export function isClientWrite(write: Write): write is WriteRequest {
+export function isClientWrite(write: Write): write is ClientWrite {
   const { kind } = write;
   return kind !== "migration" && kind !== "gc";
 }
@@ -260,7 +260,7 @@ export interface PartitionSeen {
 }
 
 /** Whether a causal context covers a dot. */
-export function hasSeen(seen: Exclude<WriteRequest["seen"], "blind">): (dot: Dot) => boolean {
+export function hasSeen(seen: Exclude<ClientWrite["seen"], "blind">): (dot: Dot) => boolean {
   const named = new Set("dots" in seen ? seen.dots.map(dotKey) : []);
   return (dot) => ("vector" in seen && seen.vector.covers(dot)) || named.has(dotKey(dot));
 }

@@ -33,7 +33,7 @@ export class ReplicaSet {
   featureLevel = 1;
   /** True if all owners can read rows and receipts that mention duplicates of a value. Also true before anything was
    *  agreed: all owners have the same version then. */
-  mayNoteCopies = true;
+  mayNoteDuplicates = true;
   /** By bucket: how long records live if their writers set no time, in ms. The cluster agreed on this, too. */
   ttls: ReadonlyMap<string, number> = new Map();
   /** What the agreed state says about the cluster's past, which decides when counters fold. Null while nothing was agreed. */
@@ -54,7 +54,7 @@ export class ReplicaSet {
   /** True if this node has held the replica and no longer does. It hands over what it has, and fetches nothing more. */
   isLeft = false;
   /** True once this node is about to erase the replica. A peer would count its acknowledgement as one more disk. */
-  isSealed = false;
+  refusesEntries = false;
   /** Could there be other owners, though this node knows of none? */
   mayBeMore: () => boolean = () => false;
   /** Throws if a write belongs to another replica. Null while the cluster has no homes. */
@@ -73,7 +73,7 @@ export class ReplicaSet {
   /** @param featureLevel null: nothing was agreed yet */
   agree(featureLevel: number | null): void {
     this.featureLevel = featureLevel ?? 1;
-    this.mayNoteCopies = featureLevel === null || hasFeature({ featureLevel }, "duplicates");
+    this.mayNoteDuplicates = featureLevel === null || hasFeature({ featureLevel }, "duplicates");
   }
 
   get all(): readonly Owner[] {
@@ -117,7 +117,7 @@ export class ReplicaSet {
 
   /** Throws Unavailable if this replica no longer accepts entries from peers. */
   mustTakeEntries(): void {
-    if (this.isSealed) throw new Unavailable("not-serving", "this node no longer holds the shard");
+    if (this.refusesEntries) throw new Unavailable("not-serving", "this node no longer holds the shard");
   }
 
   /** Throws Unavailable if this replica may not accept the write now. The single writer calls this for each write, also the node's own. */

@@ -1,4 +1,4 @@
-import { type Group, MAX_EARLY_REMOVES, MAX_GROUP, type Run } from "../../../crdt/index.ts";
+import { type Group, MAX_EARLY_REMOVES, MAX_GROUP, type SeqRange } from "../../../crdt/index.ts";
 import { InputError, InternalError } from "../../core/kernel/assert.ts";
 import type { LogRecord } from "../../storage/store.ts";
 import type { Transaction } from "./transaction.ts";
@@ -26,7 +26,7 @@ export function together<T>(batch: Transaction, rows: readonly string[], write: 
 /** By partition: the group that names all entries in the other partitions. A single entry needs no group. */
 function groupsOf(log: readonly LogRecord[]): ReadonlyMap<number, Group> {
   if (log.length < 2) return new Map();
-  const ranges = new Map<number, Run>();
+  const ranges = new Map<number, SeqRange>();
   for (const { partition, first, last } of log)
     ranges.set(partition, { partition, first: ranges.get(partition)?.first ?? first, last });
   const inOrder = [...ranges.values()].sort((a, b) => a.partition - b.partition);

@@ -4,13 +4,13 @@ import { InputError } from "../../core/kernel/assert.ts";
 import { isMarkKey, UPLOAD_KEYS } from "../../core/kernel/device-mark-keys.ts";
 import { isHoldType } from "../escrow/hold.ts";
 import { type BucketRule, mustBeOpen } from "../types/bucket-rules.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 
 // Enforces a bucket's settings and its quota on local writes.
 
 /** Throws InputError if the bucket's settings forbid this local write. Entries of other nodes are never checked here (I3).
  *  @param usedBytes the bytes of the whole bucket, as far as this replica knows them */
-export function checkBucketRule(request: WriteRequest, rule: BucketRule, usedBytes: number): void {
+export function checkBucketRule(request: ClientWrite, rule: BucketRule, usedBytes: number): void {
   const { bucket, ops, settles, endsHolds } = request;
   const valueOps = ops.filter((op) => "back" in op || ("slot" in op && BRINGS_VALUES[op.slot.op]));
   if (valueOps.length === 0) return;

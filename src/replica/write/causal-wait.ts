@@ -1,6 +1,6 @@
 import type { Dot } from "../../../crdt/index.ts";
 import { VersionVector } from "../../../crdt/index.ts";
-import type { PartitionSeen, WriteRequest } from "../types/records.ts";
+import type { ClientWrite, PartitionSeen } from "../types/records.ts";
 import { RefusedItem } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
@@ -29,7 +29,7 @@ export class Lacking extends Unavailable {
 }
 
 interface Refused {
-  readonly requests: readonly WriteRequest[];
+  readonly requests: readonly ClientWrite[];
   readonly isAtomic: boolean;
   /** Some are refusals. */
   readonly results: readonly (Accepted | Error)[];
@@ -42,7 +42,7 @@ export function hasMissingWrites(results: readonly (Accepted | Error)[]): boolea
 
 /** Waits briefly for the missing entries, then retries the refused requests once. */
 export async function writeAgain(
-  write: (late: readonly WriteRequest[]) => Promise<(Accepted | Error)[]>,
+  write: (late: readonly ClientWrite[]) => Promise<(Accepted | Error)[]>,
   waiting: Pick<VectorWaiters, "wait">,
   { requests, isAtomic, results }: Refused,
 ): Promise<(Accepted | Error)[]> {

@@ -17,7 +17,7 @@ import { hasFeature } from "../../core/kernel/features.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";
 import { sparingNewer } from "../idempotency/late-retry.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { Lacking } from "./causal-wait.ts";
 import { planExactly } from "./exact-plan.ts";
@@ -43,7 +43,7 @@ export interface PlannedWrite {
 export function planWrite(
   batch: Transaction,
   working: WorkingRow,
-  request: WriteRequest,
+  request: ClientWrite,
   author: Author,
   wish: LifeWish,
 ): PlannedWrite {
@@ -51,14 +51,14 @@ export function planWrite(
   let input = asSeen(working, request);
   if (input.retry) input = sparingNewer(expiryFilter.show(working.row, wish.nowMs).row, input, input.retry, maxDriftMs);
   const plan = planOf(batch, working, input, author, wish);
-  return request.mark ? sharedWith(batch, working.row, plan, request) : { plan };
+  return request.idempotencyKey ? sharedWith(batch, working.row, plan, request) : { plan };
 }
 
 /** A stub records the removal of a value that hasn't arrived yet. An idempotent request may then be a retry that is
  *  older than the current values, so it waits briefly. After that, its values become siblings of the current values
  *  instead of replacing them. */
-function asSeen({ row, place }: WorkingRow, request: WriteRequest): WriteRequest {
-  if (!request.mark || row.stubs.size === 0 || request.seen !== "blind") return request;
+function asSeen({ row, place }: WorkingRow, request: ClientWrite): ClientWrite {
+  if (!request.idempotencyKey || row.stubs.size === 0 || request.seen !== "blind") return request;
   const isRemoval = request.ops.some(onlyRemoves);
   if (!request.hasWaited || isRemoval) throw new Lacking(place.partition, [...row.stubs.values()]);
   return { ...request, seen: { dots: [] } };
@@ -69,7 +69,7 @@ function sharedWith(
   batch: Transaction,
   row: Row,
   plan: Plan,
-  { ops, hasOwnValues = false }: WriteRequest,
+  { ops, hasOwnValues = false }: ClientWrite,
 ): PlannedWrite {
   if (!hasFeature(batch.context.owners, "duplicates")) return { plan };
   const alike = alikeOf(row, plan.adds, ops, !hasOwnValues);
@@ -79,7 +79,7 @@ function sharedWith(
 function planOf(
   batch: Transaction,
   { row, place }: WorkingRow,
-  request: WriteRequest,
+  request: ClientWrite,
   { actor, mayCountFor, hasAllHeard }: Author,
   wish: LifeWish,
 ): Plan {
@@ -114,7 +114,7 @@ function refusingTooManyLifetimes<T>(plan: () => T): T {
 }
 
 /** @param shown the values that the reader saw: a vector also covers other values */
-function dotsOf(shown: Row, seen: Exclude<WriteRequest["seen"], "blind">): Dot[] {
+function dotsOf(shown: Row, seen: Exclude<ClientWrite["seen"], "blind">): Dot[] {
   if (!("vector" in seen)) return [...seen.dots];
   const covered = [...shown.cells.values()].map(({ dot }) => dot).filter((dot) => seen.vector.covers(dot));
   return "dots" in seen ? [...seen.dots, ...covered] : covered;

@@ -16,7 +16,7 @@ import { hasFeature } from "../../core/kernel/features.ts";
 import { mustLeaveHolds } from "../escrow/hold.ts";
 import { checkSame } from "../idempotency/deduplication.ts";
 import type { Receipt } from "../idempotency/receipts.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import { checkBucketRule } from "./bucket-rules.ts";
 import { type Plan, planWrite } from "./client-plan.ts";
 import { judged } from "./judging.ts";
@@ -31,7 +31,7 @@ import type { Transaction, WorkingRow } from "./transaction.ts";
 export function writeForClient(
   batch: Transaction,
   working: WorkingRow,
-  request: WriteRequest,
+  request: ClientWrite,
   author: Author,
   overBudget?: Error,
 ): Entry | Receipt | null {
@@ -47,7 +47,7 @@ export function writeForClient(
 
   // 3. Plan. An idempotent request is recorded even if it changes nothing, because a later repetition might.
   const { plan, alike } = planWrite(batch, working, request, author, wish);
-  const isIdle = plan.adds.length === 0 && plan.removes.length === 0 && !request.mark;
+  const isIdle = plan.adds.length === 0 && plan.removes.length === 0 && !request.idempotencyKey;
   const { judge } = request;
   if (isIdle && !judge) return null;
 
@@ -64,18 +64,18 @@ export function writeForClient(
 }
 
 /** Null unless the request was already applied. Throws `other-body` if another request has used its idempotency key. */
-function earlierReceipt(batch: Transaction, request: WriteRequest): Receipt | null {
+function earlierReceipt(batch: Transaction, request: ClientWrite): Receipt | null {
   const receipt = batch.receipts.ofRequest(request);
-  if (receipt && request.mark) checkSame(receipt, request.mark);
+  if (receipt && request.idempotencyKey) checkSame(receipt, request.idempotencyKey);
   return receipt;
 }
 
 /** Checks the request's own conditions, such as If-Match, and then the settings and the quota of its bucket. */
-function checkPreconditions(batch: Transaction, working: WorkingRow, request: WriteRequest, wish: LifeWish): void {
+function checkPreconditions(batch: Transaction, working: WorkingRow, request: ClientWrite, wish: LifeWish): void {
   const { expiryFilter, owners } = batch.context;
   if (request.guard) {
     const shown = expiryFilter.show(working.row, wish.nowMs);
-    const alike = expiryFilter.showBeforeCopies(working.row, wish.nowMs);
+    const alike = expiryFilter.showBeforeDuplicates(working.row, wish.nowMs);
     request.guard(shown.row, alike, shown, request.seenCounts, working.row);
   }
   const { bucket } = working.place;
@@ -83,7 +83,7 @@ function checkPreconditions(batch: Transaction, working: WorkingRow, request: Wr
   if (rule) checkBucketRule(request, rule, owners.rules.usedBytes(bucket));
 }
 
-function checkPlan(working: WorkingRow, request: WriteRequest, plan: Plan): void {
+function checkPlan(working: WorkingRow, request: ClientWrite, plan: Plan): void {
   mustLeaveHolds(working.row, plan.removes, request);
   // Peers reject larger entries, and would wait for this one for ever.
   if (plan.adds.length > MAX_ADDS)
@@ -94,13 +94,7 @@ function checkPlan(working: WorkingRow, request: WriteRequest, plan: Plan): void
 }
 
 /** Gives a plan its dots and its stamp. */
-function entryOf(
-  batch: Transaction,
-  working: WorkingRow,
-  request: WriteRequest,
-  author: Author,
-  plan: Plan,
-): OpenEntry {
+function entryOf(batch: Transaction, working: WorkingRow, request: ClientWrite, author: Author, plan: Plan): OpenEntry {
   const { bucket, key } = working.place;
   const { policies } = batch.context;
   const { actor } = author;
@@ -118,7 +112,7 @@ function stampFor(
   working: WorkingRow,
   { adds }: Plan,
   author: Author,
-  request: WriteRequest,
+  request: ClientWrite,
 ): Stamp {
   let floor = batch.hlc;
   for (const { stamp } of cellsAfter(working.row, floor))
@@ -130,22 +124,22 @@ function stampFor(
 function addRequestMetadata(
   batch: Transaction,
   working: WorkingRow,
-  request: WriteRequest,
+  request: ClientWrite,
   author: Author,
   entry: OpenEntry,
   alike: Alike | undefined,
 ): void {
   const { requestId } = request;
-  if (request.mark) entry.request = request.mark;
+  if (request.idempotencyKey) entry.request = request.idempotencyKey;
   if (alike) entry.alike = alike;
   if (requestId !== undefined && hasFeature(batch.context.owners, "requestIds")) entry.requestId = requestId;
   // A node must have the preceding request before this entry. Otherwise it would treat a retry of that request as new, and undo this write.
-  const last = batch.context.owners.mayNoteCopies ? author.lastTaken(working.id) : undefined;
+  const last = batch.context.owners.mayNoteDuplicates ? author.lastTaken(working.id) : undefined;
   if (last && last.actor !== author.actor) entry.after = last;
 }
 
 /** Applies the entry, and after it the part of the plan that needs an entry of its own. Returns the former. */
-function apply(batch: Transaction, working: WorkingRow, request: WriteRequest, entry: Entry, { apart }: Plan): Entry {
+function apply(batch: Transaction, working: WorkingRow, request: ClientWrite, entry: Entry, { apart }: Plan): Entry {
   const { actor, bucket, key, adds, stamp } = entry;
   batch.hlc = stamp.hlc;
   const written = applyInParts(batch, working, entry, request.ops);

@@ -24,7 +24,7 @@ import {
   withTombstones,
 } from "../../../crdt/index.ts";
 import { isSettled } from "../../core/conflicts/settled.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import { checkDotsAtFolds, namesAtFolds, opsAtFolds, refusalAtFold } from "./folded-counters.ts";
 
 // The part of a local write that needs feature level 5: ids for its values, tombstones for its removals, and its record's incarnations.
@@ -37,7 +37,7 @@ interface Plan {
 }
 
 export interface ExactInput {
-  readonly request: WriteRequest;
+  readonly request: ClientWrite;
   readonly stored: Row;
   /** Returns the row as readers see it now. */
   readonly shown: () => Row;
@@ -73,7 +73,7 @@ function planWithNames<T extends Plan>(input: ExactInput, given: Ops, byDots: Se
 }
 
 /** If the bucket has moved away and back since a context was made, the context's values have new dots, and still have their ids. */
-function withMovedValues({ seen: context }: WriteRequest, { cells }: Row, seen: Seen): Seen {
+function withMovedValues({ seen: context }: ClientWrite, { cells }: Row, seen: Seen): Seen {
   if (seen === "blind" || context === "blind" || !("ids" in context && context.ids)) return seen;
   const gone = seen.filter((dot) => !cells.has(dotKey(dot)));
   if (gone.length === 0) return seen;
@@ -104,17 +104,17 @@ function withCounterIds(ops: Ops, id: ValueId): Ops {
 }
 
 /** All nodes that accept the same request give its write the same id. */
-function idOfWrite({ named, mark }: WriteRequest, next: Dot): ValueId {
-  return named?.id ?? (mark ? idOfBytes(mark.id) : idOfDot(next));
+function idOfWrite({ named, idempotencyKey }: ClientWrite, next: Dot): ValueId {
+  return named?.id ?? (idempotencyKey ? idOfBytes(idempotencyKey.id) : idOfDot(next));
 }
 
-function namesInContext({ seen }: WriteRequest): Naming["names"] | undefined {
+function namesInContext({ seen }: ClientWrite): Naming["names"] | undefined {
   return seen !== "blind" && "names" in seen ? seen.names : undefined;
 }
 
 /** A context names the values of the whole record, without their paths. So only a removal of the whole record can hide those that are
  *  absent. Rules can't validate such a removal, and make the write wait for the absent dots instead (judging.ts). */
-function namingsOfContext(request: WriteRequest): Naming[] {
+function namingsOfContext(request: ClientWrite): Naming[] {
   const names = namesInContext(request);
   if (!names) return [];
   const hides = (op: Op): boolean => op.path.length === 0 && removesAllBelow(op) && !request.judge?.asksWhatGoes;
@@ -124,7 +124,7 @@ function namingsOfContext(request: WriteRequest): Naming[] {
 /** Adds the record's incarnations to the stamp of a write.
  *  @param shown the row as readers see it before the write
  *  @param request absent if the node has planned the write by itself */
-export function stampWithIncarnations(stamp: Stamp, shown: Row, next: Dot, request?: WriteRequest): Stamp {
+export function stampWithIncarnations(stamp: Stamp, shown: Row, next: Dot, request?: ClientWrite): Stamp {
   const incarnations = incarnationsAfter(shown, () => (request ? idOfWrite(request, next) : idOfDot(next)));
   return incarnations ? withIncarnations(stamp, incarnations) : stamp;
 }

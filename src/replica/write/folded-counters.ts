@@ -1,11 +1,12 @@
 import {
   type BackOp,
+  cutoffOf,
   dotKey,
   type ExactWrite,
   FoldedCounts,
+  foldIntentsIn,
   hasKind,
-  lineOf,
-  mustFollowLine,
+  mustFollowCutoff,
   mustHaveSeenFolds,
   type Names,
   namesAcrossFolds,
@@ -14,10 +15,9 @@ import {
   replacingOps,
   type Seen,
   samePath,
-  sealsIn,
 } from "../../../crdt/index.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 
 // What a client's write must do if a counter of its record has a fold or a fold intent, and the errors if it can't
 // (crdt/fold-removal.ts).
@@ -33,9 +33,9 @@ export function isIncrement(op: Op | BackOp): boolean {
 /** An increment at a fold intent leaves the sums of earlier runs under their dots, because the fold removes these dots.
  *  Throws FoldedCounts. */
 export function opsAtFolds(stored: Row, ops: Ops): Ops {
-  for (const op of ops) mustFollowLine(stored, op);
+  for (const op of ops) mustFollowCutoff(stored, op);
   if (!ops.some(isIncrement) || !hasKind(stored, "tombstone")) return ops;
-  const intents = sealsIn(stored);
+  const intents = foldIntentsIn(stored);
   return ops.map((op) =>
     "slot" in op && op.slot.op === "increment" && intents.some(({ path }) => samePath(path, op.path))
       ? { ...op, slot: { ...op.slot, apart: op.slot.apart ?? "continue" } }
@@ -44,13 +44,13 @@ export function opsAtFolds(stored: Row, ops: Ops): Ops {
 }
 
 /** True if the write changes when the values that its writer saw expire. */
-function setsExpiry({ life }: WriteRequest, stored: Row): boolean {
+function setsExpiry({ life }: ClientWrite, stored: Row): boolean {
   return life === null ? hasKind(stored, "expiry") : typeof life === "object";
 }
 
 /** Checks a write whose context has no names. Throws FoldedCounts. */
-export function checkDotsAtFolds(request: WriteRequest, stored: Row, shown: () => Row, seen: Seen): void {
-  if (seen === "blind" || request.seen === "blind" || !lineOf(stored)) return;
+export function checkDotsAtFolds(request: ClientWrite, stored: Row, shown: () => Row, seen: Seen): void {
+  if (seen === "blind" || request.seen === "blind" || !cutoffOf(stored)) return;
   if (!("vector" in request.seen) && seen.every((dot) => stored.cells.has(dotKey(dot)))) return;
   const ops = setsExpiry(request, stored) ? [WHOLE_RECORD] : replacingOps(request.ops);
   mustHaveSeenFolds({ stored, shown: shown() }, ops, seen);
@@ -59,11 +59,11 @@ export function checkDotsAtFolds(request: WriteRequest, stored: Row, shown: () =
 /** Translates the names of a write. Throws FoldedCounts.
  *  @param all what the writer saw of the whole record, if the write sets a TTL */
 export function namesAtFolds(
-  request: WriteRequest,
+  request: ClientWrite,
   write: ExactWrite,
   all: Names | undefined,
 ): [ExactWrite, Names | undefined] {
-  if (!lineOf(write.stored)) return [write, all];
+  if (!cutoffOf(write.stored)) return [write, all];
   const namings = write.namings.map((naming) => ({
     ...naming,
     names: namesAcrossFolds(write, naming.op, naming.names),
@@ -77,7 +77,7 @@ export function namesAtFolds(
 const FOLDED = "old counts of a counter in this record were folded into one sum";
 
 /** The error that the client gets. Other errors pass unchanged. */
-export function refusalAtFold(error: unknown, { offline }: WriteRequest): unknown {
+export function refusalAtFold(error: unknown, { offline }: ClientWrite): unknown {
   if (!(error instanceof FoldedCounts)) return error;
   const conflict = (slug: string, advice: string): ProblemError =>
     new ProblemError(slug, `${FOLDED}, ${advice}`, { status: 409 });

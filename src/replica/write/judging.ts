@@ -1,13 +1,13 @@
 import { applyEntry, closeRow, copyPartition, type Entry, type LifeWish, openRow } from "../../../crdt/index.ts";
 import { InputError } from "../../core/kernel/assert.ts";
-import type { Judge, WriteEffect, WriteRequest } from "../types/records.ts";
+import type { ClientWrite, Judge, WriteEffect } from "../types/records.ts";
 import { Lacking } from "./causal-wait.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
 // Validates a client's write inside the transaction. Its validator (`Judge`) gets the record before the write, and a copy of it after.
 
 interface Judging extends Pick<WriteEffect, "overBudget"> {
-  readonly request: WriteRequest;
+  readonly request: ClientWrite;
   readonly judge: Judge;
   readonly wish: LifeWish;
 }

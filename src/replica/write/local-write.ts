@@ -1,7 +1,7 @@
 import { type Dot, type Entry, type Hlc, MAX_REMOVES, needsIncarnations, type Stamp } from "../../../crdt/index.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
-import type { Write, WriteRequest } from "../types/records.ts";
+import type { ClientWrite, Write } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { stampWithIncarnations } from "./exact-plan.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
@@ -44,7 +44,7 @@ export function stampInRecord(
   stamp: Stamp,
   adds: Entry["adds"],
   { actor, nowMs }: Author,
-  request?: WriteRequest,
+  request?: ClientWrite,
 ): Stamp {
   const { owners, expiryFilter } = batch.context;
   if (!hasFeature(owners, "valueIds") || !needsIncarnations(adds)) return stamp;
@@ -70,7 +70,7 @@ export function writeOwn(
 
 /** An entry removes at most MAX_REMOVES dots: a larger removal becomes several entries of one transaction. Returns the last entry, which
  *  has everything that is added. */
-export function applyInParts(batch: Transaction, working: WorkingRow, entry: Entry, ops: WriteRequest["ops"]): Entry {
+export function applyInParts(batch: Transaction, working: WorkingRow, entry: Entry, ops: ClientWrite["ops"]): Entry {
   let rest = entry;
   while (rest.removes.length > MAX_REMOVES) {
     const { request: _, ...bare } = rest;

@@ -31,8 +31,8 @@ export function writeForMigration(
     batch.apply(working, last);
   }
   for (const edit of batch.edits.slice(editsBefore)) edit.isCarried = true;
-  if (write.mark) {
-    last = { actor, first: next(), bucket, key, adds: [], removes: [], stamp: now(), request: write.mark };
+  if (write.idempotencyKey) {
+    last = { actor, first: next(), bucket, key, adds: [], removes: [], stamp: now(), request: write.idempotencyKey };
     batch.apply(working, last);
   }
   return last;

@@ -3,11 +3,11 @@ import {
   cellsMetBy,
   compareDots,
   copyPartition,
+  cutoffOf,
   decodeEntry,
   firstMissing,
   includes,
   lastSeq,
-  lineOf,
   openRow,
   receiveEntry,
   stateOfLeaf,
@@ -27,7 +27,7 @@ import type { Receipt } from "../idempotency/receipts.ts";
 import { compensateDuplicates } from "../legacy/compensation.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import { rowId } from "../rows/row-ids.ts";
-import type { Authorship, Write, WriteRequest } from "../types/records.ts";
+import type { Authorship, ClientWrite, Write } from "../types/records.ts";
 import { hasSeen, isClientWrite, RefusedItem } from "../types/records.ts";
 import type { Traces } from "../types/traces.ts";
 import { Unavailable } from "../types/unavailable.ts";
@@ -167,7 +167,7 @@ export class Planner {
   }
 
   async #completeDeletes(batch: Transaction, working: WorkingRow, receipts: readonly Receipt[]): Promise<void> {
-    if (receipts.every((receipt) => receipt.copies.length < 2)) return;
+    if (receipts.every((receipt) => receipt.duplicates.length < 2)) return;
     const deletion = await this.#options.store.readDeletion(working.place);
     const deleted = deletion?.length ? decodeEntry(deletion).removes : [];
     const removals = batch.outlived.get(working.id);
@@ -246,7 +246,7 @@ export class Planner {
   #renewEndedRun(batch: Transaction, request: Write): void {
     if (!isClientWrite(request) || !request.ops.some(isIncrement)) return;
     const [{ row }, { actor }] = [batch.rowOf(rowId(request)), this.#rows];
-    const cutoff = lineOf(row);
+    const cutoff = cutoffOf(row);
     const isBounded = ({ path }: { readonly path: readonly string[] }): boolean =>
       cellsMetBy({ path, removeAll: true }, row).some(({ content }) => content.kind === "share");
     if (cutoff && startOfActor(actor) < startOfActor(cutoff.actor))
@@ -368,8 +368,8 @@ function noteRemoval(
   { outlived }: Transaction,
   { id, row }: WorkingRow,
   { actor, first, adds }: Entry,
-  ops: WriteRequest["ops"],
-  seen: Exclude<WriteRequest["seen"], "blind">,
+  ops: ClientWrite["ops"],
+  seen: Exclude<ClientWrite["seen"], "blind">,
 ): void {
   const paths = ops.flatMap((op) => ("removeAll" in op ? [op.path] : []));
   const at = adds.findIndex(({ path, content }) => content.kind === "expiry" && path.length === 0);

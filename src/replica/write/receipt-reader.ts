@@ -30,13 +30,14 @@ export class ReceiptReader {
   async readInto(batch: Transaction, writes: readonly Write[], entries: readonly Entry[]): Promise<void> {
     if (!writes.some(isIdempotent) && !entries.some(({ request }) => request)) return;
     const nowMs = batch.context.expiryFilter.nowMs();
-    const hasOld = await this.#oldReceipts.hasAny(batch.context.owners.mayNoteCopies, nowMs);
+    const hasOld = await this.#oldReceipts.hasAny(batch.context.owners.mayNoteDuplicates, nowMs);
     const wanted: { readonly record: RowKey; readonly keys: readonly RowKey[] }[] = [];
     for (const record of writes) {
       if (record.kind === "gc") continue;
-      if (record.mark) wanted.push({ record, keys: keysOfRequest(record, toHex(record.mark.id), nowMs, hasOld) });
-      if (record.firstMarkId)
-        wanted.push({ record, keys: keysOfRequest(record, toHex(record.firstMarkId), nowMs, hasOld) });
+      if (record.idempotencyKey)
+        wanted.push({ record, keys: keysOfRequest(record, toHex(record.idempotencyKey.id), nowMs, hasOld) });
+      if (record.firstKeyId)
+        wanted.push({ record, keys: keysOfRequest(record, toHex(record.firstKeyId), nowMs, hasOld) });
     }
     for (const record of entries)
       if (record.request)
@@ -76,5 +77,5 @@ export class ReceiptReader {
 }
 
 function isIdempotent(write: Write): boolean {
-  return write.kind !== "gc" && Boolean(write.mark);
+  return write.kind !== "gc" && Boolean(write.idempotencyKey);
 }

@@ -12,7 +12,7 @@ import { InputError } from "../../core/kernel/assert.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import { MAX_FRAME_BYTES } from "../../runtime/transport/frames.ts";
 import { checkGrowth, checkRowSize } from "../limits/admission.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
 // Checks the entry of a client's write against the limits on a record's size and on its number of siblings.
@@ -22,7 +22,7 @@ const MAX_ENTRY_BYTES = MAX_FRAME_BYTES - 2 ** 20;
 
 /** Refuses a write that would grow a record above its limits. The write is tried, on a copy of all that it changes, only if the record
  *  comes near them. */
-export function checkRecordLimits(batch: Transaction, working: WorkingRow, entry: Entry, request: WriteRequest): void {
+export function checkRecordLimits(batch: Transaction, working: WorkingRow, entry: Entry, request: ClientWrite): void {
   const { limits } = batch.context;
   const bytesMax = entry.adds.reduce((sum, add) => sum + roughSize(add), working.bytesMax);
   const mayBeTooLarge = bytesMax > limits.rowBytes;

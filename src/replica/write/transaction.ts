@@ -37,7 +37,7 @@ import { partRow } from "../rows/document-parts.ts";
 import { LargeRow } from "../rows/large-row.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
-import type { WriteRequest } from "../types/records.ts";
+import type { ClientWrite } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ConflictTracker } from "./conflict-tracker.ts";
 
@@ -75,7 +75,7 @@ export interface TransactionContext {
   readonly maxDriftMs: number;
   readonly owners: Pick<
     ReplicaSet,
-    "self" | "featureLevel" | "mayNoteCopies" | "regions" | "mustTake" | "isFollower" | "rules"
+    "self" | "featureLevel" | "mayNoteDuplicates" | "regions" | "mustTake" | "isFollower" | "rules"
   >;
   readonly expiryFilter: ExpiryFilter;
   readonly folds: Pick<FoldSchedule, "grew" | "hasEnded">;
@@ -210,7 +210,7 @@ export class Transaction {
   }
 
   /** @param ops what the client asked for, if this is a write of this node */
-  apply(working: WorkingRow, entry: Entry, ops: WriteRequest["ops"] = []): void {
+  apply(working: WorkingRow, entry: Entry, ops: ClientWrite["ops"] = []): void {
     const { partition, slot } = working.place;
     const group = this.#groups?.get(partition);
     const state = this.state(partition);
@@ -245,8 +245,8 @@ export class Transaction {
 
   /** Records a request, so that it is applied once even if several nodes accepted it. Returns whether the row now has duplicates of it. */
   noteReceipt(place: KeyLocation, row: OpenRow, receipt: Receipt): boolean {
-    const known = this.receipts.note(place, receipt, this.context.owners.mayNoteCopies);
-    if (known.copies.length < 2) return false;
+    const known = this.receipts.note(place, receipt, this.context.owners.mayNoteDuplicates);
+    if (known.duplicates.length < 2) return false;
     return noteTaken(row, known, stateOfLeaf(this.stateNow(place.partition), place.leaf).vector);
   }
 
@@ -303,7 +303,7 @@ export class Transaction {
     }
     for (const row of this.#forgotten) rows.push({ ...row, body: null, conflict: false });
     for (const { place, part } of this.edits) rows.push(partRow(place, part));
-    rows.push(...this.receipts.rows(this.wallMs, this.context.owners.mayNoteCopies));
+    rows.push(...this.receipts.rows(this.wallMs, this.context.owners.mayNoteDuplicates));
     const { journal, openings } = this.conflicts.commit(nextJournalSeq);
     return { rows, log: this.log, vectors: this.#vectors(), deletions, journal, openings };
   }

@@ -44,7 +44,7 @@ export function disjoint(ranges: readonly RuleRange[]): RuleRange[] {
 const fingerprints = new WeakMap<readonly RuleRange[], number>();
 
 /** A fingerprint of the ranges: 0 for the whole bucket. Different ranges very likely have different fingerprints. */
-export function rangesMark(ranges: RuleRanges | undefined): number {
+export function rangesFingerprint(ranges: RuleRanges | undefined): number {
   if (!ranges) return 0;
   const fingerprint = fingerprints.get(ranges) ?? 1 + fnv1a(utf8(JSON.stringify(ranges.map(({ prefix }) => prefix))));
   fingerprints.set(ranges, fingerprint);

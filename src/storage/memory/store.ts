@@ -21,8 +21,8 @@ import type {
   SlotPlace,
   SlotRange,
   Store,
-  StoreCopy,
   StoredRow,
+  StoreSnapshot,
   StoreState,
 } from "../store.ts";
 import { DiskFullError, type PackedVectors, withoutPackedEntries } from "../store.ts";
@@ -361,7 +361,7 @@ export class MemoryStore implements Store {
   }
 
   /** Takes snapshots and applies commits in the order of the calls, as the SQLite store does. */
-  async openCopy(slots: readonly SlotRange[], maxBytes = Number.POSITIVE_INFINITY): Promise<StoreCopy> {
+  async openSnapshot(slots: readonly SlotRange[], maxBytes = Number.POSITIVE_INFINITY): Promise<StoreSnapshot> {
     this.#throwIfClosed();
     const { rows, ranges } = await this.#mutex.run(async () => this.#copySlots(slots, maxBytes));
     return {

@@ -1,13 +1,13 @@
 import { join } from "node:path";
 import type { Closer } from "../close-all.ts";
-import type { StoreCopy } from "../store.ts";
+import type { StoreSnapshot } from "../store.ts";
 
 // Tracks a store's open snapshots (snapshot.ts), so that they are closed with it.
 
 /** The snapshots of a store that are being created or read, each in its own file. */
 export class OpenSnapshots {
   readonly #folder: string;
-  readonly #open = new Set<Promise<StoreCopy>>();
+  readonly #open = new Set<Promise<StoreSnapshot>>();
   #created = 0;
 
   constructor(folder: string) {
@@ -15,7 +15,7 @@ export class OpenSnapshots {
   }
 
   /** @param make creates the snapshot in the given file */
-  async add(make: (file: string) => Promise<StoreCopy>): Promise<StoreCopy> {
+  async add(make: (file: string) => Promise<StoreSnapshot>): Promise<StoreSnapshot> {
     this.#created += 1;
     const opening = make(join(this.#folder, `${this.#created}.db`));
     this.#open.add(opening);

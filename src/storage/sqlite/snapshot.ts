@@ -1,7 +1,7 @@
 import { removePath } from "../../platform.ts";
 import { CHECKSUM_BYTES } from "../checksum.ts";
 import { Mutex } from "../mutex.ts";
-import type { SlotRange, StoreCopy, StoredRow } from "../store.ts";
+import type { SlotRange, StoredRow, StoreSnapshot } from "../store.ts";
 import { damagedSnapshot } from "../store-errors.ts";
 import { Connection } from "./connection.ts";
 import { decodePage, pageSql } from "./row-page.ts";
@@ -31,13 +31,13 @@ const COPY_RANGE = `INSERT INTO copy.rows (bucket, key, slot, conflict, sealed)
 
 /** Copies the rows in these slots to a separate database file. A plain read transaction would be enough if the transfer were fast. But a
  *  transaction that is open for minutes keeps the WAL from being reused. */
-export async function openCopy(
+export async function openSnapshot(
   dataFile: string,
   snapshotFile: string,
   slots: readonly SlotRange[],
   maxBytes: number,
   inTurn: (begin: () => Promise<Connection>) => Promise<Connection>,
-): Promise<StoreCopy> {
+): Promise<StoreSnapshot> {
   // Queue for the writer immediately, so that the snapshot includes commits called before this call and excludes later commits.
   const connection = await inTurn(() => beginSnapshot(dataFile, snapshotFile));
   const release = async (): Promise<void> => {
@@ -109,7 +109,7 @@ async function beginSnapshot(dataFile: string, snapshotFile: string): Promise<Co
   }
 }
 
-function toStoreSnapshot(connection: Connection, copied: Copied, release: () => Promise<void>): StoreCopy {
+function toStoreSnapshot(connection: Connection, copied: Copied, release: () => Promise<void>): StoreSnapshot {
   const calls = new Mutex();
   let closing: Promise<void> | undefined;
   return {

@@ -1,6 +1,6 @@
 import { describe, expect, test } from "vitest";
 import { writeRecords } from "../../../src/db/ranges/import-record.ts";
-import type { ReplicaApi, WriteRequest, WriteResult } from "../../../src/replica/api.ts";
+import type { ClientWrite, ReplicaApi, WriteResult } from "../../../src/replica/api.ts";
 import { exchange, exported, importLines, importText, makeNode, type Node } from "./harness.ts";
 
 /** `Starling-Context` of what is there. */
@@ -98,11 +98,11 @@ test("of a record that another node took under the same name, this one writes wh
   const guard = (): never => {
     throw new Error("the rest of this record was refused");
   };
-  const writes = ["first", "rest"].map((reason): WriteRequest => {
+  const writes = ["first", "rest"].map((reason): ClientWrite => {
     return { bucket: "b", key: "k", ops: [], seen: "blind", author: "ada", reason, guard };
   });
   const written: string[] = [];
-  const writeAll = async (requests: readonly WriteRequest[]): Promise<(WriteResult | Error)[]> =>
+  const writeAll = async (requests: readonly ClientWrite[]): Promise<(WriteResult | Error)[]> =>
     requests.map((one) => {
       const isRepeated = one.reason === "first";
       try {

@@ -24,6 +24,7 @@ import { InternalError, present } from "../../../src/core/kernel/assert.ts";
 import { compareBytes, equalBytes, utf8 } from "../../../src/core/kernel/bytes.ts";
 import { makeActorId, type NodeId, nodeOfActor, type Region } from "../../../src/core/kernel/ids.ts";
 import type {
+  ClientWrite,
   ClockStatus,
   Deletion,
   Page,
@@ -35,13 +36,12 @@ import type {
   ReplicaSizes,
   ReplicaStatus,
   Unavailable,
-  WriteRequest,
   WriteResult,
 } from "../../../src/replica/api.ts";
 import { checkGrowth, checkRequest, checkRowSize } from "../../../src/replica/limits/admission.ts";
 import { Durability } from "../../../src/replica/peers/durability.ts";
 import { ChangedKeys } from "../../../src/replica/read/changed-keys.ts";
-import { Lines } from "../../../src/replica/read/lines.ts";
+import { VectorSummaries } from "../../../src/replica/read/vector-summaries.ts";
 import { ReplicaSet } from "../../../src/replica/types/replica-set.ts";
 import { VectorWaiters, Waiters } from "../../../src/replica/types/waiters.ts";
 import { ConflictTracker } from "../../../src/replica/write/conflict-tracker.ts";
@@ -75,7 +75,7 @@ export class MemoryReplica implements ReplicaApi {
   readonly owners: ReplicaSet;
   /** Nobody else ever acknowledges anything. */
   readonly durability: Durability;
-  readonly lines: Lines;
+  readonly summaries: VectorSummaries;
   readonly log: Entry[] = [];
   readonly #test: TestEnv;
   readonly #config: Config;
@@ -129,7 +129,13 @@ export class MemoryReplica implements ReplicaApi {
     const actors = new ActorIndex();
     const partitions = this.#partitions.map((state) => ({ state, stable: null, actors }));
     const logEnd = () => ({ store: { readLog: async () => [] }, partitions, lastPos: 0 });
-    this.lines = new Lines({ env: test.env, owners: this.owners, partitions, logEnd, durability: this.durability });
+    this.summaries = new VectorSummaries({
+      env: test.env,
+      owners: this.owners,
+      partitions,
+      logEnd,
+      durability: this.durability,
+    });
   }
 
   readonly ends = { nowMs: () => this.#test.nowMs, earliestNowMs: () => this.#test.nowMs };
@@ -145,13 +151,13 @@ export class MemoryReplica implements ReplicaApi {
     return this.#actor;
   }
 
-  async write(request: WriteRequest): Promise<WriteResult> {
+  async write(request: ClientWrite): Promise<WriteResult> {
     const [result] = await this.writeAll([request]);
     if (result === undefined || result instanceof Error) throw result ?? new InternalError("a result per request");
     return result;
   }
 
-  async writeAll(requests: readonly WriteRequest[]): Promise<(WriteResult | Error)[]> {
+  async writeAll(requests: readonly ClientWrite[]): Promise<(WriteResult | Error)[]> {
     await Promise.resolve();
     this.attempts += 1;
     this.largestBatch = Math.max(this.largestBatch, requests.length);
@@ -165,7 +171,7 @@ export class MemoryReplica implements ReplicaApi {
     });
   }
 
-  #writeOne(request: WriteRequest): WriteResult {
+  #writeOne(request: ClientWrite): WriteResult {
     const { limits } = this.#config;
     checkRequest(request, limits);
     const stored = this.#at(request);

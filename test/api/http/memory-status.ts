@@ -3,10 +3,10 @@ import { toHex, utf8 } from "../../../src/core/kernel/bytes.ts";
 import { Histogram } from "../../../src/core/kernel/histogram.ts";
 import type { NodeId, Region } from "../../../src/core/kernel/ids.ts";
 import type {
+  ClientWrite,
   RepairProgress,
   ReplicaSizes,
   ReplicaStatus,
-  WriteRequest,
   WriteResult,
 } from "../../../src/replica/api.ts";
 import type { ChangesOptions } from "../../../src/replica/read/changed-keys.ts";
@@ -93,7 +93,7 @@ export function doneRepair({ nowMs }: TestEnv): RepairProgress {
   };
 }
 
-export function seenDots(row: Row, seen: WriteRequest["seen"]): "blind" | WriteResult["dots"] {
+export function seenDots(row: Row, seen: ClientWrite["seen"]): "blind" | WriteResult["dots"] {
   if (seen === "blind") return seen;
   if ("dots" in seen) return seen.dots;
   return [...row.cells.values()].map(({ dot }) => dot).filter((dot) => seen.vector.covers(dot));

@@ -17,7 +17,7 @@ import { toBase64Url, Writer } from "../../../src/core/kernel/bytes.ts";
 import { levelWith } from "../../../src/core/kernel/features.ts";
 import { makeActorId, parseNodeId } from "../../../src/core/kernel/ids.ts";
 import { equalMacs, Mac } from "../../../src/core/kernel/mac.ts";
-import { rowMark } from "../../../src/db/tokens/etag.ts";
+import { rowFingerprint } from "../../../src/db/tokens/etag.ts";
 import { MAX_TOKEN_CHARS, Tokens } from "../../../src/db/tokens/tokens.ts";
 import { makeNode, slugOf } from "./harness.ts";
 import { makeTestEnv } from "./test-env.ts";
@@ -146,7 +146,7 @@ describe("tokens", () => {
       stubs: new Map(),
     });
     const markOf = (row: Row): string =>
-      rowMark(rowDigest(sha256, salt, hashKey(sha256, salt, key.bucket, key.key), row));
+      rowFingerprint(rowDigest(sha256, salt, hashKey(sha256, salt, key.bucket, key.key), row));
     const contextOf = (live: readonly Dot[]): string => tokens.context(key, rowOf(live), markOf(rowOf(live))) ?? "";
 
     test("a context says again which they are, at any node of the cluster and for this key only", () => {

@@ -36,10 +36,10 @@ class Scene {
     const secret = new SharedSecret(SECRET, env);
     const ask: BootstrapActions["ask"] = async ({ host }, bytes) => {
       const question = present(secret.read(bytes), "both have the secret");
-      if (host === "a") return secret.seal(question, this.search.respond(question));
-      if (question.wants === "news") return secret.seal(question, this.news);
+      if (host === "a") return secret.encrypt(question, this.search.respond(question));
+      if (question.wants === "news") return secret.encrypt(question, this.news);
       this.tokens.push(this.second);
-      return secret.seal(question, { node: "b", state: "token", token: "t" });
+      return secret.encrypt(question, { node: "b", state: "token", token: "t" });
     };
     this.search = new ClusterDiscovery({
       self: "a",

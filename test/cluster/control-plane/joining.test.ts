@@ -54,5 +54,5 @@ it("a joining node says how much of the data is here, to balancers and to people
         /has no data yet: send requests to others; \d+ % of the data is here.* any; \d+ % of the data is here/;
       expect(shown.filter((text) => both.test(text)).length).toBeGreaterThan(3);
     },
-    { config: later, tuning: () => ({ copySizes: SIZES }) },
+    { config: later, tuning: () => ({ snapshotSizes: SIZES }) },
   ));

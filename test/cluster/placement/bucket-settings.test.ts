@@ -1,7 +1,7 @@
 import { describe, expect, it, vi } from "vitest";
 import * as Y from "yjs";
 import { jsonOf } from "../../../src/api/http/openapi.ts";
-import { markOf, Quotas, SUM_EVERY_MS } from "../../../src/cluster/placement/buckets/quotas.ts";
+import { hashOfReport, Quotas, SUM_EVERY_MS } from "../../../src/cluster/placement/buckets/quotas.ts";
 import { present } from "../../../src/core/kernel/assert.ts";
 import { dropOf } from "../../../src/core/metadata/drops.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
@@ -145,7 +145,7 @@ describe.each(["everywhere", "eu"])("a bucket that lives in %s", (home) => {
       await c.kernel.sleep(3 * SUM_EVERY_MS);
       const again = await holder.answer(whole);
       expect(first.every((list, at) => list === again[at] && list?.length === 1)).toBe(true);
-      const marks = first.map((list) => markOf(list ?? []));
+      const marks = first.map((list) => hashOfReport(list ?? []));
       expect(await holder.answer({ ...whole, marks })).toEqual(first.map(() => []));
     }));
 

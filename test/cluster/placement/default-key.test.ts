@@ -173,7 +173,7 @@ it("a bucket with the name of a dropped one is new, also at a follower that was 
     keyring.hold("*", KEY);
     keyring.deriveExcept([]);
     const sealed = Array.from({ length: 10_000 }, (_, n) =>
-      present(keyring.seal(`b${n}`, "", utf8("x")), "it has a key"),
+      present(keyring.encrypt(`b${n}`, "", utf8("x")), "it has a key"),
     );
     expect(sealed.filter((bytes, n) => !keyring.open(`b${n}`, "", bytes))).toEqual([]);
     expect(sealed.slice(0, 3).filter((bytes) => keyring.open("other", "", bytes))).toEqual([]);

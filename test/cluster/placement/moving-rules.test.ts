@@ -173,7 +173,7 @@ it("refuses writes and reports of an earlier attempt", () =>
     expect(plane.preview({ ...report, attempt, phaseSince, step: "close" })).toMatchObject({ ok: false });
     const { records } = await c.replica("eu1").bucketTransfer.source.page("b", null);
     const { replica } = present(runningAt(c, "eu1").placement.shards.all[0], "it holds all shards");
-    await expect(replica.bucketTransfer.copy("b", records, attempt, new Set())).rejects.toThrow(
+    await expect(replica.bucketTransfer.migrate("b", records, attempt, new Set())).rejects.toThrow(
       "the move has advanced",
     );
   }));

@@ -119,6 +119,6 @@ describe("the policy that holds for a key", () => {
     const before = policies.of("b", "k");
     expect(policies.of("b", "k")).toBe(before);
     now = agreed(["b", undefined, "min"]);
-    expect(policies.of("b", "k").mark).not.toBe(before.mark);
+    expect(policies.of("b", "k").fingerprint).not.toBe(before.fingerprint);
   });
 });

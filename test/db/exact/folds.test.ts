@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { foldIn, incarnationsOf, lineOf, runsOf } from "../../../crdt/index.ts";
+import { cutoffOf, foldIn, incarnationsOf, runsOf } from "../../../crdt/index.ts";
 import { latest } from "../../../src/core/conflicts/orderings.ts";
 import type { Tuning } from "../../../src/replica/wiring.ts";
 import { inCluster, startOne } from "../../cluster/control-plane/clusters.ts";
@@ -161,7 +161,7 @@ it("a counter of an encrypted bucket folds although a schema forbids its value, 
       await scene.heal();
       await hasSameData(c);
       const { row } = await c.replica("edge").read({ bucket: "b", key: "k" });
-      expect([(await edge("GET /v1/kv/b/k")).json, lineOf(row) !== undefined]).toEqual([4, true]);
+      expect([(await edge("GET /v1/kv/b/k")).json, cutoffOf(row) !== undefined]).toEqual([4, true]);
     },
     { tuning: folding(0) },
   ));

@@ -8,7 +8,7 @@ import { DOUBTED_SIZE_MAX, FeedProgress } from "../../../src/db/sql/homes/progre
 import { SharedFile } from "../../../src/db/sql/homes/shared-file.ts";
 import { tableOwnersOf } from "../../../src/db/sql/homes/table-owners.ts";
 import { SqliteTables } from "../../../src/db/sql/sqlite/table-files.ts";
-import { markText } from "../../../src/db/sql/watermarks.ts";
+import { watermarkText } from "../../../src/db/sql/watermarks.ts";
 import { Channel } from "../../../src/runtime/transport/channels.ts";
 import { makeTestEnv } from "../../api/http/test-env.ts";
 
@@ -44,7 +44,9 @@ describe("the keepers of a home", () => {
 });
 
 describe("the progress of a shard", () => {
-  const [first = "", second = "", third = ""] = ["1", "2", "3"].map((policies) => markText({ seen: [], policies }));
+  const [first = "", second = "", third = ""] = ["1", "2", "3"].map((policies) =>
+    watermarkText({ seen: [], policies }),
+  );
 
   function stored() {
     const notes = new Map<string, string>([["shard 11 1", '["of another shard"]']]);
@@ -58,22 +60,22 @@ describe("the progress of a shard", () => {
 
   it("goes on from the mark before the newest, with the keys that were written since", () => {
     const { progress, keep, reopened } = stored();
-    keep(progress.marked(first));
+    keep(progress.atWatermark(first));
     keep(progress.wrote(["a"]));
-    keep(progress.marked(second));
+    keep(progress.atWatermark(second));
     keep(progress.wrote(["b"]));
     expect(reopened()).toEqual({ mark: first, doubted: ["a", "b"] });
-    keep(progress.marked(third));
+    keep(progress.atWatermark(third));
     expect([reopened(), progress.resume()]).toEqual(Array(2).fill({ mark: second, doubted: ["b"] }));
   });
 
   it("drops its mark when too many keys were written since", () => {
     const { progress, keep, reopened } = stored();
-    keep(progress.marked(first));
+    keep(progress.atWatermark(first));
     keep(progress.wrote(["a"]));
     keep(progress.wrote(["k".repeat(DOUBTED_SIZE_MAX)]));
     expect(reopened()).toEqual({ mark: null, doubted: [] });
-    keep(progress.marked(second));
+    keep(progress.atWatermark(second));
     expect(reopened()).toEqual({ mark: second, doubted: [] });
   });
 

@@ -123,7 +123,7 @@ it("a table's mark doesn't list earlier runs, and the table resumes from it", as
     await cluster.kernel.sleep(11_000);
     await keeper.stop();
     const file = await files.open(TABLE);
-    expect(file.mark?.seen.reduce((bytes, [, vector]) => bytes + vector.length, 0)).toBeLessThan(400);
+    expect(file.watermark?.seen.reduce((bytes, [, vector]) => bytes + vector.length, 0)).toBeLessThan(400);
     await file.close();
     await replica.write(put("later", "v"));
     const read = vi.spyOn(replica, "read");

@@ -66,7 +66,7 @@ test("a person's rules are made again only after a change of that person's roles
 test("a change of the configuration is looked at once for all readers of a bucket", async () => {
   const { shop, follow } = await crowd();
   await follow(5);
-  const looks = vi.spyOn(shop.node.app.parts.db.router.everywhere.policies, "markOf");
+  const looks = vi.spyOn(shop.node.app.parts.db.router.everywhere.policies, "fingerprintOf");
   await shop.admin("POST", "/v1/tokens", { roles: ["customer"], label: "more" });
   expect(looks).toHaveBeenCalledTimes(1);
 });

@@ -1,4 +1,4 @@
-import type { Cell, CopiedValue, Copies, DotKey, Row } from "../../../crdt/index.ts";
+import type { Cell, DotKey, DuplicatedValue, Duplicates, Row } from "../../../crdt/index.ts";
 import { dotKey, EMPTY_ROW, onceOf } from "../../../crdt/index.ts";
 import { readJournalRecord } from "../../../src/replica/write/conflict-journal.ts";
 import type { JournalRecord } from "../../../src/storage/store.ts";
@@ -33,7 +33,7 @@ export function journalGap(
   return gone.filter((dot) => !kept.has(dot));
 }
 
-const isHidden = ({ isOver, stands }: CopiedValue): boolean => isOver && !stands;
+const isHidden = ({ isOver, stands }: DuplicatedValue): boolean => isOver && !stands;
 
 /** What stood in the row when the write came that took this dot: an earlier one of the same commit may have settled its conflict. */
 function cellsBeside(
@@ -44,7 +44,7 @@ function cellsBeside(
     hidden,
     writes,
   }: {
-    readonly copies: Copies | undefined;
+    readonly copies: Duplicates | undefined;
     /** Values whose copies were removed: from some write on they show to nobody. */
     readonly hidden: ReadonlySet<DotKey>;
     readonly writes: readonly Written[];

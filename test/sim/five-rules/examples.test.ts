@@ -1,5 +1,5 @@
 import { expect, it } from "vitest";
-import { lineOf } from "../../../crdt/index.ts";
+import { cutoffOf } from "../../../crdt/index.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import type { Tuning } from "../../../src/replica/wiring.ts";
 import { backUpNow, withBackups } from "../../cluster/placement/backups-kit.ts";
@@ -494,7 +494,7 @@ function folded(title: string, result: string, steps: (s: Scene) => Promise<unkn
   const all = async (s: Scene): Promise<void> => {
     for (const by of [10, 10]) await countInNewRun(s, by);
     await steps(s);
-    expect(lineOf((await s.c.replica("us1").read({ bucket: "b", key: KEY })).row)).toBeDefined();
+    expect(cutoffOf((await s.c.replica("us1").read({ bucket: "b", key: KEY })).row)).toBeDefined();
   };
   example(title, [milk(4)], result, all, FOLDING);
 }
@@ -502,7 +502,7 @@ function folded(title: string, result: string, steps: (s: Scene) => Promise<unkn
 folded("a reset takes the counts that were folded since", "{milk:3}", async (s) => {
   await s.sync(s.ada);
   await s.edit(s.ada, (it) => it.milk.reset());
-  expect(lineOf((await s.c.replica("us1").read({ bucket: "b", key: KEY })).row)).toBeUndefined();
+  expect(cutoffOf((await s.c.replica("us1").read({ bucket: "b", key: KEY })).row)).toBeUndefined();
   await countInNewRun(s, 3);
 });
 

@@ -4,15 +4,15 @@ import {
   decodeRow,
   EMPTY_ROW,
   foldIn,
+  foldIntentsIn,
   garbageIn,
   namesOf,
   type Op,
   type Row,
-  sealsIn,
 } from "../../../crdt/index.ts";
 import { InputError, present } from "../../../src/core/kernel/assert.ts";
 import { levelWith } from "../../../src/core/kernel/features.ts";
-import { Unavailable, type WriteRequest } from "../../../src/replica/api.ts";
+import { type ClientWrite, Unavailable } from "../../../src/replica/api.ts";
 import type { StoreImage } from "../../../src/storage/memory/image.ts";
 import { type Member, ReplicaCluster, write } from "../../replica/cluster.ts";
 import { EVERYONE } from "../links.ts";
@@ -116,7 +116,7 @@ class Schedule {
     const by = twin.nextAmount(path, this.#below(4) === 0 ? -1n : 1n);
     if (by === null) return 0n;
     const mark = { id: new Uint8Array(16).fill(++this.#requests), body: new Uint8Array(8).fill(1) };
-    const request = write(twin.key, [{ path, slot: { op: "increment", by } }], alsoAt ? { mark } : {});
+    const request = write(twin.key, [{ path, slot: { op: "increment", by } }], alsoAt ? { idempotencyKey: mark } : {});
     const bit = by < 0n ? -by : by;
     for (const at of alsoAt ? [node, alsoAt] : [node]) {
       this.#note(`${at} counts ${bit.toString(4)} in ${twin.key} ${path}`);
@@ -140,7 +140,7 @@ class Schedule {
         : { path, slot: { op: "reset" } };
   }
 
-  #claimOf(how: (typeof REMOVALS)[number], op: Op, row: Row): Partial<WriteRequest> {
+  #claimOf(how: (typeof REMOVALS)[number], op: Op, row: Row): Partial<ClientWrite> {
     const cells = [...row.cells.values()];
     const dots = cells.map(({ dot }) => dot);
     if (how === "blind") return {};
@@ -153,7 +153,7 @@ class Schedule {
   async #remove(node: string, { twin, row }: View, how = this.#any(REMOVALS)): Promise<void> {
     const op = this.#removalAt(this.#any(twin.paths), how);
     let [found, stored] = [row, row];
-    const guard: WriteRequest["guard"] = (shown, _alike, _ends, _counts, asStored = shown) => {
+    const guard: ClientWrite["guard"] = (shown, _alike, _ends, _counts, asStored = shown) => {
       [found, stored] = [shown, asStored];
     };
     const request = write(twin.key, [op], { ...this.#claimOf(how, op, row), guard });
@@ -164,7 +164,7 @@ class Schedule {
     const saw = bitsIn(cellsMetBy(op, how === "blind" ? found : row));
     const foldsOf = (cells: readonly Cell[]): Cell[] => cells.filter(({ content }) => foldIn(content));
     const folded = bitsIn(foldsOf(cellsMetBy(op, found)));
-    const isSealed = sealsIn(stored).length > 0;
+    const isSealed = foldIntentsIn(stored).length > 0;
     this.#note(
       `${node} ${how} ${JSON.stringify(op)} in ${twin.key}, saw ${saw.toString(4)}: ${result instanceof Error ? "refused" : "done"}`,
     );
@@ -191,7 +191,7 @@ class Schedule {
     const { kernel } = this.#cluster;
     const [node, other, twin] = [this.#any(this.#nodes), this.#any(this.#nodes), this.#any(this.#twins)];
     const view = await this.#view(node, twin);
-    const isSealed = sealsIn(await this.#stored(node, twin)).length > 0;
+    const isSealed = foldIntentsIn(await this.#stored(node, twin)).length > 0;
     // A seal lasts for a few seconds only, so more happens then.
     const roll = isSealed && this.#below(2) === 0 ? 55 + this.#below(45) : this.#below(100);
     if (roll < 62) await this.#increment(node, twin);

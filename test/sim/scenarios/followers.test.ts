@@ -101,10 +101,10 @@ it("keeps a session whose token leaves out what all owners have", () =>
 it("shows a session its import, and keeps the order of writes when it changes its owner", () =>
   withFollower(async (c, edge, eu) => {
     const { owners } = c.replica("edge");
-    owners.isSealed = true;
+    owners.refusesEntries = true;
     const session = sessionOf(await edge("POST /v1/import", { bucket: "b", key: "imported", value: 1 }));
     expect((await edge("GET /v1/kv/b/imported?r=session", undefined, session)).status).toBe(504);
-    owners.isSealed = false;
+    owners.refusesEntries = false;
     expect((await edge("GET /v1/kv/b/imported?r=session&timeoutMs=20000", undefined, session)).json).toBe(1);
 
     await c.kernel.sleep(5_000);

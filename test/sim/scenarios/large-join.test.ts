@@ -16,7 +16,7 @@ it(TITLE, { timeout: 300_000 }, async () => {
   const cluster = new ReplicaCluster(11, ["eu", "us", "ap"], { historyMs: 2_000 });
   const taps = new Taps();
   cluster.envOf = taps.envOf;
-  cluster.tuning = { layout: LAYOUT, copySizes: SIZES };
+  cluster.tuning = { layout: LAYOUT, snapshotSizes: SIZES };
   const received = (): number =>
     taps.all.filter(({ traffic }) => traffic === "bulk").reduce((sum, { receivedBytes }) => sum + receivedBytes, 0);
   const copies = (): CatchUpStatus | undefined => cluster.at("ap").status().catchUp;

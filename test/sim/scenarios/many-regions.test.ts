@@ -94,12 +94,12 @@ describe("nine nodes in three regions", () => {
       await c.startAll();
       await c.kernel.sleep(8_000);
       expect(others.slice(0, 2).map((name) => viaAt(c, name, "us-1"))).toEqual([relay, relay]);
-      c.replica(relay).owners.isSealed = true;
+      c.replica(relay).owners.refusesEntries = true;
       const starved = await world.load(["us-1"], 5, 12_000);
       await c.kernel.sleep(1_000);
       expect(Math.max(...world.delaysMs(starved.writes, others))).toBeLessThan(11_000);
       expect(world.delaysMs(starved.writes, others).at(-1)).toBeLessThan(200);
-      c.replica(relay).owners.isSealed = false;
+      c.replica(relay).owners.refusesEntries = false;
       await c.converged();
       await c.kernel.sleep(30_000);
 
@@ -165,17 +165,17 @@ describe("what watermarks prove together", () => {
     inWorld(new World(THREE), async ({ cluster: c }) => {
       expect(stableAt(c, "eu-1")).toBe(true);
       const older = c.wholeImage("ap-1");
-      c.replica("eu-1").owners.isSealed = true;
+      c.replica("eu-1").owners.refusesEntries = true;
       await clientAt(c, "ap-1")("PUT /v1/kv/b/lost?w=2", 1);
       c.crash("ap-1");
       c.restoreWhole("ap-1", older);
       c.start("ap-1");
       await c.until(() => c.member("ap-1").running !== null, 5_000, "ap-1 runs");
-      c.replica("ap-1").owners.isSealed = true;
+      c.replica("ap-1").owners.refusesEntries = true;
       await c.kernel.sleep(10_000);
       expect((await clientAt(c, "eu-1")("GET /v1/kv/b/lost?maxStaleness=2s&timeoutMs=0")).status).toBe(404);
       expect([stableAt(c, "eu-1"), c.replica("eu-1").watermarks.ofAllOwners()]).toEqual([false, null]);
-      for (const name of c.names) c.replica(name).owners.isSealed = false;
+      for (const name of c.names) c.replica(name).owners.refusesEntries = false;
       await c.until(() => stableAt(c, "eu-1"), 30_000, "all have the same past");
       expect((await clientAt(c, "eu-1")("GET /v1/kv/b/lost")).json).toBe(1);
     }));
@@ -183,7 +183,7 @@ describe("what watermarks prove together", () => {
   it("is nothing more once an entry of an earlier run comes late to one node", () =>
     inWorld(new World(THREE, 1, FEW_PARTITIONS), async ({ cluster: c }) => {
       const [older, eu, us] = [c.wholeImage("ap-1"), c.replica("eu-1"), c.replica("us-1")];
-      for (const { owners } of [eu, us]) owners.isSealed = true;
+      for (const { owners } of [eu, us]) owners.refusesEntries = true;
       await clientAt(c, "ap-1")("PUT /v1/kv/b/late?w=node", 1);
       const entries = c.image("ap-1")?.log.map(({ body }) => body) ?? [];
       c.crash("ap-1");
@@ -191,8 +191,8 @@ describe("what watermarks prove together", () => {
       await c.startAll();
       await c.kernel.sleep(8_000);
       expect(eu.watermarks.ofAllOwners()).not.toBeNull();
-      c.replica("ap-1").owners.isSealed = true;
-      us.owners.isSealed = false;
+      c.replica("ap-1").owners.refusesEntries = true;
+      us.owners.refusesEntries = false;
       await us.receive(entries);
       await c.kernel.sleep(3_000);
       expect(eu.watermarks.ofAllOwners()).toBeNull();
@@ -201,7 +201,7 @@ describe("what watermarks prove together", () => {
   it("covers no entry that an owner lacks", () =>
     inWorld(new World(THREE), async ({ cluster: c }) => {
       const [eu, key] = [c.replica("eu-1"), { bucket: "b", key: "k" }];
-      c.replica("ap-1").owners.isSealed = true;
+      c.replica("ap-1").owners.refusesEntries = true;
       await clientAt(c, "eu-1")("PUT /v1/kv/b/k", 1);
       const { partition, vector } = await eu
         .read(key)
@@ -209,7 +209,7 @@ describe("what watermarks prove together", () => {
       const isStable = (): boolean =>
         eu.documents.isKnownToAll(key, vector) || eu.notEverywhere([{ partition, vector }]).length === 0;
       expect(await msUntil(c, isStable, 15_000)).toBeGreaterThanOrEqual(15_000);
-      c.replica("ap-1").owners.isSealed = false;
+      c.replica("ap-1").owners.refusesEntries = false;
       expect(await msUntil(c, isStable)).toBeLessThan(15_000);
       await c.until(() => eu.stable()[partition]?.vector.reaches(vector) === true, 5_000, "watermarks prove it");
       eu.owners.set([...eu.owners.all, { ...(eu.owners.all[0] as Owner), id: parseNodeId("new") }]);

@@ -75,27 +75,27 @@ describe("a read with maxStaleness", () => {
   it("is refused while a writer's entries don't come, though its watermarks do", () =>
     withRegions(async (c, at) => {
       const { owners } = c.replica("eu1");
-      owners.isSealed = true;
+      owners.refusesEntries = true;
       await at("us1")("PUT /v1/kv/b/k", 1);
       await c.kernel.sleep(5_000);
       expect(lateIn(await at("eu1")("GET /v1/kv/b/k?maxStaleness=2s"))).toEqual(["us1"]);
-      owners.isSealed = false;
+      owners.refusesEntries = false;
       expect((await at("eu1")("GET /v1/kv/b/k?maxStaleness=2s&timeoutMs=30000")).json).toBe(1);
     }));
 
   it("is refused if only the last entries of a long backlog are missing", () =>
     withRegions(async (c, at) => {
       const eu = c.replica("eu1");
-      eu.owners.isSealed = true;
+      eu.owners.refusesEntries = true;
       await at("us1")("PUT /v1/kv/b/first", 1);
       const first = c.image("us1")?.log.map(({ body }) => body) ?? [];
       // So many watermarks wait by then that the later ones are joined.
       await c.kernel.sleep(20_000);
       await at("us1")("PUT /v1/kv/b/last", 2);
       await c.kernel.sleep(10_000);
-      eu.owners.isSealed = false;
+      eu.owners.refusesEntries = false;
       const received = eu.receive(first);
-      eu.owners.isSealed = true;
+      eu.owners.refusesEntries = true;
       await received;
       expect((await at("eu1")("GET /v1/kv/b/first?maxStaleness=25s&timeoutMs=0")).json).toBe(1);
       expect(lateIn(await at("eu1")("GET /v1/kv/b/last?maxStaleness=5s"))).toEqual(["us1"]);
@@ -119,7 +119,7 @@ describe("a read with maxStaleness", () => {
 
   it("has the writes of a node's earlier run", () =>
     withRegions(async (c, at) => {
-      c.replica("eu1").owners.isSealed = true;
+      c.replica("eu1").owners.refusesEntries = true;
       await at("us1")("PUT /v1/kv/b/k", 1);
       c.crash("us1");
       await c.startAll();
@@ -131,7 +131,7 @@ describe("a read with maxStaleness", () => {
   it("has the last writes of a removed member, if any owner has them", () =>
     withRegions(async (c, at) => {
       c.kernel.cut("eu", "ap");
-      c.replica("eu1").owners.isSealed = true;
+      c.replica("eu1").owners.refusesEntries = true;
       await at("ap1")("PUT /v1/kv/b/k?w=2", 1);
       c.crash("ap1", "machine");
       await c.kernel.sleep(30_000);
@@ -143,7 +143,7 @@ describe("a read with maxStaleness", () => {
         await c.kernel.sleep(pauseMs);
         expect(lateIn(await at("eu1")("GET /v1/kv/b/k?maxStaleness=2s&timeoutMs=0"))).toEqual(["us1"]);
       }
-      c.replica("eu1").owners.isSealed = false;
+      c.replica("eu1").owners.refusesEntries = false;
       expect((await at("eu1")("GET /v1/kv/b/k?maxStaleness=2s&timeoutMs=30000")).json).toBe(1);
     }));
 

@@ -1,5 +1,5 @@
 import { concatBytes, EMPTY_BYTES } from "../../../core/kernel/bytes.ts";
-import { TextTranscoder, withoutMark } from "../../../core/kernel/text-encoding.ts";
+import { TextTranscoder, withoutBom } from "../../../core/kernel/text-encoding.ts";
 import type { Line } from "../../../db/api.ts";
 import { arrived } from "../../listener/body.ts";
 
@@ -56,7 +56,7 @@ export async function* linesOf(
 /** Removes the CR that some programs write before each LF, and the byte order mark that remains before each file that `cat` has
  *  joined. The result is empty if the line has only spaces. */
 function trimLine(line: Uint8Array): Uint8Array {
-  const text = withoutMark(line);
+  const text = withoutBom(line);
   let end = text.length;
   while (end > 0 && BLANKS.has(text[end - 1] as number)) end -= 1;
   return text.subarray(0, end);

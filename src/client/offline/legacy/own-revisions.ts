@@ -1,8 +1,8 @@
 // Until the feed has told a batch, only its answer has the context of its values, and the revisions of its records.
 
 import { joined } from "../batch.ts";
-import type { Copy } from "../copy.ts";
 import type { Edit, Saw, Sending } from "../device.ts";
+import type { LocalStore } from "../local-store.ts";
 import type { Wrote } from "./types.ts";
 
 export type ItemResult = Pick<Wrote, "revision" | "sawMore"> & { readonly context?: string };
@@ -10,7 +10,7 @@ export type ItemResult = Pick<Wrote, "revision" | "sawMore"> & { readonly contex
 /** Returns what later edits need to know of the records that these have written.
  *  @param results absent if the batch has counted, and its answer is lost for good */
 export function wroteBy(
-  { sending, queue, refused }: Copy,
+  { sending, queue, refused }: LocalStore,
   edits: readonly Edit[],
   results?: readonly ItemResult[],
 ): Pick<Sending, "own" | "wrote"> {

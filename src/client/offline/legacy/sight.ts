@@ -1,15 +1,15 @@
 import { type Op, onlyRemoves } from "../../op.ts";
 import { areAlong, isInside, placeOf, removes } from "../../places.ts";
 import { fieldOf } from "../apply.ts";
-import type { Copy } from "../copy.ts";
 import type { Edit, Part, Saw } from "../device.ts";
 import type { Pending } from "../edit-index.ts";
+import type { LocalStore } from "../local-store.ts";
 
 /** Returns what an edit without names stores about what its author saw. Such an edit hides all values at its place until it is confirmed.
  *  So a later edit of that place has seen no more than the first one, and takes its token.
  *  @param saw one for each part */
 export function legacySight(
-  copy: Copy,
+  copy: LocalStore,
   parts: readonly Part[],
   saw: readonly Saw[],
 ): Pick<Edit, "seen" | "counted" | "saw"> {

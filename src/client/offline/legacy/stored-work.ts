@@ -1,7 +1,7 @@
 import type { Op } from "../../op.ts";
-import type { Copy } from "../copy.ts";
 import type { Edit, FeedRecord, News, Part, Place } from "../device.ts";
 import { LEGACY_MARK } from "../journal.ts";
+import type { LocalStore } from "../local-store.ts";
 
 // Earlier releases kept no journal. They stored a digest of the device's confirmed operations in each record.
 
@@ -18,7 +18,7 @@ interface OldRecord extends FeedRecord {
 type OldPlace = Place & { readonly departed?: readonly OldRecord[]; readonly forgotten?: number };
 
 /** Moves the stored operations into the journal, as the edits that they came from. */
-export function adoptedWork(copy: Copy): News {
+export function adoptedWork(copy: LocalStore): News {
   const { departed = [], forgotten = 0, ...place } = copy.place as OldPlace;
   const records = [...(copy.records.values() as Iterable<OldRecord>)].filter(({ own }) => own);
   const queued = new Set(copy.queue.map(({ n }) => n));

@@ -3,9 +3,9 @@ import { onlyRemoves } from "../../op.ts";
 import { type Path, removes } from "../../places.ts";
 import { type Assigned, assignedBy, sentMsOf } from "../ages.ts";
 import { type Ending, ITEMS_MAX, itemOf, joined, nameOf, type Wire } from "../batch.ts";
-import type { Copy } from "../copy.ts";
 import { dependentsOf } from "../dependent-edits.ts";
 import type { Edit, Sending } from "../device.ts";
+import type { LocalStore } from "../local-store.ts";
 import { type ItemResult, revisionFor, wroteBy } from "./own-revisions.ts";
 
 export { adoptedWork } from "./stored-work.ts";
@@ -28,7 +28,7 @@ interface Answer {
 
 export class LegacyWire implements Wire {
   readonly isFixed = true;
-  readonly #copy: Copy;
+  readonly #copy: LocalStore;
   readonly #bucket: string;
   readonly #isNodeOld: () => boolean;
   /** The batch that goes without the member `offline`. In a home, its holder may be old although the node isn't. */
@@ -37,7 +37,7 @@ export class LegacyWire implements Wire {
   #unknownToken?: string;
 
   /** @param isNodeOld true if the node is of a release that refuses the member `offline` */
-  constructor(copy: Copy, bucket: string, isNodeOld: () => boolean) {
+  constructor(copy: LocalStore, bucket: string, isNodeOld: () => boolean) {
     this.#copy = copy;
     this.#bucket = bucket;
     this.#isNodeOld = isNodeOld;
@@ -161,7 +161,7 @@ interface OfflineTerms {
 }
 
 /** Returns the terms of each record of a batch, by key. */
-function termsOf(edits: readonly Edit[], { sending: { wrote, clock }, device }: Copy): Map<string, OfflineTerms> {
+function termsOf(edits: readonly Edit[], { sending: { wrote, clock }, device }: LocalStore): Map<string, OfflineTerms> {
   const terms = new Map<string, OfflineTerms>();
   const sentMs = sentMsOf(clock, device);
   for (const edit of edits)

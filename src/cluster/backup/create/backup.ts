@@ -216,7 +216,7 @@ class Backup {
 
   async #addRows(parts: readonly Part[], wanted: readonly Part[]): Promise<void> {
     for (let left = wanted.map(({ id }) => id); left.length > 0; ) {
-      const snapshot = await this.#options.data.copy(left);
+      const snapshot = await this.#options.data.snapshot(left);
       try {
         await this.#readSnapshot(snapshot);
       } finally {

@@ -53,8 +53,8 @@ function encrypting(store: Store, encrypt: Change, decrypt: Change): Store {
     readLogOf: async (...range) => (await store.readLogOf(...range)).map(decrypted),
     readDeletion: async (key) => decrypted({ body: (await store.readDeletion(key)) ?? null }).body ?? undefined,
     readJournal: async (filter) => (await store.readJournal(filter)).map(decrypted),
-    openCopy: async (...slots) => {
-      const snapshot = await store.openCopy(...slots);
+    openSnapshot: async (...slots) => {
+      const snapshot = await store.openSnapshot(...slots);
       return overriding(snapshot, { read: async (...range) => (await snapshot.read(...range)).map(decrypted) });
     },
   });

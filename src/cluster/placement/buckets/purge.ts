@@ -2,7 +2,7 @@ import type { VersionVector } from "../../../../crdt/index.ts";
 import { UPLOAD_KEYS } from "../../../core/kernel/device-mark-keys.ts";
 import { type Drop, dropOf } from "../../../core/metadata/drops.ts";
 import { EVERYWHERE_NAME, homeOf } from "../../../core/metadata/homes.ts";
-import { type ScanResult, Unavailable, type WriteRequest } from "../../../replica/api.ts";
+import { type ClientWrite, type ScanResult, Unavailable } from "../../../replica/api.ts";
 import { ending, holdsIn } from "../../../replica/escrow/hold.ts";
 import type { Replica } from "../../../replica/replica.ts";
 import { sleep } from "../../../runtime/async/sleep.ts";
@@ -102,7 +102,7 @@ export class BucketPurge {
     drop: Drop,
   ): Promise<void> {
     const attribution = { author: drop.by, reason: drop.reason ?? "its bucket was dropped" };
-    const writes: WriteRequest[] = [];
+    const writes: ClientWrite[] = [];
     for (const { bucket, key, row, partition } of rows) {
       const vector = vectors[partition];
       if (!vector) continue;

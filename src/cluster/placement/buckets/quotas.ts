@@ -60,7 +60,7 @@ export class Quotas {
       if (replica?.owners.notServing !== null) return null;
       const { bucketBytes } = replica;
       const { counted } = bucketBytes;
-      if (count.length === 0) return hashes && hashes[at] === markOf(counted) ? [] : counted;
+      if (count.length === 0) return hashes && hashes[at] === hashOfReport(counted) ? [] : counted;
       const sizes = new Map(counted);
       for (const bucket of count) if (!sizes.has(bucket)) sizes.set(bucket, await bucketBytes.count(bucket));
       return [...sizes];
@@ -125,7 +125,7 @@ export class Quotas {
     const callNode = async ([node, numbers]: [string | undefined, number[]]): Promise<void> => {
       if (node === undefined) return;
       const previous = last && node !== this.#options.self ? numbers.map((number) => last.get(number)) : null;
-      const hashes = previous?.map((report) => (report ? markOf(report) : null));
+      const hashes = previous?.map((report) => (report ? hashOfReport(report) : null));
       const request = { shards: numbers, count: [...count], ...(hashes && { marks: hashes }) };
       const response = await this.#options.rpc.call(node, "bytes", request, count.length > 0 ? COUNT_MS : CALL_MS);
       if (response instanceof Error) return;
@@ -154,7 +154,7 @@ type ReportedBytes = readonly (readonly [string, number])[];
 const hashes = new WeakMap<ReportedBytes, number>();
 
 /** A hash of a report. A different report very likely has a different hash. */
-export function markOf(reported: ReportedBytes): number {
+export function hashOfReport(reported: ReportedBytes): number {
   const hash = hashes.get(reported) ?? fnv1a(utf8(JSON.stringify(reported)));
   hashes.set(reported, hash);
   return hash;

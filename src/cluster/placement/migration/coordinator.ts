@@ -4,9 +4,9 @@ import { Unavailable } from "../../../replica/api.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import { holdersOf, type Shard } from "../shard-map.ts";
 import { type Attempt, AttemptOver, report } from "./attempt.ts";
-import { RecordTransfer } from "./bucket-copy.ts";
 import { mustHaveChunks } from "./chunk-transfer.ts";
 import { holding, serving, shardsNamed } from "./homes.ts";
+import { RecordTransfer } from "./record-transfer.ts";
 import { allOf } from "./rpc-client.ts";
 import type { MigrationResponse, Vectors } from "./rpc-messages.ts";
 

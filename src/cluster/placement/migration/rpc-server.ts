@@ -1,4 +1,4 @@
-import { REQUEST_BODY_BYTES, REQUEST_ID_BYTES, type RequestMark } from "../../../../crdt/index.ts";
+import { type IdempotencyKey, REQUEST_BODY_BYTES, REQUEST_ID_BYTES } from "../../../../crdt/index.ts";
 import { concatBytes, EMPTY_BYTES, utf8 } from "../../../core/kernel/bytes.ts";
 import { parseActorId } from "../../../core/kernel/ids.ts";
 import { type PartitionSeen, Unavailable } from "../../../replica/api.ts";
@@ -178,7 +178,7 @@ export class MigrationRpcServer {
       throw new Unavailable("move-waits", "a later write has overtaken this one");
     queue.last = { attempt, serial };
     const write = (): Promise<void> =>
-      replica.bucketTransfer.copy(bucket, records.map(unpacked), attempt, new Set(ended));
+      replica.bucketTransfer.migrate(bucket, records.map(unpacked), attempt, new Set(ended));
     queue.done = queue.done.then(write, write);
     await queue.done;
     return null;
@@ -197,7 +197,7 @@ export class MigrationRpcServer {
     throw new Unavailable("move-waits", "most holders lack the stray records");
   }
 
-  #idempotencyKeyOf({ body }: MigratedRecord): RequestMark {
+  #idempotencyKeyOf({ body }: MigratedRecord): IdempotencyKey {
     const name = this.#env.sha256(concatBytes([utf8("stray record "), body ?? EMPTY_BYTES]));
     return {
       id: name.slice(0, REQUEST_ID_BYTES),

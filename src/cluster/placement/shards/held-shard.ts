@@ -220,14 +220,14 @@ export class HeldShard {
 
   /** Stops accepting writes and entries from peers, so that the shard's current data is all that it must hand over. */
   freeze(): void {
-    this.replica.owners.isSealed = true;
+    this.replica.owners.refusesEntries = true;
     this.#updateServing();
   }
 
   #updateServing(): void {
     const { name } = this.shard;
     const { owners } = this.replica;
-    if (owners.isSealed) owners.notServing = `this node no longer holds shard ${name}: try again`;
+    if (owners.refusesEntries) owners.notServing = `this node no longer holds shard ${name}: try again`;
     else if (this.role === "coming" || !this.#isComplete)
       owners.notServing = `this node is still copying shard ${name}`;
     else owners.notServing = null;

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import type { NodeId } from "../../../core/kernel/ids.ts";
 import type { Replica } from "../../../replica/replica.ts";
-import { COPY_OFFER } from "../../../replica/sync/messages.ts";
+import { SNAPSHOT_OFFER } from "../../../replica/sync/messages.ts";
 import { ignoreTransient } from "../../../replica/types/transient-errors.ts";
 import { callRpc, defineRpc } from "../../../runtime/transport/rpc.ts";
 
@@ -55,7 +55,7 @@ export class OtherHolders {
     const { partitions } = this.#replica.status();
     const offers = this.#replica.readiness.peers().map((peer) => {
       const floors = partitions.map(({ floor, vector }) => this.#replica.vectors.encode(peer, floor, vector));
-      return callRpc(peer, COPY_OFFER, { floors }, RPC_TIMEOUT_MS).catch(ignoreTransient);
+      return callRpc(peer, SNAPSHOT_OFFER, { floors }, RPC_TIMEOUT_MS).catch(ignoreTransient);
     });
     void Promise.all(offers).then(() => {
       this.#isOffering = false;
@@ -77,7 +77,7 @@ export class OtherHolders {
       .catch(ignoreTransient)
       .then((isMet) => {
         this.#isHandingOver = false;
-        this.needSnapshot = !isMet && durability.needsToBeCopied();
+        this.needSnapshot = !isMet && durability.mustServeSnapshot();
         if (isMet) this.#handedTo = attempt;
       });
     return false;

@@ -5,7 +5,7 @@ import { markKey } from "../../../core/kernel/device-mark-keys.ts";
 import { requireFeature } from "../../../core/kernel/features.ts";
 import { fnv1a } from "../../../core/kernel/hashing.ts";
 import { ProblemError } from "../../../core/kernel/problem-error.ts";
-import { type Receipt, RefusedItem, type WriteRequest, type WriteResult } from "../../../replica/api.ts";
+import { type ClientWrite, type Receipt, RefusedItem, type WriteResult } from "../../../replica/api.ts";
 import { mustBeReadable } from "../../consistency/readiness.ts";
 import { meetSession, sessionOf } from "../../consistency/session.ts";
 import { catchesUp } from "../../consistency/staleness.ts";
@@ -84,7 +84,7 @@ class BatchWriter {
   readonly #local: LocalShard;
   readonly #context: Context;
   readonly #items: readonly Item[];
-  readonly #requests: readonly WriteRequest[];
+  readonly #requests: readonly ClientWrite[];
   readonly #terms: { readonly seen: string; readonly edits: EditsOfDevice; readonly isLate: boolean };
   /** The key prefix of the device's marks. */
   readonly #marks: string;
@@ -189,21 +189,21 @@ class BatchWriter {
     return open;
   }
 
-  #requestOf(at: number, state: ItemState): WriteRequest {
-    const request = this.#requests[at] as WriteRequest;
+  #requestOf(at: number, state: ItemState): ClientWrite {
+    const request = this.#requests[at] as ClientWrite;
     try {
       const idempotencyKey = this.#local.idempotency.keyOfEdit(request.author, state.edit.id, request);
-      return { ...requestOfItem(this.#local, request, state), mark: idempotencyKey };
+      return { ...requestOfItem(this.#local, request, state), idempotencyKey };
     } catch (error) {
       throw error instanceof InputError ? refusedWhole(this.#items, at, error) : error;
     }
   }
 
   /** It is written even if all edits were taken before, so that the change feed confirms them under their new numbers. */
-  #writeOfMark(open: readonly number[]): WriteRequest {
+  #writeOfMark(open: readonly number[]): ClientWrite {
     const { caller, requestId } = this.#context;
     const life = { ttlMs: MARK_TTL_MS };
-    const revise: WriteRequest["revise"] = (current) => {
+    const revise: ClientWrite["revise"] = (current) => {
       const [mark, receipts] = [readMark(current.stored), current.receipts()];
       const earlier = mark.batches.flatMap(({ edits }) => edits);
       const edits = new Map<number, TakenEdit & { readonly counts: (readonly EditCount[])[] }>();
@@ -224,7 +224,7 @@ class BatchWriter {
 
   #countsIn(item: Item, receipt: Receipt | null | undefined): EditCount[] {
     const names = new RecordNames(this.#local, item);
-    return (receipt?.copies ?? []).flatMap(({ actor, counted }) =>
+    return (receipt?.duplicates ?? []).flatMap(({ actor, counted }) =>
       counted.flatMap(({ path, base, added, ...sums }) =>
         // An increment by 0 has an empty range, which names the sum that it has begun.
         SIDES.filter((side) => added[side] > 0n || (side === "plus" && added.minus === 0n)).map(

@@ -19,12 +19,12 @@ import {
   seenValueOf,
   subtract,
   VersionVector,
-  withCopiesIn,
+  withDuplicatesIn,
 } from "../../../../crdt/index.ts";
 import type { Policy } from "../../../core/conflicts/policy.ts";
 import { outlives } from "../../../core/conflicts/settled.ts";
 import { toHex } from "../../../core/kernel/bytes.ts";
-import type { WriteRequest } from "../../../replica/api.ts";
+import type { ClientWrite } from "../../../replica/api.ts";
 import type { OfflineTerms } from "../seen.ts";
 import { type Ends, type Receiver, whyExpiryDiffers, wouldMissTtl } from "./expiry.ts";
 import type { Reason } from "./refusals.ts";
@@ -35,7 +35,7 @@ import type { NamedEdit } from "./types.ts";
 // are checked as for any other write.
 
 export interface EditItem {
-  readonly request: WriteRequest;
+  readonly request: ClientWrite;
   readonly edit: NamedEdit;
   readonly terms: OfflineTerms;
   readonly policy: Policy;
@@ -97,8 +97,8 @@ function isAsShown({ ids, ranges }: Names, { row, stored }: Found): boolean {
   const values = new Map(cells.filter(hasId).map((cell) => [`${idOf(cell)} ${placeOf(cell)}`, idOf(cell)]));
   const { ranges: live } = namesOf(cells);
   const differences = [
-    ...subtract(live, withCopiesIn(stored, ranges)),
-    ...subtract(ranges, withCopiesIn(stored, live)),
+    ...subtract(live, withDuplicatesIn(stored, ranges)),
+    ...subtract(ranges, withDuplicatesIn(stored, live)),
   ];
   return differences.length === 0 && String([...values.values()].sort()) === String(ids.map(([id]) => id).sort());
 }

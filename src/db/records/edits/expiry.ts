@@ -2,7 +2,7 @@ import type { Cell, Dot, Row } from "../../../../crdt/index.ts";
 import { BRINGS_VALUES, dotKey, samePath } from "../../../../crdt/index.ts";
 import type { Policy } from "../../../core/conflicts/policy.ts";
 import type { ActorId } from "../../../core/kernel/ids.ts";
-import { hasSeen, type ReadResult, type WriteRequest } from "../../../replica/api.ts";
+import { type ClientWrite, hasSeen, type ReadResult } from "../../../replica/api.ts";
 import type { Doubt, OfflineTerms, Seen } from "../seen.ts";
 import { type Rewrite, rewriteOf } from "./rewritten-values.ts";
 
@@ -11,7 +11,7 @@ import { type Rewrite, rewriteOf } from "./rewritten-values.ts";
 export type Ends = Pick<ReadResult, "expiresMs" | "phases">;
 
 interface Edit {
-  readonly request: WriteRequest;
+  readonly request: ClientWrite;
   readonly terms: OfflineTerms;
   readonly policy: Policy;
   readonly seen: Seen;
@@ -95,7 +95,7 @@ function mayHaveSeen({ seen, doubt }: Edit): (dot: Dot) => boolean {
 }
 
 /** Assigning a whole record neither inherits an expiry time, nor changes that of other values. */
-function replacesRecord({ ops }: WriteRequest): boolean {
+function replacesRecord({ ops }: ClientWrite): boolean {
   return ops.some((op) => "slot" in op && op.slot.op === "assign" && op.path.length === 0);
 }
 
@@ -119,7 +119,7 @@ function expiresUnseenCounts({ request, seen }: Edit, row: Row, ends: Ends, acto
 
 /** A TTL applies only to what its writer saw. True if this value, when unseen, would miss the edit's TTL. A later expiry time still
  *  applies to the value, because the latest of concurrent expiry times wins. */
-export function wouldMissTtl({ life }: WriteRequest, cell: Cell, ends: Ends, nowMs: number): boolean {
+export function wouldMissTtl({ life }: ClientWrite, cell: Cell, ends: Ends, nowMs: number): boolean {
   if (life === null) return expiryOf(cell, ends) !== NEVER;
   return typeof life === "object" && "ttlMs" in life && expiryOf(cell, ends) > nowMs + life.ttlMs;
 }

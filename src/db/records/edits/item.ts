@@ -16,7 +16,7 @@ import {
   type VersionVector,
 } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
-import type { WriteRequest } from "../../../replica/api.ts";
+import type { ClientWrite } from "../../../replica/api.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import { elementFrom } from "../../values/values.ts";
 import { notHere, type OfflineTerms, withoutUndone } from "../seen.ts";
@@ -45,7 +45,7 @@ export interface ItemState extends Pick<EditItem, "edit" | "terms" | "received">
 }
 
 /** Throws InputError. The guard of the write runs after the lookup of its receipt, so an edit that was applied is never refused. */
-export function requestOfItem(local: LocalShard, request: WriteRequest, state: ItemState): WriteRequest {
+export function requestOfItem(local: LocalShard, request: ClientWrite, state: ItemState): ClientWrite {
   const { edit, terms, device, arrivalMs } = state;
   checkSize(request, edit);
   const names = new RecordNames(local, request);
@@ -65,7 +65,7 @@ export function requestOfItem(local: LocalShard, request: WriteRequest, state: I
     SIDES.map((side) => ({ ...range, side, from: 0n, to: 2n ** 128n }));
   const ranges = item.shown?.ranges.flatMap((range) => (keepsSums ? whole(range) : range)) ?? [];
   const all = item.shown && { ...item.shown, ranges, ids: [...item.shown.ids, ...(edit.own ?? [])] };
-  const guard: WriteRequest["guard"] = (row, alike, ends = {}, _, stored = row) => {
+  const guard: ClientWrite["guard"] = (row, alike, ends = {}, _, stored = row) => {
     request.guard?.(row, alike);
     if (!edit.names && !hasRevision(local, request, row, terms)) throw refusalFor("too-large");
     const { replica } = local;
@@ -87,7 +87,7 @@ export function requestOfItem(local: LocalShard, request: WriteRequest, state: I
   };
 }
 
-function checkSize({ ops }: WriteRequest, { names, shown = [], own = [] }: NamedEdit): void {
+function checkSize({ ops }: ClientWrite, { names, shown = [], own = [] }: NamedEdit): void {
   if (names && names.length !== ops.length)
     throw new InputError("bad-item", "edit.names needs one list for each operation, and an update has one operation");
   if ((names?.flat().length ?? 0) > NAMES_MAX || shown.length > NAMES_MAX)
@@ -103,12 +103,12 @@ function checkSize({ ops }: WriteRequest, { names, shown = [], own = [] }: Named
     );
 }
 
-function hasRevision(local: LocalShard, key: WriteRequest, row: Row, { revision }: OfflineTerms): boolean {
+function hasRevision(local: LocalShard, key: ClientWrite, row: Row, { revision }: OfflineTerms): boolean {
   const view = local.writtenViewOf(key, { row, keyHash: local.replica.hashOf(key), digest: undefined });
   return (view?.revision ?? null) === revision;
 }
 
-function namingsOf({ ops, judge }: WriteRequest, state: ItemState, names: RecordNames): Naming[] {
+function namingsOf({ ops, judge }: ClientWrite, state: ItemState, names: RecordNames): Naming[] {
   const { edit, isMarkBehind } = state;
   const { own = [] } = edit;
   const hasAll = state.isComplete || (state.received === "all" && !edit.namesMissing && !isMarkBehind);
@@ -126,7 +126,7 @@ function namingsOf({ ops, judge }: WriteRequest, state: ItemState, names: Record
   });
 }
 
-function stocksOf({ ops }: WriteRequest, state: ItemState, names: RecordNames): EditItem["stocks"] {
+function stocksOf({ ops }: ClientWrite, state: ItemState, names: RecordNames): EditItem["stocks"] {
   const { edit } = state;
   if (state.isComplete || !(state.received === "behind" || state.isMarkBehind)) return [];
   return ops.flatMap((op, at) => {

@@ -1,5 +1,5 @@
 import { InputError, present } from "../../../core/kernel/assert.ts";
-import type { PartitionSeen, WriteRequest, WriteResult } from "../../../replica/api.ts";
+import type { ClientWrite, PartitionSeen, WriteResult } from "../../../replica/api.ts";
 import { RefusedItem } from "../../../replica/api.ts";
 import { durableText } from "../../consistency/durability.ts";
 import { mustBeReadable } from "../../consistency/readiness.ts";
@@ -8,7 +8,7 @@ import type { Context } from "../../context.ts";
 import { writeAllWithFiles } from "../../files/file-writes.ts";
 import { checkReason } from "../../keys.ts";
 import type { LocalShard } from "../../local-shard.ts";
-import { withMarks } from "../../shard/idempotency.ts";
+import { withIdempotencyKeys } from "../../shard/idempotency.ts";
 import { wroteOf } from "../../shard/write-position.ts";
 import type { View } from "../../values/json.ts";
 import {
@@ -99,7 +99,7 @@ export async function runSeenBatch(
 function offlineItems(
   local: LocalShard,
   { items, terms }: Batch,
-  requests: readonly WriteRequest[],
+  requests: readonly ClientWrite[],
   { seen, doubts, untold, mayHaveMoved }: ResolvedClaim,
 ): Promise<(OfflineItem | null)[]> {
   const pending = items.map(async (item, at) => {
@@ -122,7 +122,7 @@ function offlineItems(
   return Promise.all(pending);
 }
 
-function requestsOf(local: LocalShard, context: Context, { items }: Batch): WriteRequest[] {
+function requestsOf(local: LocalShard, context: Context, { items }: Batch): ClientWrite[] {
   if (context.reason !== undefined) checkReason(context.reason);
   return items.map((item, at) => {
     const { context: _, ...bare } = { context: undefined, ...item };
@@ -133,10 +133,10 @@ function requestsOf(local: LocalShard, context: Context, { items }: Batch): Writ
 }
 
 interface Writes {
-  readonly requests: readonly WriteRequest[];
+  readonly requests: readonly ClientWrite[];
   /** The requests without this node's additions to their operations. Every node that receives the batch must compute the same hash. */
-  readonly asSent: readonly WriteRequest[];
-  readonly mark: WriteRequest | null;
+  readonly asSent: readonly ClientWrite[];
+  readonly mark: ClientWrite | null;
   /** The prefix of the mark's key. */
   readonly marks: string;
 }
@@ -164,12 +164,12 @@ async function write(
       `a batch and its mark are at most ${queuedWrites} writes (limits.queued_writes)`,
     );
   // A retry is the same request, even if a move has routed it to another shard.
-  const names = local.idempotency.marksOf(
+  const names = local.idempotency.keysOf(
     context,
     context.caller.name,
     mark ? [{ ...mark, key: marks }, ...asSent] : asSent,
   );
-  const named = withMarks(all, names);
+  const named = withIdempotencyKeys(all, names);
   const outcomes = await writeAllWithFiles(local, context, named, true);
   const [first] = outcomes;
   if (first instanceof RefusedItem) {
@@ -182,7 +182,7 @@ async function write(
 }
 
 /** The result of a batch that was already applied. What its items wrote is unknown, so they have no dots and the mark's durability. */
-async function asAlreadyApplied(local: LocalShard, mark: WriteRequest, items: number): Promise<Written> {
+async function asAlreadyApplied(local: LocalShard, mark: ClientWrite, items: number): Promise<Written> {
   const { row, keyHash, digest, partition } = await local.replica.read(mark);
   const vector = vectorOf([...row.cells.values()].map(({ dot }) => dot));
   const result = { row, keyHash, digest, partition, vector, dots: [], isRepeated: true, stamp: null };

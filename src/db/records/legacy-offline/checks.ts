@@ -4,7 +4,7 @@ import type { OfflineWrite } from "../../../core/conflicts/offline-timestamps.ts
 import type { Policy } from "../../../core/conflicts/policy.ts";
 import { isSettled } from "../../../core/conflicts/settled.ts";
 import { type ActorId, nodeOfActor } from "../../../core/kernel/ids.ts";
-import { hasSeen, hasUnseenCount, type WriteRequest } from "../../../replica/api.ts";
+import { type ClientWrite, hasSeen, hasUnseenCount } from "../../../replica/api.ts";
 import { isInSyncWithOwners } from "../../consistency/staleness.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import { type Ends, whyExpiryDiffers, wouldMissTtl } from "../edits/expiry.ts";
@@ -15,7 +15,7 @@ import type { Reason } from "./refusals.ts";
 // Decides whether an offline edit would have its intended effect on a record. An edit removes all that its writer saw, or is refused.
 
 export interface OfflineItem {
-  readonly request: WriteRequest;
+  readonly request: ClientWrite;
   readonly terms: OfflineTerms;
   readonly policy: Policy;
   readonly seen: Seen;
@@ -41,7 +41,7 @@ export type Change = "none" | "after-own" | "changed" | "deleted";
 interface RowState {
   readonly row: Row;
   readonly ends: Ends;
-  readonly seenCounts: WriteRequest["seenCounts"];
+  readonly seenCounts: ClientWrite["seenCounts"];
 }
 
 /** Returns the first reason to refuse the item, or null. */
@@ -94,10 +94,10 @@ function whyInexact(row: Row, { request, terms, policy, seen, doubt }: OfflineIt
 /** A removal or a TTL affects only the shares of a bounded counter whose last count it saw. The rest would remain as uncounted stock. */
 function leavesShares(
   { cells }: Row,
-  request: WriteRequest,
+  request: ClientWrite,
   ends: Ends,
   nowMs: number,
-  seenCounts: WriteRequest["seenCounts"],
+  seenCounts: ClientWrite["seenCounts"],
 ): boolean {
   if (!seenCounts) return false;
   const removals = removalsOf(request.ops).filter((op) => "removeAll" in op);

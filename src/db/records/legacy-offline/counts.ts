@@ -1,12 +1,12 @@
 import { samePath } from "../../../../crdt/index.ts";
-import type { WriteRequest } from "../../../replica/api.ts";
+import type { ClientWrite } from "../../../replica/api.ts";
 import type { LocalShard } from "../../local-shard.ts";
 
 // Adjusts the counter operations of offline edits before a node applies them.
 
 /** If the writer has seen writes that this node is missing, its counts must not touch sums from before the network partition. Normally a
  *  node adds each count to its own sum, under a new dot. If the other side has removed that sum, the whole sum would come back. */
-export async function countingApart({ replica, env }: LocalShard, request: WriteRequest): Promise<WriteRequest["ops"]> {
+export async function countingApart({ replica, env }: LocalShard, request: ClientWrite): Promise<ClientWrite["ops"]> {
   if (!request.ops.some((op) => "slot" in op && op.slot.op === "increment")) return request.ops;
   const { row } = await replica.read(request);
   const ownSums = [...row.cells.values()].filter(
@@ -24,7 +24,7 @@ export async function countingApart({ replica, env }: LocalShard, request: Write
 
 /** After a restore, a reset may arrive before the older counts that it was meant to clear, and a node refuses those by the reset's dot.
  *  A reset without a later count needs no dot: its device lists the reset again when the counter comes back. */
-export function withDatedResets(ops: WriteRequest["ops"]): WriteRequest["ops"] {
+export function withDatedResets(ops: ClientWrite["ops"]): ClientWrite["ops"] {
   const lastAt = new Map(ops.map((op) => [JSON.stringify(op.path), op]));
   return ops.map((op) => {
     if (!("slot" in op) || op.slot.op !== "reset") return op;

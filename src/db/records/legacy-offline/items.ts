@@ -2,7 +2,7 @@ import type { Cell, Dot } from "../../../../crdt/index.ts";
 import { dotKey } from "../../../../crdt/index.ts";
 import { utf8 } from "../../../core/kernel/bytes.ts";
 import { fnv1a } from "../../../core/kernel/hashing.ts";
-import { hasSeen, type WriteRequest, type WriteResult } from "../../../replica/api.ts";
+import { type ClientWrite, hasSeen, type WriteResult } from "../../../replica/api.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import { assignedBy } from "../edits/ages.ts";
 import { notHere, type Seen } from "../seen.ts";
@@ -18,10 +18,10 @@ export function offlineRequest(
   item: OfflineItem,
   device: string,
   arrivalMs: number,
-): WriteRequest {
+): ClientWrite {
   const { request, terms } = item;
   const assigned = assignedBy(terms, arrivalMs);
-  const guard: WriteRequest["guard"] = (row, alike, ends = {}, seenCounts) => {
+  const guard: ClientWrite["guard"] = (row, alike, ends = {}, seenCounts) => {
     request.guard?.(row, alike);
     const reason = whyRefused(replica, item, assigned, { row, ends, seenCounts });
     if (reason === "not-here" && !item.isLate) throw notHere();

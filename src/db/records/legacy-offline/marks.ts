@@ -1,7 +1,7 @@
 import { type Dot, decodeElement, encodeElement, type Row } from "../../../../crdt/index.ts";
 import { InputError } from "../../../core/kernel/assert.ts";
 import { markKey } from "../../../core/kernel/device-mark-keys.ts";
-import type { WriteRequest } from "../../../replica/api.ts";
+import type { ClientWrite } from "../../../replica/api.ts";
 import type { Context } from "../../context.ts";
 import type { LocalShard } from "../../local-shard.ts";
 import { elementFrom } from "../../values/values.ts";
@@ -23,7 +23,7 @@ export function markRequest(
   bucket: string,
   marks: string,
   name: string,
-): WriteRequest {
+): ClientWrite {
   return {
     bucket,
     key: markKey(marks, local.shard.index),

@@ -6,7 +6,7 @@ import type { KeptTable, TableSink, Watermark } from "../backend.ts";
 import { Materializer } from "../materializer.ts";
 import type { TableRow } from "../rows.ts";
 import { type MaterializerParts, stateOf, type TableMaterializer } from "../table-state.ts";
-import { markText, seenOf, watermarkFrom } from "../watermarks.ts";
+import { seenOf, watermarkFrom, watermarkText } from "../watermarks.ts";
 import { type Barrier, type FeedMessage, type Resume, refusalOf } from "./feed-messages.ts";
 
 // Change data capture at a shard, for a table that is materialized at another node or at this one.
@@ -27,7 +27,7 @@ export function mayFeed(held: HeldShard): boolean {
 /** Builds the rows of one table from one shard of this node, and sends them to a table replica, which may be this node. A `Materializer`
  *  does the work, so the rows are the same as in a table without a home. */
 export class Feed implements TableSink {
-  readonly mark: Watermark | null;
+  readonly watermark: Watermark | null;
   readonly doubted: readonly string[];
   /** Resolves with the reason when the feed has ended and reads no more. Never rejects. */
   readonly ended: Promise<string>;
@@ -52,9 +52,9 @@ export class Feed implements TableSink {
     request: Resume & { table: KeptTable },
     deliver: (message: FeedMessage) => Promise<void>,
   ) {
-    this.mark = watermarkFrom(request.mark ?? undefined);
+    this.watermark = watermarkFrom(request.mark ?? undefined);
     this.doubted = request.doubted;
-    this.#seen = this.mark?.seen;
+    this.#seen = this.watermark?.seen;
     this.#held = held;
     this.#deliver = deliver;
     const endRequested = new Promise<string>((resolve) => {
@@ -86,7 +86,7 @@ export class Feed implements TableSink {
   async #run({ plane, ...parts }: FeedParts, table: KeptTable, endRequested: Promise<string>): Promise<string> {
     const { replica } = this.#held;
     const stops = [this.#held.onEnd(() => this.end(`${replica.node} no longer serves the shard`))];
-    const seen = this.mark && seenOf(this.mark);
+    const seen = this.watermark && seenOf(this.watermark);
     // If the wait fails, the materializer finds out by itself what is missing.
     if (seen) await Promise.race([replica.waitFor(seen, WATERMARK_WAIT_MS).catch(() => {}), endRequested]);
     // Disables the bulk copy: it reads the node's data file, which contains no shards.
@@ -145,7 +145,7 @@ export class Feed implements TableSink {
     // watermark read again.
     if (watermark === null || watermark.seen === this.#seen) return;
     this.#seen = watermark.seen;
-    const text = markText(watermark);
+    const text = watermarkText(watermark);
     this.#lastSent = { text, times: text === this.#lastSent.text ? this.#lastSent.times + 1 : 1 };
     await this.#send(this.#lastSent.times > 2 ? null : { kind: "mark", mark: text });
   }

@@ -56,7 +56,7 @@ export class FeedProgress {
   }
 
   /** Drops the watermark, because the rows no longer match any watermark. */
-  unmarked(): Notes {
+  withoutWatermark(): Notes {
     this.hasRows = true;
     this.#newest = null;
     return this.#relyOn(null, this.#last);
@@ -65,14 +65,14 @@ export class FeedProgress {
   wrote(keys: readonly string[]): Notes {
     if (this.#watermark === null) return new Map();
     const written = { number: this.#last + 1, keys };
-    if (this.#size + sizeOf(written) > DOUBTED_SIZE_MAX) return this.unmarked();
+    if (this.#size + sizeOf(written) > DOUBTED_SIZE_MAX) return this.withoutWatermark();
     this.#last = written.number;
     this.#size += sizeOf(written);
     this.#written.push(written);
     return new Map([[`${this.#name} ${written.number}`, JSON.stringify(keys)]]);
   }
 
-  marked(watermark: string): Notes {
+  atWatermark(watermark: string): Notes {
     const newest = { watermark, after: this.#last };
     const previous = this.#watermark === null ? newest : this.#newest;
     this.#newest = newest;

@@ -176,7 +176,7 @@ export class ShardRows {
       case "anew": {
         this.#tear();
         const { hasRows } = progress;
-        await file.write({ rows: [], gone: [], notes: progress.unmarked() });
+        await file.write({ rows: [], gone: [], notes: progress.withoutWatermark() });
         if (hasRows) await file.clear(this.#shard.index);
         return;
       }
@@ -187,7 +187,7 @@ export class ShardRows {
         return file.write({ rows, gone, notes: progress.wrote([...rows.map(({ key }) => key), ...gone]) });
       }
       case "mark":
-        return file.write({ rows: [], gone: [], notes: progress.marked(message.mark) });
+        return file.write({ rows: [], gone: [], notes: progress.atWatermark(message.mark) });
       case "reached":
         return this.#barriers.get(message.id)?.(message);
       case "state":

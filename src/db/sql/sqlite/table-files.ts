@@ -7,7 +7,7 @@ import type { Connection } from "../../../storage/sqlite/connection.ts";
 import { SecureDelete, type SecureDeleteOptions } from "../../../storage/sqlite/secure-delete.ts";
 import type { Copied, KeptTable, Notes, TableFile, TableFiles, Watermark } from "../backend.ts";
 import type { TableRow } from "../rows.ts";
-import { markText, watermarkFrom } from "../watermarks.ts";
+import { watermarkFrom, watermarkText } from "../watermarks.ts";
 import { Copier } from "./copier.ts";
 import { dataFileOf, fileOf, folderOf } from "./paths.ts";
 import { schemaOf } from "./schema.ts";
@@ -77,7 +77,7 @@ async function readBootId(): Promise<string> {
 type EraseOptions = Pick<SecureDeleteOptions, "path" | "onFailure" | "everyMs">;
 
 class SqliteTable implements TableFile {
-  readonly mark: Watermark | null;
+  readonly watermark: Watermark | null;
   readonly notes: ReadonlyMap<string, string>;
   readonly #rows: SqliteRows;
   readonly #beginCopy: () => Copier | null;
@@ -96,7 +96,7 @@ class SqliteTable implements TableFile {
     const inTurn: SecureDeleteOptions["inTurn"] = (job) => this.#lock.run(async () => this.#copier === null && job());
     this.#secureDelete = new SecureDelete({ ...eraseOptions, writer: rows.connection, inTurn });
     this.#rows = rows;
-    this.mark = watermarkFrom(metadata.get("mark"));
+    this.watermark = watermarkFrom(metadata.get("mark"));
     const notes = [...metadata].filter(([name]) => name.startsWith(NOTE));
     this.notes = new Map(notes.map(([name, text]) => [name.slice(NOTE.length), text]));
     this.#beginCopy = beginCopy;
@@ -170,7 +170,7 @@ class SqliteTable implements TableFile {
       async () => {
         await this.#rows.put(rows);
         await this.#rows.delete(gone);
-        if (watermark) await setMetadata(this.#rows.connection, "mark", markText(watermark));
+        if (watermark) await setMetadata(this.#rows.connection, "mark", watermarkText(watermark));
       },
       rows.length + gone.length + Number(watermark !== null) === 1,
     );

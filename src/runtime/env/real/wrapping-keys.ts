@@ -3,7 +3,7 @@ import { constants } from "node:fs";
 import { type FileHandle, open } from "node:fs/promises";
 import { promisify } from "node:util";
 import { parseAesKey } from "../../../core/kernel/aead.ts";
-import { encodingOf, withoutMark } from "../../../core/kernel/text-encoding.ts";
+import { encodingOf, withoutBom } from "../../../core/kernel/text-encoding.ts";
 import { HIDDEN_CHILD } from "../../../platform.ts";
 import type { WrappingKeys } from "../env.ts";
 
@@ -81,7 +81,7 @@ async function keysOf(file: FileHandle, bucket: string): Promise<{ readonly text
   if (encodingOf(bytes) !== "UTF-8") throw new Error(`the file of keys is ${encodingOf(bytes)}: save it as UTF-8`);
   // latin1 has one character per byte, so offsets in the text are offsets in the file. The byte order mark becomes empty lines.
   const lines = bytes
-    .fill(NEWLINE, 0, bytesRead - withoutMark(bytes).length)
+    .fill(NEWLINE, 0, bytesRead - withoutBom(bytes).length)
     .toString("latin1")
     .matchAll(/^([^\s#]\S*)([ \t]+)(\S+)/gm);
   return [...lines].flatMap(({ index, 1: name = "", 2: gap = "", 3: text = "" }) =>

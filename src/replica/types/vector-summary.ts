@@ -70,8 +70,8 @@ type Digest = readonly [number, number];
 /** What a summary does with the last runs of each owner, which may still grow. `exact` leaves them to the token, which
  *  lists their seqs. `sums` covers them with one number each, and `total` with one number for all. The less detail, the
  *  more often a replica has moved on, and must find the vectors in its log. */
-export const LINE_DETAILS = ["exact", "sums", "total"] as const;
-export type SummaryDetail = (typeof LINE_DETAILS)[number];
+export const SUMMARY_DETAILS = ["exact", "sums", "total"] as const;
+export type SummaryDetail = (typeof SUMMARY_DETAILS)[number];
 
 /** The current run of an owner, and the run before it, whose last entries may still be in flight. */
 const LAST_RUNS = 2;
@@ -232,7 +232,7 @@ const SLOTS = 2 ** 14;
 /** The summary's numbers are stored under these random bytes. */
 const FIELDS = [0, 1, 2, 3].map(placeholderOf);
 
-export function isLine({ partition }: Pick<PartitionSeen, "partition">): boolean {
+export function isSummary({ partition }: Pick<PartitionSeen, "partition">): boolean {
   return partition >= FIRST_SLOT && partition < FIRST_SLOT + SLOTS;
 }
 
@@ -250,7 +250,7 @@ export function asPartition(summary: VectorSummary, beside: readonly PartitionSe
   return { partition: FIRST_SLOT + (slot % SLOTS), vector: new VersionVector(entries) };
 }
 
-export function lineIn({ vector }: PartitionSeen): VectorSummary {
+export function summaryIn({ vector }: PartitionSeen): VectorSummary {
   const [othersBeforeMs = 0, dots = 0, low = 0, high = 0] = FIELDS.map((field) => vector.seq(field) - 1);
   const runs = vector.entries().filter(([actor]) => !FIELDS.includes(actor));
   const named = new Map(runs.map(([actor, seq]) => [randomOfActor(actor), seq - 1]));

@@ -44,7 +44,7 @@ function cloned(value: unknown): unknown {
 
 /** What one tab has in memory: the records from the change feed, the queue, and the values that result from both. The disk is
  *  authoritative. A tab that changes the disk notifies the other tabs. */
-export class Copy {
+export class LocalStore {
   records = new Map<string, FeedRecord>();
   /** The number of changes on the disk since all blocks were written. */
   loose = 0;

@@ -9,25 +9,25 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { Durability } from "../peers/durability.ts";
 import type { Partition } from "../rows/partitions.ts";
 import { runWithRandom } from "../types/abbreviated-actors.ts";
+import { type PartitionSeen, seenOf } from "../types/records.ts";
+import type { ReplicaSet } from "../types/replica-set.ts";
 import {
   asPartition,
   type Cut,
   cutOf,
   EARLIER,
   filledIn,
-  isLine,
+  isSummary,
   laterEntries,
-  lineIn,
   matches,
   type Runs,
   type SummaryDetail,
   summarize,
+  summaryIn,
   surplusOver,
   tally,
   type VectorSummary,
-} from "../types/line.ts";
-import { type PartitionSeen, seenOf } from "../types/records.ts";
-import type { ReplicaSet } from "../types/replica-set.ts";
+} from "../types/vector-summary.ts";
 import { levelOf } from "../types/write-levels.ts";
 import { type LogEnd, takeBack } from "./log-positions.ts";
 
@@ -55,7 +55,7 @@ export interface ListedRun {
 
 export const START_BITS_MODULUS: number = 2 ** 21;
 
-export class Lines {
+export class VectorSummaries {
   readonly #options: VectorSummariesOptions;
   /** By `keyOf`: vectors that this replica had, and that cover the summary. A replica's vectors never fall, so the
    *  summary stays met. */
@@ -99,9 +99,9 @@ export class Lines {
   /** Undoes `shorten` of any replica of this shard. Waits up to `timeoutMs` for entries that the summary covers. Null
    *  if they don't come, or if the log doesn't lead back to the vectors. */
   async expand(short: readonly PartitionSeen[], timeoutMs: number): Promise<readonly PartitionSeen[] | null> {
-    const carried = short.find(isLine);
+    const carried = short.find(isSummary);
     if (!carried) return short;
-    const summary = lineIn(carried);
+    const summary = summaryIn(carried);
     const found = (await this.#awaitDots(summary, timeoutMs)) && (await this.#find(summary));
     if (!found) return null;
     const entries = new Map(short.map(({ partition, vector }) => [partition, vector.entries()]));
@@ -150,7 +150,7 @@ export class Lines {
    *  as they are. */
   cover(seen: readonly PartitionSeen[], detail: SummaryDetail): readonly PartitionSeen[] {
     const now = this.#now;
-    if (!seen.some((part) => part.partition < now.length || isLine(part))) return seen;
+    if (!seen.some((part) => part.partition < now.length || isSummary(part))) return seen;
     const runs = this.#runsOf(now);
     const { summary, cut } = summarize(runs, now, detail);
     if (summary.dots === 0) return seen;
@@ -163,7 +163,7 @@ export class Lines {
     };
     const left = seen.flatMap((part) => {
       const here = now[part.partition]?.vector;
-      if (!here) return isLine(part) && isReplaced(lineIn(part)) ? [] : [part];
+      if (!here) return isSummary(part) && isReplaced(summaryIn(part)) ? [] : [part];
       const entries = laterEntries(runs.index, part.vector, cut);
       for (const { actor, to } of part.vector.missingFrom(here)) entries.set(actor, to);
       return entries.size === 0 ? [] : [{ partition: part.partition, vector: new VersionVector(entries) }];
@@ -173,7 +173,7 @@ export class Lines {
 
   /** Resolves with those summaries of a session that this replica can't show to have within `timeoutMs`. */
   async unmet(summaries: readonly PartitionSeen[], timeoutMs: number): Promise<PartitionSeen[]> {
-    const areMet = await Promise.all(summaries.map((carried) => this.#meet(lineIn(carried), timeoutMs)));
+    const areMet = await Promise.all(summaries.map((carried) => this.#meet(summaryIn(carried), timeoutMs)));
     return summaries.filter((_, at) => !areMet[at]);
   }
 
@@ -200,7 +200,7 @@ export class Lines {
 
   /** True if this part of a session is a summary, and every owner is known to have what it covers. */
   isEverywhere(part: PartitionSeen): boolean {
-    const met = isLine(part) ? this.#met.get(keyOf(lineIn(part))) : undefined;
+    const met = isSummary(part) ? this.#met.get(keyOf(summaryIn(part))) : undefined;
     return met?.every((vector, at) => this.#options.partitions[at]?.stable?.vector.reaches(vector)) ?? false;
   }
 
@@ -219,7 +219,7 @@ export class Lines {
     carried: PartitionSeen,
     listed: readonly ListedRun[],
   ): VersionVector | "behind" | "differs" {
-    const [index, summary] = [this.#index, lineIn(carried)];
+    const [index, summary] = [this.#index, summaryIn(carried)];
     const { vector } = present(this.#options.partitions[partition], "the context is of this layout").state;
     const here = [{ partition, vector }];
     const cut = cutOf(this.#runsOf(here), summary);

@@ -9,7 +9,7 @@ import { type Cell, largeCells, type Row } from "./row.ts";
 const cutoffIn: Summarizer<Cell, SumsName | undefined> = (cells) => cutoffAmong(cells);
 
 /** The highest fold that the row stores, announces or has removed. Nothing may be added before it, because that fold may still arrive. */
-export function lineOf(row: Row): SumsName | undefined {
+export function cutoffOf(row: Row): SumsName | undefined {
   const large = largeCells(row);
   return large ? large.each(cutoffIn).reduce(higher, undefined) : cutoffAmong(row.cells.values());
 }
@@ -21,7 +21,7 @@ export function cutoffAmong(cells: Iterable<Cell>): SumsName | undefined {
     else if (content.kind === "tombstone")
       cutoff = content.ranges
         .filter(isFold)
-        .reduce<SumsName | undefined>(higher, higher<SumsName>(cutoff, content.intent));
+        .reduce<SumsName | undefined>(higher, higher<SumsName>(cutoff, content.seal));
   }
   return cutoff;
 }

@@ -12,12 +12,12 @@ import {
   encodeRow,
   includes,
   lastSeq,
-  noteCopies,
+  noteDuplicates,
   onceOf,
   openRow,
   planWrite,
   set,
-  withoutCopies,
+  withoutDuplicates,
 } from "../../crdt/index.ts";
 import { toHex, utf8 } from "../../src/core/kernel/bytes.ts";
 import { ACTORS } from "./arbitraries.ts";
@@ -41,7 +41,7 @@ class Node {
   /** What a client asks for, or asks for again. A request that counts here isn't taken. */
   ask(name: string, op: Op): void {
     if (this.taken.has(name)) return;
-    const plan = planWrite(withoutCopies(this.row), [op], "blind", this.#actor, 3);
+    const plan = planWrite(withoutDuplicates(this.row), [op], "blind", this.#actor, 3);
     const first = this.state.vector.seq(this.#actor) + 1;
     const stamp = { hlc: { ms: first, counter: 0 }, author: "a", suspect: false };
     const request = { id: utf8(name.padEnd(16)), body: utf8("12345678") };
@@ -54,7 +54,7 @@ class Node {
     const name = toHex(entry.request?.id ?? new Uint8Array());
     const known = [...(this.taken.get(name) ?? []), { ...entry, last: lastSeq(entry) }];
     this.taken.set(name, known);
-    if (known.length > 1) noteCopies(row, known);
+    if (known.length > 1) noteDuplicates(row, known);
     this.row = closeRow(row);
     this.log.push(entry);
   }

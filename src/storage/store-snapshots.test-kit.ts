@@ -13,7 +13,7 @@ function inSnapshots(subject: StoreSubject): void {
   it("are in a snapshot as of the commits called before it, not as of later ones", () =>
     withStore(subject, async (store) => {
       const before = store.commit(commitOf({ rows }));
-      const opening = store.openCopy([{ from: 100, to: 300 }]);
+      const opening = store.openSnapshot([{ from: 100, to: 300 }]);
       await before;
       const later = { rows: [rowOf("b", "k10", "changed", { slot: 100 }), rowOf("b", "k11", null, { slot: 110 })] };
       await store.commit(commitOf(later));
@@ -29,7 +29,7 @@ function inSnapshots(subject: StoreSubject): void {
     withStore(subject, async (store) => {
       await store.commit(commitOf({ rows }));
       const ranges = [rangeOf(100, 120), rangeOf(0, 20), rangeOf(300, 310)];
-      const complete = await store.openCopy(ranges);
+      const complete = await store.openSnapshot(ranges);
       expect([complete.ranges, await complete.read(0, ALL.maxBytes)]).toEqual([
         3,
         [10, 11, 0, 1, 30].map((i) => rows[i]),
@@ -40,7 +40,7 @@ function inSnapshots(subject: StoreSubject): void {
         [bytes - 1, 1],
         [0, 1],
       ] as const) {
-        const part = await store.openCopy(ranges, maxBytes);
+        const part = await store.openSnapshot(ranges, maxBytes);
         expect([part.ranges, part.rows]).toEqual([fit, 2 * fit]);
       }
     }));
@@ -67,7 +67,7 @@ function inSnapshots(subject: StoreSubject): void {
   it("are read from a snapshot in pieces, at any place, one at least", () =>
     withStore(subject, async (store) => {
       await store.commit(commitOf({ rows }));
-      const snapshot = await store.openCopy([{ from: 0, to: 500 }]);
+      const snapshot = await store.openSnapshot([{ from: 0, to: 500 }]);
       const pieces = [];
       while (pieces.length < snapshot.rows) {
         const piece = await snapshot.read(pieces.length, 60);
@@ -86,9 +86,9 @@ function inSnapshots(subject: StoreSubject): void {
     withStore(subject, async (store) => {
       await store.commit(commitOf({ rows }));
       const snapshots = await Promise.all([
-        store.openCopy([{ from: 0, to: 100 }]),
-        store.openCopy([{ from: 0, to: 50 }]),
-        store.openCopy([{ from: 1, to: 2 }]),
+        store.openSnapshot([{ from: 0, to: 100 }]),
+        store.openSnapshot([{ from: 0, to: 50 }]),
+        store.openSnapshot([{ from: 1, to: 2 }]),
       ]);
       expect(snapshots.map((snapshot) => snapshot.rows)).toEqual([10, 5, 0]);
       expect(await snapshots[2].read(0, 100)).toEqual([]);

@@ -2,14 +2,20 @@ import { lastDots, type Row, type VersionVector } from "../../../crdt/index.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import type { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { type ActorId, startOfActor } from "../../core/kernel/ids.ts";
-import { type Lines, type PartitionSeen, randomOfActor, START_BITS_MODULUS, Unavailable } from "../../replica/api.ts";
+import {
+  type PartitionSeen,
+  randomOfActor,
+  START_BITS_MODULUS,
+  Unavailable,
+  type VectorSummaries,
+} from "../../replica/api.ts";
 import { readSeen, writeSeen } from "./vector-codec.ts";
 
 // The context of a record whose values are from too many runs to list. A vector summary stands for what the earlier
 // runs had written to the record's partition before the record was read. The reader has seen each of those values, or
 // it was removed already. replica/types/vector-summary.ts explains summaries, with an example.
 
-export type ContextSummaries = Pick<Lines, "areInUse" | "ofPartition" | "inPartition">;
+export type ContextSummaries = Pick<VectorSummaries, "areInUse" | "ofPartition" | "inPartition">;
 
 /** @param read the row's partition, with a vector that covers no write which the row is missing */
 export function writeContextSummary(out: Writer, summaries: ContextSummaries, row: Row, read: PartitionSeen): void {
