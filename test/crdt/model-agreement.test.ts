@@ -1,14 +1,15 @@
 import { describe, expect, it } from "vitest";
+import { SEED } from "../seed.ts";
 import type { ModelSearch, ModelStep } from "./model.ts";
-import { findModel, ourSearch, pictureOf, sizeOf, theirSearch } from "./model.ts";
+import { ourSearch, pictureOf, sizeOf, theirSearch } from "./model.ts";
 
-// An executable model of the data rules, where one is at hand (model.ts). Its own world and oracle run over our rules, and in lockstep with
-// its own. MODEL_SCHEDULES=20000 for the long run; MODEL_SEED for other schedules.
+// The world and the oracle of the executable model (test/model/README.md) run over our rules, and in lockstep with the
+// model's own rules. MODEL_SCHEDULES=20000 tries more schedules, and TEST_SEED other ones.
 const SCHEDULES = Number(process.env.MODEL_SCHEDULES ?? 1000);
-const SEED = Number(process.env.MODEL_SEED ?? 1) * 1e7;
+const FIRST_SEED = SEED * 1e7;
 
 const ALL = ["loss", "cuts", "restart", "restore", "retention", "damage", "members", "guests", "force", "reads"];
-/** The table of the model's README; those with traceless loss and reads together are known to violate, and left out. */
+/** Traceless loss together with reads is left out: a read before the loss is found is known to miss the row. */
 const COMBINATIONS: readonly (readonly string[])[] = [
   ALL,
   ALL,
@@ -21,28 +22,24 @@ const COMBINATIONS: readonly (readonly string[])[] = [
   ["traceless", "restore", "damage", "retention"],
 ];
 
-const model = findModel();
-if ("missing" in model) console.warn(`model agreement is not tested: ${model.missing}`);
-
-describe.skipIf("missing" in model)("our rules in the model's world", { timeout: 3_600_000 }, () => {
-  const folder = "folder" in model ? model.folder : "";
+describe("our rules in the model's world", { timeout: 3_600_000 }, () => {
   const share = Math.ceil(SCHEDULES / COMBINATIONS.length);
 
   it.each(COMBINATIONS.map((faults, n) => ({ faults, n, name: faults.join(" ") || "no faults" })))(
     "its oracle finds no violation: $name (#$n)",
     async ({ faults, n }) => {
-      const search = await ourSearch(folder);
+      const search = await ourSearch();
       for (let i = 0; i < share; i++) {
-        const steps = search.randomSteps(SEED + n * 1e5 + i, faults);
+        const steps = search.randomSteps(FIRST_SEED + n * 1e5 + i, faults);
         const { violations } = search.runSchedule(steps, sizeOf(i));
-        expect(violations, `seed ${SEED + n * 1e5 + i}, faults ${faults.join()}, size ${i}`).toEqual([]);
+        expect(violations, `seed ${FIRST_SEED + n * 1e5 + i}, faults ${faults.join()}, size ${i}`).toEqual([]);
       }
     },
   );
 
   it("the same steps give the same vectors, floors, logs, live dots, stubs, damage and equal digests as its own rules", async () => {
-    const [mine, its] = [await ourSearch(folder), await theirSearch(folder)];
-    for (let i = 0; i < SCHEDULES / 2; i++) lockstep(mine, its, its.randomSteps(SEED + 5e6 + i, ALL), i);
+    const [mine, its] = [await ourSearch(), await theirSearch()];
+    for (let i = 0; i < SCHEDULES / 2; i++) lockstep(mine, its, its.randomSteps(FIRST_SEED + 5e6 + i, ALL), i);
   });
 });
 

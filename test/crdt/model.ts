@@ -1,9 +1,9 @@
-// Finds the executable model of the data rules, and loads its world twice: with its own rules, and with ours.
+// Loads the world of the executable model (test/model/README.md) twice: with its own rules, and with ours.
 
-import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { join, resolve } from "node:path";
-import { pathToFileURL } from "node:url";
+import { join } from "node:path";
+import { fileURLToPath, pathToFileURL } from "node:url";
 import type { ModelDot, ModelEntry, ModelRow, ModelVector } from "./model-adapter.ts";
 import { partitionExports, readingExports } from "./model-adapter.ts";
 
@@ -39,65 +39,36 @@ export interface ModelSearch {
   readonly World: new (options: ModelOptions) => ModelWorld;
 }
 
-/** ../shared/model beside the repository, or $STARLING_MODEL. */
-export function findModel(): { folder: string } | { missing: string } {
-  const folder = resolve(process.env.STARLING_MODEL ?? "../shared/model");
-  const lacks = ["vectors.mjs", "partition.mjs", "world.mjs", "oracle.mjs"].find(
-    (file) => !existsSync(join(folder, file)),
-  );
-  return lacks ? { missing: `${join(folder, lacks)} is missing (set STARLING_MODEL)` } : { folder };
-}
-
+const MODEL = fileURLToPath(new URL("../model", import.meta.url));
 const SLOT = "starling.rules-under-test";
 
 /** The model's own world and oracle over our rules: its partition.mjs and reading.mjs are replaced by the adapter. */
-export function ourSearch(folder: string): Promise<ModelSearch> {
+export async function ourSearch(): Promise<ModelSearch> {
   const shim = (exports: object, slot: string): string => {
     Reflect.set(globalThis, slot, exports);
     return `export const { ${Object.keys(exports).join(", ")} } = globalThis[${JSON.stringify(slot)}];\n`;
   };
-  return searchIn(folder, {
-    "partition.mjs": `export * from './vectors.mjs';\n${shim(partitionExports, SLOT)}`,
-    "reading.mjs": shim(readingExports, `${SLOT}.reading`),
-  });
-}
-
-/** Where the model is simpler than its page: an early buffer of 8 in which doubles count (1024 here), and digests that
- *  are linear in the dots' numbers, so that {0.3 4.1} and {1.1 3.3} sum to the same. */
-const DEVIATIONS: readonly (readonly [find: string, replace: string])[] = [
-  ["p.early.length < 8", "p.early.length < 1024"],
-  [
-    "Math.imul(dot * 31 + key + 1, 0x9e3779b1)",
-    "Math.imul((dot * 31 + key + 1) ** 2 % 0xfffffffb ^ 0x5bd1e995, 0x9e3779b1)",
-  ],
-];
-
-/** The model as it is, but for its deviations. */
-export function theirSearch(folder: string): Promise<ModelSearch> {
-  let source = readFileSync(join(folder, "partition.mjs"), "utf8");
-  for (const [find, replace] of DEVIATIONS) {
-    if (!source.includes(find)) throw new Error(`the model's partition.mjs no longer says ${find}`);
-    source = source.replace(find, replace);
-  }
-  return searchIn(folder, {
-    "partition.mjs": source,
-    "reading.mjs": readFileSync(join(folder, "reading.mjs"), "utf8"),
-  });
-}
-
-async function searchIn(folder: string, files: Readonly<Record<string, string>>): Promise<ModelSearch> {
-  const temporary = mkdtempSync(join(tmpdir(), "starling-model-"));
-  for (const file of ["vectors.mjs", "world.mjs", "oracle.mjs"])
-    copyFileSync(join(folder, file), join(temporary, file));
-  for (const [file, source] of Object.entries(files)) writeFileSync(join(temporary, file), source);
+  const folder = mkdtempSync(join(tmpdir(), "starling-model-"));
   try {
-    return (await import(/* @vite-ignore */ pathToFileURL(join(temporary, "world.mjs")).href)) as ModelSearch;
+    for (const file of ["vectors.mjs", "world.mjs", "oracle.mjs"]) copyFileSync(join(MODEL, file), join(folder, file));
+    writeFileSync(join(folder, "partition.mjs"), `export * from "./vectors.mjs";\n${shim(partitionExports, SLOT)}`);
+    writeFileSync(join(folder, "reading.mjs"), shim(readingExports, `${SLOT}.reading`));
+    return await searchIn(folder);
   } finally {
-    rmSync(temporary, { recursive: true });
+    rmSync(folder, { recursive: true });
   }
 }
 
-/** The sizes that the model's own search runs. */
+/** The model with its own rules. */
+export function theirSearch(): Promise<ModelSearch> {
+  return searchIn(MODEL);
+}
+
+function searchIn(folder: string): Promise<ModelSearch> {
+  return import(/* @vite-ignore */ pathToFileURL(join(folder, "world.mjs")).href);
+}
+
+/** The size of the i-th schedule: 3 to 5 nodes, 3 to 5 owners, and 1 to 3 keys. */
 export function sizeOf(i: number): ModelOptions {
   const nodes = 3 + (i % 3);
   return { nodes, owners: Math.min(nodes, [3, 3, 4, 5][i % 4] ?? 3), keys: 1 + ((i >> 2) % 3) };
