@@ -10,6 +10,7 @@ import {
   simple,
 } from "../../../src/core/raft/configuration.ts";
 import { jointCommitted, jointVote, majorityCommitted, majorityVote } from "../../../src/core/raft/quorum.ts";
+import { skipWithoutData } from "../../conformance-data.ts";
 import { type Directive, directiveFiles, parseDirectives } from "./directives.ts";
 
 /** Ids are names here: with leading zeros they sort as the numbers do. */
@@ -110,19 +111,20 @@ describe("directives of etcd-io/raft", () => {
   const changes = directiveFiles("confchange");
   const quorums = directiveFiles("quorum");
 
-  it.skipIf(changes === null || quorums === null)("are 185 (skipped without ../shared/conformance/raft)", () => {
-    const all = [...(changes ?? []), ...(quorums ?? [])].flatMap(parseDirectives);
+  it("are 185", ({ skip }) => {
+    skipWithoutData(skip, "raft", "the test data of etcd-io/raft (confchange and quorum)");
+    const all = [...changes, ...quorums].flatMap(parseDirectives);
     expect(all.length).toBe(185);
   });
 
-  for (const file of changes ?? [])
+  for (const file of changes)
     it(`confchange/${basename(file)}`, () => {
       const changer = new Changer();
       for (const directive of parseDirectives(file))
         expect(changer.run(directive), `line ${directive.line}`).toBe(directive.expected);
     });
 
-  for (const file of quorums ?? [])
+  for (const file of quorums)
     it(`quorum/${basename(file)}`, () => {
       for (const directive of parseDirectives(file))
         expect(quorum(directive), `line ${directive.line}`).toBe(directive.expected);

@@ -1,5 +1,6 @@
-import { readdirSync, readFileSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
+import { conformanceFolder } from "../../conformance-data.ts";
 
 /** Data-driven tests of etcd-io/raft: a command with its input, and the output that must come. */
 export interface Directive {
@@ -11,20 +12,14 @@ export interface Directive {
   readonly expected: string;
 }
 
-const FOLDER = `${process.env.STARLING_CONFORMANCE ?? new URL("../../../../shared/conformance", import.meta.url).pathname}/raft`;
-
-/** Null where the data are not at hand. */
-export function directiveFiles(kind: "confchange" | "quorum"): string[] | null {
-  try {
-    const folder = join(FOLDER, kind);
-    return readdirSync(folder)
-      .filter((name) => name.endsWith(".txt"))
-      .map((name) => join(folder, name))
-      .sort();
-  } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === "ENOENT") return null;
-    throw error;
-  }
+/** Empty if the data is missing. */
+export function directiveFiles(kind: "confchange" | "quorum"): string[] {
+  const folder = conformanceFolder(`raft/${kind}`);
+  if (!existsSync(folder)) return [];
+  return readdirSync(folder)
+    .filter((name) => name.endsWith(".txt"))
+    .map((name) => join(folder, name))
+    .sort();
 }
 
 export function parseDirectives(file: string): Directive[] {

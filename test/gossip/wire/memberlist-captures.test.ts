@@ -1,5 +1,5 @@
-import { existsSync, readFileSync } from "node:fs";
-import { describe, expect, it } from "vitest";
+import { readFileSync } from "node:fs";
+import { beforeEach, describe, expect, it } from "vitest";
 import type { Envelope } from "../../../gossip/wire/envelope.ts";
 import { compress, decompress } from "../../../gossip/wire/lzw.ts";
 import { type DecodedPacket, decodePacket, encodePacket } from "../../../gossip/wire/packet.ts";
@@ -14,10 +14,11 @@ import {
 import { encodeStream, StreamDecoder, type StreamMessage } from "../../../gossip/wire/stream.ts";
 import { decodeTags, encodeTags } from "../../../gossip/wire/tags.ts";
 import { fromHex, toHex } from "../../../src/core/kernel/bytes.ts";
+import { conformanceFolder, skipWithoutData } from "../../conformance-data.ts";
 import { BARE, keyring, labelled } from "../envelopes.ts";
 
 // Captures of real serf agents, where they are at hand.
-const DIRECTORY = `${process.env.STARLING_CONFORMANCE ?? new URL("../../../../shared/conformance", import.meta.url).pathname}/memberlist`;
+const DIRECTORY = conformanceFolder("memberlist");
 const LIMITS = { messageBytes: 100_000, nodes: 100 };
 const UNPACKED = labelled("", { compress: false });
 
@@ -84,8 +85,10 @@ function comesBack(bytes: Uint8Array, { messages }: DecodedPacket, envelope: Env
   return envelope !== BARE || compressed || toHex(encodePacket(messages, BARE, crc)) === toHex(bytes);
 }
 
-describe.skipIf(!existsSync(DIRECTORY))("captures of serf agents (skipped without the conformance data)", () => {
-  // The README's table, "after all unwrapping".
+describe("captures of serf agents", () => {
+  beforeEach(({ skip }) => skipWithoutData(skip, "memberlist", "captures of the traffic of serf agents"));
+
+  // The messages of each capture, after all unwrapping.
   const expected: Record<string, Record<string, number>> = {
     plain: { ping: 17, ack: 17, alive: 24, dead: 5, user: 16, "tcp push-pull": 2 },
     failure: {
