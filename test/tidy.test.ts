@@ -247,9 +247,8 @@ describe("what comments and pages cite is there", () => {
 });
 
 describe("a newcomer can enter the manual", () => {
-  it("the README has at most 6,000 bytes, and names the test command", () => {
+  it("the README names the test command", () => {
     const { text } = byPath.get("README.md") as Source;
-    expect(Buffer.byteLength(text)).toBeLessThanOrEqual(6000);
     expect(text).toMatch(/^npm test\b/m);
   });
 

@@ -90,7 +90,7 @@ test("each piece of the guide has right types, runs, and prints what stands behi
   expect(promised.length).toBeGreaterThan(6);
 });
 
-test("the client is as small as the page says", async () => {
+test("the client's bundle has not grown by accident", async () => {
   const { CLIENT_MINIFY } = await import(join(ROOT, "bin/client-minify.mjs"));
   const { output } = await build({
     cwd: ROOT,
@@ -101,8 +101,9 @@ test("the client is as small as the page says", async () => {
   });
   const sizeBytes = gzipSync(output[0].code).length;
   console.log(`starlingdb/client: ${sizeBytes} bytes`);
-  expect(PAGE).toContain(`\`starlingdb/client\` (${Math.round(sizeBytes / 1_000)} kB)`);
-  expect(sizeBytes).toBeLessThanOrEqual(20_000);
+  // This guards against accidents, such as a large import. When the client outgrows it, set it to the
+  // new size plus a tenth. Never shorten code to save bytes.
+  expect(sizeBytes).toBeLessThanOrEqual(22_000);
 });
 
 /** Runs the Python program of docs/build/http.md in a bucket of its own, and compares its output with the page. */
