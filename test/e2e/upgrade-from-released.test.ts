@@ -1,6 +1,7 @@
 import { execFile } from "node:child_process";
 import { afterAll, describe, expect, test } from "vitest";
 import { LEVEL_KNOWN } from "../../src/core/metadata/state.ts";
+import { IS_FULL_RUN } from "../seed.ts";
 import { ANSWER_MS, json, MAIN, until } from "./cluster.ts";
 import { type Ended, starlingWith } from "./command.ts";
 import { earlierRelease, whyNotBuildable } from "./earlier-release.ts";
@@ -8,6 +9,7 @@ import { Installer } from "./installer.ts";
 import { expectEqual } from "./ledger-judge.ts";
 import { LifeCluster, type LifeNode, setPolicy } from "./life.ts";
 import { expectBoundedReads, untilRelayed } from "./relays.ts";
+import { NEWEST_RELEASE } from "./released/releases.ts";
 import { UpgradeLoad } from "./upgrade-load.ts";
 
 // Secured nodes of an earlier release in three regions, three of which vote, are upgraded by one command while clients write.
@@ -19,7 +21,10 @@ const RELEASES = [
   { commit: "3cde86f", level: 2, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
   { commit: "09f2954", level: 3, size: Number(process.env.E2E_UPGRADE_NODES ?? RELAYS_FROM) },
   { commit: "f0dddec", level: 4, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
+  { commit: "ac4463c", level: 5, size: Number(process.env.E2E_UPGRADE_NODES ?? 4) },
 ];
+/** The gate upgrades only from the newest release. */
+const TRIED = RELEASES.filter(({ commit }) => IS_FULL_RUN || commit === NEWEST_RELEASE);
 const REGIONS = ["eu", "us", "ap"];
 const TEST_MS = Math.max(...RELEASES.map(({ size }) => size)) * 100_000;
 
@@ -101,7 +106,11 @@ async function isHealthy({ url }: LifeNode): Promise<boolean> {
   return state === "healthy";
 }
 
-describe.each(RELEASES)("a cluster of $commit", ({ commit, level, size }) => {
+test("an upgrade from the newest release is tried", () => {
+  expect(TRIED.map(({ commit }) => commit)).toContain(NEWEST_RELEASE);
+});
+
+describe.each(TRIED)("a cluster of $commit", ({ commit, level, size }) => {
   const cluster = new SecuredCluster();
   const installer = new Installer(cluster);
   let load: UpgradeLoad | undefined;
