@@ -12,7 +12,7 @@ const NEEDS_DATA = "needs external data:";
 const ONLY_IN_FULL_RUN = [
   "most fresh seeds, fuzzer inputs and planted bugs",
   "upgrades from releases before the newest one",
-  "the installation from git",
+  "the package's build by `prepack`, and its installation from git",
   "the tests that are repeated on Node 20, 22 and 24",
 ];
 

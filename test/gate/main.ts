@@ -1,5 +1,5 @@
-// node dist/test/gate/main.js: prints the test files that the gate leaves out on this commit, one in each line.
-// It explains the choice on standard error. Run it in the repository's root.
+// npm run -s test:left-out: prints the test files that the gate leaves out on this commit, one in each line.
+// It explains the choice on standard error. Build first.
 
 import { recentlyChanged, seedOfCommit } from "../commit.ts";
 import { cpuTimes } from "../cpu-times.ts";

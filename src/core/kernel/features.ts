@@ -18,21 +18,21 @@ export const FEATURES = {
   /** Records, conflicts, conflict policies, members and API tokens. */
   basics: 1,
 
-  /** [Documents](../build/documents.md). */
+  /** [Documents](docs/build/documents.md). */
   documents: 2,
-  /** [TTLs](../build/ttl.md). */
+  /** [TTLs](docs/build/ttl.md). */
   expiry: 2,
-  /** [Bounded counters](../concepts/bounded-counters.md). */
+  /** [Bounded counters](docs/concepts/bounded-counters.md). */
   boundedCounters: 2,
   /** Atomic batches. */
   atomicBatches: 2,
-  /** The header [`Idempotency-Key`](../build/retries.md#idempotency-keys). */
+  /** The header [`Idempotency-Key`](docs/build/retries.md#idempotency-keys). */
   idempotencyKeys: 2,
-  /** [SQL tables](../build/queries.md). */
+  /** [SQL tables](docs/build/queries.md). */
   tables: 2,
   /** Limits for callers. */
   rateLimits: 2,
-  /** [Encrypted buckets](../operate/encryption.md). */
+  /** [Encrypted buckets](docs/operate/encryption.md). */
   encryptedBuckets: 2,
   /** A certificate authority that the members agree on, and its rotation. */
   agreedSecurity: 2,
@@ -40,7 +40,7 @@ export const FEATURES = {
   policyOptions: 2,
   /** Writes under the policy `json-merge` record the value that they replace. */
   mergeAncestors: 2,
-  /** If you [undo a resolution](../concepts/conflicts.md#undo-a-resolution) and the record hasn't changed since, the
+  /** If you [undo a resolution](docs/concepts/conflicts.md#undo-a-resolution) and the record hasn't changed since, the
    *  bucket's policy ranks and merges the old values as it did before the resolution. */
   rankedUndo: 2,
   /** A counter keeps the sums of a node's earlier runs in one value. */
@@ -52,25 +52,25 @@ export const FEATURES = {
   /** The cluster remembers the region of a member that has left. */
   formerMemberRegions: 2,
 
-  /** [Retries](../build/retries.md) across a network partition: if both sides accepted the same request, it is applied
-   *  once after the two sides have merged. */
+  /** [Retries](docs/build/retries.md) across a network partition: if both sides accepted the same request, it is
+   *  applied once after the two sides have merged. */
   duplicates: 3,
-  /** [Holds](../concepts/bounded-counters.md#holds-or-reservations-with-a-ttl). */
+  /** [Holds](docs/concepts/bounded-counters.md#holds-or-reservations-with-a-ttl). */
   holds: 3,
-  /** [Homes](../concepts/homes.md), and moves of buckets between them. */
+  /** [Homes](docs/concepts/homes.md), and moves of buckets between them. */
   homes: 3,
-  /** The type, quota and history of a [bucket](../concepts/buckets.md). Nodes of earlier levels would not enforce
+  /** The type, quota and history of a [bucket](docs/concepts/buckets.md). Nodes of earlier levels would not enforce
    *  them. */
   bucketRules: 3,
   /** Drops of buckets. */
   bucketDrops: 3,
-  /** [Sign-in through issuers](../build/users.md). */
+  /** [Sign-in through issuers](docs/build/users.md). */
   issuers: 3,
-  /** [Rules on keys](../build/rules.md). */
+  /** [Rules on keys](docs/build/rules.md). */
   keyRules: 3,
   /** Versions of roles. */
   roleVersions: 3,
-  /** [Texts with your application's settings](../operate/configuration.md#store-your-applications-configuration). */
+  /** [Texts with your application's settings](docs/operate/configuration.md#store-your-applications-configuration). */
   texts: 3,
   /** A default `r` in a policy. */
   defaultReadLevels: 3,
@@ -78,45 +78,46 @@ export const FEATURES = {
   automaticRemoval: 3,
   /** More than 512 tokens, 256 policies and 256 buckets with settings. */
   largeTables: 3,
-  /** Offline edits, and [writing with a change feed's token](sync-protocol.md#writing-with-a-feed-token). */
+  /** Offline edits, and
+   *  [writing with a change feed's token](docs/reference/sync-protocol.md#writing-with-a-feed-token). */
   offlineEdits: 3,
   /** Session tokens stay short however often nodes restart, if no owner is down. */
   retiredRuns: 3,
   /** A write to a large record stores only the change, as a delta row. */
   deferredRows: 3,
 
-  /** [`maxStaleness`](../concepts/consistency.md#bounded-staleness). Also, a node that gets `giveBack` for a hold that
-   *  it hasn't received waits up to 1 s for the other replicas. */
+  /** [`maxStaleness`](docs/concepts/consistency.md#bounded-staleness). Also, a node that gets `giveBack` for a hold
+   *  that it hasn't received waits up to 1 s for the other replicas. */
   watermarks: 4,
-  /** [Relays and detours](../concepts/regions.md). Below this level, each node sends each write to all others. */
+  /** [Relays and detours](docs/concepts/regions.md). Below this level, each node sends each write to all others. */
   relays: 4,
-  /** [Followers](../operate/followers.md). */
+  /** [Followers](docs/operate/followers.md). */
   followers: 4,
-  /** [Schemas](../build/schemas.md). */
+  /** [Schemas](docs/build/schemas.md). */
   schemas: 4,
-  /** [Rules](../build/rules.md) with the verbs `create`, `update` and `delete`, and with conditions on fields. */
+  /** [Rules](docs/build/rules.md) with the verbs `create`, `update` and `delete`, and with conditions on fields. */
   checkedWrites: 4,
-  /** [Sharing](../build/sharing.md): rules that refer to sets. */
+  /** [Sharing](docs/build/sharing.md): rules that refer to sets. */
   setRules: 4,
-  /** [Files](../build/files.md). Below this level, an import refuses CouchDB attachments that are larger than
+  /** [Files](docs/build/files.md). Below this level, an import refuses CouchDB attachments that are larger than
    *  `limits.value_bytes`. */
   files: 4,
-  /** S3 [bucket settings](../protocols/bucket-settings.md), tags, access lists, and full-object checksums of multipart
-   *  uploads. */
+  /** S3 [bucket settings](docs/protocols/bucket-settings.md), tags, access lists, and full-object checksums of
+   *  multipart uploads. */
   objectSettings: 4,
-  /** Homes for [objects](../protocols/objects-in-homes.md), services, [locks](../protocols/locks.md#advisory-locks) and
-   *  the buckets of the [key server](../protocols/key-server.md#records). */
+  /** Homes for [objects](docs/protocols/objects-in-homes.md), services, [locks](docs/protocols/locks.md#advisory-locks)
+   *  and the buckets of the [key server](docs/protocols/key-server.md#records). */
   gatewayHomes: 4,
   /** Gateways can read and write records in shards that only other nodes hold. */
   remoteRecords: 4,
-  /** [Resharding](../operate/shards.md#resharding). */
+  /** [Resharding](docs/operate/shards.md#resharding). */
   resharding: 4,
-  /** [Balancing by load, and `rebalance move`](../operate/shards.md). */
+  /** [Balancing by load, and `rebalance move`](docs/operate/shards.md). */
   shardPlacing: 4,
-  /** [Token-aware routing](../concepts/homes.md#token-aware-routing) for homes that you create from then on. Older
+  /** [Token-aware routing](docs/concepts/homes.md#token-aware-routing) for homes that you create from then on. Older
    *  homes keep their keys where they are. */
   publicHash: 4,
-  /** [Encryption of all new buckets](../operate/encryption.md#encrypt-all-new-buckets). */
+  /** [Encryption of all new buckets](docs/operate/encryption.md#encrypt-all-new-buckets). */
   defaultKey: 4,
   /** A drain can leave fewer than three replicas. */
   shrinking: 4,
@@ -125,34 +126,34 @@ export const FEATURES = {
    *  once there are about 20 to 40 writers. */
   shortTokens: 4,
 
-  /** [Exact deletes of counters](../operate/upgrade.md#deletes-of-counters), and a `Starling-Context` that stays valid
-   *  when its bucket [moves](../operate/shards.md#moving-a-bucket). Below this level, such a context gets 400
+  /** [Exact deletes of counters](docs/operate/upgrade.md#deletes-of-counters), and a `Starling-Context` that stays
+   *  valid when its bucket [moves](docs/operate/shards.md#moving-a-bucket). Below this level, such a context gets 400
    *  `bad-context`. */
   valueIds: 5,
-  /** [Offline edits that name their values](../operate/upgrade.md#offline-clients), and so keep their meaning through
+  /** [Offline edits that name their values](docs/operate/upgrade.md#offline-clients), and so keep their meaning through
    *  moves, network partitions and restores. */
   namedEdits: 5,
-  /** Counters [fold their old counts](../concepts/types.md#old-counts-are-folded). */
+  /** Counters [fold their old counts](docs/concepts/types.md#old-counts-are-folded). */
   folds: 5,
   /** Nodes merge the shares that restarts have added to a bounded counter. */
   shareMerges: 5,
-  /** [Restarts without a limit](../operate/upgrade.md#restarts-and-the-growth-of-version-vectors), and backups that
+  /** [Restarts without a limit](docs/operate/upgrade.md#restarts-and-the-growth-of-version-vectors), and backups that
    *  earlier releases can't read. */
   packedVectors: 5,
   /** Tokens and contexts whose size doesn't depend on the number of restarts, even while a member is down. */
   vectorSummaries: 5,
-  /** [Schemas](../build/schemas.md) with an annotation from Zod, Pydantic or OpenAPI such as `x-…`, an integer beyond
+  /** [Schemas](docs/build/schemas.md) with an annotation from Zod, Pydantic or OpenAPI such as `x-…`, an integer beyond
    *  2^53, an empty `enum`, a lookahead or lookbehind, or a pattern with a literal that the flag `u` forbids, such as
    *  `\@`. */
   exactSchemas: 5,
-  /** The status of an [upload](../build/files.md) has the size and hash of each part in `details`, which `kv attach`
+  /** The status of an [upload](docs/build/files.md) has the size and hash of each part in `details`, which `kv attach`
    *  needs to resume. A node of an earlier release may refuse the `hash` of `attach` with 400, but no node ignores
    *  it. */
   partDetails: 5,
-  /** A drop [frees the place of an encrypted bucket](../operate/encryption.md#drop-an-encrypted-bucket), and closes its
-   *  name until you encrypt the bucket again. */
+  /** A drop [frees the place of an encrypted bucket](docs/operate/encryption.md#drop-an-encrypted-bucket), and closes
+   *  its name until you encrypt the bucket again. */
   droppedKeys: 5,
-  /** [Redis commands](../protocols/redis.md) on buckets in homes, and a `SET` or `DEL` that removes exactly the
+  /** [Redis commands](docs/protocols/redis.md) on buckets in homes, and a `SET` or `DEL` that removes exactly the
    *  increments that its node has seen. */
   redisInHomes: 5,
   /** More than 32,767 shards over the life of a cluster. */

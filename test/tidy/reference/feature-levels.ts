@@ -11,11 +11,14 @@ This page lists what each feature level adds. A request for a feature of a highe
 \`npm run reference\` generates this page from \`${TABLE}\`.
 `;
 
-/** The comment above a feature's row, as one line. */
+/** The comment above a feature's row, as one line. Its links start at the repository's root. */
 function descriptionOf(feature: string, source: string): string {
   const comment = new RegExp(String.raw`/\*\*((?:(?!\*/)[^])*)\*/\n  ${feature}: \d+,`).exec(source)?.[1];
   if (comment === undefined) throw new Error(`${TABLE}: the feature ${feature} has no comment`);
-  return comment.replaceAll(/\n +\* +/g, " ").trim();
+  return comment
+    .replaceAll(/\n +\* +/g, " ")
+    .replaceAll("](docs/", "](../")
+    .trim();
 }
 
 export function featureLevelsPage(): string {
