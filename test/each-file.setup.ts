@@ -1,13 +1,20 @@
 import { existsSync, readFileSync } from "node:fs";
 import fc from "fast-check";
-import { afterAll } from "vitest";
-import { SEED } from "./seed.ts";
+import { afterAll, afterEach } from "vitest";
+import { IS_FULL_RUN, SEED } from "./seed.ts";
 
 // Vitest runs this before each test file. It sets defaults, and measures the file's CPU time for .ci/count.reporter.mjs.
 
 fc.configureGlobal({ seed: SEED });
 // Simulated nodes have 8 partitions. With the 64 of real nodes (SIM_PARTITION_BITS=6), an idle cluster costs more than twice as much.
 process.env.SIM_PARTITION_BITS ??= "3";
+
+// A randomized test has its seeds in its name. If it fails, its error says how to get the same seeds on any commit.
+afterEach(({ task }) => {
+  const error = task.result?.errors?.[0];
+  if (!error || !/\bseeds? \d/.test(task.fullTestName)) return;
+  error.message += `\nRepeat with: TEST_SEED=${SEED} ${IS_FULL_RUN ? "TEST_ALL=1 " : ""}npx vitest run ${task.file.name}`;
+});
 
 /** The CPU time of this process and of its children that have ended. Only Linux reports that of children. */
 function cpuMs(): number {

@@ -22,11 +22,12 @@ export interface SeedPlan {
   readonly campaign?: string | undefined;
 }
 
-const hashOf = (name: string): number => createHash("sha256").update(`${SEED} ${name}`).digest().readUInt32BE();
+const hashOf = (seed: number, name: string): number =>
+  createHash("sha256").update(`${seed} ${name}`).digest().readUInt32BE();
 
 /** A generator that depends only on SEED and on this name, so that other tests of the same process don't change its numbers. */
 export function rngFor(name: string): Rng {
-  return seededRng(hashOf(name));
+  return seededRng(hashOf(SEED, name));
 }
 
 /**
@@ -39,10 +40,14 @@ export function rngFor(name: string): Rng {
  * Fresh seeds are consecutive. So a full run includes the gate's seeds, a simulator that treats odd seeds or every
  * fifth one differently gets each kind, and a simulator's `--seeds A..B` repeats them.
  */
-export function seedsFor(name: string, { regression = [], gate, all, campaign }: SeedPlan): number[] {
-  const count = Number(campaign ?? (IS_FULL_RUN ? all : gate));
+export function seedsFor(
+  name: string,
+  { regression = [], gate, all, campaign }: SeedPlan,
+  { seed, isFullRun } = { seed: SEED, isFullRun: IS_FULL_RUN },
+): number[] {
+  const count = Number(campaign ?? (isFullRun ? all : gate));
   if (!Number.isInteger(count) || count < 0) throw new Error(`${name}: "${campaign}" is not a number of seeds`);
-  const first = FRESH_START.min + (hashOf(name) % (FRESH_START.max - FRESH_START.min));
+  const first = FRESH_START.min + (hashOf(seed, name) % (FRESH_START.max - FRESH_START.min));
   return [...regression, ...Array.from({ length: count }, (_, i) => first + i)];
 }
 

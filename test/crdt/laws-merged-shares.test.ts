@@ -20,30 +20,38 @@ import { parseNodeId } from "../../src/core/kernel/ids.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { planBeside } from "../../src/replica/migration/plan.ts";
 import { NEVER } from "../../src/replica/migration/values.ts";
+import { forEachSeed, nameSeeds, seedsFor } from "../seed.ts";
 import { Disk, MergingShop, Run } from "./share-merge-model.ts";
 
+/** These find the planted bugs of test/mutants/of-the-shares.ts. */
+const REGRESSION_SEEDS = Array.from({ length: 15 }, (_, i) => i + 1);
 /** More: MERGE_SEEDS=5000 npx vitest run test/crdt/laws-merged-shares.test.ts */
-const SEEDS = Number(process.env.MERGE_SEEDS ?? 25);
+const SEEDS = seedsFor("merged shares", {
+  regression: REGRESSION_SEEDS,
+  gate: 10,
+  all: 25,
+  campaign: process.env.MERGE_SEEDS,
+});
 const STEPS = 250;
 
 describe("a counter with bounds whose nodes merge their shares", () => {
   it.each([
     ["restart", false],
     ["restart and are rolled back", true],
-  ])("is never oversold, loses nothing and shrinks, while nodes %s", { timeout: 900_000 }, (_, mayRollBack) => {
-    let merged = 0;
-    for (let seed = 1; seed <= SEEDS; seed++) {
-      const shop = new MergingShop(seededRng(seed));
-      try {
+  ])(
+    `is never oversold, loses nothing and shrinks, while nodes %s (${nameSeeds(SEEDS)})`,
+    { timeout: 900_000 },
+    async (_, mayRollBack) => {
+      let merged = 0;
+      await forEachSeed(SEEDS, (seed) => {
+        const shop = new MergingShop(seededRng(seed));
         for (let step = 0; step < STEPS; step++) shop.step(mayRollBack);
         shop.finish();
-      } catch (cause) {
-        throw new Error(`seed ${seed}: ${cause}`, { cause });
-      }
-      merged += shop.merged;
-    }
-    expect(merged).toBeGreaterThan(2 * SEEDS);
-  });
+        if (REGRESSION_SEEDS.includes(seed)) merged += shop.merged;
+      });
+      expect(merged).toBeGreaterThan(2 * REGRESSION_SEEDS.length);
+    },
+  );
 });
 
 /** A node whose first run has created a counter of 10, and whose second run has added 5. Returns its row before and after the merge. */

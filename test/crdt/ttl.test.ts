@@ -17,6 +17,7 @@ import { Replica } from "../../crdt/replicas.test-kit.ts";
 import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
 import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
+import { nameSeeds, seedsFor } from "../seed.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array => createHash("sha256").update(bytes).digest();
 const NEVER = Number.NEGATIVE_INFINITY;
@@ -213,8 +214,10 @@ describe("values that were written side by side with different ends", () => {
 });
 
 describe("a set that three nodes write while they hear of each other now and then", () => {
-  it("has each element as long as some writer who saw it had said, and nothing for longer than all had", () => {
-    for (let seed = 0; seed < 100; seed++) {
+  const seeds = seedsFor("set with TTLs", { gate: 100, all: 200 });
+
+  it(`has each element as long as some writer who saw it had said, and nothing for longer than all had (${nameSeeds(seeds)})`, () => {
+    for (const seed of seeds) {
       const rng = seededRng(seed);
       const all = ["eu", "us", "ap"].map((name) => new Node(name));
       const saidMs = new Map<string, number>();

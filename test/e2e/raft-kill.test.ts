@@ -5,7 +5,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { seededRng } from "../../src/core/kernel/rng.ts";
+import { rngFor, SEED } from "../seed.ts";
 import { freePorts } from "./cluster.ts";
 
 const NAMES = ["n1", "n2", "n3"];
@@ -72,9 +72,9 @@ describe("three members in processes that are killed", () => {
     await rm(folder, { recursive: true, force: true });
   });
 
-  it(`have every acknowledged word once, in one order, after ${KILLS} kills`, async () => {
+  it(`have every acknowledged word once, in one order, after ${KILLS} kills (seed ${SEED})`, async () => {
     const ports = await freePorts(NAMES.length);
-    const rng = seededRng(11);
+    const rng = rngFor("Raft kills");
     const start = async (name: string): Promise<void> => {
       const one = new Process(name, folder, ports);
       processes.set(name, one);

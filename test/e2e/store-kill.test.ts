@@ -5,9 +5,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { seededRng } from "../../src/core/kernel/rng.ts";
 import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
 import { rowsInSlots } from "../../src/storage/store-subject.test-kit.ts";
+import { rngFor, SEED } from "../seed.ts";
 
 const KILLS = 10;
 
@@ -45,9 +45,9 @@ describe("a SQLite store whose process is killed", () => {
   });
   afterAll(() => rm(folder, { recursive: true, force: true }));
 
-  it(`keeps every acknowledged commit, and all or nothing of the next, over ${KILLS} kills`, async () => {
+  it(`keeps every acknowledged commit, and all or nothing of the next, over ${KILLS} kills (seed ${SEED})`, async () => {
     const dataDir = join(folder, "data");
-    const rng = seededRng(7);
+    const rng = rngFor("store kills");
     let kept = 0;
     for (let kill = 0; kill < KILLS; kill++) {
       const writer = startWriter(dataDir);

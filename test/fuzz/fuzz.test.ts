@@ -2,30 +2,44 @@ import { describe, expect, it } from "vitest";
 import { InputError } from "../../src/core/kernel/assert.ts";
 import { equalBytes, utf8 } from "../../src/core/kernel/bytes.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
+import { IS_FULL_RUN, SEED } from "../seed.ts";
 import { savedInputs } from "./corpus.ts";
 import { mutateBytes } from "./mutate.ts";
-import { type Failure, fuzz, type Options, type Outcome, replay } from "./run.ts";
+import { type Failure, fuzz, generator, type Options, type Outcome, replay } from "./run.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 import { TARGETS } from "./targets.ts";
 import { mutated, toJsonText, toMsgpack, treeOf } from "./tree.ts";
 
-const SEED = 4;
-/** The same ones each time: they find what came back. New ones: npm run -s fuzz. Whole requests take 50 times as long, and get 500. */
+/** For the tests that assert what the inputs reach. The inputs that once failed are saved: see corpus.ts. */
+const FIXED_SEED = 4;
+/** Inputs for each parser in a full run, unless its target names another number. More: npm run -s fuzz. */
 const INPUTS = 1_250;
+const GATE_INPUTS = 300;
 
 const told = ({ target, kind, seed, input, message }: Failure): string =>
   `${target}: ${kind} with seed ${seed}, input ${Buffer.from(input).toString("base64")} (base64): ${message}`;
 
 describe("parsers", () => {
   for (const target of TARGETS) {
-    const inputs = target.inputsInTest ?? INPUTS;
-    it(`${target.name} takes or refuses ${inputs} inputs, in bounded time and memory`, async () => {
+    const all = target.inputsInTest ?? INPUTS;
+    const inputs = IS_FULL_RUN ? all : Math.min(all, GATE_INPUTS);
+
+    // If a parser refuses every input, or none, the inputs don't reach the code that they are meant to test.
+    it(`${target.name} takes some inputs and refuses others`, async () => {
+      const next = generator(target, { seed: FIXED_SEED });
+      const counts = { accepted: 0, rejected: 0 };
+      const enough = all / 200;
+      for (let i = 0; i < all && Math.min(counts.accepted, counts.rejected) <= enough; i++)
+        counts[(await target.parse(next())) ? "accepted" : "rejected"] += 1;
+      target.reset?.();
+      expect(counts.accepted).toBeGreaterThan(enough);
+      expect(counts.rejected).toBeGreaterThan(enough);
+    });
+
+    it(`${target.name} takes or refuses ${inputs} inputs, in bounded time and memory (seed ${SEED})`, async () => {
       const failures: string[] = [];
-      const outcome = await fuzz(target, { inputs, seed: SEED, onFailure: (failure) => failures.push(told(failure)) });
+      await fuzz(target, { inputs, seed: SEED, onFailure: (failure) => failures.push(told(failure)) });
       expect(failures).toEqual([]);
-      // One that refuses everything, or nothing, was not reached by what it is for.
-      expect(outcome.accepted).toBeGreaterThan(inputs / 200);
-      expect(outcome.rejected).toBeGreaterThan(inputs / 200);
     });
 
     it(`${target.name} takes its own seeds, and stands what once failed`, async () => {
@@ -55,7 +69,7 @@ function soundTarget(parse: (input: Uint8Array) => void = () => undefined): Targ
 async function run(target: Target, more: Partial<Options> = {}): Promise<{ outcome: Outcome; failures: Failure[] }> {
   const failures: Failure[] = [];
   const onFailure = (failure: Failure): void => void failures.push(failure);
-  return { outcome: await fuzz(target, { inputs: 4_000, seed: SEED, onFailure, ...more }), failures };
+  return { outcome: await fuzz(target, { inputs: 4_000, seed: FIXED_SEED, onFailure, ...more }), failures };
 }
 
 describe("the fuzzer sees", () => {
@@ -74,7 +88,7 @@ describe("the fuzzer sees", () => {
     );
     expect(outcome.crashes).toBeGreaterThan(0);
     for (const { kind, seed, input, message } of failures) {
-      expect({ kind, seed }).toEqual({ kind: "crash", seed: SEED });
+      expect({ kind, seed }).toEqual({ kind: "crash", seed: FIXED_SEED });
       expect([...input]).toContain(0xc1);
       expect(message).toContain("TypeError");
     }

@@ -219,7 +219,8 @@ function batch(run: Run, next: () => Uint8Array, count: number, endlessMs: numbe
   if (!within(endlessMs, () => run.one(input))) run.fail("hang", `did not end in ${endlessMs} ms`);
 }
 
-function generator(target: Target, { seed, seeds = [] }: Options): () => Uint8Array {
+/** Returns the function that makes the next input for a target. */
+export function generator(target: Target, { seed, seeds = [] }: Pick<Options, "seed" | "seeds">): () => Uint8Array {
   const rng = seededRng(seed);
   const pool = [...target.seeds(), ...seeds];
   return () => {

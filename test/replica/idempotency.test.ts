@@ -3,6 +3,7 @@ import type { Op, RequestMark } from "../../crdt/index.ts";
 import { COPIES_LEVEL, encodeElement, VersionVector } from "../../crdt/index.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import type { PartitionSeen, WriteRequest } from "../../src/replica/api.ts";
+import { seedsFor } from "../seed.ts";
 import { del, ReplicaCluster, valuesOf, write } from "./cluster.ts";
 
 const NODES = ["eu", "us", "ap"] as const;
@@ -18,39 +19,44 @@ async function counterAt(cluster: ReplicaCluster, name: string, key = "n"): Prom
 }
 
 describe("a request that names itself", () => {
-  it.each([1, 2, 3])("counts once wherever it is repeated, cuts and restarts between (seed %i)", async (seed) => {
-    const cluster = new ReplicaCluster(seed, NODES, seed === 3 ? { historyMs: 2_000 } : {});
-    const rng = seededRng(seed);
-    const [requests, rounds] = [60, 3];
-    await cluster.kernel.run(async () => {
-      await cluster.startAll();
-      for (let round = 0; round < rounds; round++) {
-        if (round === 1) {
-          cluster.kernel.cut("eu", "us");
-          cluster.kernel.cut("eu", "ap");
+  it.each(seedsFor("idempotency", { gate: 3, all: 6 }))(
+    "counts once wherever it is repeated, cuts and restarts between (seed %i)",
+    async (seed) => {
+      const cluster = new ReplicaCluster(seed, NODES, seed % 3 === 0 ? { historyMs: 2_000 } : {});
+      const rng = seededRng(seed);
+      const [requests, rounds] = [60, 3];
+      await cluster.kernel.run(async () => {
+        await cluster.startAll();
+        for (let round = 0; round < rounds; round++) {
+          if (round === 1) {
+            cluster.kernel.cut("eu", "us");
+            cluster.kernel.cut("eu", "ap");
+          }
+          // New ones behind the cut: each side takes them without a way to know of the other's.
+          const names = round === 0 ? 0 : 500;
+          for (let i = 0; i < requests; i++) {
+            const at = NODES[rng.below(3)] as string;
+            await cluster.at(at).write(write("n", by(1 + (i % 3)), { mark: markOf(names + i) }));
+            if (round === 1)
+              await cluster
+                .at(at === "eu" ? "us" : "eu")
+                .write(write("n", by(1 + (i % 3)), { mark: markOf(names + i) }));
+            const add: Op[] = [{ path: [], slot: { op: "add", elements: [encodeElement(i)] } }];
+            await cluster.at(at).write(write("s", add, { mark: markOf(1_000 + names + i) }));
+          }
+          if (round === 1) {
+            // Longer than the log where that is short: what was taken twice meets by copies.
+            await cluster.kernel.sleep(15_000);
+            cluster.kernel.heal();
+            await cluster.converged();
+          }
         }
-        // New ones behind the cut: each side takes them without a way to know of the other's.
-        const names = round === 0 ? 0 : 500;
-        for (let i = 0; i < requests; i++) {
-          const at = NODES[rng.below(3)] as string;
-          await cluster.at(at).write(write("n", by(1 + (i % 3)), { mark: markOf(names + i) }));
-          if (round === 1)
-            await cluster.at(at === "eu" ? "us" : "eu").write(write("n", by(1 + (i % 3)), { mark: markOf(names + i) }));
-          const add: Op[] = [{ path: [], slot: { op: "add", elements: [encodeElement(i)] } }];
-          await cluster.at(at).write(write("s", add, { mark: markOf(1_000 + names + i) }));
-        }
-        if (round === 1) {
-          // Longer than the log where that is short: what was taken twice meets by copies.
-          await cluster.kernel.sleep(15_000);
-          cluster.kernel.heal();
-          await cluster.converged();
-        }
-      }
-      await cluster.converged();
-      for (const name of NODES) expect(await counterAt(cluster, name)).toBe(BigInt(2 * (requests / 3) * (1 + 2 + 3)));
-    });
-    expect(cluster.failures).toEqual([]);
-  });
+        await cluster.converged();
+        for (const name of NODES) expect(await counterAt(cluster, name)).toBe(BigInt(2 * (requests / 3) * (1 + 2 + 3)));
+      });
+      expect(cluster.failures).toEqual([]);
+    },
+  );
 
   it("shows the same at all nodes after a delete that had seen both of its increments, but not the one after them", async () => {
     const cluster = new ReplicaCluster(7, NODES);

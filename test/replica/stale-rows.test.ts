@@ -6,6 +6,7 @@ import type { WriteRequest } from "../../src/replica/api.ts";
 import type { WireRow } from "../../src/replica/sync/messages.ts";
 import type { Link } from "../../src/runtime/transport/link.ts";
 import type { StoreImage } from "../../src/storage/memory/store.ts";
+import { forEachSeed, nameSeeds, seedsFor } from "../seed.ts";
 import { del, put, ReplicaCluster, valuesOf } from "./cluster.ts";
 import { withPipeline } from "./with-pipeline.ts";
 
@@ -14,7 +15,7 @@ import { withPipeline } from "./with-pipeline.ts";
 
 const KEY = { bucket: "test", key: "k" };
 const OTHERS = ["eu", "us"] as const;
-const SEEDS = Array.from({ length: 8 }, (_, i) => i + 1);
+const SEEDS = seedsFor("stale rows", { regression: [1, 2, 3, 4], gate: 4, all: 8 });
 
 /** This image with the row of `KEY` as it was in the older one. */
 function withRowOf(older: StoreImage, image: StoreImage): StoreImage {
@@ -49,13 +50,16 @@ async function valuesAfter(seed: number, change: WriteRequest): Promise<string[]
 }
 
 describe("a row that a disk kept in an old version", () => {
-  it("doesn't come back beside what was written over it", async () => {
-    for (const seed of SEEDS)
-      expect(await valuesAfter(seed, put(KEY.key, "third")), `seed ${seed}`).toEqual([["third"], ["third"], ["third"]]);
+  it(`doesn't come back beside what was written over it (${nameSeeds(SEEDS)})`, async () => {
+    await forEachSeed(SEEDS, async (seed) => {
+      expect(await valuesAfter(seed, put(KEY.key, "third"))).toEqual([["third"], ["third"], ["third"]]);
+    });
   });
 
-  it("doesn't come back after its deletion", async () => {
-    for (const seed of SEEDS) expect(await valuesAfter(seed, del(KEY.key)), `seed ${seed}`).toEqual([[], [], []]);
+  it(`doesn't come back after its deletion (${nameSeeds(SEEDS)})`, async () => {
+    await forEachSeed(SEEDS, async (seed) => {
+      expect(await valuesAfter(seed, del(KEY.key))).toEqual([[], [], []]);
+    });
   });
 
   it("isn't told to who asks for its leaf", async () => {

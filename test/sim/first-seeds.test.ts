@@ -1,3 +1,4 @@
-import { describeSeeds, FIRST_SEEDS } from "./seeds.ts";
+import { describeSeeds } from "./seeds.ts";
 
-describeSeeds(1, FIRST_SEEDS);
+// `npm test` has a time budget and the cost of seeds varies widely, so it always runs the same one.
+describeSeeds([{ seed: 1, small: true }]);

@@ -1,3 +1,3 @@
-import { describeSeeds, FIRST_SEEDS, SEEDS } from "./seeds.ts";
+import { describeSeeds, halfOfCases } from "./seeds.ts";
 
-describeSeeds(FIRST_SEEDS + 1, SEEDS, 1, 2);
+describeSeeds(halfOfCases(0));

@@ -1,11 +1,12 @@
 import { describe, expect, it } from "vitest";
 import { seededRng, shuffle } from "../../src/core/kernel/rng.ts";
+import { seedsFor } from "../seed.ts";
 import { SelfJoining } from "./self-joining.ts";
 
 // Nodes that have one secret and a list of names found one cluster, grow it, and never found a second one.
 
 /** More for campaigns: JOINING_SEEDS=50. */
-const SEEDS = Array.from({ length: Number(process.env.JOINING_SEEDS ?? 2) }, (_, i) => i + 1);
+const SEEDS = seedsFor("self-joining", { gate: 2, all: 4, campaign: process.env.JOINING_SEEDS });
 
 async function put(nodes: SelfJoining, name: string, key: string): Promise<number> {
   return (await nodes.cluster.request(name, { method: "PUT", path: `/v1/kv/b/${key}`, body: "v" })).status;

@@ -26,6 +26,7 @@ import { openSqliteStore } from "../../src/storage/sqlite/store.ts";
 import { readCounter } from "../../src/storage/sqlite/write-counter.ts";
 import { commitOf, type Store } from "../../src/storage/store.ts";
 import { bytesOf, EU, recordOf, rowOf, rowsInSlots, US } from "../../src/storage/store-subject.test-kit.ts";
+import { seedsFor } from "../seed.ts";
 
 // The commit log that a node's stores share, and the memtables between it and SQLite.
 
@@ -410,30 +411,33 @@ describe("the commit log", () => {
 });
 
 describe("reads beside memtables", () => {
-  it.each([1, 2, 3])("answer as the store in memory does, whenever a flush comes (seed %i)", async (seed) => {
-    const rng = seededRng(seed);
-    const stores = [await open(newDir()), openMemoryStore({})];
-    const keyOf = (): string => `${["a", "b/", "\u{10000}", "\uE000"][rng.below(4)]}${rng.below(500)}`;
-    const same = async (read: (store: Store) => Promise<unknown>): Promise<void> => {
-      const [found, expected] = await Promise.all(stores.map(read));
-      expect(found).toEqual(expected);
-    };
-    for (let step = 0; step < 60; step++) {
-      const deletedShare = rng.below(4) === 0 ? 9 : 2;
-      const rows = Array.from({ length: rng.below(300) }, () =>
-        rowOf("b", keyOf(), rng.below(10) < deletedShare ? null : "v".repeat(rng.below(40))),
-      );
-      for (const store of stores) await store.commit(commitOf({ rows }));
-      if (rng.below(8) === 0) void stores[0]?.placeRows();
-      const range = { bucket: "b", prefix: keyOf().slice(0, 2 * rng.below(2)), limit: 1 + rng.below(80) };
-      const bounded = { ...range, maxBytes: 1 + rng.below(2_000), ...(rng.below(2) === 0 && { after: keyOf() }) };
-      await same((store) => store.scanKeys(bounded));
-      const from = rng.below(60) * 2 ** 26;
-      await same((store) => rowsInSlots(store, from, from + 2 ** 26));
-      const keys = Array.from({ length: 20 }, () => rowOf("b", keyOf(), ""));
-      await same((store) => store.readRows(keys));
-    }
-  });
+  it.each(seedsFor("memtables", { gate: 3, all: 4 }))(
+    "answer as the store in memory does, whenever a flush comes (seed %i)",
+    async (seed) => {
+      const rng = seededRng(seed);
+      const stores = [await open(newDir()), openMemoryStore({})];
+      const keyOf = (): string => `${["a", "b/", "\u{10000}", "\uE000"][rng.below(4)]}${rng.below(500)}`;
+      const same = async (read: (store: Store) => Promise<unknown>): Promise<void> => {
+        const [found, expected] = await Promise.all(stores.map(read));
+        expect(found).toEqual(expected);
+      };
+      for (let step = 0; step < 60; step++) {
+        const deletedShare = rng.below(4) === 0 ? 9 : 2;
+        const rows = Array.from({ length: rng.below(300) }, () =>
+          rowOf("b", keyOf(), rng.below(10) < deletedShare ? null : "v".repeat(rng.below(40))),
+        );
+        for (const store of stores) await store.commit(commitOf({ rows }));
+        if (rng.below(8) === 0) void stores[0]?.placeRows();
+        const range = { bucket: "b", prefix: keyOf().slice(0, 2 * rng.below(2)), limit: 1 + rng.below(80) };
+        const bounded = { ...range, maxBytes: 1 + rng.below(2_000), ...(rng.below(2) === 0 && { after: keyOf() }) };
+        await same((store) => store.scanKeys(bounded));
+        const from = rng.below(60) * 2 ** 26;
+        await same((store) => rowsInSlots(store, from, from + 2 ** 26));
+        const keys = Array.from({ length: 20 }, () => rowOf("b", keyOf(), ""));
+        await same((store) => store.readRows(keys));
+      }
+    },
+  );
 
   it("need no flush for scans, leaves, the log and a count of conflicts", async () => {
     const nodeDir = newDir();

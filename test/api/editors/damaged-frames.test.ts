@@ -4,16 +4,16 @@ import { encode } from "cbor-x";
 import { createEncoder, toUint8Array, writeUint8Array, writeVarString, writeVarUint } from "lib0/encoding";
 import { expect, test } from "vitest";
 import * as Y from "yjs";
-import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import type { Rng } from "../../../src/core/kernel/rng.ts";
 import type { MessageSocket } from "../../../src/runtime/env/env.ts";
 import { mutateBytes } from "../../fuzz/mutate.ts";
+import { rngFor, SEED } from "../../seed.ts";
 import { makeNode, type Node } from "../http/harness.ts";
 
 // What editors may send when they or their connections are broken: it ends their own connection at most.
 
-/** STARLING_FRAMES=1000000 tries a million of each protocol, STARLING_SEED=2 others. */
+/** STARLING_FRAMES=1000000 tries a million of each protocol. */
 const FRAMES = Number(process.env.STARLING_FRAMES ?? 1_000);
-const SEED = Number(process.env.STARLING_SEED ?? 1);
 /** Frames that one node hears. Some are edits, which all begin at one place: Yjs looks at each of them for the next one, also once
  *  they are deleted. */
 const NODE_FRAMES = 10_000;
@@ -165,9 +165,9 @@ async function pester({ path, key, first, good, inner, whole }: Protocol, frames
 }
 
 test.each(PROTOCOLS)(
-  "of $name ends its own connection at most, with a reason",
+  `of $name ends its own connection at most, with a reason (seed ${SEED})`,
   async (protocol) => {
-    const rng = seededRng(SEED);
+    const rng = rngFor("damaged frames");
     let refused = 0;
     for (let left = FRAMES; left > 0; left -= NODE_FRAMES)
       refused += await pester(protocol, Math.min(left, NODE_FRAMES), rng);

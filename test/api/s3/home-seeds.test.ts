@@ -1,9 +1,12 @@
 import { expect, it } from "vitest";
+import { seedsFor } from "../../seed.ts";
 import { liveInHomes } from "./home-life.ts";
 
 /** These find the planted bugs of test/mutants/of-the-objects.ts. */
-const SEEDS = [1, 8];
+const REGRESSION_SEEDS = [1, 8];
+const SEEDS = seedsFor("S3 in homes", { regression: REGRESSION_SEEDS, gate: 1, all: 3 });
 
 it.each(SEEDS)("no chunk is lost among moves, changes of holders and lost disks: seed %i", async (seed) => {
-  expect(await liveInHomes(seed)).toBeGreaterThan(0);
+  const checked = await liveInHomes(seed);
+  if (REGRESSION_SEEDS.includes(seed)) expect(checked).toBeGreaterThan(0);
 });

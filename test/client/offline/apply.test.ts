@@ -63,5 +63,5 @@ test("a device shows after random operations what a node does, and refuses the s
       }
     },
   );
-  await fc.assert(property, { numRuns: Number(process.env.LAW_RUNS ?? 100), seed: 1 });
+  await fc.assert(property, { numRuns: Number(process.env.LAW_RUNS ?? 100) });
 });

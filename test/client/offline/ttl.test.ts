@@ -1,12 +1,13 @@
 import { expect, test } from "vitest";
 import { RESTORED } from "../../../src/core/kernel/restore-reason.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seedsFor } from "../../seed.ts";
 import { deviceKit, type Kit, problem } from "./kit.ts";
 
 // The TTL of an edit covers what its author saw, including the values of the device's earlier edits.
 
 const HOUR_MS = 3_600_000;
-const SEEDS = Number(process.env.TTL_SEEDS ?? 4);
+const SEEDS = seedsFor("offline TTL", { gate: 3, all: 6, campaign: process.env.TTL_SEEDS });
 const TTLS = [undefined, undefined, "1h", "9h", "none"];
 
 type Cart = Parameters<Parameters<ReturnType<typeof cartAt>["edit"]>[0]>[0];
@@ -19,7 +20,7 @@ const CHANGES: readonly ((it: Cart) => void)[] = [
   (it) => it.tags.add("a"),
 ];
 
-test.each(Array.from({ length: SEEDS }, (_, n) => n + 1))(
+test.each(SEEDS)(
   "the queued edits of a record's only writer end it when the same edits would online, seed %i",
   async (seed) => {
     const [kit, rng] = [await deviceKit(), seededRng(seed)];

@@ -1,12 +1,12 @@
 import { describe, expect, it } from "vitest";
+import { seedsFor } from "../../seed.ts";
 import { RandomLife } from "./random-life.ts";
 
-// STARLING_PLANE_SEEDS=300 STARLING_PLANE_FROM=1 npx vitest run test/cluster/control-plane/campaign.test.ts
-const FROM = Number(process.env.STARLING_PLANE_FROM ?? 1);
-const SEEDS = Number(process.env.STARLING_PLANE_SEEDS ?? 5);
+// More seeds: STARLING_PLANE_SEEDS=300 npx vitest run test/cluster/control-plane/campaign.test.ts
+const SEEDS = seedsFor("control plane", { gate: 4, all: 8, campaign: process.env.STARLING_PLANE_SEEDS });
 
 describe("whatever happens to a cluster, as long as a quorum of logs is left", () => {
-  it.each(Array.from({ length: SEEDS }, (_, i) => FROM + i))(
+  it.each(SEEDS)(
     "it stays one, loses nothing acknowledged, and heals (seed %i)",
     { timeout: 120_000 },
     async (seed) => {

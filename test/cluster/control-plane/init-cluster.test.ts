@@ -2,6 +2,7 @@ import { describe, expect, it } from "vitest";
 import { present } from "../../../src/core/kernel/assert.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
+import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { agreed, alike, elected, get, inCluster, POLICY, planeOf, planes, put, startOne, voters } from "./clusters.ts";
 
@@ -71,23 +72,25 @@ describe("the founding", () => {
       await voters(cluster, 3);
     }));
 
-  it.each([1, 2, 3, 4, 5, 6])("of the expected number, whoever comes when, makes one cluster (seed %i)", (seed) =>
-    inCluster(
-      100 + seed,
-      async (cluster) => {
-        const rng = seededRng(seed);
-        for (const name of [...cluster.names].sort(() => rng.below(3) - 1)) {
-          cluster.start(name);
-          await cluster.kernel.sleep(rng.below(4_000));
-        }
-        await voters(cluster, 3);
-        await alike(cluster, 60_000);
-        expect(planes(cluster)).toHaveLength(3);
-        await cluster.until(() => cluster.whyNotConverged() === null, 60_000, "all own");
-        expect(await put(cluster, "us", "k")).toBe(204);
-      },
-      { config: expecting(3) },
-    ),
+  it.each(seedsFor("bootstrap", { gate: 5, all: 10 }))(
+    "of the expected number, whoever comes when, makes one cluster (seed %i)",
+    (seed) =>
+      inCluster(
+        seed,
+        async (cluster) => {
+          const rng = seededRng(seed);
+          for (const name of [...cluster.names].sort(() => rng.below(3) - 1)) {
+            cluster.start(name);
+            await cluster.kernel.sleep(rng.below(4_000));
+          }
+          await voters(cluster, 3);
+          await alike(cluster, 60_000);
+          expect(planes(cluster)).toHaveLength(3);
+          await cluster.until(() => cluster.whyNotConverged() === null, 60_000, "all own");
+          expect(await put(cluster, "us", "k")).toBe(204);
+        },
+        { config: expecting(3) },
+      ),
   );
 
   it("of an expected number that never comes is waited for, and no data is taken", () =>

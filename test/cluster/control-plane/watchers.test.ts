@@ -5,6 +5,7 @@ import { replay } from "../../../src/core/metadata/diff.ts";
 import type { ControlState } from "../../../src/core/metadata/state.ts";
 import { type Tree, viewOf } from "../../../src/core/metadata/view.ts";
 import type { VersionEvent } from "../../../src/core/metadata/watch-feed.ts";
+import { forEachSeed, nameSeeds, seedsFor } from "../../seed.ts";
 import { type NodeSpec, type SimCluster, type SimClusterOptions, THREE_REGIONS } from "../../sim/cluster.ts";
 import { agreed, alike, elected, inCluster, POLICY, planeOf, planes, voters } from "./clusters.ts";
 
@@ -12,8 +13,6 @@ import { agreed, alike, elected, inCluster, POLICY, planeOf, planes, voters } fr
 // everywhere.
 
 const BUSY_MS = 60_000;
-/** STARLING_WATCH_TIMES=4 runs so many times as many seeds. */
-const TIMES = Number(process.env.STARLING_WATCH_TIMES ?? 1);
 const BUCKETS = 6;
 const SHOWS = ["siblings", "lww", "fww"];
 /** With three voters and two that listen, two have no seat in the Raft group. */
@@ -242,29 +241,36 @@ it("a node without a seat in the Raft group tells watchers what the others do, a
   ));
 
 describe("watchers of the configuration, from node to node", () => {
-  it.each([
-    { what: "three that vote", seeds: 2 * TIMES },
-    { what: "three that get snapshots", seeds: TIMES, raft: { compactEntries: 3 } },
-    { what: "seven, some of them without a seat", seeds: TIMES, nodes: SEVEN },
-  ])(
+  const REGRESSION_SEEDS = [1];
+  // STARLING_WATCH_SEEDS=4 runs more fresh seeds of each cluster.
+  const seedsOf = (name: string, gate: number): number[] =>
+    seedsFor(name, { regression: REGRESSION_SEEDS, gate, all: 1, campaign: process.env.STARLING_WATCH_SEEDS });
+
+  it.each(
+    [
+      { what: "three that vote", seeds: seedsOf("watchers", 1) },
+      { what: "three that get snapshots", seeds: seedsOf("watchers with snapshots", 0), raft: { compactEntries: 3 } },
+      { what: "seven, some of them without a seat", seeds: seedsOf("watchers of seven", 0), nodes: SEVEN },
+    ].map((one) => ({ ...one, what: `${one.what}, ${nameSeeds(one.seeds)}` })),
+  )(
     "see every version once and in order, while leaders are killed and nodes started again: $what",
     async (one) => {
       const { what: _, seeds, ...options } = one;
-      const totals = { made: 0, connections: 0, outside: 0 };
-      for (let seed = 1; seed <= seeds; seed++) {
+      await forEachSeed(seeds, async (seed) => {
+        const totals = { connections: 0, outside: 0 };
         const { made, watchers } = await watched(seed, options);
         for (const { seen, resets, connections, outside } of watchers) {
-          expect({ seed, resets }).toEqual({ seed, resets: [] });
+          expect(resets).toEqual([]);
           const mine = new Set(seen);
           expect(made.filter((version) => !mine.has(version))).toEqual([]);
           totals.connections += connections;
           totals.outside += outside;
         }
-        totals.made += made.length;
-      }
-      expect(totals.made).toBeGreaterThan(15 * seeds);
-      expect(totals.connections).toBeGreaterThan(12 * seeds);
-      if (options.nodes) expect(totals.outside).toBeGreaterThan(3 * seeds);
+        if (!REGRESSION_SEEDS.includes(seed)) return;
+        expect(made.length).toBeGreaterThan(15);
+        expect(totals.connections).toBeGreaterThan(12);
+        if (options.nodes) expect(totals.outside).toBeGreaterThan(3);
+      });
     },
     600_000,
   );

@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import type { Config } from "../../../src/runtime/config/types.ts";
+import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { founded, heldAt, nodesIn, setHome } from "../../sim/homes.ts";
 import { moved } from "../../sim/moves.ts";
@@ -11,8 +12,8 @@ import { shardOf } from "./records-kit.ts";
 // Records equal a ledger of their requests after any sequence of duplicates, moves, restarts and new holders. Each of these events writes
 // anew what the one before has left, so some faults show only after several. `LEDGER_SEEDS=50` tries more sequences.
 
-// The first seed moves a duplicate twice, with a new holder in between.
-const SEEDS = Array.from({ length: Number(process.env.LEDGER_SEEDS ?? 1) }, (_, at) => at + 4);
+// Seed 4 moves a duplicate twice, with a new holder in between.
+const SEEDS = seedsFor("ledger", { regression: [4], gate: 1, all: 1, campaign: process.env.LEDGER_SEEDS });
 const STEPS = 24;
 const NODES = {
   nodes: nodesIn({ eu: 1, us: 1, ap: 1 }),

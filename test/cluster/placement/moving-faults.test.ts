@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { founded, newestState, nodesIn, sendJson, setHome } from "../../sim/homes.ts";
 import { movesEnded, phaseOf, setApart } from "../../sim/moves.ts";
@@ -8,8 +9,15 @@ import { inCluster } from "../control-plane/clusters.ts";
 
 // Moves begin, pause and are cancelled at random, while nodes crash and are cut off, and clients count.
 
+/** In this seed, a move finishes. In others, each move may be cancelled. */
+const REGRESSION_SEEDS = [1];
 /** MOVE_SEEDS=100 searches longer. */
-const SEEDS = Array.from({ length: Number(process.env.MOVE_SEEDS ?? 1) }, (_, i) => i + 1);
+const SEEDS = seedsFor("moves with faults", {
+  regression: REGRESSION_SEEDS,
+  gate: 1,
+  all: 2,
+  campaign: process.env.MOVE_SEEDS,
+});
 const ROUNDS = 8;
 const KEYS = ["a", "b", "c"];
 
@@ -44,7 +52,8 @@ async function trouble(c: SimCluster, rng: Rng): Promise<void> {
   await c.kernel.sleep(2_000 + rng.below(4_000));
 }
 
-async function search(c: SimCluster, rng: Rng): Promise<void> {
+async function search(c: SimCluster, seed: number): Promise<void> {
+  const rng = seededRng(seed);
   await founded(c);
   await setHome(c, "eu", { buckets: [], regions: { eu: 2 }, shards: 2 });
   await setHome(c, "both", { buckets: [], regions: { eu: 1, us: 1 }, shards: 1 });
@@ -57,12 +66,13 @@ async function search(c: SimCluster, rng: Rng): Promise<void> {
   await sendJson(c, "eu1", "POST", "/v1/buckets/b/move/resume", {});
   await movesEnded(c);
   await c.converged();
-  expect(newestState(c).endedMoves?.map(({ outcome }) => outcome)).toContain("done");
+  if (REGRESSION_SEEDS.includes(seed))
+    expect(newestState(c).endedMoves?.map(({ outcome }) => outcome)).toContain("done");
   for (const node of c.names) expect(await Promise.all(KEYS.map((key) => get(c, node, key)))).toEqual(sums);
 }
 
 it.each(SEEDS)(
   "each acknowledged request counts once through moves and faults (seed %i)",
   { timeout: 120_000 },
-  (seed) => inCluster(seed, (c) => search(c, seededRng(seed)), { nodes: nodesIn({ eu: 2, us: 1 }) }),
+  (seed) => inCluster(seed, (c) => search(c, seed), { nodes: nodesIn({ eu: 2, us: 1 }) }),
 );

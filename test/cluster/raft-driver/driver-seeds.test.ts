@@ -1,32 +1,35 @@
 import { expect, it } from "vitest";
+import { forEachSeed, nameSeeds, seedsFor } from "../../seed.ts";
 import { driverCampaign } from "./driver-campaign.ts";
 
-const SEEDS = Number(process.env.DRIVER_SEEDS ?? 20);
+/** Seeds 48, 50, 87 and 146 found a status that called a snapshot applied before the state machine had it. */
+const REGRESSION_SEEDS = [1, 2, 3, 4, 48, 50, 87, 146];
+const SEEDS = seedsFor("Raft driver", {
+  regression: REGRESSION_SEEDS,
+  gate: 12,
+  all: 24,
+  campaign: process.env.DRIVER_SEEDS,
+});
 
-it(`members on machines that fail in all ways lose nothing that was acknowledged: seeds 1 to ${SEEDS}`, {
+it(`members on machines that fail in all ways lose nothing that was acknowledged: ${nameSeeds(SEEDS)}`, {
   timeout: 600_000,
 }, async () => {
   const totals = { acknowledged: 0, refused: 0, unknown: 0, reads: 0, starts: 0, changes: 0 };
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const result = await driverCampaign(seed).catch((error: unknown) => {
-      throw new Error(`seed ${seed}: ${error instanceof Error ? error.message : String(error)}`, { cause: error });
-    });
+  await forEachSeed(SEEDS, async (seed) => {
+    const result = await driverCampaign(seed);
+    if (!REGRESSION_SEEDS.includes(seed)) return;
     for (const name of Object.keys(totals) as (keyof typeof totals)[]) totals[name] += result[name];
-  }
-  // Each kind of end was seen often enough to mean something.
-  expect(totals.acknowledged).toBeGreaterThan(30 * SEEDS);
-  expect(totals.unknown).toBeGreaterThan(SEEDS);
-  expect(totals.refused).toBeGreaterThan(SEEDS);
-  expect(totals.reads).toBeGreaterThan(15 * SEEDS);
-  expect(totals.changes).toBeGreaterThan(SEEDS);
-  expect(totals.starts).toBeGreaterThan(6 * SEEDS);
+  });
+  // The regression seeds reach each kind of outcome often enough to mean something.
+  const count = REGRESSION_SEEDS.length;
+  expect(totals.acknowledged).toBeGreaterThan(30 * count);
+  expect(totals.unknown).toBeGreaterThan(count);
+  expect(totals.refused).toBeGreaterThan(count);
+  expect(totals.reads).toBeGreaterThan(15 * count);
+  expect(totals.changes).toBeGreaterThan(count);
+  expect(totals.starts).toBeGreaterThan(6 * count);
 });
 
 it("a seed runs the same way twice", async () => {
   expect(await driverCampaign(3)).toEqual(await driverCampaign(3));
-});
-
-// Its status called a snapshot applied as soon as it had come, a moment before the state machine had it.
-it("what a member says is applied, its state machine has: seed 48", async () => {
-  expect((await driverCampaign(48)).acknowledged).toBeGreaterThan(30);
 });

@@ -9,6 +9,7 @@ import type { Engine } from "../../../src/db/sql/backend.ts";
 import { LIVE_MAX } from "../../../src/db/sql/live-query-limits.ts";
 import { Queries } from "../../../src/db/sql/queries.ts";
 import { put, ReplicaCluster } from "../../replica/cluster.ts";
+import { rngFor, SEED } from "../../seed.ts";
 import { SimTables } from "../../sim/tables.ts";
 
 it("a change runs only the live queries that may see it, and a change for all runs a few at a time", async () => {
@@ -60,8 +61,8 @@ it("a change runs only the live queries that may see it, and a change for all ru
   });
 });
 
-it("the index of followers finds what a search through all of them finds", () => {
-  const rng = seededRng(7);
+it(`the index of followers finds what a search through all of them finds (seed ${SEED})`, () => {
+  const rng = rngFor("index of followers");
   const text = (): string => Array.from({ length: rng.below(4) }, () => "a/é"[rng.below(3)]).join("");
   const index = new KeyIndex<number>();
   const all = Array.from({ length: 200 }, (_, id) => {

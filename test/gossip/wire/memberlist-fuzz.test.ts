@@ -6,6 +6,7 @@ import { encodeStream, StreamDecoder } from "../../../gossip/wire/stream.ts";
 import { InputError } from "../../../src/core/kernel/assert.ts";
 import { concatBytes, toHex } from "../../../src/core/kernel/bytes.ts";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { forEachSeed, nameSeeds, rngFor, SEED, seedsFor } from "../../seed.ts";
 import { BARE, labelled } from "../envelopes.ts";
 import { alive, at, NO_BYTES, OneMember, row } from "../one-member.ts";
 
@@ -53,8 +54,8 @@ function hostile(rng: Rng, good: Uint8Array): Uint8Array {
 }
 
 describe("fuzz", () => {
-  it(`${RUNS} hostile packets give messages and known rejects, never a crash`, () => {
-    const rng = seededRng(1);
+  it(`${RUNS} hostile packets give messages and known rejects, never a crash (seed ${SEED})`, () => {
+    const rng = rngFor("hostile packets");
     for (let run = 0; run < RUNS; run++) {
       const header = labelled(rng.below(3) === 0 ? "shop" : "");
       const messages = Array.from({ length: 1 + rng.below(5) }, () => randomMessage(rng));
@@ -67,8 +68,8 @@ describe("fuzz", () => {
     }
   });
 
-  it(`${RUNS} hostile streams give a message, a known reject or the wish for more, in any chunks`, () => {
-    const rng = seededRng(2);
+  it(`${RUNS} hostile streams give a message, a known reject or the wish for more, in any chunks (seed ${SEED})`, () => {
+    const rng = rngFor("hostile streams");
     const good = Array.from({ length: 20 }, (_, i) => {
       const nodes = Array.from({ length: i % 5 }, (_, n) => row(`m${n}`, n, i, "alive"));
       const message = { type: "push-pull", join: i % 2 === 0, nodes, userState: randomBytes(rng, i) } as const;
@@ -90,8 +91,10 @@ describe("fuzz", () => {
     }
   });
 
-  it("any messages in any order leave the machine within its bounds and its own record alive", () => {
-    for (let seed = 0; seed < 40; seed++) {
+  const seeds = seedsFor("gossip messages", { gate: 40, all: 80 });
+
+  it(`any messages in any order leave the machine within its bounds and its own record alive (${nameSeeds(seeds)})`, async () => {
+    await forEachSeed(seeds, (seed) => {
       const rng = seededRng(seed);
       const me = new OneMember({ membersMax: 5 });
       me.step({ kind: "join", seeds: [at(2)] });
@@ -110,6 +113,6 @@ describe("fuzz", () => {
         expect(me.swim.self.state).toBe("alive");
         me.forget();
       }
-    }
+    });
   });
 });

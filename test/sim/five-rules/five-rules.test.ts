@@ -1,10 +1,13 @@
 import { expect, it } from "vitest";
-import { SEED } from "../../seed.ts";
-import { runSchedule } from "./random-schedule.ts";
+import { seedsFor } from "../../seed.ts";
+import { runSchedule, UNFOCUSED_MAX } from "./random-schedule.ts";
 
-/** In seed 137, an edit names a part of a range. */
-const SEEDS = [...Array.from({ length: 10 }, (_, at) => at + 1), 137, 1_000 + (SEED % 999_000)];
+const SEEDS = [
+  // In seed 137, an edit names a part of a range.
+  ...seedsFor("five rules", { regression: [137], gate: 7, all: 14 }),
+  ...seedsFor("five rules with a focus", { gate: 4, all: 10 }).map((seed) => UNFOCUSED_MAX + seed),
+];
 
-it.each(SEEDS)("nodes and devices keep the five rules in schedule %i", async (seed) => {
+it.each(SEEDS)("nodes and devices keep the five rules (seed %i)", async (seed) => {
   await expect(runSchedule(seed)).resolves.toBeInstanceOf(Map);
 });

@@ -41,7 +41,7 @@ interface Focus {
 }
 
 /** The seeds above this one have a focus. */
-const UNFOCUSED_MAX = 1_000_000;
+export const UNFOCUSED_MAX = 1_000_000;
 const FOCUSES: readonly Focus[] = [
   // Counters that are removed on one side of a partition.
   {

@@ -1,31 +1,36 @@
 import { expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
+import { forEachSeed, nameSeeds, seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, sendJson } from "../homes.ts";
 import { Phone } from "../phone.ts";
 import { compareTwins } from "../twins.ts";
 
+/** These find the planted bug `edit-dated-at-arrival`. */
+const REGRESSION_SEEDS = [1, 2, 3];
 // More of them: DEVICE_SEEDS=1000 npx vitest run test/sim/scenarios/device-as-region.test.ts
-const SEEDS = Number(process.env.DEVICE_SEEDS ?? 7);
-const FIRST = Number(process.env.DEVICE_FIRST_SEED ?? 1);
+const SEEDS = seedsFor("device as region", {
+  regression: REGRESSION_SEEDS,
+  gate: 4,
+  all: 10,
+  campaign: process.env.DEVICE_SEEDS,
+});
 
-it("edits on a device merge as those of a region behind a cut, or are refused", {
-  timeout: 240_000 + SEEDS * 10_000,
+it(`edits on a device merge as those of a region behind a cut, or are refused (${nameSeeds(SEEDS)})`, {
+  timeout: 240_000 + SEEDS.length * 10_000,
 }, async () => {
   const wrong: string[] = [];
   let [compared, refused] = [0, 0];
-  for (let seed = FIRST; seed < FIRST + SEEDS; seed++) {
-    const outcome = await compareTwins(seed).catch((cause: unknown) => {
-      throw new Error(`seed ${seed}: ${cause}`, { cause });
-    });
+  await forEachSeed(SEEDS, async (seed) => {
+    const outcome = await compareTwins(seed);
     wrong.push(...outcome.wrong.map((text) => `seed ${seed}, ${outcome.about}: ${text}`));
     compared += outcome.compared;
     refused += outcome.refused;
-  }
+    if (REGRESSION_SEEDS.includes(seed)) expect(outcome.compared).toBeGreaterThan(3);
+  });
   if (process.env.DEVICE_SEEDS) process.stdout.write(`${compared} records compared, ${refused} edits refused\n`);
   expect(wrong.length, wrong.slice(0, 10).join("\n\n")).toBe(0);
-  expect(compared).toBeGreaterThan(3 * SEEDS);
 });
 
 it.each([

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seedsFor } from "../../seed.ts";
 import { SimCluster } from "../cluster.ts";
 
 const TTL_S = 20;
@@ -141,46 +142,49 @@ describe("records that end while a region is cut off and a node is away", () => 
     });
   });
 
-  it.each([72, 73])("come to the same on all nodes whatever was written when (seed %i)", async (seed) => {
-    const cluster = new SimCluster({ seed });
-    const rng = seededRng(seed);
-    /** By key, when the last write that was taken anywhere says that it ends. */
-    const lastEnd = new Map<string, number>();
-    await cluster.kernel.run(async () => {
-      await cluster.startAll();
-      for (let i = 0; i < 300; i++) {
-        const node = cluster.names[rng.below(3)] as string;
-        if (i === 80) cluster.cutRegion(node);
-        if (i === 120) cluster.crash("us");
-        if (i === 180) cluster.start("us");
-        if (i === 200) cluster.heal();
-        const key = `k${rng.below(12)}`;
-        const ttlMs = 1_000 * (1 + rng.below(8));
-        const path = rng.below(2) === 0 ? `/v1/kv/b/${key}` : `/v1/ops/b/s${key}`;
-        const isPut = path.startsWith("/v1/kv");
-        await cluster
-          .request(node, {
-            method: isPut ? "PUT" : "POST",
-            path: `${path}?ttl=${ttlMs}ms`,
-            headers: { "content-type": "application/json" },
-            body: isPut ? `${i}` : JSON.stringify({ ops: [{ op: "add", elements: [i] }] }),
-          })
-          .catch(() => null); // it is down, or cut off
-        const name = isPut ? key : `s${key}`;
-        lastEnd.set(name, Math.max(cluster.kernel.nowMs + ttlMs, lastEnd.get(name) ?? 0));
-        for (const other of cluster.names.filter((one) => cluster.member(one).running)) {
-          const listed = (await cluster.getJson(other, "/v1/kv/b").catch(() => null)) as { items: { key: string }[] };
-          for (const item of listed?.items ?? [])
-            expect([item.key, (lastEnd.get(item.key) ?? 0) > cluster.kernel.nowMs - 1_000]).toEqual([item.key, true]);
+  it.each(seedsFor("expiry", { gate: 2, all: 3 }))(
+    "come to the same on all nodes whatever was written when (seed %i)",
+    async (seed) => {
+      const cluster = new SimCluster({ seed });
+      const rng = seededRng(seed);
+      /** By key, when the last write that was taken anywhere says that it ends. */
+      const lastEnd = new Map<string, number>();
+      await cluster.kernel.run(async () => {
+        await cluster.startAll();
+        for (let i = 0; i < 300; i++) {
+          const node = cluster.names[rng.below(3)] as string;
+          if (i === 80) cluster.cutRegion(node);
+          if (i === 120) cluster.crash("us");
+          if (i === 180) cluster.start("us");
+          if (i === 200) cluster.heal();
+          const key = `k${rng.below(12)}`;
+          const ttlMs = 1_000 * (1 + rng.below(8));
+          const path = rng.below(2) === 0 ? `/v1/kv/b/${key}` : `/v1/ops/b/s${key}`;
+          const isPut = path.startsWith("/v1/kv");
+          await cluster
+            .request(node, {
+              method: isPut ? "PUT" : "POST",
+              path: `${path}?ttl=${ttlMs}ms`,
+              headers: { "content-type": "application/json" },
+              body: isPut ? `${i}` : JSON.stringify({ ops: [{ op: "add", elements: [i] }] }),
+            })
+            .catch(() => null); // it is down, or cut off
+          const name = isPut ? key : `s${key}`;
+          lastEnd.set(name, Math.max(cluster.kernel.nowMs + ttlMs, lastEnd.get(name) ?? 0));
+          for (const other of cluster.names.filter((one) => cluster.member(one).running)) {
+            const listed = (await cluster.getJson(other, "/v1/kv/b").catch(() => null)) as { items: { key: string }[] };
+            for (const item of listed?.items ?? [])
+              expect([item.key, (lastEnd.get(item.key) ?? 0) > cluster.kernel.nowMs - 1_000]).toEqual([item.key, true]);
+          }
+          await cluster.kernel.sleep(rng.below(300));
         }
-        await cluster.kernel.sleep(rng.below(300));
-      }
-      await cluster.until(
-        () => cluster.names.every((name) => cluster.member(name).running?.replica.status().records === 0),
-        180_000,
-        "nothing is left",
-      );
-      await cluster.converged();
-    });
-  });
+        await cluster.until(
+          () => cluster.names.every((name) => cluster.member(name).running?.replica.status().records === 0),
+          180_000,
+          "nothing is left",
+        );
+        await cluster.converged();
+      });
+    },
+  );
 });

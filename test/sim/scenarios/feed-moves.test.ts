@@ -1,5 +1,6 @@
 import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
+import { seedsFor } from "../../seed.ts";
 import { SimCluster } from "../cluster.ts";
 import { allReady, del, Follower, json, ops, put, shownAt } from "./kit.ts";
 
@@ -22,7 +23,11 @@ async function write(cluster: SimCluster, rng: Rng, i: number): Promise<void> {
   else await ops(cluster, node, `n${key}`, [{ op: "increment" }], chance < 9 ? "" : ttl);
 }
 
-it.each([1, 2, 3])("readers of changes that move at random end with what GET shows (seed %i)", async (seed) => {
+/** These find the planted bug `promise-reader-that-moves-keeps-old-values`. */
+const REGRESSION_SEEDS = [1, 2];
+const SEEDS = seedsFor("moving readers", { regression: REGRESSION_SEEDS, gate: 1, all: 2 });
+
+it.each(SEEDS)("readers of changes that move at random end with what GET shows (seed %i)", async (seed) => {
   const cluster = new SimCluster({ seed: 300 + seed });
   const rng = seededRng(seed);
   await cluster.kernel.run(async () => {
@@ -54,7 +59,7 @@ it.each([1, 2, 3])("readers of changes that move at random end with what GET sho
     cluster.crash(down);
     await cluster.kernel.sleep(TTL_MAX_MS + 5_000);
     const shown = await shownAt(cluster, cut);
-    expect(shown.size).toBeGreaterThan(50);
+    if (REGRESSION_SEEDS.includes(seed)) expect(shown.size).toBeGreaterThan(50);
     for (const reader of readers) {
       await reader.follow(cluster, rng.below(2) === 0 ? cut : restarted, 2_000);
       expect([...reader.records].sort()).toEqual([...shown].sort());

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seedsFor } from "../../seed.ts";
 import { SimCluster } from "../cluster.ts";
 import { allReady, del, everywhere, Follower, get, json, ops, put, said, shownAt } from "./kit.ts";
 
@@ -40,7 +41,7 @@ async function firstEvents(
 }
 
 describe("a reader of changes", () => {
-  it.each([1, 3])(
+  it.each(seedsFor("reader of changes", { regression: [1, 3], gate: 1, all: 1 }))(
     "that moves between healthy nodes ends with what they have, batches always whole (seed %i)",
     async (seed) => {
       const cluster = new SimCluster({ seed: 200 + seed });

@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { EDGE, hasSameData, withFollower } from "../../cluster/followers/kit.ts";
 import { type Ask, clientAt, numbered, puts, type Reply } from "../../cluster/placement/records-kit.ts";
+import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../cluster.ts";
 import { askToFollow, joinFollower, startFollower } from "../followers.ts";
 import { foldersAt, newestState, setHome } from "../homes.ts";
@@ -270,10 +271,14 @@ it("shows the writes of nine owners at most 60 ms after the longest way", () =>
   }));
 
 // More seeds: npm run -s sim -- --small --promises followers --seeds A..B
-it.each([1, 8])("follows through random faults (seed %i)", async (seed) => {
-  const result = await simulate({ seed, small: true, promises: ["followers"] });
-  if (!result.ok) throw new Error(result.report());
-});
+// Seed 8 has homes.
+it.each(seedsFor("followers", { regression: [8], gate: 1, all: 2 }))(
+  "follows through random faults (seed %i)",
+  async (seed) => {
+    const result = await simulate({ seed, small: true, promises: ["followers"] });
+    if (!result.ok) throw new Error(result.report());
+  },
+);
 
 it("sends its writes to another member while the disk of the nearest one is full", () =>
   withFollower(async (c, edge) => {

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seedsFor } from "../../seed.ts";
 import { SimCluster } from "../cluster.ts";
 import type { ClientResponse } from "../http.ts";
 import { allReady, del, everywhere, get, json, ops, put } from "./kit.ts";
@@ -240,8 +241,9 @@ describe("a hold that one side of a cut keeps", () => {
   );
 });
 
-it("many who hold, keep, give back, abandon and take at three regions, through cuts and kills, never get more than there is", async () => {
-  for (const seed of [51, 52, 53]) {
+it.each(seedsFor("holds", { gate: 2, all: 4 }))(
+  "many who hold, keep, give back, abandon and take at three regions, through cuts and kills, never get more than there is (seed %i)",
+  async (seed) => {
     const c = new SimCluster({ seed });
     await c.kernel.run(async () => {
       await opened(c, 40);
@@ -289,8 +291,8 @@ it("many who hold, keep, give back, abandon and take at three regions, through c
       await c.kernel.sleep(5_000);
       expect([sold <= 40, sold + (await sellOut(c))]).toEqual([true, 40]);
     });
-  }
-});
+  },
+);
 
 /** Answers that say to ask again. */
 const PASSING: ReadonlySet<string | number> = new Set(["catching-up", "in-progress", "overloaded", "level-not-met"]);

@@ -2,15 +2,21 @@ import { expect, it } from "vitest";
 import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { isMet, levelName, levelOf } from "../../../src/replica/types/write-levels.ts";
+import { seedsFor } from "../../seed.ts";
 import { type DiskObserver, SimCluster } from "../cluster.ts";
 import type { ClientResponse } from "../http.ts";
 
 // Writes at levels of all kinds, each to a key of its own, while nodes are cut off, crash, and lose their disks for good:
 // two of five, which a majority bears. What each answer said is held against the disks at that moment.
 
-/** SIM_LEVELS_SEED=7 runs that one alone, SIM_LEVELS_SEEDS=4 the first four. */
-const ONE = Number(process.env.SIM_LEVELS_SEED ?? 0);
-const SEEDS = ONE ? [ONE] : Array.from({ length: Number(process.env.SIM_LEVELS_SEEDS ?? 1) }, (_, i) => i + 1);
+const REGRESSION_SEEDS = [1];
+/** SIM_LEVELS_SEEDS=4 runs four fresh seeds. */
+const SEEDS = seedsFor("consistency levels", {
+  regression: REGRESSION_SEEDS,
+  gate: 1,
+  all: 1,
+  campaign: process.env.SIM_LEVELS_SEEDS,
+});
 const WRITERS = 8;
 const WRITES = 40;
 /** Links to who is gone break after so much silence: until then nobody can know that its disk is lost. */
@@ -185,16 +191,16 @@ class Trial {
   }
 }
 
-it(`what a level promised held, and what was late told the truth, over cuts, crashes and lost disks`, async () => {
-  const all: Figures = { met: 0, late: 0, repeated: 0 };
-  for (const seed of SEEDS) {
+it.each(SEEDS)(
+  "what a level promised held, and what was late told the truth, over cuts, crashes and lost disks (seed %i)",
+  async (seed) => {
     const trial = new Trial(seed);
     await trial.run();
-    expect({ seed, wrong: trial.wrong }).toEqual({ seed, wrong: [] });
-    for (const name of ["met", "late", "repeated"] as const) all[name] += trial.figures[name];
-  }
-  expect(Math.min(all.met, all.late, all.repeated)).toBeGreaterThan(10 * SEEDS.length);
-});
+    expect(trial.wrong).toEqual([]);
+    const { met, late, repeated } = trial.figures;
+    if (REGRESSION_SEEDS.includes(seed)) expect(Math.min(met, late, repeated)).toBeGreaterThan(10);
+  },
+);
 
 it("a write that says nothing is on two disks where its region has two nodes, and waits for nobody who is away", async () => {
   const cluster = new SimCluster({

@@ -1,6 +1,7 @@
 import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
+import { SEED, seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
 import { moved, setApart } from "../moves.ts";
@@ -242,9 +243,12 @@ function check(team: Team): void {
   }
 }
 
-// TEAM_SEEDS=1..50 runs more.
-const [FIRST, LAST = FIRST] = process.env.TEAM_SEEDS?.split("..").map(Number) ?? [];
-const SEEDS = FIRST && LAST ? Array.from({ length: LAST - FIRST + 1 }, (_, n) => FIRST + n) : [1, 22];
+/** A seed costs about 5 s, so in the gate only one of the three scripts gets a fresh one, chosen by the commit.
+ *  TEAM_SEEDS=50 runs more. */
+function seedsOf(script: 0 | 1 | 2, regression: readonly number[]): number[] {
+  const gate = SEED % 3 === script ? 1 : 0;
+  return seedsFor(`teams ${script}`, { regression, gate, all: 1, campaign: process.env.TEAM_SEEDS });
+}
 
 function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>): Promise<void> {
   const run = async (c: SimCluster): Promise<void> => {
@@ -267,7 +271,7 @@ function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>
   return inCluster(seed, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });
 }
 
-it.each(SEEDS)("a value stays unless an edit that showed it has removed it (seed %i)", (seed) =>
+it.each(seedsOf(0, [22]))("a value stays unless an edit that showed it has removed it (seed %i)", (seed) =>
   play(seed, async (team) => {
     for (let round = 0; round < ROUNDS; round++) {
       await team.work();
@@ -278,7 +282,7 @@ it.each(SEEDS)("a value stays unless an edit that showed it has removed it (seed
 );
 
 // Waiting edits hide what the feed sends, so a queue has edits that saw less behind edits that saw more.
-it.each(SEEDS)("the same with a stalled uplink (seed %i)", (seed) =>
+it.each(seedsOf(1, [1]))("the same with a stalled uplink (seed %i)", (seed) =>
   play(seed, async (team) => {
     team.isUplinkDown = true;
     for (const phone of [1, 1, 0, 1, 0, 0, 0]) await team.workOnAll(phone);
@@ -289,7 +293,7 @@ it.each(SEEDS)("the same with a stalled uplink (seed %i)", (seed) =>
   }),
 );
 
-it.each(FIRST ? SEEDS : [4, 8])("the same with batches that both sides of a partition accept (seed %i)", (seed) =>
+it.each(seedsOf(2, [4, 8]))("the same with batches that both sides of a partition accept (seed %i)", (seed) =>
   play(seed, async (team, c) => {
     await team.work();
     if (seed % 2 === 0) await team.move();

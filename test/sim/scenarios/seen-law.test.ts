@@ -1,13 +1,20 @@
 import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
+import { nameSeeds, seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn } from "../homes.ts";
 import { pick } from "../workload.ts";
 import { drop, edit, Handheld, set, standing, valuesOf } from "./seen-kit.ts";
 
 // The law of `seen`, over random histories. More of them: SEEN_HISTORIES=300 npx vitest run test/sim/scenarios/seen-law.test.ts
-const HISTORIES = Number(process.env.SEEN_HISTORIES ?? 3);
+const REGRESSION_SEEDS = [1, 2];
+const SEEDS = seedsFor("law of seen", {
+  regression: REGRESSION_SEEDS,
+  gate: 1,
+  all: 10,
+  campaign: process.env.SEEN_HISTORIES,
+});
 const STEPS = 30;
 const NODES = ["eu1", "us1"];
 
@@ -61,20 +68,24 @@ class History {
 }
 
 it(
-  "in the end exactly those values stand that no later writer had seen",
-  { timeout: 240_000 + HISTORIES * 5_000 },
+  `in the end exactly those values stand that no later writer had seen (${nameSeeds(SEEDS)})`,
+  { timeout: 240_000 + SEEDS.length * 5_000 },
   () =>
     inCluster(
       1,
       async (c) => {
         await founded(c);
         const [stands, replaced] = [[] as string[], [] as string[]];
-        for (let seed = 1; seed <= HISTORIES; seed++) {
+        for (const seed of SEEDS) {
           const history = new History(c, seed);
           for (let step = 0; step < STEPS; step++) await history.step(`${seed}.${step}`);
           c.heal();
           await c.converged();
           for (const value of history.written) (history.replaced.has(value) ? replaced : stands).push(value);
+          if (seed !== REGRESSION_SEEDS.at(-1)) continue;
+          // Two keys for each history: more values than keys are siblings.
+          expect(stands.length).toBeGreaterThan(2 * REGRESSION_SEEDS.length);
+          expect(replaced.length).toBeGreaterThan(2 * REGRESSION_SEEDS.length);
         }
         for (const node of NODES)
           expect(
@@ -82,9 +93,6 @@ it(
               .flat(2)
               .sort(),
           ).toEqual(stands.sort());
-        // Two keys for each history: more values than keys are siblings.
-        expect(stands.length).toBeGreaterThan(2 * HISTORIES);
-        expect(replaced.length).toBeGreaterThan(2 * HISTORIES);
       },
       { nodes: nodesIn({ eu: 1, us: 1 }) },
     ),

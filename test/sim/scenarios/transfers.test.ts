@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Rng } from "../../../src/core/kernel/rng.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
+import { seedsFor } from "../../seed.ts";
 import { SimCluster } from "../cluster.ts";
 import type { ClientResponse } from "../http.ts";
 
@@ -73,12 +74,10 @@ class Bank {
 const LATE = { timeoutMs: 2_000 };
 
 describe("transfers between records in different partitions", () => {
-  it.each([
-    { seed: 1, historyMs: 24 * 3_600_000 },
-    { seed: 2, historyMs: 24 * 3_600_000 },
-    { seed: 3, historyMs: 1_500 },
-    { seed: 4, historyMs: 1_500 },
-  ])(
+  const REGRESSION_SEEDS = [1, 4];
+  const seeds = seedsFor("transfers", { regression: REGRESSION_SEEDS, gate: 2, all: 2 });
+
+  it.each(seeds.map((seed) => ({ seed, historyMs: seed % 2 === 1 ? 24 * 3_600_000 : 1_500 })))(
     "never show by half, and count once, over cuts and crashes (seed $seed, history $historyMs ms)",
     async ({ seed, historyMs }) => {
       const cluster = new SimCluster({
@@ -121,6 +120,7 @@ describe("transfers between records in different partitions", () => {
         }
       });
       expect(bank.wrong).toEqual([]);
+      if (!REGRESSION_SEEDS.includes(seed)) return;
       expect(bank.transfers).toBeGreaterThanOrEqual(isRepeated ? 180 : 100);
       expect(bank.reads).toBeGreaterThan(500);
     },

@@ -7,6 +7,7 @@ import type { Transfer } from "../../../../src/cluster/placement/balancer/planne
 import { stepsOf } from "../../../../src/cluster/placement/balancer/schedule.ts";
 import { Utilization } from "../../../../src/cluster/placement/load/utilization.ts";
 import { seededRng } from "../../../../src/core/kernel/rng.ts";
+import { seedsFor } from "../../../seed.ts";
 import { GIB, MINUTE_MS, specs, Table } from "./table.ts";
 
 const DAY_MS = 24 * 60 * MINUTE_MS;
@@ -69,16 +70,19 @@ describe("a node that is much busier than the others", () => {
     expect(again()).not.toEqual([]);
   });
 
-  it.each([1, 2, 3, 4, 5])("any steady load comes to rest, and no layout returns (seed %i)", (seed) => {
-    const rng = seededRng(seed);
-    const t = new Table(specs("eu", 6, 3, [100, 100, 50, 200])).home("a", { eu: 1 + (seed % 3) });
-    const loads = t.shards.map(() => 2_000 * rng.unit() ** 4);
-    t.loadOf = ({ index }) => loads[index] ?? 0;
-    for (const seen = new Set([String(t.holds)]); watch(t, 6).length > 0; t.wallMs += DAY_MS) {
-      expect(seen).not.toContain(String(t.holds));
-      seen.add(String(t.holds));
-    }
-  });
+  it.each(seedsFor("balancer", { gate: 5, all: 15 }))(
+    "any steady load comes to rest, and no layout returns (seed %i)",
+    (seed) => {
+      const rng = seededRng(seed);
+      const t = new Table(specs("eu", 6, 3, [100, 100, 50, 200])).home("a", { eu: 1 + (seed % 3) });
+      const loads = t.shards.map(() => 2_000 * rng.unit() ** 4);
+      t.loadOf = ({ index }) => loads[index] ?? 0;
+      for (const seen = new Set([String(t.holds)]); watch(t, 6).length > 0; t.wallMs += DAY_MS) {
+        expect(seen).not.toContain(String(t.holds));
+        seen.add(String(t.holds));
+      }
+    },
+  );
 });
 
 describe("an operator's move of a shard", () => {
