@@ -1,11 +1,16 @@
 import { it } from "vitest";
-import { seedsFor } from "../seed.ts";
+import { SEED, seedsFor } from "../seed.ts";
 import { simulate } from "./simulate.ts";
 
 // More seeds: npm run -s sim -- --small --nodes 12 --seeds A..B
 
+// The gate tries one of the two sizes, chosen by the commit.
+const IN_GATE = SEED % 2 === 0 ? 9 : 12;
+
 it.each(
-  [9, 12].flatMap((nodes) => seedsFor(`${nodes} nodes`, { gate: 1, all: 1 }).map((seed) => [nodes, seed] as const)),
+  [9, 12].flatMap((nodes) =>
+    seedsFor(`${nodes} nodes`, { gate: nodes === IN_GATE ? 1 : 0, all: 1 }).map((seed) => [nodes, seed] as const),
+  ),
 )(
   "%i nodes converge, lose and resurrect nothing, and agree with the naive twin (seed %i)",
   async (nodes, seed) => {

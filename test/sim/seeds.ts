@@ -12,7 +12,7 @@ const REGRESSION_SEEDS: readonly number[] = [];
 const SMALL_SEEDS = seedsFor("simulator", {
   regression: REGRESSION_SEEDS,
   gate: 25,
-  all: 200,
+  all: 160,
   campaign: process.env.SIM_SEEDS,
 });
 

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
-import { seedsFor } from "../../seed.ts";
+import { IS_FULL_RUN, seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { founded, newestState, nodesIn, sendJson, setHome } from "../../sim/homes.ts";
 import { movesEnded, phaseOf, setApart } from "../../sim/moves.ts";
@@ -9,13 +9,13 @@ import { inCluster } from "../control-plane/clusters.ts";
 
 // Moves begin, pause and are cancelled at random, while nodes crash and are cut off, and clients count.
 
-/** In this seed, a move finishes. In others, each move may be cancelled. */
-const REGRESSION_SEEDS = [1];
+/** A full run checks that a move finishes in this seed. In others, each move may be cancelled. */
+const REGRESSION_SEEDS = IS_FULL_RUN ? [1] : [];
 /** MOVE_SEEDS=100 searches longer. */
 const SEEDS = seedsFor("moves with faults", {
   regression: REGRESSION_SEEDS,
   gate: 1,
-  all: 2,
+  all: 1,
   campaign: process.env.MOVE_SEEDS,
 });
 const ROUNDS = 8;

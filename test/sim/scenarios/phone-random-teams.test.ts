@@ -271,7 +271,7 @@ function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>
   return inCluster(seed, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });
 }
 
-it.each(seedsOf(0, [22]))("a value stays unless an edit that showed it has removed it (seed %i)", (seed) =>
+it.each(seedsOf(0, [1, 22]))("a value stays unless an edit that showed it has removed it (seed %i)", (seed) =>
   play(seed, async (team) => {
     for (let round = 0; round < ROUNDS; round++) {
       await team.work();
