@@ -23,7 +23,7 @@ import { NEVER } from "../../src/replica/migration/values.ts";
 import { forEachSeed, nameSeeds, seedsFor } from "../seed.ts";
 import { Disk, MergingShop, Run } from "./share-merge-model.ts";
 
-/** These find the planted bugs of test/mutants/of-the-shares.ts. */
+/** These merge enough shares. After a change, check the planted bugs of test/mutants/of-the-shares.ts. */
 const REGRESSION_SEEDS = Array.from({ length: 15 }, (_, i) => i + 1);
 /** More: MERGE_SEEDS=5000 npx vitest run test/crdt/laws-merged-shares.test.ts */
 const SEEDS = seedsFor("merged shares", {

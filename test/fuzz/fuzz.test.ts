@@ -5,7 +5,7 @@ import { seededRng } from "../../src/core/kernel/rng.ts";
 import { IS_FULL_RUN, SEED } from "../seed.ts";
 import { savedInputs } from "./corpus.ts";
 import { mutateBytes } from "./mutate.ts";
-import { type Failure, fuzz, generator, type Options, type Outcome, replay } from "./run.ts";
+import { type Failure, fuzz, GROWTH_MIB, generator, type Options, type Outcome, replay } from "./run.ts";
 import { claim, type Target, unlessRefused } from "./target.ts";
 import { TARGETS } from "./targets.ts";
 import { mutated, toJsonText, toMsgpack, treeOf } from "./tree.ts";
@@ -15,6 +15,8 @@ const FIXED_SEED = 4;
 /** Inputs for each parser in a full run, unless its target names another number. More: npm run -s fuzz. */
 const INPUTS = 1_250;
 const GATE_INPUTS = 300;
+/** The gate doesn't measure the heap: that takes four full collections for each parser, and so few inputs hide a leak. */
+const growthMiB = IS_FULL_RUN ? GROWTH_MIB : Number.POSITIVE_INFINITY;
 
 const told = ({ target, kind, seed, input, message }: Failure): string =>
   `${target}: ${kind} with seed ${seed}, input ${Buffer.from(input).toString("base64")} (base64): ${message}`;
@@ -36,9 +38,9 @@ describe("parsers", () => {
       expect(counts.rejected).toBeGreaterThan(enough);
     });
 
-    it(`${target.name} takes or refuses ${inputs} inputs, in bounded time and memory (seed ${SEED})`, async () => {
+    it(`${target.name} takes or refuses ${inputs} inputs within its limits (seed ${SEED})`, async () => {
       const failures: string[] = [];
-      await fuzz(target, { inputs, seed: SEED, onFailure: (failure) => failures.push(told(failure)) });
+      await fuzz(target, { inputs, seed: SEED, growthMiB, onFailure: (failure) => failures.push(told(failure)) });
       expect(failures).toEqual([]);
     });
 

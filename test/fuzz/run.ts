@@ -34,7 +34,7 @@ export interface Options {
   readonly seconds?: number;
   /** After so long an input is stopped. */
   readonly endlessMs?: number;
-  /** What may stay on the heap from the first inputs to the last. */
+  /** What may stay on the heap from the first inputs to the last. With Infinity, the heap isn't measured. */
   readonly growthMiB?: number;
 }
 
@@ -176,9 +176,10 @@ export async function fuzz(target: Target, options: Options): Promise<Outcome> {
   const warmUp = Math.min(Math.floor(inputs / 4), target.inputsInTest ?? WARM_UP);
   await feed(target, run, next, warmUp, options);
   const rest = (): Promise<void> => feed(target, run, next, inputs - warmUp, options);
-  let heapGrowthMiB = await growthOver(target, run, rest);
+  const measure = Number.isFinite(growthMiB) ? heldMiB : () => 0;
+  let heapGrowthMiB = await growthOver(target, run, rest, measure);
   // Compiled code and caches stay too, but only once: what leaks goes on.
-  if (heapGrowthMiB > growthMiB) heapGrowthMiB = await growthOver(target, run, rest);
+  if (heapGrowthMiB > growthMiB) heapGrowthMiB = await growthOver(target, run, rest, measure);
   if (heapGrowthMiB > growthMiB) run.fail("growth", `${heapGrowthMiB} MiB stayed on the heap; at most ${growthMiB}`);
   const { given, accepted, rejected, crashes, slowestMs } = run;
   return {
@@ -192,13 +193,13 @@ export async function fuzz(target: Target, options: Options): Promise<Outcome> {
   };
 }
 
-async function growthOver(target: Target, run: Run, work: () => Promise<void>): Promise<number> {
+async function growthOver(target: Target, run: Run, work: () => Promise<void>, measure: () => number): Promise<number> {
   run.startClock();
   target.reset?.();
-  const beforeMiB = heldMiB();
+  const beforeMiB = measure();
   await work();
   target.reset?.();
-  return round(heldMiB() - beforeMiB);
+  return round(measure() - beforeMiB);
 }
 
 async function feed(target: Target, run: Run, next: () => Uint8Array, count: number, options: Options): Promise<void> {

@@ -4,7 +4,7 @@ import { runSchedule } from "./schedule.ts";
 
 // `npm run sim:folds` runs more schedules.
 
-/** These reach each case that the test counts, and find the planted bugs of test/mutants/of-the-folds.ts. */
+/** These reach each case that the test counts. After a change, check test/mutants/of-the-folds.ts. */
 const REGRESSION_SEEDS = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10];
 const SEEDS = seedsFor("folds", { regression: REGRESSION_SEEDS, gate: 6, all: 16 });
 

@@ -7,7 +7,7 @@ import { founded, nodesIn, sendJson } from "../homes.ts";
 import { Phone } from "../phone.ts";
 import { compareTwins } from "../twins.ts";
 
-/** These find the planted bug `edit-dated-at-arrival`. */
+/** Each of these compares enough records. After a change, check the planted bug `edit-dated-at-arrival`. */
 const REGRESSION_SEEDS = [1, 2, 3];
 // More of them: DEVICE_SEEDS=1000 npx vitest run test/sim/scenarios/device-as-region.test.ts
 const SEEDS = seedsFor("device as region", {

@@ -23,9 +23,9 @@ async function write(cluster: SimCluster, rng: Rng, i: number): Promise<void> {
   else await ops(cluster, node, `n${key}`, [{ op: "increment" }], chance < 9 ? "" : ttl);
 }
 
-/** These find the planted bug `promise-reader-that-moves-keeps-old-values`. */
-const REGRESSION_SEEDS = [1, 2];
-const SEEDS = seedsFor("moving readers", { regression: REGRESSION_SEEDS, gate: 1, all: 2 });
+/** This seed finds the planted bug `promise-reader-that-moves-keeps-old-values`. */
+const REGRESSION_SEEDS = [1];
+const SEEDS = seedsFor("moving readers", { regression: REGRESSION_SEEDS, gate: 2, all: 3 });
 
 it.each(SEEDS)("readers of changes that move at random end with what GET shows (seed %i)", async (seed) => {
   const cluster = new SimCluster({ seed: 300 + seed });

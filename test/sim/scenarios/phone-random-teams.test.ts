@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
 import { inCluster } from "../../cluster/control-plane/clusters.ts";
-import { SEED, seedsFor } from "../../seed.ts";
+import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../cluster.ts";
 import { founded, nodesIn, sendJson, setHome } from "../homes.ts";
 import { moved, setApart } from "../moves.ts";
@@ -243,12 +243,9 @@ function check(team: Team): void {
   }
 }
 
-/** A seed costs about 5 s, so in the gate only one of the three scripts gets a fresh one, chosen by the commit.
- *  TEAM_SEEDS=50 runs more. */
-function seedsOf(script: 0 | 1 | 2, regression: readonly number[]): number[] {
-  const gate = SEED % 3 === script ? 1 : 0;
-  return seedsFor(`teams ${script}`, { regression, gate, all: 1, campaign: process.env.TEAM_SEEDS });
-}
+/** A seed costs about 5 s, so the gate runs only those that have found bugs. TEAM_SEEDS=50 runs more. */
+const seedsOf = (name: string, regression: readonly number[]): number[] =>
+  seedsFor(name, { regression, gate: 0, all: 1, campaign: process.env.TEAM_SEEDS });
 
 function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>): Promise<void> {
   const run = async (c: SimCluster): Promise<void> => {
@@ -271,7 +268,7 @@ function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>
   return inCluster(seed, run, { nodes: nodesIn({ eu: 1, us: 1, ap: 1 }) });
 }
 
-it.each(seedsOf(0, [1, 22]))("a value stays unless an edit that showed it has removed it (seed %i)", (seed) =>
+it.each(seedsOf("teams", [1, 22]))("a value stays unless an edit that showed it has removed it (seed %i)", (seed) =>
   play(seed, async (team) => {
     for (let round = 0; round < ROUNDS; round++) {
       await team.work();
@@ -282,7 +279,7 @@ it.each(seedsOf(0, [1, 22]))("a value stays unless an edit that showed it has re
 );
 
 // Waiting edits hide what the feed sends, so a queue has edits that saw less behind edits that saw more.
-it.each(seedsOf(1, [1]))("the same with a stalled uplink (seed %i)", (seed) =>
+it.each(seedsOf("teams, stalled", [1, 22]))("the same with a stalled uplink (seed %i)", (seed) =>
   play(seed, async (team) => {
     team.isUplinkDown = true;
     for (const phone of [1, 1, 0, 1, 0, 0, 0]) await team.workOnAll(phone);
@@ -293,15 +290,17 @@ it.each(seedsOf(1, [1]))("the same with a stalled uplink (seed %i)", (seed) =>
   }),
 );
 
-it.each(seedsOf(2, [4, 8]))("the same with batches that both sides of a partition accept (seed %i)", (seed) =>
-  play(seed, async (team, c) => {
-    await team.work();
-    if (seed % 2 === 0) await team.move();
-    setApart(c, "eu1");
-    for (const node of ["us1", "eu1", "us1", "eu1", "ap1"]) {
+it.each(seedsOf("teams, partition", [4, 8]))(
+  "the same with batches that both sides of a partition accept (seed %i)",
+  (seed) =>
+    play(seed, async (team, c) => {
       await team.work();
-      await team.turnUnanswered(node);
-    }
-    await team.work();
-  }),
+      if (seed % 2 === 0) await team.move();
+      setApart(c, "eu1");
+      for (const node of ["us1", "eu1", "us1", "eu1", "ap1"]) {
+        await team.work();
+        await team.turnUnanswered(node);
+      }
+      await team.work();
+    }),
 );
