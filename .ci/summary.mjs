@@ -6,11 +6,13 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 
 import { join } from "node:path";
 
 const PRINTED_FILES = 25;
+const IS_FULL_RUN = process.env.TEST_ALL === "1";
 /** How the note of a skipped test begins if the test needs data that isn't part of this repository. */
 const NEEDS_DATA = "needs external data:";
 /** What the gate leaves out besides whole files. */
 const ONLY_IN_FULL_RUN = [
   "most fresh seeds, fuzzer inputs and planted bugs",
+  "the simulator's long seed, and the fuzzer's check of heap growth",
   "upgrades from releases before the newest one",
   "the package's build by `prepack`, and its installation from git",
   "the tests that are repeated on Node 20, 22 and 24",
@@ -35,13 +37,13 @@ mkdirSync("dist", { recursive: true });
 writeFileSync("dist/cpu-times.tsv", `${table.join("\n")}\n`);
 console.log("ci: the most expensive files (dist/cpu-times.tsv has all):");
 for (const row of table.slice(0, 1 + PRINTED_FILES)) console.log(`ci: ${row}`);
-if (process.env.TEST_ALL !== "1") {
+if (!IS_FULL_RUN) {
   console.log("ci: `.ci/run --all` also runs what this run left out:");
   for (const what of [...leftOut, ...ONLY_IN_FULL_RUN]) console.log(`ci: left out: ${what}`);
 }
 for (const tests of byFile(withoutData))
   console.log(`ci: skipped: ${tests.length} tests of ${fileOf(tests[0])}: ${tests[0].note}`);
-console.log(`ci: TEST_SEED=${parts[0].seed} repeats the random cases of this run`);
+console.log(`ci: TEST_SEED=${parts[0].seed}${IS_FULL_RUN ? " TEST_ALL=1" : ""} repeats the random cases of this run`);
 for (const failure of failures) console.log(`ci: failed: ${failure.slice(0, 1000)}`);
 const passed = parts.reduce((sum, part) => sum + part.passed, 0);
 console.log(

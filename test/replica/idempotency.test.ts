@@ -158,7 +158,7 @@ describe("a request that names itself", () => {
       const again = await cluster.at("ap").write(write("n", by(5), { idempotencyKey: markOf(1) }));
       expect([first.isRepeated, again.isRepeated]).toEqual([false, true]);
       expect(await counterAt(cluster, "ap")).toBeNull();
-      const other = write("n", by(5), { mark: { ...markOf(1), body: new Uint8Array(8).fill(1) } });
+      const other = write("n", by(5), { idempotencyKey: { ...markOf(1), body: new Uint8Array(8).fill(1) } });
       await expect(cluster.at("ap").write(other)).rejects.toMatchObject({ slug: "other-body" });
     });
     expect(cluster.failures).toEqual([]);

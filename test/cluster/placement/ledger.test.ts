@@ -12,8 +12,8 @@ import { shardOf } from "./records-kit.ts";
 // Records equal a ledger of their requests after any sequence of duplicates, moves, restarts and new holders. Each of these events writes
 // anew what the one before has left, so some faults show only after several. `LEDGER_SEEDS=50` tries more sequences.
 
-// Seed 4 moves a duplicate twice, with a new holder in between. A seed costs 10 s, so the gate has no fresh one.
-const SEEDS = seedsFor("ledger", { regression: [4], gate: 0, all: 1, campaign: process.env.LEDGER_SEEDS });
+// Seed 4 moves a duplicate twice, with a new holder in between.
+const SEEDS = seedsFor("ledger", { regression: [4], gate: 1, all: 2, campaign: process.env.LEDGER_SEEDS });
 const STEPS = 24;
 const NODES = {
   nodes: nodesIn({ eu: 1, us: 1, ap: 1 }),

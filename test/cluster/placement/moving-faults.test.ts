@@ -1,6 +1,6 @@
 import { expect, it } from "vitest";
 import { type Rng, seededRng } from "../../../src/core/kernel/rng.ts";
-import { IS_FULL_RUN, seedsFor } from "../../seed.ts";
+import { seedsFor } from "../../seed.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
 import { founded, newestState, nodesIn, sendJson, setHome } from "../../sim/homes.ts";
 import { movesEnded, phaseOf, setApart } from "../../sim/moves.ts";
@@ -9,8 +9,8 @@ import { inCluster } from "../control-plane/clusters.ts";
 
 // Moves begin, pause and are cancelled at random, while nodes crash and are cut off, and clients count.
 
-/** A full run checks that a move finishes in this seed. In others, each move may be cancelled. */
-const REGRESSION_SEEDS = IS_FULL_RUN ? [1] : [];
+/** The test checks that a move finishes in this seed. In others, each move may be cancelled. */
+const REGRESSION_SEEDS = [1];
 /** MOVE_SEEDS=100 searches longer. */
 const SEEDS = seedsFor("moves with faults", {
   regression: REGRESSION_SEEDS,

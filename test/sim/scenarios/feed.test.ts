@@ -41,7 +41,7 @@ async function firstEvents(
 }
 
 describe("a reader of changes", () => {
-  it.each(seedsFor("reader of changes", { regression: [1, 3], gate: 0, all: 1 }))(
+  it.each(seedsFor("reader of changes", { regression: [1, 3], gate: 1, all: 2 }))(
     "that moves between healthy nodes ends with what they have, batches always whole (seed %i)",
     async (seed) => {
       const cluster = new SimCluster({ seed: 200 + seed });

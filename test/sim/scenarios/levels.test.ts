@@ -2,15 +2,15 @@ import { expect, it } from "vitest";
 import { parseNodeId, parseRegion } from "../../../src/core/kernel/ids.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
 import { isMet, levelName, levelOf } from "../../../src/replica/types/write-levels.ts";
-import { IS_FULL_RUN, seedsFor } from "../../seed.ts";
+import { seedsFor } from "../../seed.ts";
 import { type DiskObserver, SimCluster } from "../cluster.ts";
 import type { ClientResponse } from "../http.ts";
 
 // Writes at levels of all kinds, each to a key of its own, while nodes are cut off, crash, and lose their disks for good:
 // two of five, which a majority bears. What each answer said is held against the disks at that moment.
 
-/** A full run checks that this seed reaches each kind of response. */
-const REGRESSION_SEEDS = IS_FULL_RUN ? [1] : [];
+/** The test checks that this seed reaches each kind of response. */
+const REGRESSION_SEEDS = [1];
 /** SIM_LEVELS_SEEDS=4 runs four fresh seeds. */
 const SEEDS = seedsFor("consistency levels", {
   regression: REGRESSION_SEEDS,

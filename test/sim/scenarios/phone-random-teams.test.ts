@@ -243,9 +243,9 @@ function check(team: Team): void {
   }
 }
 
-/** A seed costs about 5 s, so the gate runs only those that have found bugs. TEAM_SEEDS=50 runs more. */
+/** A seed costs about 5 s. TEAM_SEEDS=50 runs more. */
 const seedsOf = (name: string, regression: readonly number[]): number[] =>
-  seedsFor(name, { regression, gate: 0, all: 1, campaign: process.env.TEAM_SEEDS });
+  seedsFor(name, { regression, gate: 1, all: 2, campaign: process.env.TEAM_SEEDS });
 
 function play(seed: number, script: (team: Team, c: SimCluster) => Promise<void>): Promise<void> {
   const run = async (c: SimCluster): Promise<void> => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import type { Rng } from "../../../src/core/kernel/rng.ts";
 import { seededRng } from "../../../src/core/kernel/rng.ts";
-import { IS_FULL_RUN, seedsFor } from "../../seed.ts";
+import { seedsFor } from "../../seed.ts";
 import { SimCluster } from "../cluster.ts";
 import type { ClientResponse } from "../http.ts";
 
@@ -74,8 +74,8 @@ class Bank {
 const LATE = { timeoutMs: 2_000 };
 
 describe("transfers between records in different partitions", () => {
-  // A full run checks that these seeds complete enough transfers and reads.
-  const REGRESSION_SEEDS = IS_FULL_RUN ? [1, 4] : [];
+  // The test checks that these seeds complete enough transfers and reads.
+  const REGRESSION_SEEDS = [1, 4];
   const seeds = seedsFor("transfers", { regression: REGRESSION_SEEDS, gate: 2, all: 2 });
 
   it.each(seeds.map((seed) => ({ seed, historyMs: seed % 2 === 1 ? 24 * 3_600_000 : 1_500 })))(
