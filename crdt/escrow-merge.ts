@@ -29,7 +29,7 @@ import { type Cell, findCells, hasKind, type Row } from "./row.ts";
 //
 // A node merges only its own shares, once it may spend them again. It works in rounds. Before each round it waits until
 // all owners have what it has, and it has all that they wrote before. So nothing merges while an owner is unreachable.
-// In a round, it takes each of these steps that is possible:
+// In a round, its shares collect what closed shares of any node gave them. Then it takes each step that is possible:
 //
 // 1. It *closes* each share but its first, and moves their free rights to the first. No node that knows this gives to a
 //    closed share. If rights are still on their way there, the closed share collects them in a later round, and passes
@@ -37,7 +37,7 @@ import { type Cell, findCells, hasKind, type Row } from "./row.ts";
 // 2. It adds a closed share to the share right before it, open or closed, and removes it. For that, the closed share
 //    must be *final*: all owners have its latest state, and all that it gave or was given has been collected. So a
 //    share that is closed or changed in one round merges in the next round at the earliest.
-// 3. Once all owners have the merge, each node replaces its moves with the merged share by their net sum.
+// 3. Once all owners have the merge, each node replaces its moves with the absorbed share by their net sum.
 //
 // Only neighbours in the order of names merge. The remaining share keeps its name, and records the last name that it
 // has absorbed. So this range of names tells a merged share from a deleted one, for the holds and duplicates that still

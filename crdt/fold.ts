@@ -43,8 +43,9 @@ import { idOfText } from "./value-id.ts";
 // stood at 1 is refused.
 //
 // Garbage collection removes an ignored sum. But only a stored fold ignores sums: a reset keeps the fold, and a delete
-// removes it. So if "January: 6" arrives after a delete of the folded counter, or is still stored then, it counts
-// again, apart from what that delete saw of it before the fold. After a delete without a context, the counter shows 6.
+// that takes its counts removes it. This is a known fault. If "January: 6" arrives after such a delete, or is still
+// stored then, it counts again, apart from what that delete saw of it before the fold. After a delete without a
+// context, the counter shows 6.
 //
 // Invariant: a fold changes no counter's value, and a removal never takes a count that it hasn't seen. Only counts that
 // no owner had at step 2 can be lost (an exception to I4). To make that rare, a cutoff lies only after runs that

@@ -58,8 +58,8 @@ export interface TombstoneContent {
   /** If not empty, the ids apply only to the set elements with these hashes. One write gives all its elements the same id. */
   readonly elements: readonly ValueId[];
   readonly ranges: readonly CountRange[];
-  /** A lasting tombstone stays for LASTING_MS, because a device may send one of its values again after a restore. Any other tombstone
-   *  stays only until all owners have it. */
+  /** A lasting tombstone stays for LASTING_MS, because a device may send one of its values again after a restore. Any
+   *  other tombstone is collected without that delay. */
   readonly isLasting: boolean;
   /** Present if `ids` names one counter with bounds. */
   readonly stock?: RemovedStock;
