@@ -1,4 +1,5 @@
 import { expect, it, vi } from "vitest";
+import { VersionVector } from "../../crdt/index.ts";
 import { LAYOUT } from "../../src/replica/replica.ts";
 import { IdempotentLeaves } from "../../src/replica/snapshot/idempotent-leaves.ts";
 import { put } from "./cluster.ts";
@@ -46,5 +47,19 @@ it("the index of receipts is not built again for the snapshot that has just buil
     reads.mockClear();
     await leaves.refresh();
     expect(reads).not.toHaveBeenCalled();
+  });
+});
+
+it("the index of receipts learns of a later request although its log entry is gone", async () => {
+  await withPipeline(async (pipeline, _, { store, env }) => {
+    const leaves = new IdempotentLeaves({ store, pipeline, layout: LAYOUT, env });
+    const write = { ...put("a", "v"), idempotencyKey: { id: new Uint8Array(16), body: new Uint8Array(8) } };
+    const { partition, leaf } = pipeline.place(write);
+    const isUnseen = async (): Promise<boolean> =>
+      (await leaves.refresh()).hasAbove(partition * 2 ** LAYOUT.leafBits + leaf, new VersionVector());
+    expect(await isUnseen()).toBe(false);
+    await pipeline.write([write]);
+    vi.spyOn(store, "readLog").mockResolvedValue([]);
+    expect(await isUnseen()).toBe(true);
   });
 });

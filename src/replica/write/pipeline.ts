@@ -6,6 +6,7 @@ import type { ActorId, NodeId } from "../../core/kernel/ids.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Commit, LogRecord, RowKey, Store, StoreState } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
+import type { Receipt } from "../idempotency/receipts.ts";
 import { type DiskSpaceMonitor, diskFull } from "../limits/disk-space.ts";
 import { LogTail } from "../rows/log-tail.ts";
 import type { Partition } from "../rows/partitions.ts";
@@ -71,6 +72,8 @@ export class Pipeline {
   /** Null unless this node sends traces. */
   readonly traces: Traces | null;
   readonly packer: VectorPacker;
+  /** Called for each receipt that a commit has stored. It is set only while this node serves snapshots. */
+  onReceipt: ((place: KeyLocation, receipt: Receipt) => void) | null = null;
   #hlc: Hlc = HLC_ZERO;
   readonly #actor: RunActor;
   #journalSeq: number;
@@ -278,6 +281,7 @@ export class Pipeline {
     }
     this.tail.append(parts.log);
     this.rows.publish(changed);
+    if (this.onReceipt) for (const { place, receipt } of batch.receipts.written()) this.onReceipt?.(place, receipt);
     if (!isEmpty)
       this.#options.onCommit({
         log: parts.log,
