@@ -49,7 +49,7 @@ function pairsIn(raw: unknown): [string, unknown][] {
   if (typeof raw === "object" && raw !== null && !Array.isArray(raw)) return Object.entries(raw);
   const items = typeof raw === "string" ? raw.split(",").filter((item) => item !== "") : [raw].flat();
   return items.map((item) => {
-    const [name = "", ...value] = String(item).trim().split("=");
+    const [name = "", ...value] = typeof item === "string" ? item.trim().split("=") : [];
     if (value.length === 0) throw expected(`name=value, such as rack=r7, not ${JSON.stringify(item)}`);
     return [name, value.join("=")];
   });

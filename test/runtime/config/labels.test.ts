@@ -15,6 +15,12 @@ test.each(["rack", "a=", "a=1,a=2", "a-b=1", "__proto__=1", "a=\u001b[2J", `a=${
   },
 );
 
+test("an array of labels must consist of texts", () => {
+  // A table of TOML has no prototype, and so can't be converted to a string.
+  for (const item of [Object.create(null), [Object.create(null)], ["a=1"], 7])
+    expect(() => nodeLabels.parse([item])).toThrow("expected name=value");
+});
+
 test("labels leave room for the tags of a leader", () => {
   const meta = new Map([["client", "h".repeat(430)]]);
   checkLabelsFit(meta);
