@@ -14,6 +14,12 @@ const TRIES = 3;
 
 type Sync = Pick<FinalNode, "digest" | "records" | "earlyEntries" | "queuedWrites">;
 
+/** True while an entry has not reached all holders. */
+function vectorsDiffer(replica: SimReplica): boolean {
+  const [first = [], ...others] = replica.nodes.map((name) => replica.at(name)?.status().partitions ?? []);
+  return others.some((partitions) => partitions.some(({ vector }, at) => !first[at]?.vector.equals(vector)));
+}
+
 /** Asks nodes what they show in the end. */
 export class Finals {
   readonly #cluster: SimCluster;
@@ -27,14 +33,18 @@ export class Finals {
   }
 
   /** Of one moment: what has ended may be removed in between, and a node's regular work passes through its queue of writes. Nodes that
-   *  don't hold a shard must show the same as its holders. */
-  async of(replica: SimReplica): Promise<FinalNode[]> {
+   *  don't hold a shard must show the same as its holders.
+   *  @param withinMs how long a late entry of that regular work, such as garbage collection, may take to reach all holders */
+  async of(replica: SimReplica, withinMs: number): Promise<FinalNode[]> {
+    const { kernel } = this.#cluster;
+    const untilMs = kernel.nowMs + withinMs;
     const names = this.#replicas.servingIn(replica.shard.home);
     for (let triesLeft = TRIES; ; triesLeft--) {
       const finals = await Promise.all(names.map((name) => this.#at(replica, name)));
       const isAtRest = finals.every(({ digest, queuedWrites }) => digest === finals[0]?.digest && queuedWrites === 0);
       if (triesLeft === 0 || isAtRest) return finals;
-      await this.#cluster.kernel.sleep(1_000);
+      do await kernel.sleep(1_000);
+      while (kernel.nowMs < untilMs && vectorsDiffer(replica));
     }
   }
 

@@ -6,7 +6,10 @@ import { simulate } from "./simulate.ts";
 // changes. Keep a bug that must stay covered as a scenario, too: `npm run -s sim -- --seed N --small --shrink`.
 
 /** Small seeds that have found a bug since the plan last changed. */
-const REGRESSION_SEEDS: readonly number[] = [];
+const REGRESSION_SEEDS: readonly number[] = [
+  627_223, // the final check didn't wait for an entry of garbage collection
+  627_250, // a snapshot left out a receipt whose log entry had been cut
+];
 
 /** More: SIM_SEEDS=2000 npx vitest run test/sim/seeds */
 const SMALL_SEEDS = seedsFor("simulator", {

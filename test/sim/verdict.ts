@@ -80,7 +80,7 @@ export class Verdict {
     const [{ ledger }, history] = [replica, this.#historyOf(replica)];
     const isHere = (key: RowKey): boolean => replicas.of(key) === replica;
     const keys = this.#o.keys.filter(isHere);
-    const finals = await new Finals(cluster, replicas, this.#o.keys).of(replica);
+    const finals = await new Finals(cluster, replicas, this.#o.keys).of(replica, withinMs);
     const writes = this.#o.history.writes.filter(({ key }) => isHere(key));
     checkFinal(finals, ledger, violations);
     if (this.#moved) this.#moved.checkValues(finals, keys, this.#o.history);
