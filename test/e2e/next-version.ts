@@ -15,11 +15,11 @@ export async function nextVersion(dir: string): Promise<string> {
   cpSync(join(root, "package.json"), join(next, "package.json"));
   symlinkSync(join(root, "node_modules"), join(next, "node_modules"));
   const handler = (text: string): string => {
-    const now = `LEVEL_KNOWN = ${LEVEL_KNOWN};`;
-    expect(text).toContain(now);
-    return text.replace(now, `LEVEL_KNOWN = ${LEVEL_KNOWN + 1};`);
+    const table = "export const FEATURES = {";
+    expect(text).toContain(table);
+    return text.replace(table, `${table} ofNextVersion: ${LEVEL_KNOWN + 1},`);
   };
-  const filter = { id: /\/src\/core\/metadata\/state\.ts$/ };
+  const filter = { id: /\/src\/core\/kernel\/features\.ts$/ };
   await bundleProgram(root, next, [{ name: "next feature level", transform: { filter, handler } }]);
   writeFileSync(join(next, PROGRAM, "../build-id"), NEXT_BUILD);
   return join(next, PROGRAM);
