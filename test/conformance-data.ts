@@ -1,11 +1,11 @@
 import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { fileURLToPath } from "node:url";
+import { join, resolve } from "node:path";
 import type { TestContext } from "vitest";
 
 // Test data of other projects. It is not part of this repository, so a clone may be without it.
 
-const FOLDER = process.env.STARLING_CONFORMANCE ?? fileURLToPath(new URL("../../shared/conformance", import.meta.url));
+/** Relative to the repository's root, where tests run. This module may be loaded from test/ or from dist/. */
+const FOLDER = resolve(process.env.STARLING_CONFORMANCE ?? "../shared/conformance");
 
 /** The path of a folder of that data, whether or not it exists. */
 export function conformanceFolder(name: string): string {
