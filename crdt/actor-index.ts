@@ -7,8 +7,8 @@ import { hashOfActor } from "./vector-digest.ts";
 /** How many results of `runsOfOthers` are kept. Nodes disagree on the owners only for a moment. */
 const OTHERS_MAX = 4;
 
-/** Gives each actor a number, under which vectors store its seq (settled.ts). The index only grows. That it has an actor says nothing
- *  about any vector, and the numbers differ between nodes. */
+/** Gives each actor a number, under which vectors store its seq (settled.ts). The index only grows. That it has an
+ *  actor says nothing about any vector, and the numbers differ between nodes. */
 export class ActorIndex {
   readonly #actors: ActorId[] = [];
   readonly #numbers = new Map<ActorId, number>();

@@ -4,7 +4,8 @@ import { SEQ_LIMIT } from "./version-vector.ts";
 
 // Atomic batches across partitions: the metadata that tells a replica when it has received all entries of a batch.
 
-/** Entries that one actor wrote together. Every replica applies all of them at once. Each entry lists all the others. */
+/** Entries that one actor wrote together. Every replica applies all of them at once. Each entry lists all the
+ *  others. */
 export interface Group {
   /** The first seq of the group in the entry's own partition. */
   readonly first: number;
@@ -21,8 +22,8 @@ export interface SeqRange {
   readonly last: number;
 }
 
-/** The most entries in a group. An entry that removes many dots counts as several (`placesOf`). With a higher limit, a receiver could not
- *  buffer all entries until the last one arrives, and would wait forever. */
+/** The most entries in a group. An entry that removes many dots counts as several (`placesOf`). With a higher limit, a
+ *  receiver could not buffer all entries until the last one arrives, and would wait forever. */
 export const MAX_GROUP = 256;
 
 export function writeGroup(out: Writer, { first, last, elsewhere }: Group): void {

@@ -2,8 +2,9 @@
 
 /** The most values in a block. Higher: each change copies more values. Lower: each change visits more blocks. */
 const BLOCK_MAX = 512;
-/** A change reads all values of one block, and the summaries of all others. Both costs stay level if blocks grow with the square root of
- *  the list: with this factor, they have 128 values in a list of 1,024, and reach BLOCK_MAX in one of 16,384. */
+/** A change reads all values of one block, and the summaries of all others. Both costs stay level if blocks grow with
+ *  the square root of the list: with this factor, they have 128 values in a list of 1,024, and reach BLOCK_MAX in one
+ *  of 16,384. */
 const BLOCK_FACTOR = 4;
 
 /** Computes a summary of a block from the block's values alone. */
@@ -15,8 +16,9 @@ interface Block<V> {
   readonly known: Map<Summarizer<V, unknown>, unknown>;
 }
 
-/** A large sorted list. Copies share blocks of values, so copying the list and changing a few values costs only as much as the changes.
- *  Each block memoizes its summaries, so summarizing the list again visits only the blocks that have changed. */
+/** A large sorted list. Copies share blocks of values, so copying the list and changing a few values costs only as much
+ *  as the changes. Each block memoizes its summaries, so summarizing the list again visits only the blocks that have
+ *  changed. */
 export class Blocks<K, V extends K> {
   readonly #compare: (a: K, b: K) => number;
   readonly #blockMax: number;
@@ -24,7 +26,8 @@ export class Blocks<K, V extends K> {
   #size = 0;
   /** Blocks that no copy shares. */
   #own = new Set<Block<V>>();
-  /** The summaries of all blocks, keyed by the function that computed them. Many operations of one request need the same summaries. */
+  /** The summaries of all blocks, keyed by the function that computed them. Many operations of one request need the
+   *  same summaries. */
   #summaries = new Map<Summarizer<V, unknown>, readonly unknown[]>();
 
   /** @param values sorted, without duplicates
@@ -76,7 +79,8 @@ export class Blocks<K, V extends K> {
     return ([] as V[]).concat(...this.#blocks.map(({ values }) => values));
   }
 
-  /** Returns the summary of each block. `summarize` is the cache key, so pass the same function each time, not a new closure. */
+  /** Returns the summary of each block. `summarize` is the cache key, so pass the same function each time, not a new
+   *  closure. */
   each<T>(summarize: Summarizer<V, T>): readonly T[] {
     let summaries = this.#summaries.get(summarize);
     if (!summaries) {
@@ -97,7 +101,8 @@ export class Blocks<K, V extends K> {
     return matching.flat();
   }
 
-  /** The values that only this list has, and those that only `before` has. Costs as much as the blocks that the two don't share. */
+  /** The values that only this list has, and those that only `before` has. Costs as much as the blocks that the two
+   *  don't share. */
   changedSince(before: Blocks<K, V>): { readonly come: readonly V[]; readonly gone: readonly V[] } {
     const unshared = (list: Blocks<K, V>, other: Blocks<K, V>): V[] => {
       const shared = new Set(other.#blocks);

@@ -24,8 +24,8 @@ export interface Partitions {
   apply(partition: number, entry: Entry): void;
 }
 
-/** Applies an entry, and then all entries that waited for it. If a dependency is missing, the entry is buffered ("held"), or dropped if the
- *  buffer is full. */
+/** Applies an entry, and then all entries that waited for it. If a dependency is missing, the entry is buffered
+ *  ("held"), or dropped if the buffer is full. */
 export function receiveEntry(
   partitions: Partitions,
   at: number,
@@ -39,8 +39,9 @@ export function receiveEntry(
   return includes(partitions.stateNow(at).vector, entry) ? "applied" : "held";
 }
 
-/** The seq from which to request an actor's entries from a peer. If the next entries form a group, the buffered members are not requested
- *  again. Null if all members in this partition are buffered: the group then waits for other partitions. */
+/** The seq from which to request an actor's entries from a peer. If the next entries form a group, the buffered members
+ *  are not requested again. Null if all members in this partition are buffered: the group then waits for other
+ *  partitions. */
 export function firstToAsk(p: PartitionState, actor: ActorId): number | null {
   const next = p.vector.seq(actor) + 1;
   const group = p.early.find((entry) => entry.actor === actor && entry.first === next)?.group;

@@ -14,8 +14,9 @@ import { closeRow, largeCells, putCell } from "./row.ts";
 
 // The canonical binary encoding of rows.
 
-// The format in which replicas store the row of a key. Actors and stamps are listed in tables, in the order in which cells first use them.
-// The cells are sorted by dot. So a row has exactly one encoding, and equal rows have equal bytes.
+// The format in which replicas store the row of a key. Actors and stamps are listed in tables, in the order in which
+// cells first use them. The cells are sorted by dot. So a row has exactly one encoding, and equal rows have equal
+// bytes.
 const VERSION = 1;
 /** The version of rows that end with a record of duplicates (duplicates.ts). Written from feature level 3 on. */
 export const WITH_DUPLICATES = 2;
@@ -48,7 +49,8 @@ export function encodePartialRow(row: Row): Uint8Array {
   return encodeRow(withoutDanglingDuplicates(row));
 }
 
-/** An upper bound of the length of `encodeRow`. For a large row, only blocks of cells whose size isn't memoized yet are encoded. */
+/** An upper bound of the length of `encodeRow`. For a large row, only blocks of cells whose size isn't memoized yet are
+ *  encoded. */
 export function rowBytesMax(row: Row): number {
   const large = largeCells(row);
   if (!large || row.stubs.size > 0 || row.copies) return encodeRow(row).length;
@@ -94,8 +96,9 @@ function inOrder(cells: Cell[]): Cell[] {
   return cells;
 }
 
-/** The distinct stamps in order of first use, and the index of each stamp object in that list. `indexes` is null if all cells share one
- *  object. That is the common case and needs no comparisons, because the cells of one entry share their stamp. */
+/** The distinct stamps in order of first use, and the index of each stamp object in that list. `indexes` is null if all
+ *  cells share one object. That is the common case and needs no comparisons, because the cells of one entry share their
+ *  stamp. */
 function stampTable(cells: readonly Cell[]): { list: readonly Stamp[]; indexes: ReadonlyMap<Stamp, number> | null } {
   const first = cells[0]?.stamp;
   if (first && cells.every(({ stamp }) => stamp === first)) return { list: [first], indexes: null };

@@ -6,8 +6,9 @@ import type { SlotType } from "./type-names.ts";
 
 // The contract of a CRDT type. One dot-based merge serves all types, so convergence has to be proved only once.
 
-/** The interface of a CRDT type. All types merge in the same way, by adding and removing dots (partition.ts). A type says only which dots
- *  an operation adds and removes, and what the live cells of a slot mean. Each type must pass `contract.test-kit.ts`. */
+/** The interface of a CRDT type. All types merge in the same way, by adding and removing dots (partition.ts). A type
+ *  says only which dots an operation adds and removes, and what the live cells of a slot mean. Each type must pass
+ *  `contract.test-kit.ts`. */
 export interface CrdtType<Op, Shown> {
   readonly name: SlotType;
   /** Plans the effect of an operation on one slot. The plan removes only cells that `slot` contains. */

@@ -17,26 +17,31 @@ export const MAX_STEP: bigint = 2n ** 63n;
 export interface CountOp {
   readonly op: "increment";
   readonly by: bigint;
-  /** Doesn't rewrite the sums of earlier runs, so that a concurrent delete still removes them. `begin` also skips this run's sums. */
+  /** Doesn't rewrite the sums of earlier runs, so that a concurrent delete still removes them. `begin` also skips this
+   *  run's sums. */
   readonly apart?: "begin" | "continue";
-  /** The increment was applied before, and a restore has lost it. It keeps its ranges, so that the removals of them still apply. */
+  /** The increment was applied before, and a restore has lost it. It keeps its ranges, so that the removals of them
+   *  still apply. */
   readonly repeats?: RangesContent;
   readonly runs?: Runs;
   readonly unheard?: Unheard;
-  /** Applies the increment even beyond the bounds. The node's shares owe the missing amount until other shares transfer it. */
+  /** Applies the increment even beyond the bounds. The node's shares owe the missing amount until other shares transfer
+   *  it. */
   readonly isOwed?: boolean;
   /** The write is refused if no bounds are known. */
   readonly needsBounds?: boolean;
-  /** For a hold: names a share of the counter. The held amount may be returned (`release`), so it frees no capacity below an
-   *  upper bound. The write is refused if the counter with this share is gone, or if this is null because there was no counter. */
+  /** For a hold: names a share of the counter. The held amount may be returned (`release`), so it frees no capacity
+   *  below an upper bound. The write is refused if the counter with this share is gone, or if this is null because
+   *  there was no counter. */
   readonly heldFrom?: Dot | null;
 }
 
-/** The runs in whose shares the writer may count. Only its own run by default, because writes that a disk lost may have used up what an
- *  earlier run held. */
+/** The runs in whose shares the writer may count. Only its own run by default, because writes that a disk lost may have
+ *  used up what an earlier run held. */
 export type Runs = readonly ActorId[];
 
-/** The requests that gave rights to a share and that some owner may not have received. These rights can't be used yet. None by default. */
+/** The requests that gave rights to a share and that some owner may not have received. These rights can't be used yet.
+ *  None by default. */
 export type Unheard = readonly DotKey[];
 
 export type CounterOp = CountOp | ResetOp;
@@ -47,10 +52,10 @@ interface ResetOp {
   readonly leavesDot?: true;
 }
 
-/** A counter that can be reset. Each run of a node keeps its sums in one dot. A reset names the sums that it saw, so exactly the
- *  increments that it had not seen stay. A run keeps the sums of its node's earlier runs in one more dot, still under the name of each
- *  run. So the result doesn't depend on who has seen what. It also stays correct if an earlier run turns out to have counted more than was
- *  known here (after a disk was rolled back). */
+/** A counter that can be reset. Each run of a node keeps its sums in one dot. A reset names the sums that it saw, so
+ *  exactly the increments that it had not seen stay. A run keeps the sums of its node's earlier runs in one more dot,
+ *  still under the name of each run. So the result doesn't depend on who has seen what. It also stays correct if an
+ *  earlier run turns out to have counted more than was known here (after a disk was rolled back). */
 export const counter: CrdtType<CounterOp, bigint> = {
   name: "counter",
   plan: (op, slot) => (op.op === "increment" ? planIncrement(op, slot) : planReset(op, slot)),
@@ -70,8 +75,8 @@ function join(a: Sums, b: Sums | undefined): Sums {
   return { plus: a.plus > b.plus ? a.plus : b.plus, minus: a.minus > b.minus ? a.minus : b.minus };
 }
 
-/** The cancelled part of these sums. A reset may arrive before the increments that it saw. Its excess cancels those increments when they
- *  arrive, and cancels nothing else until then. */
+/** The cancelled part of these sums. A reset may arrive before the increments that it saw. Its excess cancels those
+ *  increments when they arrive, and cancels nothing else until then. */
 function cancelledOf(sums: RunSums, byResets: Sums | undefined): Sums {
   const { plus, minus } = join(sums.cancelled, byResets);
   return { plus: plus < sums.plus ? plus : sums.plus, minus: minus < sums.minus ? minus : sums.minus };
@@ -82,13 +87,14 @@ export function sumsKey({ actor, base }: Pick<SeenSums, "actor" | "base">): stri
   return `${actor}:${base}`;
 }
 
-/** The seq of the dot that began these sums; Infinity for new sums that have no dot yet. A counter that was deleted begins at zero with
- *  its next increment: a concurrent reset that saw the old sums must not cancel the new ones. */
+/** The seq of the dot that began these sums; Infinity for new sums that have no dot yet. A counter that was deleted
+ *  begins at zero with its next increment: a concurrent reset that saw the old sums must not cancel the new ones. */
 export function baseOf({ dot, content }: { dot: SeenCell["dot"]; content: CounterContent }): number {
   return content.base || (dot?.seq ?? Number.POSITIVE_INFINITY);
 }
 
-/** The sums that a cell holds, each under the name of the run that counted them. @param self the writer of cells that have no dot yet */
+/** The sums that a cell holds, each under the name of the run that counted them. @param self the writer of cells that
+ *  have no dot yet */
 function sumsIn({ dot, content }: SeenCell, self: ActorId | null): readonly RunSums[] {
   if (content.kind === "past") return content.runs;
   if (content.kind !== "counter") return [];
@@ -97,7 +103,8 @@ function sumsIn({ dot, content }: SeenCell, self: ActorId | null): readonly RunS
   return [{ actor, base: baseOf({ dot, content }), plus, minus, cancelled }];
 }
 
-/** The sums of each run in these cells, without duplicates. What is cancelled comes from the cells and from `resets`. */
+/** The sums of each run in these cells, without duplicates. What is cancelled comes from the cells and from
+ *  `resets`. */
 export function runsOf(
   cells: readonly SeenCell[],
   self: ActorId | null,
@@ -123,8 +130,8 @@ function cancelledSums(cells: readonly SeenCell[]): Map<string, Sums> {
   return cancelled;
 }
 
-/** An increment replaces its own run's dot, whatever the client's context, because the sums are this node's own. If repair has restored
- *  older sums of this run next to newer sums, the increment continues the newer sums. */
+/** An increment replaces its own run's dot, whatever the client's context, because the sums are this node's own. If
+ *  repair has restored older sums of this run next to newer sums, the increment continues the newer sums. */
 function planIncrement({ by, apart, repeats }: CountOp, slot: SlotView): Plan {
   if (repeats) return { adds: [repeats], removes: [] };
   const { live, actor } = slot;
@@ -145,7 +152,8 @@ function planIncrement({ by, apart, repeats }: CountOp, slot: SlotView): Plan {
   return { adds: [...past.adds, content], removes: [...past.removes, ...replaced] };
 }
 
-/** Moves the sums of this node's earlier runs into one dot of this run, unless some member couldn't read that. A fold keeps its own dot. */
+/** Moves the sums of this node's earlier runs into one dot of this run, unless some member couldn't read that. A fold
+ *  keeps its own dot. */
 function planPast({ live, actor, featureLevel }: SlotView): Plan {
   const earlier = live.filter(
     ({ dot, content }) =>
@@ -162,8 +170,8 @@ function planPast({ live, actor, featureLevel }: SlotView): Plan {
   return { adds: runs.length > 0 ? [{ kind: "past", runs }] : [], removes: [...earlier, ...own] };
 }
 
-/** The contents that restore removed sums. If all members can read `past` values, the sums keep the names of their runs. Sums that are
- *  restored twice, or on two nodes at once, are then counted only once. */
+/** The contents that restore removed sums. If all members can read `past` values, the sums keep the names of their
+ *  runs. Sums that are restored twice, or on two nodes at once, are then counted only once. */
 export function countedAgain(cells: readonly SeenCell[], featureLevel: number): Content[] {
   const runs = toKeep(runsOf(cells, null));
   if (hasFeature({ featureLevel }, "pastSums") && runs.length > 0) return [{ kind: "past", runs }];
@@ -178,8 +186,8 @@ function isEarlierRun(run: ActorId, of: ActorId): boolean {
 /** Is added to the base of sums that are split off a run (duplicate-rewrites.ts). No actor has so many dots. */
 export const SPLIT_BASE: number = 2 ** 48;
 
-/** Returns the sums that still count, in order. A run stays as long as a part that was split off it counts: its cancelled sums keep that
- *  part from counting twice if the whole run turns up again. */
+/** Returns the sums that still count, in order. A run stays as long as a part that was split off it counts: its
+ *  cancelled sums keep that part from counting twice if the whole run turns up again. */
 export function toKeep(runs: readonly RunSums[]): RunSums[] {
   const hasPart = ({ actor, base }: RunSums): boolean =>
     runs.some((part) => part.base === base + SPLIT_BASE && part.actor === actor && isLeft(part));

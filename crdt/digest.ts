@@ -6,7 +6,8 @@ import type { Row } from "./row.ts";
 
 // Key hashing and additive row digests, the leaves of the Merkle tree. Equal live dots give equal digests (I9).
 
-/** The first 16 bytes of SHA-256(salt ‖ bucket ‖ 0 ‖ key): where a key lives (docs/internals/data.md, Keys and partitions). */
+/** The first 16 bytes of SHA-256(salt ‖ bucket ‖ 0 ‖ key): where a key lives (docs/internals/data.md, Keys and
+ *  partitions). */
 export function hashKey(sha256: Sha256, salt: Uint8Array, bucket: string, key: string): Uint8Array {
   return new Writer().raw(salt).raw(utf8(bucket)).u8(0).raw(utf8(key)).finishInto(sha256).slice(0, 16);
 }
@@ -40,8 +41,9 @@ export function slotsOf(layout: Layout, partition: number, leaf?: number): { fro
   return { from, to: from + leafSize };
 }
 
-/** 16 bytes that can be added up: a leaf's sum is the sum of its rows' digests mod 2^128. The digest of a row with live dots has 16 more
- *  bytes, which reveal nothing about the first 16. Clients know the record's version by these (src/db/tokens/etag.ts). */
+/** 16 bytes that can be added up: a leaf's sum is the sum of its rows' digests mod 2^128. The digest of a row with live
+ *  dots has 16 more bytes, which reveal nothing about the first 16. Clients know the record's version by these
+ *  (src/db/tokens/etag.ts). */
 export type Digest = Uint8Array;
 
 export const DIGEST_BYTES = 16;
@@ -51,8 +53,8 @@ export const NO_DIGEST: Digest = new Uint8Array(DIGEST_BYTES);
 const LIVE = 1;
 const STUBS = 2;
 
-/** The digest that peers compare. It covers the key and its live dots. A dot names its value, so values need no hashing (I9). The salt is
- *  hashed too, because otherwise clients could choose keys whose sums collide. */
+/** The digest that peers compare. It covers the key and its live dots. A dot names its value, so values need no hashing
+ *  (I9). The salt is hashed too, because otherwise clients could choose keys whose sums collide. */
 export function rowDigest(sha256: Sha256, salt: Uint8Array, keyHash: Uint8Array, row: Row): Digest {
   if (row.cells.size === 0) return NO_DIGEST;
   const out = new Writer().raw(salt).u8(LIVE).raw(keyHash);
@@ -65,7 +67,8 @@ export function digestOfDots(sha256: Sha256, salt: Uint8Array, keyHash: Uint8Arr
   return new Writer().raw(salt).u8(LIVE).raw(keyHash).raw(written).finishInto(sha256);
 }
 
-/** The digest that is summed to verify a leaf. It also covers the stubs, because `rowDigest` doesn't change when a stub is lost. */
+/** The digest that is summed to verify a leaf. It also covers the stubs, because `rowDigest` doesn't change when a stub
+ *  is lost. */
 export function rowInventory(sha256: Sha256, salt: Uint8Array, keyHash: Uint8Array, row: Row): Digest {
   const live = rowDigest(sha256, salt, keyHash, row);
   if (row.stubs.size === 0) return live;

@@ -10,8 +10,9 @@ import { readStamp, writeStamp } from "./hlc.ts";
 
 // The stored edits of documents, which form a dependency graph, and the compaction of its chains.
 
-/** The bytes of an edit, stored apart from its document's row. The value of a dot is its part and the values of all dots that it extends.
- *  So a part stays while a live dot leads to it, even if the next edit removed the part's own dot. */
+/** The bytes of an edit, stored apart from its document's row. The value of a dot is its part and the values of all
+ *  dots that it extends. So a part stays while a live dot leads to it, even if the next edit removed the part's own
+ *  dot. */
 export interface Part {
   readonly dot: Dot;
   readonly engine: DocumentContent["engine"];
@@ -112,8 +113,9 @@ export function* valueInSteps(dots: readonly Dot[], parts: ReadonlyMap<DotKey, P
   return { parts: [...ordered], missing: [...missing.values()] };
 }
 
-/** Finds chains of parts that may be folded into one part. In a chain, each part is extended only by the next one. Folding is safe only
- *  if nobody will extend any but the last part: a later edit would bring in changes that its author had not seen.
+/** Finds chains of parts that may be folded into one part. In a chain, each part is extended only by the next one.
+ *  Folding is safe only if nobody will extend any but the last part: a later edit would bring in changes that its
+ *  author had not seen.
  *  @param parts each after all parts that it extends (documentValue)
  *  @param together may two neighbours in a chain, the older one first, become one part? */
 export function* chainsOf(parts: readonly Part[], together: (older: Part, newer: Part) => boolean): Steps<Part[][]> {

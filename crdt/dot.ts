@@ -111,7 +111,8 @@ function inOrder(dots: readonly Dot[]): readonly Dot[] {
 /** The most dots in one list. A row of 4 MiB holds fewer. */
 export const MAX_DOTS = 1_000_000;
 
-/** Reads a list of dots. A few bytes can name many dots, so lists from a peer are read with a limit `maxDots` that senders keep. */
+/** Reads a list of dots. A few bytes can name many dots, so lists from a peer are read with a limit `maxDots` that
+ *  senders keep. */
 export function readDots(input: Reader, maxDots: number = MAX_DOTS): Dot[] {
   const dots: Dot[] = [];
   let previousActor = "";

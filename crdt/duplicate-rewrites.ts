@@ -26,7 +26,8 @@ export function splitAtDuplicates(content: Content, path: readonly string[], cop
   if (content.kind !== "past" || !copies) return content;
   const ends = new Map<string, Sums>();
   const stretches = copies.counts.flatMap((count) => (samePath(count.path, path) ? count.stretches : []));
-  // A run that is already split is rejoined and split again. Otherwise its part would inherit what is cancelled under the old base.
+  // A run that is already split is rejoined and split again. Otherwise its part would inherit what is cancelled under
+  // the old base.
   for (const stretch of [...stretches, ...partsIn(content.runs)])
     ends.set(sumsKey(stretch), combine(max, stretch, ends.get(sumsKey(stretch)) ?? stretch));
   const runs = rejoinRuns(content.runs).flatMap((run): RunSums[] => {
@@ -80,7 +81,8 @@ export function splitCell(cell: Cell, row: Pick<Row, "cells">, copies: Duplicate
   return { ...cell, content: splitAtDuplicates({ kind: "past", runs: runsOf([cell], null, slot) }, path, copies) };
 }
 
-/** The version with which a share is rewritten. If a duplicated request has changed the share, the version is in the next epoch. */
+/** The version with which a share is rewritten. If a duplicated request has changed the share, the version is in the
+ *  next epoch. */
 export function versionPastDuplicates(share: Dot, version: number, copies: Duplicates | undefined): number {
   const isDuplicated = copies?.changes?.flat(2).some((change) => compareDots(change.share, share) === 0);
   return isDuplicated ? version + EPOCH_VERSIONS : version;

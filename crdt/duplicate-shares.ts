@@ -25,8 +25,8 @@ import type { Cell, DuplicatedChange, Row, ShareChange } from "./row.ts";
 // doesn't count can reuse what that duplicate took, and can't use what it added. Duplicates are usually equal. But if
 // one node kept the amount of a hold and another node returned it, the amount counts as kept.
 
-/** The versions of a share fall into epochs of this length. The share's amounts already account for the duplicates of earlier epochs
- *  (duplicate-rewrites.ts). */
+/** The versions of a share fall into epochs of this length. The share's amounts already account for the duplicates of
+ *  earlier epochs (duplicate-rewrites.ts). */
 export const EPOCH_VERSIONS: number = 2 ** 40;
 
 const NO_AMOUNTS: Amounts = { value: 0n, down: 0n, up: 0n };
@@ -52,7 +52,8 @@ function isShare(cell: Cell): cell is ShareCell {
   return cell.content.kind === "share";
 }
 
-/** What a write adds to each share among its adds, in their order. Amounts that a share takes over from other shares are not included. */
+/** What a write adds to each share among its adds, in their order. Amounts that a share takes over from other shares
+ *  are not included. */
 export function sharedBy(row: Row, adds: readonly Add[]): readonly Amounts[] {
   if (!adds.some(({ content }) => content.kind === "share")) return NONE;
   const shares = sharesOf(row);
@@ -66,7 +67,8 @@ export function sharedBy(row: Row, adds: readonly Add[]): readonly Amounts[] {
   });
 }
 
-/** Returns these adds with waiting rights: a holder may use the rights once all owners have received the request that gives them.
+/** Returns these adds with waiting rights: a holder may use the rights once all owners have received the request that
+ *  gives them.
  *  @param shared what the request adds to each share among the adds */
 export function withWaiting(adds: readonly Add[], shared: readonly Amounts[]): readonly Add[] {
   if (shared.length === 0) return adds;

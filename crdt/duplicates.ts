@@ -119,8 +119,8 @@ function isOf({ actor, seq }: Dot, { actor: author, first, last }: Taken): boole
   return actor === author && seq >= first && seq <= last;
 }
 
-/** Identifies a value within its request: a request writes one value to a register, and each element once. Null for kinds that are counted
- *  or merged in another way. */
+/** Identifies a value within its request: a request writes one value to a register, and each element once. Null for
+ *  kinds that are counted or merged in another way. */
 function placeOf({ path, content }: Cell): string | null {
   if (!IS_DUPLICATED[content.kind]) return null;
   if (content.kind === "element") return JSON.stringify([path, toHex(content.element)]);
@@ -237,7 +237,8 @@ function duplicatesOf(
   };
 }
 
-/** Groups of two or more superseded values at the same place. They may have replaced each other, or another value replaced them. */
+/** Groups of two or more superseded values at the same place. They may have replaced each other, or another value
+ *  replaced them. */
 export function tanglesIn(row: Row): readonly (readonly DuplicatedValue[])[] {
   const over = row.copies?.values.filter(({ isOver }) => isOver) ?? [];
   if (over.length < 2) return [];

@@ -11,7 +11,8 @@ const NUMBER = 2;
 const BOOLEAN = 3;
 const BYTES = 4;
 
-/** Encodes an element. Equal elements have equal bytes: a tag, then UTF-8, the shortest decimal text of the number, 0 or 1, or the bytes. */
+/** Encodes an element. Equal elements have equal bytes: a tag, then UTF-8, the shortest decimal text of the number, 0
+ *  or 1, or the bytes. */
 export function encodeElement(value: ElementValue): Uint8Array {
   if (typeof value === "string") return new Writer().u8(TEXT).raw(utf8(value)).finish();
   if (typeof value === "boolean") return Uint8Array.of(BOOLEAN, value ? 1 : 0);
@@ -31,9 +32,11 @@ export function decodeElement(element: Uint8Array): ElementValue {
   return rest;
 }
 
-/** Throws InputError if the bytes are not a valid element. No client could name such an element, and displaying it would fail. */
+/** Throws InputError if the bytes are not a valid element. No client could name such an element, and displaying it
+ *  would fail. */
 export function checkElement(element: Uint8Array): void {
-  // Rows are decoded on every read from the store, so the most common elements are checked without decoding them to text.
+  // Rows are decoded on every read from the store, so the most common elements are checked without decoding them to
+  // text.
   if (element[0] === BYTES || (element[0] === TEXT && element.every((byte) => byte < 0x80))) return;
   if (!equalBytes(encodeElement(decodeElement(element)), element))
     throw new InputError("bad-encoding", "a set holds bytes that are not a valid element");

@@ -18,8 +18,9 @@ import { SEQ_LIMIT } from "./version-vector.ts";
 
 // The log entry, which is the delta that replicas exchange, and its binary encoding.
 
-/** One write in a partition's log: exactly the dots it adds and the dots it removes (docs/internals/data.md, Log entries). Its n adds have the
- *  dots first to first+n-1. An entry that only removes takes the number `first`, so it has an author, a time and a place in the log. */
+/** One write in a partition's log: exactly the dots it adds and the dots it removes (docs/internals/data.md, Log
+ *  entries). Its n adds have the dots first to first+n-1. An entry that only removes takes the number `first`, so it
+ *  has an author, a time and a place in the log. */
 export interface Entry {
   readonly actor: ActorId;
   readonly first: number;
@@ -30,7 +31,8 @@ export interface Entry {
   readonly stamp: Stamp;
   /** Identifies a request that its client may retry and that must be applied once. */
   readonly request?: IdempotencyKey;
-  /** What this entry has in common with the entries that other nodes wrote for the same request. From feature level 3 on. */
+  /** What this entry has in common with the entries that other nodes wrote for the same request. From feature level 3
+   *  on. */
   readonly alike?: Alike;
   /** The group of this entry: all its members are applied together. */
   readonly group?: Group;
@@ -48,8 +50,8 @@ export interface IdempotencyKey {
 }
 
 export interface Alike {
-  /** True if every node writes the same values for the request. A merge patch can write other values, because they depend on what its
-   *  node has. */
+  /** True if every node writes the same values for the request. A merge patch can write other values, because they
+   *  depend on what its node has. */
   readonly hasSameValues: boolean;
   /** What the request added to each counter among the entry's adds, in their order. */
   readonly counted: readonly Sums[];
@@ -67,8 +69,8 @@ export interface Add {
 
 /** The most values that one entry adds. No request may carry so many. */
 export const MAX_ADDS = 65_536;
-/** The most dots that one entry removes: a larger removal becomes several entries. With a higher limit, a few bytes from a peer could
- *  block the event loop for longer (65,536 dots take about 0.1 s to read and apply). */
+/** The most dots that one entry removes: a larger removal becomes several entries. With a higher limit, a few bytes
+ *  from a peer could block the event loop for longer (65,536 dots take about 0.1 s to read and apply). */
 export const MAX_REMOVES = 65_536;
 
 export function lastSeq(entry: Entry): number {
@@ -131,8 +133,8 @@ function readAlike(input: Reader): Alike {
   return { hasSameValues: flag === 1, counted, ...(shared.length > 0 && { shared }) };
 }
 
-/** An entry under construction. Its fields are set one by one, because V8 makes a new hidden class for each `{ ...head, more }`, which
- *  slows down all code that handles entries. */
+/** An entry under construction. Its fields are set one by one, because V8 makes a new hidden class for each
+ *  `{ ...head, more }`, which slows down all code that handles entries. */
 export type OpenEntry = { -readonly [Field in keyof Entry]: Entry[Field] };
 
 const NONE: readonly never[] = [];

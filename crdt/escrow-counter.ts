@@ -31,10 +31,11 @@ import { withoutHidden } from "./hidden-cells.ts";
 import { samePath } from "./path.ts";
 import { type Cell, hasKind, type Row } from "./row.ts";
 
-// An escrow counter, which stays within its bounds even if nodes that can't reach each other update it (Balegas et al. 2015). Its value is
-// divided into shares, one for each node. Each share keeps its own bounds, so the sum keeps them too. A node counts only in its own
-// share, and other nodes transfer rights to it when it runs short. A delete removes the whole counter, also the shares that it
-// didn't see (exact-removal.ts). If two counters were created concurrently, their values and bounds add up.
+// An escrow counter, which stays within its bounds even if nodes that can't reach each other update it (Balegas et al.
+// 2015). Its value is divided into shares, one for each node. Each share keeps its own bounds, so the sum keeps them
+// too. A node counts only in its own share, and other nodes transfer rights to it when it runs short. A delete removes
+// the whole counter, also the shares that it didn't see (exact-removal.ts). If two counters were created concurrently,
+// their values and bounds add up.
 
 export type BoundedOp =
   /** Creates a counter. A null bound means no bound on that side. */
@@ -50,8 +51,8 @@ export type BoundedOp =
   | { readonly op: "unbound"; readonly share: Dot; readonly runs?: Runs }
   /** Removes a share, unless a client has counted in it after the version `counted`. */
   | { readonly op: "end"; readonly share: Dot; readonly counted: number }
-  /** Ends a hold: the held amount is returned, or taken permanently (`isKept`). Does nothing if the counter was deleted, even if a new
-   *  counter has replaced it. */
+  /** Ends a hold: the held amount is returned, or taken permanently (`isKept`). Does nothing if the counter was
+   *  deleted, even if a new counter has replaced it. */
   | {
       readonly op: "release";
       readonly by: bigint;
@@ -64,16 +65,17 @@ export type BoundedOp =
   /** Takes the next step in merging the shares of the writer's node (escrow-merge.ts).
    *  `stable`: the counter's cells at a time of which all owners have everything. */
   | { readonly op: "merge"; readonly stable: readonly SeenCell[]; readonly runs?: Runs; readonly unheard?: Unheard }
-  /** Gives another share `least` or more: up to half of what is free here, but not more than `wished`. If less than `least` is free,
-   *  gives all of it. A closed share gets nothing. Rights that are on their way to that share count towards `wished`, because a node that
-   *  is behind doesn't see them, and asks again. */
+  /** Gives another share `least` or more: up to half of what is free here, but not more than `wished`. If less than
+   *  `least` is free, gives all of it. A closed share gets nothing. Rights that are on their way to that share count
+   *  towards `wished`, because a node that is behind doesn't see them, and asks again. */
   | {
       readonly op: "give";
       readonly to: Dot;
       readonly side: Side;
       readonly least: bigint;
       readonly wished: bigint;
-      /** True if the giver's node leaves. If it has nothing free, the receiver takes over its shares in which rights still wait. */
+      /** True if the giver's node leaves. If it has nothing free, the receiver takes over its shares in which rights
+       *  still wait. */
       readonly isLast?: boolean;
       readonly runs?: Runs;
       readonly unheard?: Unheard;
@@ -236,7 +238,8 @@ function count(
   throw new OutOfBounds({ path, side, lacking, counter: totalOf(shares), held: heldIn(shares) });
 }
 
-/** Writes a share even if nothing changes, because the writes of several nodes for one hold are compared (duplicate-shares.ts). */
+/** Writes a share even if nothing changes, because the writes of several nodes for one hold are compared
+ *  (duplicate-shares.ts). */
 function release(
   { by, heldFrom, isKept }: BoundedOp & { op: "release" },
   shares: readonly Share[],
@@ -325,8 +328,8 @@ export interface ClientsPart extends Bounded {
   readonly counts: string;
 }
 
-/** The result stays the same while nodes pass amounts between shares or merge shares, in whatever order these writes arrive: each share counts as if it
- *  had given and got nothing. */
+/** The result stays the same while nodes pass amounts between shares or merge shares, in whatever order these writes
+ *  arrive: each share counts as if it had given and got nothing. */
 export function clientsPartOf(cells: readonly SeenCell[]): ClientsPart {
   const shares = sharesIn(cells).map(counting);
   let value = 0n;
@@ -348,7 +351,8 @@ function countsOf(shares: readonly Share[]): string {
   return String(versions.sort(([a], [b]) => compareDots(a, b)).map(([name, version]) => `${dotKey(name)} ${version}`));
 }
 
-// The errors of counters with bounds. They are classes of their own, so that a caller can fetch escrow or wait, and try again.
+// The errors of counters with bounds. They are classes of their own, so that a caller can fetch escrow or wait, and try
+// again.
 
 /** The write is valid, but the shares that it may use don't hold enough rights. */
 export class OutOfBounds extends InputError {
@@ -370,7 +374,8 @@ export class OutOfBounds extends InputError {
   }
 }
 
-/** A write that expects bounds must not create a counter without bounds. The bounds may not have arrived on this node yet. */
+/** A write that expects bounds must not create a counter without bounds. The bounds may not have arrived on this node
+ *  yet. */
 export class NoBounds extends InputError {
   override name = "NoBounds";
   constructor(path: readonly string[]) {
@@ -382,7 +387,8 @@ export class NoBounds extends InputError {
   }
 }
 
-/** The write creates a counter with bounds where one exists. The error has the slug of a type clash, because released clients expect that. */
+/** The write creates a counter with bounds where one exists. The error has the slug of a type clash, because released
+ *  clients expect that. */
 export class HasBounds extends InputError {
   override name = "HasBounds";
   readonly counter: Bounded;

@@ -92,8 +92,8 @@ export function planMerge(shares: readonly Share[], own: readonly Share[], stabl
   return { adds, removes: [...removes, ...merged.flatMap(({ cells }) => cells)] };
 }
 
-/** Groups the chosen shares into chains of neighbours that may be merged. An inherited share stays by itself, because its name is another
- *  node's, or from another replica. */
+/** Groups the chosen shares into chains of neighbours that may be merged. An inherited share stays by itself, because
+ *  its name is another node's, or from another replica. */
 function chainsOf(shares: readonly Share[], isChosen: (share: Named) => boolean): Named[][] {
   const chains: Named[][] = [];
   const lastOfCounter = new Map<Share["id"], Named[]>();
@@ -115,8 +115,8 @@ function areAlike(a: Share, b: Share): boolean {
   return !a.heir && !b.heir && (a.down === null) === (b.down === null) && (a.up === null) === (b.up === null);
 }
 
-/** Matches the shares that no node will refer to again, except by a late duplicate. A share with a duplicate that doesn't count is never
- *  final, because the row's record of the duplicate needs it (duplicate-shares.ts). */
+/** Matches the shares that no node will refer to again, except by a late duplicate. A share with a duplicate that
+ *  doesn't count is never final, because the row's record of the duplicate needs it (duplicate-shares.ts). */
 function finalIn(shares: readonly Share[], stable: readonly Share[]): (share: Named) => boolean {
   const known = new Map(stable.filter(hasName).map((share) => [dotKey(share.name), share]));
   return (share) => {
@@ -136,7 +136,8 @@ function goneIn(shares: readonly Share[]): (move: Move) => boolean {
 
 const isZero = ({ down, up }: Rights): boolean => down === 0n && up === 0n;
 
-/** A closed share collects from all shares. An open one collects only from closed shares, because other transfers hold up no merge. */
+/** A closed share collects from all shares. An open one collects only from closed shares, because other transfers hold
+ *  up no merge. */
 function collectedFromClosed(share: Named, shares: readonly Share[]): Named {
   return collected(share, share.isClosed ? shares : shares.filter(({ isClosed }) => isClosed));
 }
@@ -168,7 +169,8 @@ function sumOf(into: Named, share: Named): Named {
   return withSettled(sum, { down: settled.down + net.down, up: settled.up + net.up });
 }
 
-/** Opens the first share, closes the others, and moves their free rights to the first. So sales no longer change the closed shares. */
+/** Opens the first share, closes the others, and moves their free rights to the first. So sales no longer change the
+ *  closed shares. */
 function drained([first, ...others]: readonly Named[]): Named[] {
   if (!first) return [];
   const closed = others.map((share): Named => {
@@ -181,7 +183,8 @@ function drained([first, ...others]: readonly Named[]): Named[] {
   return [collected(isClosed ? open : first, closed), ...closed];
 }
 
-/** The cells of each counter in which this node may have a step to take. Whether it may spend its shares isn't considered. */
+/** The cells of each counter in which this node may have a step to take. Whether it may spend its shares isn't
+ *  considered. */
 export function countersToMerge(row: Row, node: NodeId): readonly (readonly [Cell, ...Cell[]])[] {
   if (!hasKind(row, "share")) return NO_COUNTERS;
   const counters = new Map<string, [Cell, ...Cell[]]>();

@@ -7,18 +7,20 @@ import { compareDots } from "./dot.ts";
 
 // One node's escrow share of a counter with bounds, and its encoding.
 
-/** What one node holds of a counter with bounds (escrow-counter.ts): a part of its value, and how far that part may go without other nodes. Only
- *  the holder writes a share, and always as a whole. */
+/** What one node holds of a counter with bounds (escrow-counter.ts): a part of its value, and how far that part may go
+ *  without other nodes. Only the holder writes a share, and always as a whole. */
 export interface ShareContent {
   readonly kind: "share";
-  /** The id of the counter, which is the same in all its shares. Absent if the counter was created below feature level 5. */
+  /** The id of the counter, which is the same in all its shares. Absent if the counter was created below feature level
+   *  5. */
   readonly id?: number;
-  /** The dot that began the share; null means this dot itself. Others give to the share under this name, and so never to a share that
-   *  began later. */
+  /** The dot that began the share; null means this dot itself. Others give to the share under this name, and so never
+   *  to a share that began later. */
   readonly name: Dot | null;
   /** How often the share was written. Of two states of a share, the one with the higher version counts. */
   readonly version: number;
-  /** The last version that a client wrote; 0 if only nodes wrote the share. Transfers between nodes must not outlive a delete. */
+  /** The last version that a client wrote; 0 if only nodes wrote the share. Transfers between nodes must not outlive a
+   *  delete. */
   readonly counted: number;
   readonly value: bigint;
   /** How far the value may go down and up; null means without bound. A negative amount is owed. */
@@ -26,8 +28,8 @@ export interface ShareContent {
   readonly up: bigint | null;
   /** Sorted by the names of the other shares. */
   readonly moves: readonly Move[];
-  /** Rights from requests that another node may have accepted, too. The holder may use them once all owners have received the request. In
-   *  the order of the requests; never empty. */
+  /** Rights from requests that another node may have accepted, too. The holder may use them once all owners have
+   *  received the request. In the order of the requests; never empty. */
   readonly waiting?: readonly Waiting[];
   /** The run that took over the share after the node that began it left. */
   readonly heir?: ActorId;
@@ -36,7 +38,8 @@ export interface ShareContent {
   /** What the share gave minus what it got, in moves that it no longer lists. Never zero on both sides. */
   readonly settled?: Rights;
   readonly merged?: Merged;
-  /** The amounts that are excluded as duplicates. Set only where a row is read or checked (duplicate-shares.ts), and never stored. */
+  /** The amounts that are excluded as duplicates. Set only where a row is read or checked (duplicate-shares.ts), and
+   *  never stored. */
   readonly uncounted?: Uncounted;
 }
 
@@ -91,8 +94,8 @@ export interface Uncounted extends Amounts {
   readonly versions: readonly number[];
 }
 
-/** The most waiting rights that one share tracks separately. Higher: more rights become free in the order of their requests. Lower: a
- *  smaller row. */
+/** The most waiting rights that one share tracks separately. Higher: more rights become free in the order of their
+ *  requests. Lower: a smaller row. */
 const WAITING_MAX = 8;
 
 /** Returns the share with waiting rights. The request that writes this state of the share gives them. */
@@ -256,7 +259,8 @@ export interface Bounded {
 /** How far the node that holds a share may go with it. */
 export interface Held {
   readonly name: Dot;
-  /** The id of its counter. Counters that were created concurrently at one path add up, but no rights pass between them. */
+  /** The id of its counter. Counters that were created concurrently at one path add up, but no rights pass between
+   *  them. */
   readonly id: number | undefined;
   readonly run: ActorId;
   readonly node: NodeId;

@@ -27,7 +27,8 @@ export function runOf({ heir }: Pick<ShareContent, "heir">, name: Dot): ActorId 
 
 const NONE: Rights = { down: 0n, up: 0n };
 
-/** The latest known state of a share. Its holder continues from these amounts, but checks bounds without the `uncounted` part. */
+/** The latest known state of a share. Its holder continues from these amounts, but checks bounds without the
+ *  `uncounted` part. */
 export interface Share extends Omit<ShareContent, "kind" | "moves" | "waiting"> {
   readonly moves: ReadonlyMap<DotKey, Move>;
   readonly uncounted: Uncounted;
@@ -36,7 +37,8 @@ export interface Share extends Omit<ShareContent, "kind" | "moves" | "waiting"> 
   readonly cells: readonly SeenCell[];
 }
 
-/** A write reads all shares several times, but changes only one. While a member is down, a counter may have hundreds. */
+/** A write reads all shares several times, but changes only one. While a member is down, a counter may have
+ *  hundreds. */
 const sharesByCell = new WeakMap<SeenCell, Share>();
 
 export function sharesIn(cells: readonly SeenCell[]): Share[] {
@@ -53,9 +55,10 @@ export function sharesIn(cells: readonly SeenCell[]): Share[] {
   return [...shares.values()];
 }
 
-/** Leaves out shares that were merged. Such a share is present only if repair has restored it, or if a lost disk has brought it. Its rights
- *  may be in the share that it was merged into, so nobody may use them.
- *  @param writer this run's shares stay: after a rollback of both disk and clock, a new share may have the name of a merged one */
+/** Leaves out shares that were merged. Such a share is present only if repair has restored it, or if a lost disk has
+ *  brought it. Its rights may be in the share that it was merged into, so nobody may use them.
+ *  @param writer this run's shares stay: after a rollback of both disk and clock, a new share may have the name of a
+ *  merged one */
 export function withoutMerged(shares: readonly Share[], writer?: ActorId): readonly Share[] {
   const merging = shares.filter(({ merged }) => merged);
   if (merging.length === 0) return shares;
@@ -75,8 +78,8 @@ export function joinDigests(a: number, b: number): number {
   return Number(BigInt(a) ^ BigInt(b));
 }
 
-/** A counter exists only if a client wrote one of its shares. Shares that only nodes wrote were created concurrently with a delete of the
- *  counter, or arrived before the counter. */
+/** A counter exists only if a client wrote one of its shares. Shares that only nodes wrote were created concurrently
+ *  with a delete of the counter, or arrived before the counter. */
 export function isDeleted(shares: readonly Pick<ShareContent, "counted">[]): boolean {
   return shares.every(({ counted }) => counted === 0);
 }
@@ -117,7 +120,8 @@ export function free(share: Share): Share {
   return { ...rest, down: down === null ? null : down - waits("down"), up: up === null ? null : up - waits("up") };
 }
 
-/** The rights that `from` gave to `share` and that `share` hasn't collected yet. Negative if the collection arrived before the transfer. */
+/** The rights that `from` gave to `share` and that `share` hasn't collected yet. Negative if the collection arrived
+ *  before the transfer. */
 export function inTransit(share: Share, from: Share): Rights {
   if (!share.name || !from.name) return NONE;
   const { gave } = from.moves.get(dotKey(share.name)) ?? { gave: NONE };

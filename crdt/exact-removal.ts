@@ -28,8 +28,8 @@ import { EMPTY_TOMBSTONE, namesSomething, type TombstoneContent } from "./tombst
 import { type IdRange, idOfBytes, memberOf, type ValueId } from "./value-id.ts";
 import type { BackOp, Op, Seen } from "./write.ts";
 
-// Makes the removals of a write exact, with the feature `valueIds`. The ordinary plan of a write removes dots. This file finds
-// the dots of the values that a writer names by id, and adds the tombstones that tombstone.ts explains.
+// Makes the removals of a write exact, with the feature `valueIds`. The ordinary plan of a write removes dots. This
+// file finds the dots of the values that a writer names by id, and adds the tombstones that tombstone.ts explains.
 
 /** What one operation removes or replaces, besides the dots that its writer saw. */
 export interface Naming {
@@ -37,9 +37,10 @@ export interface Naming {
   readonly names: Names;
   /** More ids that it removes. This node is known to have received their values. */
   readonly received?: readonly IdRange[] | undefined;
-  /** What happens if the row doesn't have a value of `names`. `ignore`: the value is known to be removed already. `hide`: a tombstone
-   *  hides the value if it arrives. `hide-lasting`: a lasting tombstone does. `refuse`: the write throws AbsentValues.
-   *  `spare`: like `ignore`, but the write cancels only the counts that the row has, so that rules can validate it. */
+  /** What happens if the row doesn't have a value of `names`. `ignore`: the value is known to be removed already.
+   *  `hide`: a tombstone hides the value if it arrives. `hide-lasting`: a lasting tombstone does. `refuse`: the write
+   *  throws AbsentValues. `spare`: like `ignore`, but the write cancels only the counts that the row has, so that rules
+   *  can validate it. */
   readonly absent: "ignore" | "hide" | "hide-lasting" | "refuse" | "spare";
 }
 
@@ -73,8 +74,8 @@ export interface ExactWrite {
   readonly actor: ActorId;
 }
 
-/** Adds to `seen` the dots of the values that the operations name. A counter with bounds is removed whole, so whoever has seen one of its
- *  shares has seen all.
+/** Adds to `seen` the dots of the values that the operations name. A counter with bounds is removed whole, so whoever
+ *  has seen one of its shares has seen all.
  *  @param all what the writer saw of the whole record, if the write sets a TTL */
 export function seenByName({ stored, shown, ops, namings }: ExactWrite, seen: Seen, all?: Names): Seen {
   if (seen === "blind") return seen;
@@ -112,7 +113,8 @@ export function withTombstones<T extends Plan>(write: ExactWrite, seen: Seen, pl
   const adds = [...named.adds, ...atIntents.adds];
   const removes = [...named.removes, ...atIntents.removes];
   if (adds.length + removes.length === 0) return plan;
-  // The response to a removal names the entry's last dot, and a later write may remove that dot. So it must not be a tombstone in use.
+  // The response to a removal names the entry's last dot, and a later write may remove that dot. So it must not be a
+  // tombstone in use.
   const last = plan.adds.length === 0 && adds.length > 0 ? [{ path: [], content: EMPTY_TOMBSTONE }] : [];
   return { ...plan, adds: [...plan.adds, ...adds, ...last], removes: [...plan.removes, ...removes].sort(compareDots) };
 }

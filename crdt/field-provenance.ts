@@ -7,14 +7,14 @@ import { readPath, writePath } from "./path.ts";
 
 // Field-level provenance of JSON values, and its encoding.
 
-/** Says which write changed which fields of a JSON object. With a trace, concurrent values can be merged field by field, even if the log
- *  was truncated. Only registers in buckets with such a policy have a trace. */
+/** Says which write changed which fields of a JSON object. With a trace, concurrent values can be merged field by
+ *  field, even if the log was truncated. Only registers in buckets with such a policy have a trace. */
 export interface Trace {
   /** What this value changed in the value that it replaced: the paths of members, including removed ones. Sorted. */
   readonly own: readonly (readonly string[])[];
-  /** The values that led to this one, sorted by dot. Each has the paths that it changed and that no later value changed; an empty path is
-   *  the whole value. The last value of each run is here even if no path is left of it. So these dots are a version vector of what this
-   *  value knows. */
+  /** The values that led to this one, sorted by dot. Each has the paths that it changed and that no later value
+   *  changed; an empty path is the whole value. The last value of each run is here even if no path is left of it. So
+   *  these dots are a version vector of what this value knows. */
   readonly before: readonly TraceStep[];
 }
 

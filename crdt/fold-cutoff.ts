@@ -8,7 +8,8 @@ import { type Cell, largeCells, type Row } from "./row.ts";
 
 const cutoffIn: Summarizer<Cell, SumsName | undefined> = (cells) => cutoffAmong(cells);
 
-/** The highest fold that the row stores, announces or has removed. Nothing may be added before it, because that fold may still arrive. */
+/** The highest fold that the row stores, announces or has removed. Nothing may be added before it, because that fold
+ *  may still arrive. */
 export function cutoffOf(row: Row): SumsName | undefined {
   const large = largeCells(row);
   return large ? large.each(cutoffIn).reduce(higher, undefined) : cutoffAmong(row.cells.values());

@@ -140,7 +140,8 @@ export function planFolds(row: Row, isStable: IsStable): FoldStep[] {
   });
 }
 
-/** Removes each cell that has a sum before the fold, and writes its other sums again. A reset stays if it also names later sums. */
+/** Removes each cell that has a sum before the fold, and writes its other sums again. A reset stays if it also names
+ *  later sums. */
 function withoutSumsBefore(fold: SumsName, row: Row, path: Path, cells: readonly Cell[]): FoldStep {
   const isOld = (name: SumsName): boolean => isBefore(name, fold);
   const removes = cells.filter((cell) => {

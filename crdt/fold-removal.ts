@@ -17,8 +17,8 @@ import type { BackOp, Op } from "./write.ts";
 
 // Checks and completes the writes that meet a fold or a fold intent. fold.ts explains their rules.
 
-/** A write needs single counts that a fold has replaced. `removal`: it has seen a part of them, or can't show that it has seen all.
- *  `repeat`: it sends a lost count again. `undo`: it restores counts. */
+/** A write needs single counts that a fold has replaced. `removal`: it has seen a part of them, or can't show that it
+ *  has seen all. `repeat`: it sends a lost count again. `undo`: it restores counts. */
 export class FoldedCounts extends Error {
   override name = "FoldedCounts";
   readonly need: "removal" | "repeat" | "undo";
@@ -43,8 +43,8 @@ function intentsMetBy(ops: readonly Op[], stored: Row): FoldIntent[] {
 
 const isReset = (op: Op): boolean => "slot" in op && op.slot.op === "reset";
 
-/** Adds the name of a fold if the writer saw the counts in it, and the names of these counts if the writer saw a fold that has not arrived.
- *  Throws FoldedCounts. */
+/** Adds the name of a fold if the writer saw the counts in it, and the names of these counts if the writer saw a fold
+ *  that has not arrived. Throws FoldedCounts. */
 export function namesAcrossFolds({ stored, shown }: Rows, op: Op, names: Names): Names {
   const folds = foldsSeenInParts(shown, op, names.ranges).flatMap((fold) => rangesOfSums(fold));
   const ranges = [...names.ranges, ...folds];
@@ -56,7 +56,8 @@ export function namesAcrossFolds({ stored, shown }: Rows, op: Op, names: Names):
   return { ...names, ranges: [...ranges, ...parts] };
 }
 
-/** Names have no paths, so the names that the row no longer has must match all folds that the operation meets, or all of the record. */
+/** Names have no paths, so the names that the row no longer has must match all folds that the operation meets, or all
+ *  of the record. */
 function foldsSeenInParts(shown: Row, op: Op, ranges: readonly CountRange[]): SeenSums[] {
   const counters = countersIn(shown);
   const here = counters.flatMap(shownRangesOf);
@@ -75,8 +76,8 @@ function foldsSeenInParts(shown: Row, op: Op, ranges: readonly CountRange[]): Se
   return [];
 }
 
-/** For a writer that names only dots, and may have seen dots that the row doesn't have. If it has seen no dot with the counts of a fold, it
- *  may have seen these counts under other dots. Throws FoldedCounts. */
+/** For a writer that names only dots, and may have seen dots that the row doesn't have. If it has seen no dot with the
+ *  counts of a fold, it may have seen these counts under other dots. Throws FoldedCounts. */
 export function mustHaveSeenFolds({ stored, shown }: Rows, ops: readonly Op[], seen: readonly Dot[]): void {
   const known = new Set(seen.map(dotKey));
   const intents = intentsMetBy(ops, stored);
@@ -141,7 +142,8 @@ function rowAfter(stored: Row, { adds, removes }: Plan, actor: ActorId): Row {
   return { cells, stubs: stored.stubs, copies: stored.copies && { values: [], counts: stored.copies.counts } };
 }
 
-/** Throws FoldedCounts if the operation brings back counts that a fold would ignore, or a fold that would ignore other counts. */
+/** Throws FoldedCounts if the operation brings back counts that a fold would ignore, or a fold that would ignore other
+ *  counts. */
 export function mustFollowCutoff(stored: Row, op: Op | BackOp): void {
   const repeated = "slot" in op && op.slot.op === "increment" ? op.slot.repeats?.ranges : undefined;
   const restored = "back" in op ? op.back.flatMap((content) => (content.kind === "past" ? content.runs : [])) : [];

@@ -61,7 +61,8 @@ export type SumsName = Pick<SeenSums, "actor" | "base">;
 const FOLD_NODE = "folded" as NodeId;
 const FOLD_PREFIX = `${FOLD_NODE}@`;
 
-/** The base of a fold is this number plus its digest, which is lower. No run has so many dots, and SPLIT_BASE is higher. */
+/** The base of a fold is this number plus its digest, which is lower. No run has so many dots, and SPLIT_BASE is
+ *  higher. */
 const DIGESTS = 2 ** 47;
 
 export function isFold({ actor, base }: SumsName): boolean {
@@ -114,7 +115,8 @@ export function holdExactly(folds: readonly SeenSums[], counts: readonly CountRa
   return left.base % DIGESTS === 0 && left.plus === 0n && left.minus === 0n;
 }
 
-/** The digest is additive, and a fold adds the digest of its own counts. So it doesn't matter which of the counts were folded before.
+/** The digest is additive, and a fold adds the digest of its own counts. So it doesn't matter which of the counts were
+ *  folded before.
  *  @param counts united */
 function digestOf(counts: readonly CountRange[]): number {
   let digest = 0;

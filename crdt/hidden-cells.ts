@@ -39,7 +39,8 @@ export function onceOf(row: Row): Row {
   return { ...writable, cells };
 }
 
-/** Returns the row as writers see it: without hidden cells. The sums of its counters are as stored, so that a write can continue them. */
+/** Returns the row as writers see it: without hidden cells. The sums of its counters are as stored, so that a write can
+ *  continue them. */
 export function withoutHidden(row: Row): Row {
   const once = withoutDuplicates(row);
   if (!hasRemovals(row)) return once;
@@ -69,8 +70,8 @@ function hasRemovals(row: Row): boolean {
 /** One scan of so few cells is faster than two calls of `hasKind`. */
 const FEW_CELLS = 64;
 
-/** True if the row counts as a record. This depends on its cells only, so that all replicas count alike. An expired record counts until it
- *  is removed. */
+/** True if the row counts as a record. This depends on its cells only, so that all replicas count alike. An expired
+ *  record counts until it is removed. */
 export function isPresent(row: Row): boolean {
   if (!hasRemovals(row)) return row.cells.size > 0;
   const { hidden } = hidingIn(row.copies ? { cells: row.cells, stubs: row.stubs } : row);

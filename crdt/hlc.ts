@@ -3,8 +3,8 @@ import type { Reader, Writer } from "../src/core/kernel/bytes.ts";
 
 // Hybrid logical clocks. Their stamps order siblings for policies and history, and never decide a merge (I3).
 
-/** A hybrid logical clock (Kulkarni et al. 2014): 48 bits of milliseconds, 16 bits of counter. It serves display, last-writer-wins and
- *  reading the past. It never says which write had seen which. */
+/** A hybrid logical clock (Kulkarni et al. 2014): 48 bits of milliseconds, 16 bits of counter. It serves display,
+ *  last-writer-wins and reading the past. It never says which write had seen which. */
 export interface Hlc {
   readonly ms: number;
   readonly counter: number;
@@ -19,8 +19,8 @@ export function compareHlc(a: Hlc, b: Hlc): number {
   return a.ms - b.ms || a.counter - b.counter;
 }
 
-/** The clock for a local event: the wall-clock time if that is ahead of `last`, else the next value above `last`. A full counter goes to
- *  the next ms. */
+/** The clock for a local event: the wall-clock time if that is ahead of `last`, else the next value above `last`. A
+ *  full counter goes to the next ms. */
 export function tickHlc(last: Hlc, wallMs: number): Hlc {
   const ms = Math.min(MAX_MS, Math.max(0, Math.floor(wallMs)));
   if (ms > last.ms) return { ms, counter: 0 };
@@ -28,7 +28,8 @@ export function tickHlc(last: Hlc, wallMs: number): Hlc {
   return { ms: last.ms + 1, counter: 0 };
 }
 
-/** The clock after a remote stamp was seen. A stamp that is more than `maxDriftMs` ahead of the wall clock doesn't move the local clock. */
+/** The clock after a remote stamp was seen. A stamp that is more than `maxDriftMs` ahead of the wall clock doesn't move
+ *  the local clock. */
 export function observeHlc(last: Hlc, remote: Hlc, wallMs: number, maxDriftMs: number): Hlc {
   if (remote.ms > wallMs + maxDriftMs) return last;
   return compareHlc(remote, last) > 0 ? remote : last;
@@ -40,9 +41,11 @@ export interface Stamp {
   /** The principal that wrote. */
   readonly author: string;
   readonly reason?: string;
-  /** True if the clock of the writing node was off. Such a value loses under last-writer-wins against one whose clock was right. */
+  /** True if the clock of the writing node was off. Such a value loses under last-writer-wins against one whose clock
+   *  was right. */
   readonly suspect: boolean;
-  /** The incarnations of the record to which the write belongs, in ascending order (incarnation.ts). From feature level 5 on. */
+  /** The incarnations of the record to which the write belongs, in ascending order (incarnation.ts). From feature level
+   *  5 on. */
   readonly incarnations?: readonly number[];
 }
 

@@ -131,11 +131,12 @@ export function sumsKeysOf(cell: Cell): string[] {
   return (content.kind === "ranges" ? content.ranges : runsOf([cell], null)).map(sumsKey);
 }
 
-/** The live ranges behind the contents that `contentForReaders` has made. They are no member of those contents, because an undo or a move
- *  may store such a content, and later removals would outdate the ranges. */
+/** The live ranges behind the contents that `contentForReaders` has made. They are no member of those contents, because
+ *  an undo or a move may store such a content, and later removals would outdate the ranges. */
 const liveRanges = new WeakMap<Content, readonly CountRange[]>();
 
-/** A cell's sums as readers see them: `cancelled` is the amount that doesn't count, wherever in the sums it lies. Null if none is left. */
+/** A cell's sums as readers see them: `cancelled` is the amount that doesn't count, wherever in the sums it lies. Null
+ *  if none is left. */
 export function contentForReaders(cell: Cell, all: ReadonlyMap<string, LiveSums>): Content | null {
   const shown = [...new Set(sumsKeysOf(cell))]
     .flatMap((key) => all.get(key) ?? [])

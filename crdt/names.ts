@@ -23,7 +23,8 @@ export interface Names {
 
 export interface NamedStock {
   readonly id: ValueId;
-  /** The hash of its path, because the counters that one write creates have the same id. If absent, any path matches. */
+  /** The hash of its path, because the counters that one write creates have the same id. If absent, any path
+   *  matches. */
   readonly place?: ValueId | undefined;
   /** The value that the reader saw. */
   readonly value: bigint;

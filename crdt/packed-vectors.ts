@@ -4,8 +4,8 @@ import { type ActorId, type NodeId, nodeOfActor, parseActorId } from "../src/cor
 import { ActorIndex } from "./actor-index.ts";
 import { VersionVector } from "./version-vector.ts";
 
-// The packed form of version vectors, for disks and backups. The names of the runs are stored once, and each vector is a list of seqs
-// in the order of these names.
+// The packed form of version vectors, for disks and backups. The names of the runs are stored once, and each vector is
+// a list of seqs in the order of these names.
 
 /** The actors of an index in the order of their numbers. An actor's node is written out only the first time. */
 export function packActors(index: ActorIndex): Uint8Array {
@@ -39,8 +39,9 @@ export function unpackActors(bytes: Uint8Array): ActorIndex {
   return index;
 }
 
-/** Packs vectors that are nearly equal, such as a partition's vector and the floor of its log: the first one in full, and each other
- *  one as its difference from the first. This may add actors to the index, so call `packActors` afterwards. */
+/** Packs vectors that are nearly equal, such as a partition's vector and the floor of its log: the first one in full,
+ *  and each other one as its difference from the first. This may add actors to the index, so call `packActors`
+ *  afterwards. */
 export function packVectors(index: ActorIndex, vectors: readonly VersionVector[]): Uint8Array {
   const [first = new VersionVector(), ...others] = vectors.map((vector) => vector.indexedBy(index));
   const out = new Writer().uint(index.size);

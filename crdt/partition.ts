@@ -21,21 +21,22 @@ export interface PartitionState {
   readonly vector: VersionVector;
   /** The vector up to which the log was truncated. */
   readonly floor: VersionVector;
-  /** Dots that entries of the local log removed and that the local vector doesn't cover yet. They protect against a lost stub, and the log
-   *  is not truncated at the entries that removed them. */
+  /** Dots that entries of the local log removed and that the local vector doesn't cover yet. They protect against a
+   *  lost stub, and the log is not truncated at the entries that removed them. */
   readonly awaited: Map<DotKey, Dot>;
-  /** Entries that wait for earlier ones. They are in memory only, are never acknowledged, and take at most MAX_EARLY places. */
+  /** Entries that wait for earlier ones. They are in memory only, are never acknowledged, and take at most MAX_EARLY
+   *  places. */
   readonly early: Entry[];
-  /** Set while a snapshot is adopted leaf by leaf: the vector that each finished leaf covers, before the partition's vector does. The rules
-   *  see the rows of such a leaf through `stateOfLeaf`. */
+  /** Set while a snapshot is adopted leaf by leaf: the vector that each finished leaf covers, before the partition's
+   *  vector does. The rules see the rows of such a leaf through `stateOfLeaf`. */
   ahead?: ReadonlyMap<number, VersionVector>;
 }
 
-/** The capacity of the buffer for early entries, in places. A higher limit absorbs a longer reordering. A lower limit saves memory, but
- *  more entries must be requested again. */
+/** The capacity of the buffer for early entries, in places. A higher limit absorbs a longer reordering. A lower limit
+ *  saves memory, but more entries must be requested again. */
 export const MAX_EARLY = 1024;
-/** An entry that removes more dots than this is requested again instead of buffered, because a few bytes can name 65,536 dots, which need
- *  memory. A member of a group must be buffered, so it takes several places. */
+/** An entry that removes more dots than this is requested again instead of buffered, because a few bytes can name
+ *  65,536 dots, which need memory. A member of a group must be buffered, so it takes several places. */
 export const MAX_EARLY_REMOVES = 256;
 
 export function emptyPartition(): PartitionState {
@@ -53,8 +54,8 @@ export function copyPartition(p: PartitionState): PartitionState {
   return copy;
 }
 
-/** The partition as the rows of one leaf see it. An adopted leaf covers more than the other leaves, and the local log is missing the
- *  entries in between. The caller must not change the result. */
+/** The partition as the rows of one leaf see it. An adopted leaf covers more than the other leaves, and the local log
+ *  is missing the entries in between. The caller must not change the result. */
 export function stateOfLeaf(p: PartitionState, leaf: number): PartitionState {
   const ahead = p.ahead?.get(leaf);
   if (!ahead) return p;
@@ -70,8 +71,8 @@ export function includes(vector: VersionVector, entry: Entry): boolean {
 
 // ---- entries
 
-/** Decides what to do with an entry that arrived. An "early" entry is buffered (`holdEarly`), and the missing entries before it are
- *  requested. Entries of a group also wait for each other (causal-delivery.ts). */
+/** Decides what to do with an entry that arrived. An "early" entry is buffered (`holdEarly`), and the missing entries
+ *  before it are requested. Entries of a group also wait for each other (causal-delivery.ts). */
 export function admitEntry(p: PartitionState, entry: Entry): "known" | "next" | "early" {
   if (includes(p.vector, entry)) return "known";
   return isNext(p, entry) ? "next" : "early";
@@ -81,7 +82,8 @@ function isNext({ vector }: PartitionState, entry: Entry): boolean {
   return !entry.group && entry.first === vector.seq(entry.actor) + 1 && hasBase(vector, entry);
 }
 
-/** Buffers an early entry. Returns false if the buffer is full: the entry is then dropped, and will be requested again. */
+/** Buffers an early entry. Returns false if the buffer is full: the entry is then dropped, and will be requested
+ *  again. */
 export function holdEarly(p: PartitionState, entry: Entry): boolean {
   if (p.early.some((held) => held.first === entry.first && held.actor === entry.actor)) return true;
   if (!entry.group && placesOf(entry) > 1) return false;
@@ -99,8 +101,9 @@ function placesTaken({ early }: PartitionState): number {
   return early.reduce((sum, entry) => sum + placesOf(entry), 0);
 }
 
-/** Evicts a later entry for a member of a group. Members of a group can only wait in the buffer, and buffered entries may depend on them.
- *  The order of eviction is the same in all partitions. Otherwise two groups could each keep half of the other out forever. */
+/** Evicts a later entry for a member of a group. Members of a group can only wait in the buffer, and buffered entries
+ *  may depend on them. The order of eviction is the same in all partitions. Otherwise two groups could each keep half
+ *  of the other out forever. */
 function evictLater(p: PartitionState, entry: Entry): boolean {
   const isTurn = ({ actor, group }: Entry): boolean => group !== undefined && group.first <= p.vector.seq(actor) + 1;
   const isLater = (a: Entry, b: Entry): boolean =>
@@ -179,8 +182,8 @@ export function foldStubs(p: PartitionState, row: OpenRow): void {
 
 // ---- log truncation
 
-/** May this entry be truncated from the log? Only if another owner has acknowledged it (if there are other owners), and if all dots that it
- *  removed have arrived (I6). The caller checks that the partition's rows are undamaged. */
+/** May this entry be truncated from the log? Only if another owner has acknowledged it (if there are other owners), and
+ *  if all dots that it removed have arrived (I6). The caller checks that the partition's rows are undamaged. */
 export function mayCut(p: PartitionState, entry: Entry, othersAcks: readonly VersionVector[]): boolean {
   const acknowledged = othersAcks.length === 0 || othersAcks.some((ack) => includes(ack, entry));
   return acknowledged && entry.removes.every((dot) => p.vector.covers(dot));
@@ -204,9 +207,9 @@ export interface TravellingRow {
 /** True if the dot is removed by an entry of the local log that V doesn't cover. */
 export type RemovedAbove = (dot: Dot) => boolean;
 
-/** The cells to take from a peer's row. A cell that the local vector covers but the local row doesn't have was either removed or lost. It
- *  was lost if V reaches the local log's floor and no local entry above V removes it. Cells above the local vector are new, and only a
- *  snapshot brings them. */
+/** The cells to take from a peer's row. A cell that the local vector covers but the local row doesn't have was either
+ *  removed or lost. It was lost if V reaches the local log's floor and no local entry above V removes it. Cells above
+ *  the local vector are new, and only a snapshot brings them. */
 export function judgeRow(p: PartitionState, local: Row, remote: TravellingRow, removedAbove: RemovedAbove): Cell[] {
   const reachesFloor = remote.vector.reaches(p.floor);
   return [...remote.row.cells.values()].filter((cell) => {
@@ -225,8 +228,9 @@ export function repairRow(p: PartitionState, row: OpenRow, remote: TravellingRow
   return lost.length;
 }
 
-/** The row at V in a leaf that the peer did not send, because the leaf was equal here when the snapshot was requested, at the local vector
- *  `requestedAt`. Cells that arrived here later are left out: V may cover them, and the peer may have removed them since. */
+/** The row at V in a leaf that the peer did not send, because the leaf was equal here when the snapshot was requested,
+ *  at the local vector `requestedAt`. Cells that arrived here later are left out: V may cover them, and the peer may
+ *  have removed them since. */
 export function unsentRow(row: Row, requestedAt: VersionVector): Row {
   return {
     cells: new Map([...row.cells].filter(([, { dot }]) => requestedAt.covers(dot))),
@@ -235,8 +239,9 @@ export function unsentRow(row: Row, requestedAt: VersionVector): Row {
   };
 }
 
-/** Adopts one row of a snapshot at V, or of a leaf that heals. Cells that V covers and the snapshot doesn't have are removed, and so are
- *  cells that its stubs name. Other cells are judged as in a repair, but new dots are taken, too. The snapshot's stubs are added. */
+/** Adopts one row of a snapshot at V, or of a leaf that heals. Cells that V covers and the snapshot doesn't have are
+ *  removed, and so are cells that its stubs name. Other cells are judged as in a repair, but new dots are taken, too.
+ *  The snapshot's stubs are added. */
 export function adoptRow(p: PartitionState, row: OpenRow, remote: TravellingRow, removedAbove: RemovedAbove): void {
   const take = judgeRow(p, row, remote, removedAbove);
   for (const [key, cell] of row.cells)
@@ -255,13 +260,15 @@ function takeDuplicates(row: OpenRow, remote: TravellingRow, isHere: (dot: Dot) 
 
 // ---- catch-up and healing
 
-/** Is the snapshot still needed? If the local vector reaches its floor by now, it is discarded, and the log brings the rest. */
+/** Is the snapshot still needed? If the local vector reaches its floor by now, it is discarded, and the log brings the
+ *  rest. */
 export function wantsSnapshot(p: PartitionState, floorOfSnapshot: VersionVector): boolean {
   return !p.vector.reaches(floorOfSnapshot);
 }
 
-/** Finishes a snapshot, after all its rows (and all local rows that it doesn't have) were adopted in all leaves. The floor rises only
- *  where V was ahead of the local vector; elsewhere the local log still reaches back. The caller folds each row's stubs afterwards. */
+/** Finishes a snapshot, after all its rows (and all local rows that it doesn't have) were adopted in all leaves. The
+ *  floor rises only where V was ahead of the local vector; elsewhere the local log still reaches back. The caller folds
+ *  each row's stubs afterwards. */
 export function adoptVector(p: PartitionState, vector: VersionVector): void {
   p.floor.join(vector.beyond(p.vector));
   p.vector.join(vector);
@@ -271,29 +278,31 @@ export function adoptVector(p: PartitionState, vector: VersionVector): void {
   delete p.ahead;
 }
 
-/** Notes that every row of these leaves was adopted at V, as `stateOfLeaf` sees it, while other leaves are still to come. The last leaves
- *  end with `adoptVector`. The caller then folds each row's stubs by the new `stateOfLeaf`. */
+/** Notes that every row of these leaves was adopted at V, as `stateOfLeaf` sees it, while other leaves are still to
+ *  come. The last leaves end with `adoptVector`. The caller then folds each row's stubs by the new `stateOfLeaf`. */
 export function adoptLeaves(p: PartitionState, leaves: readonly number[], vector: VersionVector): void {
   const done = leaves.map((leaf): [number, VersionVector] => [leaf, vector]);
   p.ahead = new Map([...(p.ahead ?? []), ...done]);
 }
 
-/** May a leaf that was damaged at the local vector `damagedAt` heal by adopting each row of an intact leaf at V? V must reach `damagedAt`
- *  and the local floor, and the local vector must reach V, because a damaged row has lost its stubs and removals. */
+/** May a leaf that was damaged at the local vector `damagedAt` heal by adopting each row of an intact leaf at V? V must
+ *  reach `damagedAt` and the local floor, and the local vector must reach V, because a damaged row has lost its stubs
+ *  and removals. */
 export function mayHeal(p: PartitionState, damagedAt: VersionVector, vector: VersionVector): boolean {
   return vector.reaches(damagedAt) && vector.reaches(p.floor) && p.vector.reaches(vector);
 }
 
-/** Does adopting a snapshot at V heal a leaf that was damaged at `damagedAt`? Must be called before the vector rises. */
+/** Does adopting a snapshot at V heal a leaf that was damaged at `damagedAt`? Must be called before the vector
+ *  rises. */
 export function snapshotHeals(p: PartitionState, damagedAt: VersionVector, vector: VersionVector): boolean {
   return vector.reaches(damagedAt) && vector.reaches(p.floor);
 }
 
 // ---- reading
 
-/** Merges the responses of several owners. A dot is visible if it is live in one response and no other response knows that it was removed.
- *  If a response doesn't have the dot, that counts as a removal only if no holder of the dot has a vector that reaches the vector of that
- *  response. Otherwise the responding owner has lost the row.
+/** Merges the responses of several owners. A dot is visible if it is live in one response and no other response knows
+ *  that it was removed. If a response doesn't have the dot, that counts as a removal only if no holder of the dot has a
+ *  vector that reaches the vector of that response. Otherwise the responding owner has lost the row.
  *  Nodes don't call this function, but `starlingdb/crdt` exports it. */
 export function joinAnswers(responses: readonly TravellingRow[]): Map<DotKey, Cell> {
   const visible = new Map(responses.flatMap(({ row }) => [...row.cells]));

@@ -6,13 +6,13 @@ import type { Cell, LargeCells } from "./row.ts";
 import type { TypeName } from "./type-names.ts";
 import { TYPE_NAMES } from "./type-names.ts";
 
-// A hash index by path, which finds the cells of a large row at one place (a path). Each block of cells memoizes hashes of its places and
-// elements, so a lookup skips most blocks without reading their cells. Two places may have the same hash, so a matching hash never proves
-// that a value is present.
+// A hash index by path, which finds the cells of a large row at one place (a path). Each block of cells memoizes hashes
+// of its places and elements, so a lookup skips most blocks without reading their cells. Two places may have the same
+// hash, so a matching hash never proves that a value is present.
 
 interface Places {
-  /** Keyed by the hash of a place, including places that only lead to values in nested maps. The low bits are the types at the place, one
-   *  bit for each. The bits above them count the values at and below the place. */
+  /** Keyed by the hash of a place, including places that only lead to values in nested maps. The low bits are the types
+   *  at the place, one bit for each. The bits above them count the values at and below the place. */
   readonly types: ReadonlyMap<number, number>;
   readonly elements: ReadonlySet<number>;
 }

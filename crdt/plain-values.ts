@@ -14,8 +14,8 @@ export interface PlainValue {
   readonly bytes: Uint8Array;
 }
 
-/** Reads a row that is one register, or a map with one register in each field. Returns null for any other row, which `decodeRow` reads.
- *  Most rows are of this kind, and reading only their values takes a fifth of the time. */
+/** Reads a row that is one register, or a map with one register in each field. Returns null for any other row, which
+ *  `decodeRow` reads. Most rows are of this kind, and reading only their values takes a fifth of the time. */
 export function plainValues(row: Uint8Array): readonly PlainValue[] | null {
   const input = new Reader(row);
   const version = input.u8();

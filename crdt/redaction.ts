@@ -7,8 +7,9 @@ import type { Stamp } from "./hlc.ts";
 import type { Cell, Row } from "./row.ts";
 import { EMPTY_TOMBSTONE } from "./tombstone.ts";
 
-// Redaction for crypto-shredding. Erases values and their authors, and keeps only the dots and the expiry of records. So replicas still
-// agree on what exists, what was removed and when records expire. Digests cover only dots and stay the same.
+// Redaction for crypto-shredding. Erases values and their authors, and keeps only the dots and the expiry of records.
+// So replicas still agree on what exists, what was removed and when records expire. Digests cover only dots and stay
+// the same.
 
 const NOTHING: Content = { kind: "register", contentType: "application/octet-stream", bytes: EMPTY_BYTES };
 

@@ -10,8 +10,8 @@ export function canChangeInPart(row: Row): boolean {
   return largeCells(row) !== null && row.stubs.size === 0 && row.copies === undefined;
 }
 
-/** The delta from a large row to a later version of it, in the form of a row: its cells are new, and its stubs name removed cells. If the
- *  later row was derived from the earlier row, the cost is proportional to their difference. */
+/** The delta from a large row to a later version of it, in the form of a row: its cells are new, and its stubs name
+ *  removed cells. If the later row was derived from the earlier row, the cost is proportional to their difference. */
 export function changesBetween(before: Row, after: Row): Row {
   const [oldCells, newCells] = [largeCells(before), largeCells(after)];
   const { come, gone } =

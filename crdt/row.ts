@@ -28,8 +28,8 @@ export function isTombstone(cell: Cell): cell is TombstoneCell {
   return cell.content.kind === "tombstone";
 }
 
-/** The id of a value. Most cells store none, and have the id of the dot with which they were first written. All shares of a counter with
- *  bounds have the id of that counter. Counts have no id: ranges name them (count-ranges.ts). */
+/** The id of a value. Most cells store none, and have the id of the dot with which they were first written. All shares
+ *  of a counter with bounds have the id of that counter. Counts have no id: ranges name them (count-ranges.ts). */
 export function idOf({ dot, path, content }: Pick<Cell, "dot" | "path" | "content">): ValueId {
   if ("id" in content && content.id !== undefined) return content.id;
   // Counters with bounds from before the feature `valueIds` have no id, so all their shares get the same one.
@@ -37,8 +37,8 @@ export function idOf({ dot, path, content }: Pick<Cell, "dot" | "path" | "conten
   return idOfDot((content.kind === "register" && content.origin?.dot) || dot);
 }
 
-/** What is stored at one key: a dot store (Almeida et al. 2018) of live values, and stubs, which are dots that were removed before they
- *  arrived. A key with neither has no row (docs/internals/data.md, Rows). */
+/** What is stored at one key: a dot store (Almeida et al. 2018) of live values, and stubs, which are dots that were
+ *  removed before they arrived. A key with neither has no row (docs/internals/data.md, Rows). */
 export interface Row {
   /** A DotMap in large rows. */
   readonly cells: ReadonlyMap<DotKey, Cell>;
@@ -78,7 +78,8 @@ export interface DuplicatedValue {
   /** True if the value is superseded: another duplicate was removed or replaced. The value is then hidden, unless
    *  `stands` is true. */
   readonly isOver: boolean;
-  /** True if the superseded value stays visible: two requests replaced each other, each on a different node, and nobody removed both. */
+  /** True if the superseded value stays visible: two requests replaced each other, each on a different node, and nobody
+   *  removed both. */
   readonly stands: boolean;
 }
 
@@ -95,12 +96,14 @@ export interface ShareChange extends Amounts {
   readonly version: number;
 }
 
-/** What one request changed in one counter: a list for each node that accepted the request, so at least two. Sorted by first share. */
+/** What one request changed in one counter: a list for each node that accepted the request, so at least two. Sorted by
+ *  first share. */
 export type DuplicatedChange = readonly (readonly ShareChange[])[];
 
 export const EMPTY_ROW: Row = { cells: new Map(), stubs: new Map() };
 
-/** Rows with more cells than this are large: a write to them must not go through all cells. For smaller rows, a Map is faster. */
+/** Rows with more cells than this are large: a write to them must not go through all cells. For smaller rows, a Map is
+ *  faster. */
 const LARGE_CELLS = 64;
 
 /** The cells of a large row, sorted by dot. */
@@ -136,8 +139,8 @@ export function filterRow(row: Row, stays: (cell: Cell) => boolean): Row {
   return kept.size === 0 && stubs.size === 0 ? EMPTY_ROW : { cells: kept, stubs };
 }
 
-/** Copies a row to change it. `gone` names dots that will be removed. Most writes replace all values of a row: copying and then deleting
- *  them would take longer than all other work on the row. */
+/** Copies a row to change it. `gone` names dots that will be removed. Most writes replace all values of a row: copying
+ *  and then deleting them would take longer than all other work on the row. */
 export function openRow(row: Row, gone: readonly Dot[] = []): OpenRow {
   const open = { cells: hasExactly(row, gone) ? new Map() : copyCells(row), stubs: copyMap(row.stubs) };
   return row.copies ? { ...open, copies: row.copies } : open;
@@ -147,7 +150,8 @@ function copyCells(row: Row): OpenCells {
   return row.cells instanceof DotMap ? row.cells.copy() : copyMap(row.cells);
 }
 
-/** True if `dots` are the row's own dot objects, in order. A local write passes these objects, and comparing by identity is cheap. */
+/** True if `dots` are the row's own dot objects, in order. A local write passes these objects, and comparing by
+ *  identity is cheap. */
 function hasExactly({ cells }: Row, dots: readonly Dot[]): boolean {
   if (cells.size !== dots.length) return false;
   let i = 0;
@@ -155,8 +159,8 @@ function hasExactly({ cells }: Row, dots: readonly Dot[]): boolean {
   return true;
 }
 
-/** Returns the row in its long-lived form. Nearly all rows have no stubs and share one empty map, because long-lived objects cost the
- *  garbage collector most. */
+/** Returns the row in its long-lived form. Nearly all rows have no stubs and share one empty map, because long-lived
+ *  objects cost the garbage collector most. */
 export function closeRow({ cells, stubs, copies }: OpenRow): Row {
   const row = { cells: cellsToKeep(cells), stubs: stubs.size === 0 ? EMPTY_ROW.stubs : stubs };
   return copies ? { ...row, copies } : row;

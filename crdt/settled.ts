@@ -2,7 +2,8 @@ import type { ActorId } from "../src/core/kernel/ids.ts";
 import type { ActorIndex } from "./actor-index.ts";
 import { VectorDigest } from "./vector-digest.ts";
 
-// The large part of a version vector: the seqs of runs that rarely change, packed into pages that all vectors of a replica share.
+// The large part of a version vector: the seqs of runs that rarely change, packed into pages that all vectors of a
+// replica share.
 
 /** Larger: a change copies more, and a comparison reads more. Smaller: more pages to compare. */
 const PAGE_BITS = 10;
@@ -14,7 +15,8 @@ class Page {
   readonly size: number = 0;
   readonly dots: number = 0;
   digest: VectorDigest | null = null;
-  /** How often this page has replaced an equal one. Of two equal pages the one with more uses stays, so all vectors end up with one. */
+  /** How often this page has replaced an equal one. Of two equal pages the one with more uses stays, so all vectors end
+   *  up with one. */
   uses = 0;
 
   constructor(seqs: readonly number[]) {
@@ -101,7 +103,8 @@ export class Settled {
     return new Settled(this.index, pages);
   }
 
-  /** Visits each entry that is higher here than in `other`, in no certain order. Returns true if `visit` has stopped it. */
+  /** Visits each entry that is higher here than in `other`, in no certain order. Returns true if `visit` has stopped
+   *  it. */
   someAbove(other: Settled, visit: Visit): boolean {
     if (other === this) return false;
     const isAlike = other.index === this.index;

@@ -52,8 +52,8 @@ const LISTED_RUNS = 2;
 /** No long form begins like this: a vector without entries is one byte. */
 const SHORT_FORM = [0, 1] as const;
 
-/** For each group of writers, a time: the group's runs that began earlier are left out. Each owner is a group, and all other writers
- *  together are the last one. */
+/** For each group of writers, a time: the group's runs that began earlier are left out. Each owner is a group, and all
+ *  other writers together are the last one. */
 export interface Cutoffs {
   readonly owners: readonly string[];
   /** One more than there are owners. */
@@ -112,8 +112,9 @@ export class ShortVectors {
     this.digests = digests;
   }
 
-  /** @param bases for each vector, the vector from which the receiver will fill it in, if the sender knows that one. The runs in which
-   *  the two differ are listed, too, so that the digest matches. For example, the base of a log's floor is the partition's vector. */
+  /** @param bases for each vector, the vector from which the receiver will fill it in, if the sender knows that one.
+   *  The runs in which the two differ are listed, too, so that the digest matches. For example, the base of a log's
+   *  floor is the partition's vector. */
   static of(
     index: ActorIndex,
     vectors: readonly VersionVector[],

@@ -7,8 +7,9 @@ import { hides } from "./hidden-cells.ts";
 import { type Cell, findCells, hasKind, isTombstone, type Row, type TombstoneCell } from "./row.ts";
 import type { RemovedStock } from "./tombstone.ts";
 
-// The delete of a counter with bounds wins over concurrent changes, because the counter is removed whole. This file finds what such a delete
-// took: the sum of the newest known amounts of the counter's shares, minus the value that the remover saw.
+// The delete of a counter with bounds wins over concurrent changes, because the counter is removed whole. This file
+// finds what such a delete took: the sum of the newest known amounts of the counter's shares, minus the value that the
+// remover saw.
 
 /** What the delete of one counter has taken so far. */
 export interface TakenStock {
@@ -18,7 +19,8 @@ export interface TakenStock {
   readonly seen: bigint;
   /** The sum of all known changes that the remover had not seen. Sales are negative. */
   readonly amount: bigint;
-  /** The shares whose changes have just become known. Empty if the deleting node had the changes, but its client had not seen them. */
+  /** The shares whose changes have just become known. Empty if the deleting node had the changes, but its client had
+   *  not seen them. */
   readonly changes: readonly TakenChange[];
 }
 
@@ -41,8 +43,8 @@ type States = ReadonlyMap<DotKey, ShareState>;
 
 const NOTHING: readonly TakenStock[] = [];
 
-/** The deletes that have taken more, or less, by this change of a row. A transfer between shares changes no amount, and neither does the
- *  collection of hidden cells.
+/** The deletes that have taken more, or less, by this change of a row. A transfer between shares changes no amount, and
+ *  neither does the collection of hidden cells.
  *  @param entry what changed the row; null for a snapshot or a repair */
 export function takenBy(before: Row, after: Row, entry: Entry | null): readonly TakenStock[] {
   if (!hasKind(after, "tombstone")) return NOTHING;
@@ -88,7 +90,8 @@ function hasCountAfter({ counted, uncounted }: ShareContent, version: number): b
   return counted > version && !uncounted?.versions.includes(counted);
 }
 
-/** The newest state of each share, by its name. Of two cells with the same version, the later one in `cells` applies. */
+/** The newest state of each share, by its name. Of two cells with the same version, the later one in `cells`
+ *  applies. */
 function newestStates(stock: RemovedStock, cells: readonly ShareCell[]): States {
   const states = new Map<DotKey, ShareState>();
   const merging = cells.map(({ content }) => content).filter(({ merged }) => merged);

@@ -55,7 +55,8 @@ import type { IdRange, ValueId } from "./value-id.ts";
 export interface TombstoneContent {
   readonly kind: "tombstone";
   readonly ids: readonly IdRange[];
-  /** If not empty, the ids apply only to the set elements with these hashes. One write gives all its elements the same id. */
+  /** If not empty, the ids apply only to the set elements with these hashes. One write gives all its elements the same
+   *  id. */
   readonly elements: readonly ValueId[];
   readonly ranges: readonly CountRange[];
   /** A lasting tombstone stays for LASTING_MS, because a device may send one of its values again after a restore. Any
@@ -68,7 +69,8 @@ export interface TombstoneContent {
   readonly seal?: SeenSums;
 }
 
-/** What the remover knew of a counter with bounds. It serves to report the concurrent changes that the removal has taken with it. */
+/** What the remover knew of a counter with bounds. It serves to report the concurrent changes that the removal has
+ *  taken with it. */
 export interface RemovedStock {
   /** The value that the remover saw. */
   readonly value: bigint;

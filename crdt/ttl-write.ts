@@ -7,19 +7,23 @@ import { type End, type ExpiredSet, endCell, expiredSetCells, type Life, lifeOf,
 import type { BackOp, Op, Seen } from "./write.ts";
 import { planWrite } from "./write.ts";
 
-// TTLs on the write path: how a write changes the expiry ("end") of its record. An expired record counts as absent. The write removes the
-// old values only if no node can have extended their TTL. Otherwise they stay as they are (ttl.ts). An operation that doesn't change the
-// expiry writes it again. Otherwise its value would outlive the record on nodes that removed the record before the operation arrived.
+// TTLs on the write path: how a write changes the expiry ("end") of its record. An expired record counts as absent. The
+// write removes the old values only if no node can have extended their TTL. Otherwise they stay as they are (ttl.ts).
+// An operation that doesn't change the expiry writes it again. Otherwise its value would outlive the record on nodes
+// that removed the record before the operation arrived.
 
-/** A record starts a new lifetime each time it is written after it expired. This many expired lifetimes may wait for removal, with this
- *  many bytes besides the first. Higher: a row grows larger while a node is unreachable. Lower: a TTL extension at a node that received
- *  only a later lifetime is lost sooner. A node behind a network partition knows only the first lifetime. */
+/** A record starts a new lifetime each time it is written after it expired. This many expired lifetimes may wait for
+ *  removal, with this many bytes besides the first. Higher: a row grows larger while a node is unreachable. Lower: a
+ *  TTL extension at a node that received only a later lifetime is lost sooner. A node behind a network partition knows
+ *  only the first lifetime. */
 const WAITING_LIFETIMES_MAX = 16;
 const WAITING_BYTES_MAX = 2 ** 18;
-/** This many more lifetimes wait, with as many bytes, if an owner may have received them before it went silent, and so extended them. */
+/** This many more lifetimes wait, with as many bytes, if an owner may have received them before it went silent, and so
+ *  extended them. */
 const RECEIVED_LIFETIMES_MAX = 48;
 
-/** A record can't be created again: no more expired lifetimes fit in its row, and an owner may still extend each of them. */
+/** A record can't be created again: no more expired lifetimes fit in its row, and an owner may still extend each of
+ *  them. */
 export class TooManyLives extends Error {
   override name = "TooManyLives";
 }
@@ -28,8 +32,8 @@ export class TooManyLives extends Error {
 export interface LifeWish {
   /** The time that decides which values have expired for this write. */
   readonly nowMs: number;
-  /** Returns the times that are certain. Called only if a value has expired. If absent, `nowMs` is certain, and no node can have extended
-   *  an expired value. */
+  /** Returns the times that are certain. Called only if a value has expired. If absent, `nowMs` is certain, and no node
+   *  can have extended an expired value. */
   readonly sure?: () => SureTimes;
   /** The new expiry in ms of wall-clock time; null for none. If absent, an existing record keeps its expiry. */
   readonly endMs?: number | null;
@@ -37,7 +41,8 @@ export interface LifeWish {
   readonly firstEndMs?: number;
   /** True if the write repeats existing values, so it continues the record instead of creating it. */
   readonly goesOn?: boolean;
-  /** True for a sum that has the writer's own increments besides unseen ones. A later expiry covers the sum, so that they aren't lost. */
+  /** True for a sum that has the writer's own increments besides unseen ones. A later expiry covers the sum, so that
+   *  they aren't lost. */
   readonly hasOwnCounts?: ((cell: Cell) => boolean) | undefined;
 }
 
@@ -45,7 +50,8 @@ export interface LifeWish {
 export interface SureTimes {
   /** The time is certainly this or later. */
   readonly nowMs: number;
-  /** Values that had expired at this time may be removed: every node that could have extended them has reported since. */
+  /** Values that had expired at this time may be removed: every node that could have extended them has reported
+   *  since. */
   readonly removableMs: number;
   /** The other owners. If absent, nothing is known of them. */
   readonly owners?: readonly OwnerTimes[];
@@ -63,8 +69,8 @@ export interface OwnerTimes {
 
 type Planned = ReturnType<typeof planWrite>;
 
-/** Does the same as `planWrite` for a record that may expire. `apart` is the plan of a second entry right after the first. An edit of a
- *  document needs that entry, because the edit extends all dots that its own entry removes. */
+/** Does the same as `planWrite` for a record that may expire. `apart` is the plan of a second entry right after the
+ *  first. An edit of a document needs that entry, because the edit extends all dots that its own entry removes. */
 export function planRecord(
   row: Row,
   ops: readonly (Op | BackOp)[],
@@ -135,7 +141,8 @@ function classifyExpired({ values, untilMs }: Life, visible: Row, { nowMs, sure 
   for (const endMs of ends) {
     const cells = expired.filter(({ dot }) => untilMs(dot) === endMs);
     const size = cells.reduce((sum, cell) => sum + roughSize(cell), 0);
-    // Operations replace cells, so a lifetime may be older than its stamps. It may have begun as soon as the previous lifetime expired.
+    // Operations replace cells, so a lifetime may be older than its stamps. It may have begun as soon as the previous
+    // lifetime expired.
     const beganMs = cells.reduce((first, { stamp }) => Math.min(first, stamp.hlc.ms), lastEndMs);
     lastEndMs = endMs;
     const mayHave = owners.filter(({ heardMs, reachedMs }) => heardMs < endMs && beganMs <= reachedMs);
@@ -247,7 +254,8 @@ function nextEnd(
   return setsExpiry ? { atMs, covers } : null;
 }
 
-/** When the last visible value expires. Null if some value never expires: an operation on such a record gets no expiry. */
+/** When the last visible value expires. Null if some value never expires: an operation on such a record gets no
+ *  expiry. */
 function endOfAll(lifetime: Life | null, nowMs: number): number | null {
   if (!lifetime) return null;
   const { row, untilMs } = phaseAt(lifetime, nowMs);

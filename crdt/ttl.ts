@@ -21,7 +21,8 @@ import { filterRow, hasKind } from "./row.ts";
 // new values each expire at their own time. An expired set is stored as an expiry with a path. Members that don't know
 // expired sets read it as a past expiry, and show the old values for as long as the new values.
 
-/** The lifetime of a row that has an expiry. Code that shows, counts or plans values uses one of these rows, which contain no expiries. */
+/** The lifetime of a row that has an expiry. Code that shows, counts or plans values uses one of these rows, which
+ *  contain no expiries. */
 export interface Life {
   readonly values: Row;
   /** The latest expiry in ms of wall-clock time. Null: the record never expires, because a later write said so. */
@@ -147,8 +148,8 @@ export function firstEndOf(row: Row): number | null {
   return endsOf(row)[0] ?? null;
 }
 
-/** The row without its expiries, and without old values that had certainly expired when new values were written. No clock is read, so the
- *  result is the same on all nodes. */
+/** The row without its expiries, and without old values that had certainly expired when new values were written. No
+ *  clock is read, so the result is the same on all nodes. */
 export function valuesOf(row: Row): Row {
   if (!hasKind(row, "expiry")) return row;
   if (!hasExpiredSet(row)) return filterRow(row, (cell) => !isEnd(cell));
@@ -175,7 +176,8 @@ function after({ actor, seq }: Dot): Dot {
   return { actor, seq: seq + 1 };
 }
 
-/** A writer that had seen a dot had also seen all earlier dots of the same actor that are live or still to be removed. */
+/** A writer that had seen a dot had also seen all earlier dots of the same actor that are live or still to be
+ *  removed. */
 function endFrom({ dot, content }: EndCell, expiredSet: ExpiredSet | undefined): End {
   const seen = coverOf(content);
   const isOwn = ({ actor, seq }: Dot): boolean => dot.actor === actor && seq < dot.seq && seq >= dot.seq - content.own;

@@ -10,7 +10,8 @@ export type TypeName = (typeof TYPE_NAMES)[number];
 /** The type of the values in one slot. A map has no values of its own: its fields are slots. */
 export type SlotType = Exclude<TypeName, "map">;
 
-/** Types that lines of import and export name. A counter with bounds is called a counter there; documents travel in another form. */
+/** Types that lines of import and export name. A counter with bounds is called a counter there; documents travel in
+ *  another form. */
 export type LineType = Exclude<TypeName, "bounded" | "document">;
 export const LINE_TYPES: readonly LineType[] = TYPE_NAMES.filter(
   (name): name is LineType => name !== "bounded" && name !== "document",

@@ -14,8 +14,8 @@ export { bounded, counter, document, flag, register, set };
 
 export type SlotOp = AssignOp | CounterOp | BoundedOp | FlagOp | SetOp | EditOp;
 
-/** True for operations that add values, which a bucket's type or quota may forbid. All other operations remove values, or are used by nodes
- *  to manage the shares of counters with bounds. */
+/** True for operations that add values, which a bucket's type or quota may forbid. All other operations remove values,
+ *  or are used by nodes to manage the shares of counters with bounds. */
 export const BRINGS_VALUES: Readonly<Record<SlotOp["op"], boolean>> = {
   assign: true,
   increment: true,

@@ -1,7 +1,8 @@
 import type { Dot } from "./dot.ts";
 
-// Ids of values. A dot names a value in one replica only: a move writes the value again under a new dot. An id stays the same through
-// moves and restores, and an offline device can choose one before any node has the value. So a removal can name its values by id.
+// Ids of values. A dot names a value in one replica only: a move writes the value again under a new dot. An id stays
+// the same through moves and restores, and an offline device can choose one before any node has the value. So a removal
+// can name its values by id.
 
 /** An integer below 2^53. It has to be unique only among the values at one place of one record. */
 export type ValueId = number;
@@ -13,7 +14,8 @@ export function idOfDot({ actor, seq }: Dot): ValueId {
   return idOfText(`${actor}:${seq}`);
 }
 
-/** A hash that guards against accidental collisions only. Whoever could craft a collision may write at that place anyway. */
+/** A hash that guards against accidental collisions only. Whoever could craft a collision may write at that place
+ *  anyway. */
 export function idOfText(text: string): ValueId {
   return hash(text.length, (at) => text.charCodeAt(at));
 }

@@ -1,8 +1,8 @@
 import { mixed } from "../src/core/kernel/hashing.ts";
 import type { ActorId } from "../src/core/kernel/ids.ts";
 
-// The digest of a version vector: a sum of the hashes of its entries, so that changing one entry costs one hash. It is part of the wire
-// format and of tokens.
+// The digest of a version vector: a sum of the hashes of its entries, so that changing one entry costs one hash. It is
+// part of the wire format and of tokens.
 
 export const VECTOR_DIGEST_BYTES = 8;
 

@@ -5,8 +5,8 @@ import type { ActorIndex } from "./actor-index.ts";
 import { packActors, packVectors, unpackActors, unpackVectors } from "./packed-vectors.ts";
 import { VersionVector } from "./version-vector.ts";
 
-// Exact vectors for a reader that has no replica to fill in a short form, such as a restore. The table of runs is stored once, and each
-// later vector as its difference from that table.
+// Exact vectors for a reader that has no replica to fill in a short form, such as a restore. The table of runs is
+// stored once, and each later vector as its difference from that table.
 
 /** Packs vectors together with the names of their runs. Returns the names, and then one part for each vector. */
 export function packTable(index: ActorIndex, vectors: readonly VersionVector[]): Uint8Array[] {
@@ -14,7 +14,8 @@ export function packTable(index: ActorIndex, vectors: readonly VersionVector[]):
   return [packActors(index), ...parts];
 }
 
-/** Throws InputError if the parts are malformed. @param index for the result. It may number the runs differently than the table */
+/** Throws InputError if the parts are malformed. @param index for the result. It may number the runs differently than
+ *  the table */
 export function unpackTable(index: ActorIndex, [names, ...parts]: readonly Uint8Array[]): VersionVector[] {
   if (!names) throw new InputError("bad-encoding", "a table of runs has no names");
   const own = unpackActors(names);
@@ -29,8 +30,8 @@ export function unpackTable(index: ActorIndex, [names, ...parts]: readonly Uint8
   });
 }
 
-/** The entries in which a vector differs from `base`. A seq may be lower than in `base`, and is 0 for a run that only `base` has. Equal
- *  vectors give equal bytes, and the difference from an empty vector is the long form. */
+/** The entries in which a vector differs from `base`. A seq may be lower than in `base`, and is 0 for a run that only
+ *  `base` has. Equal vectors give equal bytes, and the difference from an empty vector is the long form. */
 export function encodeDifference(vector: VersionVector, base: VersionVector): Uint8Array {
   const actors = [...vector.missingFrom(base), ...base.missingFrom(vector)].map(({ actor }) => actor);
   const out = new Writer().uint(actors.length);

@@ -23,19 +23,22 @@ export interface MissingRange {
 /** The settled part of a vector that belongs to no replica yet. Nothing is ever added to its index. */
 const NONE: Settled = Settled.of(new ActorIndex());
 
-/** Each restart of a node adds an actor, and all but the last few actors never write again. A write copies at most this many entries. Above
- *  it they move to the settled part, which copies a few pages. Higher: each write copies more. Lower: pages are copied more often. */
+/** Each restart of a node adds an actor, and all but the last few actors never write again. A write copies at most this
+ *  many entries. Above it they move to the settled part, which copies a few pages. Higher: each write copies more.
+ *  Lower: pages are copied more often. */
 const RECENT_MAX = 32;
 
 /** More runs than a session token can list, or than begin between two sync rounds. */
 const MANY_RUNS = 128;
 
-/** For each actor, the seq up to which all its entries were applied here (I8). One vector is the context of all keys of a partition,
- *  whether they are present or absent. Vectors with the same ActorIndex share what they have in common, so that copying, comparing and
- *  joining them costs little however many runs they name. Only `entries`, `write` and `encode` always visit each run. */
+/** For each actor, the seq up to which all its entries were applied here (I8). One vector is the context of all keys of
+ *  a partition, whether they are present or absent. Vectors with the same ActorIndex share what they have in common, so
+ *  that copying, comparing and joining them costs little however many runs they name. Only `entries`, `write` and
+ *  `encode` always visit each run. */
 export class VersionVector {
   #settled: Settled = NONE;
-  /** Entries that are new or higher than in `#settled`. Shared with copies until one of them changes, which most copies never do. */
+  /** Entries that are new or higher than in `#settled`. Shared with copies until one of them changes, which most copies
+   *  never do. */
   #recent: Map<ActorId, number>;
   #isShared: boolean;
 
@@ -126,8 +129,8 @@ export class VersionVector {
     return !other.#settled.someAbove(this.#settled, (actor, seq) => (this.#recent.get(actor) ?? 0) < seq);
   }
 
-  /** True if this vector names many more runs than `other`, as a vector of an old cluster does beside that of an empty node. It takes
-   *  constant time, so callers can check it before they list a difference. */
+  /** True if this vector names many more runs than `other`, as a vector of an old cluster does beside that of an empty
+   *  node. It takes constant time, so callers can check it before they list a difference. */
   isFarAheadOf(other: VersionVector): boolean {
     return this.#settled.size - other.#settled.size - other.#recent.size > MANY_RUNS;
   }
@@ -236,7 +239,8 @@ export class VersionVector {
     return missing;
   }
 
-  /** A vector with only the entries that are higher here than in `other`. Who has `other` and the result has all of this vector. */
+  /** A vector with only the entries that are higher here than in `other`. Who has `other` and the result has all of
+   *  this vector. */
   beyond(other: VersionVector): VersionVector {
     if (other.size === 0) return this.copy();
     const start = this.#settled === NONE ? new VersionVector() : VersionVector.of(this.#settled.index);

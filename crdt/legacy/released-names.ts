@@ -1,7 +1,7 @@
 import { levelWith } from "../../src/core/kernel/features.ts";
 
-// Names that earlier releases exported from `starlingdb/crdt`. Programs that import them keep working. Our own code uses
-// the current names, and asks for features with `hasFeature`.
+// Names that earlier releases exported from `starlingdb/crdt`. Programs that import them keep working. Our own code
+// uses the current names, and asks for features with `hasFeature`.
 
 export type { SeqRange as Run } from "../atomic-group.ts";
 export { rowsBeforeDuplicates as rowsBeforeCopies } from "../duplicate-reads.ts";

@@ -43,9 +43,10 @@ export { isMet, type Level, levelName, levelOf } from "./types/write-levels.ts";
 export type { LateOwner, StalenessBound } from "./watermarks/watermarks.ts";
 export type { ConflictChange } from "./write/conflict-tracker.ts";
 
-/** What a replica offers to the HTTP API and to other parts of the node. A method that takes user input rejects with InputError (a slug,
- *  and what to do) if the input is wrong, and has then changed nothing. It rejects with `Unavailable` on a temporary failure, and with
- *  `StoreFailedError` on a permanent one, when the node is about to stop. */
+/** What a replica offers to the HTTP API and to other parts of the node. A method that takes user input rejects with
+ *  InputError (a slug, and what to do) if the input is wrong, and has then changed nothing. It rejects with
+ *  `Unavailable` on a temporary failure, and with `StoreFailedError` on a permanent one, when the node is about to
+ *  stop. */
 export interface ReplicaApi {
   readonly node: NodeId;
   readonly region: Region;
@@ -61,8 +62,9 @@ export interface ReplicaApi {
   /** Only a follower has it. */
   readonly followerSync?: Pick<FollowerSync, "run" | "reach"> | null;
   readonly documents: Pick<DocumentStore, "read" | "all" | "settled" | "isKnownToAll" | "replace" | "list">;
-  /** Says whether this replica may be read. It may not while it is missing data that other nodes had when it started. For several records
-   *  that belong `together`, it also may not while snapshots of partitions are being fetched from peers. */
+  /** Says whether this replica may be read. It may not while it is missing data that other nodes had when it started.
+   *  For several records that belong `together`, it also may not while snapshots of partitions are being fetched from
+   *  peers. */
   readonly readiness: { check(together?: boolean): Ready };
   readonly ends: Pick<ExpiredKeys, "nowMs" | "earliestNowMs">;
   /** The actor under which this node writes now. */
@@ -71,17 +73,21 @@ export interface ReplicaApi {
   /** Plans, applies and commits one write; resolves when it is durable here (I1). A request that changes nothing
    *  (removing what is absent) commits nothing and has no dots. */
   write(request: ClientWrite): Promise<WriteResult>;
-  /** Like `write` for each request, but all accepted requests share one transaction. A refused request doesn't hold back the others.
-   *  @param isAtomic either all requests are applied together, at every node, or none is: then each result is the same refusal */
+  /** Like `write` for each request, but all accepted requests share one transaction. A refused request doesn't hold
+   *  back the others.
+   *  @param isAtomic either all requests are applied together, at every node, or none is: then each result is the same
+   *  refusal */
   writeAll(requests: readonly ClientWrite[], isAtomic?: boolean): Promise<(WriteResult | Error)[]>;
 
   /** Applies log entries as other nodes send them. Resolves with the gaps that keep some of them from being applied. */
   receive(bodies: readonly Uint8Array[]): Promise<Received>;
 
-  /** The row as of the last commit. A damaged row is repaired from a peer first; rejects with Unavailable if no peer can do that. */
+  /** The row as of the last commit. A damaged row is repaired from a peer first; rejects with Unavailable if no peer
+   *  can do that. */
   read(key: RowKey): Promise<ReadResult>;
   /** Rows in key order.
-   *  @param withMarks here and below: true if the marks of devices count as records (core/kernel/device-mark-keys.ts) */
+   *  @param withMarks here and below: true if the marks of devices count as records
+   *  (core/kernel/device-mark-keys.ts) */
   scan(range: KeyRange, withMarks?: boolean): Promise<Page>;
   buckets(): Promise<{ bucket: string; rows: number }[]>;
   /** Who deleted an absent key last, as far as this node remembers. */
@@ -89,9 +95,11 @@ export interface ReplicaApi {
 
   /** Resolves with [] as soon as this node has all that `seen` covers, or after `timeoutMs` with what is missing. */
   waitFor(seen: readonly PartitionSeen[], timeoutMs: number): Promise<PartitionSeen[]>;
-  /** Notes that another node returned this record to a client of this node. Later local writes to it are ordered after that version. */
+  /** Notes that another node returned this record to a client of this node. Later local writes to it are ordered after
+   *  that version. */
   noteShownElsewhere(key: RowKey, seen: PartitionSeen): void;
-  /** `partial`: an owner is unreachable, or there is no other owner. `catching-up`: this replica is still fetching what it has missed. */
+  /** `partial`: an owner is unreachable, or there is no other owner. `catching-up`: this replica is still fetching what
+   *  it has missed. */
   connectivity(): "full" | "catching-up" | "partial";
   /** Leaves out what every owner has, as far as this node knows. */
   notEverywhere(seen: readonly PartitionSeen[]): PartitionSeen[];
@@ -119,7 +127,8 @@ export interface ReplicaApi {
     withMarks?: boolean,
   ): ChangedKeys;
 
-  /** The vectors that this replica had when they covered this many dots; null if they can't be recovered from its log. */
+  /** The vectors that this replica had when they covered this many dots; null if they can't be recovered from its
+   *  log. */
   seenAtDots(dots: number): Promise<PartitionSeen[] | null>;
   /** Like `seenAtDots`, for sums that any replica has computed. Waits up to `timeoutMs` for entries that they cover. */
   seenAtSums(sums: WriterSums, timeoutMs: number): Promise<PartitionSeen[] | null>;
@@ -132,12 +141,15 @@ export interface ReplicaApi {
   heard(): Pick<PeerSync, "node" | "region" | "heardMs" | "isSilent">[];
   /** Queries the store for its sizes. */
   sizes(): Promise<ReplicaSizes>;
-  /** Compares vectors with every reachable peer now, fetches what is missing, and compares sums. Resolves when that round is done. */
+  /** Compares vectors with every reachable peer now, fetches what is missing, and compares sums. Resolves when that
+   *  round is done. */
   syncNow(): Promise<PeerSync[]>;
-  /** Starts a scrub and a Merkle comparison with all owners. Only one runs at a time: a second call gets the running one. */
+  /** Starts a scrub and a Merkle comparison with all owners. Only one runs at a time: a second call gets the running
+   *  one. */
   repair(): RepairProgress;
   repairProgress(): RepairProgress | null;
-  /** Accepts the loss of data that damaged leaves are missing and no owner has, so that the leaves serve requests again. */
+  /** Accepts the loss of data that damaged leaves are missing and no owner has, so that the leaves serve requests
+   *  again. */
   acceptLoss(isDryRun: boolean): Promise<Loss>;
 
   /** Calls the listener on every event until the returned function is called. */

@@ -17,7 +17,8 @@ import type { Accepted } from "./write/jobs.ts";
 type Options = Pick<ReplicaOptions, "owners" | "config" | "policies">;
 type Results = (Accepted | Error)[];
 
-/** Takes clients' writes into a replica: admission, then escrow shares and waiting if the write needs them, then the pipeline. */
+/** Takes clients' writes into a replica: admission, then escrow shares and waiting if the write needs them, then the
+ *  pipeline. */
 export class ClientWrites {
   readonly #options: Options;
   readonly #parts: Parts;
@@ -122,7 +123,8 @@ function resultOf(
   return withEnd(result, shown);
 }
 
-/** A response must not name such a dot in a context, because the next write with that context would remove the tombstone. */
+/** A response must not name such a dot in a context, because the next write with that context would remove the
+ *  tombstone. */
 function isTombstoneInUse({ cells }: Row, dot: Dot): boolean {
   const content = cells.get(dotKey(dot))?.content;
   return content?.kind === "tombstone" && namesSomething(content);

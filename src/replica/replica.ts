@@ -59,7 +59,8 @@ import { badEntriesOf } from "./write/quarantine.ts";
 /** 64 partitions of 1,024 leaves: 65,536 leaves a node (docs/internals/data.md, Keys and partitions). */
 export const LAYOUT: Layout = { partitionBits: 6, leafBits: 10 };
 
-/** One replica of the data. It sends local writes and peers' entries through one pipeline, and keeps its rows consistent. */
+/** One replica of the data. It sends local writes and peers' entries through one pipeline, and keeps its rows
+ *  consistent. */
 export class Replica implements ReplicaApi {
   readonly node: NodeId;
   readonly region: Region;
@@ -195,8 +196,8 @@ export class Replica implements ReplicaApi {
     return this.#parts.peers.peerListener;
   }
 
-  /** Why this replica is degraded although it responds; null if it is healthy. A replica with a full disk accepts no entries from its
-   *  peers either, so its data grows stale. */
+  /** Why this replica is degraded although it responds; null if it is healthy. A replica with a full disk accepts no
+   *  entries from its peers either, so its data grows stale. */
   get degradation(): "disk-full" | "disk-scarce" | "disk-slow" | null {
     const { room, pipeline } = this.#parts;
     if (room.level === "full" || room.level === "scarce") return `disk-${room.level}`;
@@ -410,7 +411,8 @@ export class Replica implements ReplicaApi {
     return this.#parts.peers.written();
   }
 
-  /** For a node that is leaving: true once other nodes have its shares of bounded counters, or if no node takes them. */
+  /** For a node that is leaving: true once other nodes have its shares of bounded counters, or if no node takes
+   *  them. */
   hasHandedOn(): boolean {
     return this.#parts.escrow.handoff.isDone();
   }

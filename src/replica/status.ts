@@ -39,7 +39,8 @@ export function peerViews(peers: Peers): PeerSync[] {
   }));
 }
 
-/** A peer that gets this node's entries from a relay acknowledges none, but reports with each heartbeat how many it has. */
+/** A peer that gets this node's entries from a relay acknowledges none, but reports with each heartbeat how many it
+ *  has. */
 function lagOf({ node, isUp, receivedDots }: OutboundPeer, peers: Peers): number | null {
   // A follower sends no entries.
   if (peers.peerListener.follows) return 0;

@@ -61,8 +61,8 @@ export interface ReplicaOptions {
   /** Storage failed or a state was impossible: the process must stop (I13). */
   readonly onFailure: (reason: string) => void;
   readonly tuning?: Tuning;
-  /** True while a restore fills the replica: it writes nothing in reaction to the entries that it receives. The nodes have reacted to them
-   *  already, and their reactions are among these entries. */
+  /** True while a restore fills the replica: it writes nothing in reaction to the entries that it receives. The nodes
+   *  have reacted to them already, and their reactions are among these entries. */
   readonly isReplaying?: boolean;
   /** Absent for the data that every node holds. */
   readonly shard?: { readonly number: number; readonly ofNode: OfNode };

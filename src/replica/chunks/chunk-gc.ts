@@ -7,11 +7,13 @@ import { type ChunkStore, failed } from "./chunk-store.ts";
 import { type ChunkFetcher, ChunkMissing } from "./fetch.ts";
 import { type ScanParts, scanReferences } from "./reference-scan.ts";
 
-// Garbage collection of chunks by mark and sweep. Deleting an object removes only its record, so its files would otherwise stay forever.
+// Garbage collection of chunks by mark and sweep. Deleting an object removes only its record, so its files would
+// otherwise stay forever.
 
 /** Each sweep reads 1/SCRUB_PARTS of the chunks, to find damage in chunks that no client reads. */
 const SCRUB_PARTS = 32;
-/** 48 bits of a name fit a number, and a million numbers fit a small node's memory. A collision only keeps a chunk too long. */
+/** 48 bits of a name fit a number, and a million numbers fit a small node's memory. A collision only keeps a chunk too
+ *  long. */
 const prefixOf = (name: string): number => Number.parseInt(name.slice(0, 12), 16);
 /** A Set holds no more than 2^24 numbers. */
 const PREFIX_SETS = 64;
@@ -42,7 +44,8 @@ export interface ChunkGcResult {
  *  chunk on another node's request, because that node may not have received a record yet. */
 export class ChunkGc {
   readonly #parts: ChunkGcParts;
-  /** The record at which the last sweep gave up, because its list of chunks was unavailable. Any chunk may be on that list. */
+  /** The record at which the last sweep gave up, because its list of chunks was unavailable. Any chunk may be on that
+   *  list. */
   stoppedBy: RowKey | null = null;
 
   constructor(parts: ChunkGcParts) {

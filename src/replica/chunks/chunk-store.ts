@@ -29,8 +29,9 @@ export class Pins {
   }
 }
 
-/** The chunks on this node's disk. Callers pin a chunk before they look for its file, and the garbage collector checks pins last. So a
- *  chunk that was found stays until its pin is released. Methods reject with Unavailable if the disk fails or has too little space. */
+/** The chunks on this node's disk. Callers pin a chunk before they look for its file, and the garbage collector checks
+ *  pins last. So a chunk that was found stays until its pin is released. Methods reject with Unavailable if the disk
+ *  fails or has too little space. */
 export class ChunkStore {
   readonly blobs: BlobStore;
   readonly #env: Pick<Env, "cryptography" | "log">;
@@ -39,7 +40,8 @@ export class ChunkStore {
   readonly #changing = new Map<string, Promise<unknown>>();
   /** Files whose bytes don't match their hash. They stay until an intact file replaces them. */
   readonly #damaged = new Set<string>();
-  /** All chunks that were pinned since a sweep began: the sweep may already have passed the record that now references them. */
+  /** All chunks that were pinned since a sweep began: the sweep may already have passed the record that now references
+   *  them. */
   #spared: Set<string> | null = null;
   #isClosed = false;
   readonly #node: string;
@@ -138,7 +140,8 @@ export class ChunkStore {
     return this.#change("note", () => this.blobs.writeNote(text));
   }
 
-  /** Resolves when no file will change any more. A later write would bring back the folder of a shard that was erased. */
+  /** Resolves when no file will change any more. A later write would bring back the folder of a shard that was
+   *  erased. */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.all(this.#changing.values());

@@ -42,13 +42,15 @@ export interface ChunkFigures {
   readonly firstIncomplete: RowKey | null;
   /** Why this node can't fetch them. */
   readonly trouble: string | null;
-  /** A record whose list of chunks is unavailable. Until the list is available or the record is gone, this node deletes no chunk. */
+  /** A record whose list of chunks is unavailable. Until the list is available or the record is gone, this node deletes
+   *  no chunk. */
   readonly stopsSweeps: RowKey | null;
   /** The result of the last sweep since the start. */
   readonly swept: ChunkGcResult | null;
 }
 
-/** The bytes of one replica's objects, which are kept in files beside its store. In a cluster without objects, this does nothing. */
+/** The bytes of one replica's objects, which are kept in files beside its store. In a cluster without objects, this
+ *  does nothing. */
 export class Chunks {
   readonly chunkStore: ChunkStore;
   readonly neighbours: ChunkPeers;
@@ -95,7 +97,8 @@ export class Chunks {
   async open(): Promise<void> {
     if (await this.#parts.blobs.isUnused()) return;
     this.begin();
-    // A move or a resharding brings files to shards that have no marker record of their bucket, because the marker goes to only one shard.
+    // A move or a resharding brings files to shards that have no marker record of their bucket, because the marker goes
+    // to only one shard.
     if (this.#parts.everywhere) this.#resync.wantAll();
   }
 

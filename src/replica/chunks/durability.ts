@@ -34,8 +34,9 @@ export class ChunkDurability {
     this.#parts = parts;
   }
 
-  /** Clients read back what they wrote immediately, maybe at another node. So this waits briefly until the region's live nodes have the
-   *  record. Even at level `auto`, which never fails, it waits until one of them has the chunks. Resolves to false if a level is unmet. */
+  /** Clients read back what they wrote immediately, maybe at another node. So this waits briefly until the region's
+   *  live nodes have the record. Even at level `auto`, which never fails, it waits until one of them has the chunks.
+   *  Resolves to false if a level is unmet. */
   async reach(
     key: RowKey,
     wrote: PartitionSeen,

@@ -51,7 +51,8 @@ export class ChunkFetcher {
     return (await this.#chunkStore.get(name)) ?? (await this.#fetch(name, source)).bytes;
   }
 
-  /** Resolves when these chunks are on this node's disk. Otherwise rejects with Unavailable, after fetching all available chunks. */
+  /** Resolves when these chunks are on this node's disk. Otherwise rejects with Unavailable, after fetching all
+   *  available chunks. */
   async keep(pins: Pins, names: readonly string[], source?: ChunkSource): Promise<void> {
     const remaining = names.values();
     const failures: Unavailable[] = [];
@@ -73,8 +74,8 @@ export class ChunkFetcher {
     throwWorst(failures);
   }
 
-  /** A node may write a record that references a body only after this call, and while it has the pins. Otherwise the last node that has
-   *  a chunk could delete the chunk before it receives the record. */
+  /** A node may write a record that references a body only after this call, and while it has the pins. Otherwise the
+   *  last node that has a chunk could delete the chunk before it receives the record. */
   async hold(pins: Pins, body: Body, source?: ChunkSource): Promise<void> {
     await this.keep(pins, await this.namesOf(pins, body, source), source);
   }

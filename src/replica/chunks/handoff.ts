@@ -94,7 +94,8 @@ export class ChunkHandoff {
       throw new Unavailable("not-handed-over", "too few other nodes took this node's chunks");
   }
 
-  /** Pushes the chunks, because other nodes fetch only from owners, and they don't count a draining node as an owner. */
+  /** Pushes the chunks, because other nodes fetch only from owners, and they don't count a draining node as an
+   *  owner. */
   async #pushTo(node: NodeId, names: readonly string[]): Promise<boolean> {
     const { neighbours, chunkStore } = this.#parts;
     const has = await neighbours.ask(node, `has/${names.join()}`);

@@ -4,7 +4,8 @@ import type { ChunkStore, Pins } from "./chunk-store.ts";
 import type { ChunkFetcher } from "./fetch.ts";
 import type { ChunkPeers } from "./peers.ts";
 
-// Leases on chunks, for uploads and downloads. The node that serves the client may be another one, and may die, so leases expire.
+// Leases on chunks, for uploads and downloads. The node that serves the client may be another one, and may die, so
+// leases expire.
 
 /** The slowest client that the listener allows needs eight minutes for a chunk. */
 export const LEASE_IDLE_MS: number = 10 * 60_000;
@@ -27,8 +28,8 @@ interface Lease {
   usedMs: number;
 }
 
-/** The garbage collector spares the chunks of a lease. If a lease ends early, its request may fail, but no object is lost: a node that
- *  writes a record fetches and pins its chunks first. Methods reject with Unavailable. */
+/** The garbage collector spares the chunks of a lease. If a lease ends early, its request may fail, but no object is
+ *  lost: a node that writes a record fetches and pins its chunks first. Methods reject with Unavailable. */
 export class ChunkLeases {
   readonly #parts: ChunkLeasesParts;
   /** In the order of their last use. */

@@ -8,7 +8,8 @@ import type { ReadRequest, ReplicaApi } from "../api.ts";
 
 /** No path of the HTTP API has this prefix, and clients can't send requests over the links between nodes. */
 export const PREFIX = "/$chunks/";
-/** A chunk shares its link with other traffic, and bandwidth between regions may be limited. A broken link fails sooner. */
+/** A chunk shares its link with other traffic, and bandwidth between regions may be limited. A broken link fails
+ *  sooner. */
 const TIMEOUT_MS = 60_000;
 
 export type AskNode = (node: string, request: ReadRequest, timeoutMs?: number) => Promise<BufferedResponse>;
@@ -38,7 +39,8 @@ export class ChunkPeers {
     return this.#replica.heard().filter(({ isSilent }) => !isSilent);
   }
 
-  /** Null if the node did not carry out the request, and undefined if no response came. A node of an earlier version returns 404. */
+  /** Null if the node did not carry out the request, and undefined if no response came. A node of an earlier version
+   *  returns 404. */
   async ask(
     node: NodeId,
     path: string,

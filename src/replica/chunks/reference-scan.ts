@@ -17,11 +17,12 @@ export interface ScanParts {
   readonly isStopped: () => boolean;
 }
 
-/** `all`: every bucket, so that none can be overlooked. Deleting chunks requires this. `of-objects`: the buckets that S3 lists, and those
- *  that have had files. */
+/** `all`: every bucket, so that none can be overlooked. Deleting chunks requires this. `of-objects`: the buckets that
+ *  S3 lists, and those that have had files. */
 export type Buckets = "all" | "of-objects";
 
-/** The stored records that reference chunks. Rejects with Unavailable unless it has seen all records of these buckets. */
+/** The stored records that reference chunks. Rejects with Unavailable unless it has seen all records of these
+ *  buckets. */
 export async function* scanReferences(
   parts: ScanParts,
   buckets: Buckets = "all",
@@ -44,7 +45,8 @@ export async function* scanReferences(
   }
 }
 
-/** A bucket's own record is in only one of its shards. It is missing if an object was written while another region deleted the bucket. */
+/** A bucket's own record is in only one of its shards. It is missing if an object was written while another region
+ *  deleted the bucket. */
 async function isOfObjects(parts: ScanParts, bucket: string): Promise<boolean> {
   const { storedRecords } = parts.replica;
   await pause(parts);

@@ -9,7 +9,8 @@ import type { ChunkResync } from "./resync.ts";
 
 // The receiving end of a restore of objects into a running cluster.
 
-/** A restore sends all chunks first, and then the records. The chunks stay pinned for this long after the last chunk. */
+/** A restore sends all chunks first, and then the records. The chunks stay pinned for this long after the last
+ *  chunk. */
 const PINNED_MS = 3_600_000;
 const WANTED_AT_ONCE = 100;
 
@@ -32,7 +33,8 @@ export class ChunkRestore {
     this.#parts = parts;
   }
 
-  /** True if this node now has the chunk. If `bytes` is empty, it checks its disk and then the other nodes. Rejects with Unavailable. */
+  /** True if this node now has the chunk. If `bytes` is empty, it checks its disk and then the other nodes. Rejects
+   *  with Unavailable. */
   async take(name: string, bytes: Uint8Array): Promise<boolean> {
     const { chunkStore, fetcher, env } = this.#parts;
     if (bytes.length > 0 ? (await chunkStore.nameOf(bytes)) !== name : !BLOB_NAME.test(name))
@@ -49,7 +51,8 @@ export class ChunkRestore {
     }
   }
 
-  /** Some records whose chunks may be missing here, in the order of `bucket/key`. The keys of encrypted objects are left out. */
+  /** Some records whose chunks may be missing here, in the order of `bucket/key`. The keys of encrypted objects are
+   *  left out. */
   wanted(after: string): Promise<Wanted[]> {
     const { resync, replica } = this.#parts;
     const next = [...resync.waiting].filter(([id]) => id > after).sort(([a], [b]) => (a < b ? -1 : 1));

@@ -24,12 +24,14 @@ export interface ChunkResyncParts extends ScanParts {
 export class ChunkResync {
   readonly #parts: ChunkResyncParts;
   readonly #waiting = new Map<string, RowKey>();
-  /** Bodies whose chunks were all present, so that a new version of a key doesn't recheck the files of all other versions. Only bodies of
-   *  records in memory match again, and the garbage collector spares their chunks. Any other loss of a file triggers a scan. */
+  /** Bodies whose chunks were all present, so that a new version of a key doesn't recheck the files of all other
+   *  versions. Only bodies of records in memory match again, and the garbage collector spares their chunks. Any other
+   *  loss of a file triggers a scan. */
   #completeBodies = new WeakSet<Body>();
   /** Waiting records that are missing only chunks which most owners are missing too. */
   readonly #rare = new WeakSet<RowKey>();
-  /** True if `#waiting` has each incomplete record: all buckets were scanned, and nothing was dropped or damaged since. */
+  /** True if `#waiting` has each incomplete record: all buckets were scanned, and nothing was dropped or damaged
+   *  since. */
   #knowsAll = false;
   #needsScan = false;
   #buckets: Buckets = "all";
@@ -55,7 +57,8 @@ export class ChunkResync {
     return this.#waiting;
   }
 
-  /** Like `waiting`, for callers that must not overlook any record. Returns null, and starts a scan, while one is needed. */
+  /** Like `waiting`, for callers that must not overlook any record. Returns null, and starts a scan, while one is
+   *  needed. */
   allWaiting(): ReadonlyMap<string, RowKey> | null {
     if (this.#knowsAll || (this.#needsScan && this.#buckets === "all")) this.runNow();
     else this.wantAll();

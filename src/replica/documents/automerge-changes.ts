@@ -2,7 +2,8 @@ import * as A from "@automerge/automerge";
 import { InputError } from "../../core/kernel/assert.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 
-// A parser for the chunks and changes of Automerge's binary format, so that an update can be checked before it is applied.
+// A parser for the chunks and changes of Automerge's binary format, so that an update can be checked before it is
+// applied.
 
 const HEAD_BYTES = 32;
 
@@ -38,7 +39,8 @@ export function changesOf(update: Uint8Array): Change[] {
   });
 }
 
-/** Splits an update into chunks. A chunk has 4 bytes of magic, 4 of checksum, a type, its length in LEB128, and that many bytes. */
+/** Splits an update into chunks. A chunk has 4 bytes of magic, 4 of checksum, a type, its length in LEB128, and that
+ *  many bytes. */
 export function chunksOf(update: Uint8Array): Uint8Array[] {
   const chunks: Uint8Array[] = [];
   for (let at = 0; at < update.length; ) {

@@ -4,10 +4,10 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { type Change, changesOf } from "./automerge-changes.ts";
 import type { PastEdit } from "./engine.ts";
 
-// Selective undo for Automerge, by inverse operations. An Automerge change is a list of operations. Each assigns a value to a place (a
-// key of a map, an element of a list or text), or removes values, and names in `pred` the operations whose values it replaces or removes.
-// The ids of operations count up: `7@author`. An element stays in its list as a tombstone after it has lost its value, so a restored
-// element is back at its old position.
+// Selective undo for Automerge, by inverse operations. An Automerge change is a list of operations. Each assigns a
+// value to a place (a key of a map, an element of a list or text), or removes values, and names in `pred` the
+// operations whose values it replaces or removes. The ids of operations count up: `7@author`. An element stays in its
+// list as a tombstone after it has lost its value, so a restored element is back at its old position.
 
 /** An operation as the library decodes and encodes it. The library's own type lacks some of these fields. */
 interface Op {
@@ -38,8 +38,8 @@ interface Step {
 
 const ROOT = "_root";
 
-/** The change that undoes some of a document's edits, operation by operation: values that they wrote are removed, and values that
- *  they removed come back, unless somebody else removed them as well. */
+/** The change that undoes some of a document's edits, operation by operation: values that they wrote are removed, and
+ *  values that they removed come back, unless somebody else removed them as well. */
 export function undo(edits: readonly PastEdit[], sha256: Sha256): Uint8Array | null {
   const { root, heads, nextOp } = readPast(edits);
   const flags = Uint8Array.from(edits, ({ isUndone }) => Number(isUndone));
@@ -99,7 +99,8 @@ function addSteps(steps: Map<string, Step>, { actor, startOp, ops }: Change, isK
   }
 }
 
-/** Decides what happens to each step. It goes from the last step to the first, because a step's fate depends on later ones. */
+/** Decides what happens to each step. It goes from the last step to the first, because a step's fate depends on later
+ *  ones. */
 function decideSteps(all: readonly Step[]): void {
   // The last step that set each key.
   const fields = new Map(
@@ -136,8 +137,8 @@ const START = "_head";
 class Undoing {
   /** Adds an operation and returns its id. */
   readonly #write: (op: Op) => string;
-  /** The objects still to visit, each with the copy that receives its remaining content. This is a work list instead of recursion,
-   *  because objects may nest deeper than the call stack allows. */
+  /** The objects still to visit, each with the copy that receives its remaining content. This is a work list instead of
+   *  recursion, because objects may nest deeper than the call stack allows. */
   readonly #pending: { readonly object: Step; readonly copy: string | null }[] = [];
 
   constructor(write: (op: Op) => string) {
@@ -239,8 +240,8 @@ function marksOf(inside: readonly Step[]): { readonly begin: Step; readonly end:
   });
 }
 
-/** All elements of a list in order, including tombstones. Each follows the element after which it was inserted; of several such
- *  elements the latest comes first. */
+/** All elements of a list in order, including tombstones. Each follows the element after which it was inserted; of
+ *  several such elements the latest comes first. */
 function inOrder(inside: readonly Step[]): Step[] {
   const behind = new Map<string, Step[]>();
   for (const step of inside) {

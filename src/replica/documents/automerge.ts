@@ -6,8 +6,8 @@ import { undo } from "./automerge-undo.ts";
 import type { Engine, OpenDocument, Rewriting } from "./engine.ts";
 import { textEdits } from "./text-diff.ts";
 
-// The document engine for Automerge: an adapter from that library to the interface in engine.ts. It also turns a whole new text into a
-// change, for clients that run no Automerge.
+// The document engine for Automerge: an adapter from that library to the interface in engine.ts. It also turns a whole
+// new text into a change, for clients that run no Automerge.
 
 type Doc = A.Doc<Record<string, unknown>>;
 
@@ -20,7 +20,8 @@ export const automerge: Engine = {
   async merge(updates) {
     return concatBytes(updates);
   },
-  // Automerge keeps its whole history, so nothing is dropped. But changes take less space when they are packed together.
+  // Automerge keeps its whole history, so nothing is dropped. But changes take less space when they are packed
+  // together.
   async compact(updates) {
     const doc = load(updates);
     const state = A.save(doc);
@@ -30,8 +31,8 @@ export const automerge: Engine = {
   undo: async (edits, sha256) => undo(edits, sha256),
 };
 
-/** Opens a document. If one author was used at two places at once, two changes have the same number, and the library refuses a
- *  document with both. The first in the order of updates stays; that order is the same everywhere. */
+/** Opens a document. If one author was used at two places at once, two changes have the same number, and the library
+ *  refuses a document with both. The first in the order of updates stays; that order is the same everywhere. */
 function load(updates: readonly Uint8Array[]): Doc {
   let doc: Doc = A.init(NOBODY);
   for (const update of updates)
@@ -51,8 +52,8 @@ function load(updates: readonly Uint8Array[]): Doc {
 class AutomergeDocument implements OpenDocument {
   #doc: Doc;
   readonly #peers = new Map<string, A.SyncState>();
-  /** Peers whose edits are refused, with the heads that were last sent to them. Their heads never equal ours, so without this the
-   *  protocol would loop forever. */
+  /** Peers whose edits are refused, with the heads that were last sent to them. Their heads never equal ours, so
+   *  without this the protocol would loop forever. */
   readonly #followers = new Map<string, string>();
 
   constructor(doc: Doc) {
@@ -148,7 +149,8 @@ class AutomergeDocument implements OpenDocument {
     }
   }
 
-  /** Rewrites a message so that it requests nothing from a follower. Null if the follower has already received the same message. */
+  /** Rewrites a message so that it requests nothing from a follower. Null if the follower has already received the same
+   *  message. */
   #messageForFollower(peer: string, message: Uint8Array): Uint8Array | null {
     const decoded = A.decodeSyncMessage(message);
     const heads = decoded.heads.join();

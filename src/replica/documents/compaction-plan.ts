@@ -3,8 +3,8 @@ import { chainsOf, valueInSteps } from "../../../crdt/index.ts";
 
 // The pure planner of document compaction. Each edit is stored as a part, so parts must be merged to keep loading fast.
 
-/** Edits of one author within this time become one part in the history. The history still shows who wrote what and when, and a document
- *  that users edited for hours has hundreds of parts instead of a hundred thousand. */
+/** Edits of one author within this time become one part in the history. The history still shows who wrote what and
+ *  when, and a document that users edited for hours has hundreds of parts instead of a hundred thousand. */
 const SPAN_MS = 60_000;
 
 export interface CompactionPlan {
@@ -12,13 +12,14 @@ export interface CompactionPlan {
   readonly merge: readonly (readonly Part[])[];
   /** Chains from the document's beginning, older than the history: each becomes one part without what was deleted. */
   readonly compact: readonly (readonly Part[])[];
-  /** Parts on which no live edit builds, and that are older than the history. Nodes that haven't received their deletion may
-   *  still extend them. */
+  /** Parts on which no live edit builds, and that are older than the history. Nodes that haven't received their
+   *  deletion may still extend them. */
   readonly drop: readonly Dot[];
 }
 
-/** Plans which parts of a document to merge or drop. `isSettled` says that nobody will extend an edit's base any more. Compaction is
- *  local to each node: as a replicated write, it would bring back a document that is deleted concurrently. */
+/** Plans which parts of a document to merge or drop. `isSettled` says that nobody will extend an edit's base any more.
+ *  Compaction is local to each node: as a replicated write, it would bring back a document that is deleted
+ *  concurrently. */
 export function* planCompaction(
   parts: ReadonlyMap<DotKey, Part>,
   live: readonly Dot[],
@@ -46,8 +47,8 @@ export function* planCompaction(
   return { merge, compact, drop: [...parts.values()].filter((part) => !needed.has(part)).map(({ dot }) => dot) };
 }
 
-/** The reason of an undo says what it undid, and later undos read that (history.ts), so such parts must not be merged with
- *  others. */
+/** The reason of an undo says what it undid, and later undos read that (history.ts), so such parts must not be merged
+ *  with others. */
 function sameWriter({ stamp: a }: Part, { stamp: b }: Part): boolean {
   return a.author === b.author && a.reason === b.reason;
 }

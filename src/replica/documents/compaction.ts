@@ -23,7 +23,8 @@ export interface DocumentCompactionOptions {
   readonly engines: Engines;
 }
 
-/** Time between two rounds over all documents. A longer time leaves unneeded parts on disk; a shorter one reads more documents in vain. */
+/** Time between two rounds over all documents. A longer time leaves unneeded parts on disk; a shorter one reads more
+ *  documents in vain. */
 const EVERY_MS = 60_000;
 /** Pause between two documents, because requests of clients come first. */
 const PAUSE_MS = 20;
@@ -31,7 +32,8 @@ const PAUSE_MS = 20;
 const PARTS_MIN = 8;
 /** Parts that are dropped in one commit. Clients' writes have to wait for it. */
 const DROPPED_AT_ONCE = 1_000;
-/** The most deleted documents that are remembered until all owners know of the deletion. The parts of others stay longer. */
+/** The most deleted documents that are remembered until all owners know of the deletion. The parts of others stay
+ *  longer. */
 const DELETED_MAX = 10_000;
 
 /** Parts on which no live edit was building any more when this node was at `vector`. */
@@ -40,7 +42,8 @@ interface Deleted {
   readonly vector: VersionVector;
 }
 
-/** Keeps the number of stored parts small: it merges parts that nobody will extend, and drops those that nobody will read again. */
+/** Keeps the number of stored parts small: it merges parts that nobody will extend, and drops those that nobody will
+ *  read again. */
 export class DocumentCompaction {
   readonly #options: DocumentCompactionOptions;
   readonly #task: PeriodicTask;
@@ -74,7 +77,8 @@ export class DocumentCompaction {
     }
   }
 
-  /** If a document was too heavy for its library, it would be too heavy next time too. So later rounds skip the document. */
+  /** If a document was too heavy for its library, it would be too heavy next time too. So later rounds skip the
+   *  document. */
   #skipIfTooHeavy(key: RowKey, error: unknown): void {
     if (!(error instanceof InputError && error.slug === "too-heavy")) throw error;
     this.#tooHeavy.add(idOf(key));
@@ -105,7 +109,8 @@ export class DocumentCompaction {
     log.debug("documents.folded", { bucket: key.bucket, parts: parts.size, left: parts.size - drop.length });
   }
 
-  /** Replaces parts by the merged ones. No live edit builds on the dropped parts any more, so it does no harm if this ends early. */
+  /** Replaces parts by the merged ones. No live edit builds on the dropped parts any more, so it does no harm if this
+   *  ends early. */
   async #replace(key: RowKey, put: readonly Part[], drop: readonly Dot[]): Promise<boolean> {
     const { documents } = this.#options.replica;
     for (let i = 0; i < drop.length; i += DROPPED_AT_ONCE) {

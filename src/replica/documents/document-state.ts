@@ -6,8 +6,8 @@ import { type Engine, isNoBase, type OpenDocument, updatesOf } from "./engine.ts
 
 // A room's document in memory, and what it keeps of a deleted document, so that a concurrent edit can revive all of it.
 
-/** The documents of one library on this node's disk. `read` rejects with `wrong-engine` if the record is a document of another
- *  library only. */
+/** The documents of one library on this node's disk. `read` rejects with `wrong-engine` if the record is a document of
+ *  another library only. */
 export interface DocumentDisk {
   read(key: RowKey): Promise<DocumentRead>;
   /** All parts that are still stored at a key, including deleted ones. */
@@ -23,7 +23,8 @@ export interface DocumentState {
   /** The document's edits, tracked while there is a `deletedDoc`: edits from other nodes may build on deleted ones. */
   readonly edits: Set<DotKey>;
   bytes: number;
-  /** Why this state can't be used any more: it differs from the disk, or the library's thread has ended. Null while it can be used. */
+  /** Why this state can't be used any more: it differs from the disk, or the library's thread has ended. Null while it
+   *  can be used. */
   lost: string | null;
 }
 
@@ -43,7 +44,8 @@ export function closeState({ doc, deletedDoc }: DocumentState): void {
   deletedDoc?.close();
 }
 
-/** The document that syncs with clients of the library's own protocol: the deleted document, until a new document exists. */
+/** The document that syncs with clients of the library's own protocol: the deleted document, until a new document
+ *  exists. */
 export function syncTarget({ doc, deletedDoc, isNew }: DocumentState): OpenDocument {
   return (isNew ? deletedDoc : null) ?? doc;
 }
@@ -71,8 +73,8 @@ export async function checkSize(state: DocumentState, { length }: Uint8Array, do
   );
 }
 
-/** True if an update has content that the deleted document didn't. The update is then applied to the deleted document, so the same
- *  update is not treated as new again. */
+/** True if an update has content that the deleted document didn't. The update is then applied to the deleted document,
+ *  so the same update is not treated as new again. */
 export async function isBeyond(deletedDoc: OpenDocument, update: Uint8Array): Promise<boolean> {
   try {
     return (await deletedDoc.apply(update)) !== null;

@@ -15,8 +15,8 @@ import { Room, type RoomHost } from "./room.ts";
 const IDLE_MS = 30_000;
 /** A document that clients keep open but don't use leaves memory after ten times as long. */
 const UNUSED_TICKS = 10;
-/** How many documents clients may have open for each one that may be in memory: some clients keep open whatever they touched. An
- *  open document takes some hundred bytes. */
+/** How many documents clients may have open for each one that may be in memory: some clients keep open whatever they
+ *  touched. An open document takes some hundred bytes. */
 const OPEN_PER_LOADED = 100;
 
 export interface DocumentsOptions {
@@ -52,8 +52,8 @@ export class Documents implements Engines {
     return this.#options.engines?.engineOf(name) ?? engineOf(name);
   }
 
-  /** Opens the room of a document, which may not exist yet. Rejects with `wrong-engine`, or with Unavailable if too many
-   *  documents are in use. */
+  /** Opens the room of a document, which may not exist yet. Rejects with `wrong-engine`, or with Unavailable if too
+   *  many documents are in use. */
   async open(key: RowKey, engine: EngineName): Promise<Room> {
     const id = idOf(key, engine);
     let opening = this.#rooms.get(id);
@@ -123,7 +123,8 @@ export class Documents implements Engines {
     return false;
   }
 
-  /** What a room needs of this node. A client that opens a document with one library sees nothing of another library's document. */
+  /** What a room needs of this node. A client that opens a document with one library sees nothing of another library's
+   *  document. */
   #host(engine: EngineName): RoomHost {
     const { replica, limits } = this.#options;
     const isOwn = (part: Part): boolean => part.engine === engine;
@@ -156,7 +157,8 @@ export class Documents implements Engines {
     };
   }
 
-  /** Closes rooms that nobody has used since the last tick, and frees the memory of those that have long been unused. */
+  /** Closes rooms that nobody has used since the last tick, and frees the memory of those that have long been
+   *  unused. */
   #tick(): void {
     this.#ticks += 1;
     for (const [room, usedAt] of this.#loaded) if (this.#ticks - usedAt > UNUSED_TICKS) this.#unload(room);

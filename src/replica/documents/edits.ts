@@ -17,8 +17,8 @@ export interface EditRequest extends ClientWrite {
   readonly isRevival?: true;
 }
 
-/** The author of a document that is restored because it was deleted while a user edited it. That user is not named, because others
- *  wrote the rest of the text. */
+/** The author of a document that is restored because it was deleted while a user edited it. That user is not named,
+ *  because others wrote the rest of the text. */
 export const REVIVER: Editor = {
   author: "starling",
   reason: "kept whole: an edit came that its deletion had not seen",

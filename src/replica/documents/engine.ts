@@ -35,12 +35,13 @@ export interface Rewriting {
 
 /** A document in memory. Calls complete in the order in which they were made. */
 export interface OpenDocument {
-  /** Applies an update. Returns what was new in it, as an update; null if nothing was. Rejects with an InputError and changes
-   *  nothing if the update is damaged (`bad-update`), or builds on edits that are missing here (`no-base`). */
+  /** Applies an update. Returns what was new in it, as an update; null if nothing was. Rejects with an InputError and
+   *  changes nothing if the update is damaged (`bad-update`), or builds on edits that are missing here (`no-base`). */
   apply(update: Uint8Array): Promise<Uint8Array | null>;
   /** True if the update brings nothing new. Changes nothing. Rejects with `bad-update`. */
   has(update: Uint8Array): Promise<boolean>;
-  /** What a client with this `summary` is missing, or null if nothing. Without a summary, everything. Rejects with `bad-summary`. */
+  /** What a client with this `summary` is missing, or null if nothing. Without a summary, everything. Rejects with
+   *  `bad-summary`. */
   encode(summary?: Uint8Array): Promise<Uint8Array | null>;
   /** Which edits the document has, in the library's own short format. */
   summary(): Promise<Uint8Array>;
@@ -48,8 +49,8 @@ export interface OpenDocument {
   json(): Promise<unknown>;
   /** The text of a field; if none is named, of the only field. Rejects with `no-such-field`. */
   text(field?: string): Promise<string>;
-  /** The edit that gives a field this text by changing only the parts that differ. The document itself doesn't change. Null if
-   *  the field has that text. Rejects with `no-such-field`, or with `wrong-type` if the field holds no text. */
+  /** The edit that gives a field this text by changing only the parts that differ. The document itself doesn't change.
+   *  Null if the field has that text. Rejects with `no-such-field`, or with `wrong-type` if the field holds no text. */
   rewrite(text: string, options: Rewriting): Promise<Uint8Array | null>;
   close(): void;
   /** Calls `call` if the document in memory is lost: it must then be opened again from disk. */
@@ -59,8 +60,8 @@ export interface OpenDocument {
 
   /** Handles a peer's message. Returns what was new in it, as `apply` does. Rejects with `bad-message`. */
   receive?(peer: string, message: Uint8Array): Promise<Uint8Array | null>;
-  /** Handles a message of a peer that may not edit: its edits are ignored, and not requested. Returns whether the peer has edits.
-   *  Rejects with `bad-message`. */
+  /** Handles a message of a peer that may not edit: its edits are ignored, and not requested. Returns whether the peer
+   *  has edits. Rejects with `bad-message`. */
   follow?(peer: string, message: Uint8Array): Promise<boolean>;
   /** The next message for a peer; null if the peer has everything. */
   next?(peer: string): Promise<Uint8Array | null>;
@@ -89,6 +90,6 @@ export async function isComplete(engine: Engine, edits: readonly { readonly upda
   }
 }
 
-// Libraries identify each edit by its author's number and a counter. If two different edits have the same id, replicas of the document
-// diverge forever. For an edit that a node makes by itself (a rewrite, an undo) the author's number is therefore a hash of all inputs
-// of the edit: if two nodes make the same edit from the same state, it is one edit.
+// Libraries identify each edit by its author's number and a counter. If two different edits have the same id, replicas
+// of the document diverge forever. For an edit that a node makes by itself (a rewrite, an undo) the author's number is
+// therefore a hash of all inputs of the edit: if two nodes make the same edit from the same state, it is one edit.

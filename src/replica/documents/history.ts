@@ -1,8 +1,9 @@
 import type { Part } from "../../../crdt/index.ts";
 import { compareDots, compareHlc, documentValue, dotKey } from "../../../crdt/index.ts";
 
-// The history of a document: point-in-time reads, editing sessions, and the selection of edits to undo. Over time, edits are merged into
-// fewer parts (compaction-plan.ts): first the edits of one author, and after the history's retention period those of all authors.
+// The history of a document: point-in-time reads, editing sessions, and the selection of edits to undo. Over time,
+// edits are merged into fewer parts (compaction-plan.ts): first the edits of one author, and after the history's
+// retention period those of all authors.
 
 /** True if a part may hold edits of several authors, though it names only the last one. */
 export function isMixed({ stamp, edits }: Part, historyFromMs: number): boolean {
@@ -32,7 +33,8 @@ export function asOf(parts: readonly Part[], atMs: number): readonly Part[] {
 const ISO = String.raw`\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z`;
 const UNDO = new RegExp(`^undo of (.*) from (${ISO}) to (${ISO})(?:: |$)`, "s");
 
-/** The reason of an undo. An undo is an edit like any other; its reason records what it undid, for users and for later undos. */
+/** The reason of an undo. An undo is an edit like any other; its reason records what it undid, for users and for later
+ *  undos. */
 export function undoReason(author: string, from: string, to: string, reason: string | undefined): string {
   return `undo of ${author} from ${from} to ${to}${reason === undefined ? "" : `: ${reason}`}`;
 }
@@ -53,8 +55,8 @@ export function undoneIn(parts: readonly Part[], now?: Selection): ReadonlySet<P
   return undone;
 }
 
-/** The selected edits without those that are undone already: if an edit were undone twice, the text that it deleted would come
- *  back twice. */
+/** The selected edits without those that are undone already: if an edit were undone twice, the text that it deleted
+ *  would come back twice. */
 export function toUndo(parts: readonly Part[], selection: Selection): ReadonlySet<Part> {
   const undone = undoneIn(parts, selection);
   return new Set(parts.filter((part) => isSelected(part, selection) && !undone.has(part)));

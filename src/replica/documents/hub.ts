@@ -8,7 +8,8 @@ import type { EngineName } from "./engine.ts";
 import { Presence } from "./presence.ts";
 import type { Room } from "./room.ts";
 
-// Connects the clients that edit a document, and exchanges their presence across nodes, independent of the editors' protocols.
+// Connects the clients that edit a document, and exchanges their presence across nodes, independent of the editors'
+// protocols.
 
 /** The default for how many documents one connection may have open. Most of them are only on disk, not in memory. */
 const DOCUMENTS_MAX = 10_000;
@@ -54,8 +55,8 @@ export class Hub {
     return this.#options.documents.open(key, engine);
   }
 
-  /** Adds a client to a document. The client learns at once who else is present at this node; other nodes send their clients' presence
-   *  when they receive the hint. */
+  /** Adds a client to a document. The client learns at once who else is present at this node; other nodes send their
+   *  clients' presence when they receive the hint. */
   meet(key: RowKey, listener: Listener): HubSession {
     const id = idOf(key);
     let group = this.#groups.get(id);
@@ -69,7 +70,8 @@ export class Hub {
     const editors = new Set<number>();
     const nowMs = (): number => this.#options.clock.monotonicMs();
     const broadcast = (update: Uint8Array): void => {
-      // The sender gets its own message, too: clients take silence for a dead connection, and this echo keeps them connected.
+      // The sender gets its own message, too: clients take silence for a dead connection, and this echo keeps them
+      // connected.
       for (const each of listeners) each(update);
       this.#options.replica.hint({ ...key, presence: update });
     };

@@ -2,12 +2,14 @@ import type { Engine, OpenDocument, Rewriting } from "./engine.ts";
 
 // Offloads large document work to a worker thread, so that it can't block the event loop.
 
-/** Larger documents are opened, merged and read in another thread, because one call of a library takes longer with size. */
+/** Larger documents are opened, merged and read in another thread, because one call of a library takes longer with
+ *  size. */
 export const LARGE_BYTES = 128 * 2 ** 10;
 /** The most updates that are merged in this thread. */
 const LOCAL_UPDATES_MAX = 256;
 
-/** An engine that does small work in this thread, where an edit costs least, and large work in a worker thread, which can be killed. */
+/** An engine that does small work in this thread, where an edit costs least, and large work in a worker thread, which
+ *  can be killed. */
 export function withOffload(local: Engine, worker: Engine): Engine {
   const isLarge = (updates: readonly Uint8Array[]): boolean =>
     updates.length > LOCAL_UPDATES_MAX || sizeOf(updates) > LARGE_BYTES;

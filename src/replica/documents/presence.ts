@@ -21,13 +21,13 @@ interface State {
   readonly receivedMs: number;
 }
 
-/** Who has a document open, and where their cursors are, in the format of y-protocols' awareness. For each editor the state with
- *  the highest clock wins. Presence is only passed between editors, and is never stored. */
+/** Who has a document open, and where their cursors are, in the format of y-protocols' awareness. For each editor the
+ *  state with the highest clock wins. Presence is only passed between editors, and is never stored. */
 export class Presence {
   readonly #states = new Map<number, State>();
 
-  /** Merges the states that an editor or another node sends, except those above the limits. Returns the accepted states as an update,
-   *  and their editors. Throws InputError `bad-message`. */
+  /** Merges the states that an editor or another node sends, except those above the limits. Returns the accepted states
+   *  as an update, and their editors. Throws InputError `bad-message`. */
   take(update: Uint8Array, nowMs: number): { readonly editors: readonly number[]; readonly update: Uint8Array } {
     const all = readStates(update);
     const accepted = all.filter(([, , json]) => json.length <= STATE_CHARACTERS_MAX).slice(0, STATES_MAX);

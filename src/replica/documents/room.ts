@@ -46,8 +46,8 @@ export interface Viewer {
 
 type Received = Pick<Part, "engine" | "update"> & Partial<Part>;
 
-/** One document that clients have open at this node. Its content is on disk or being written, and nobody sees an edit before it is on
- *  disk (I1). The document may be unloaded from memory and loaded again while its viewers stay. */
+/** One document that clients have open at this node. Its content is on disk or being written, and nobody sees an edit
+ *  before it is on disk (I1). The document may be unloaded from memory and loaded again while its viewers stay. */
 export class Room {
   readonly key: RowKey;
   readonly engine: Engine;
@@ -56,7 +56,8 @@ export class Room {
   readonly #lock = new Mutex();
   readonly #writes = new Mutex();
   #memory: DocumentState | null = null;
-  /** A summary of what all viewers have, in the library's short format. When the document is loaded again, they get the rest. */
+  /** A summary of what all viewers have, in the library's short format. When the document is loaded again, they get the
+   *  rest. */
   #viewersSummary: Uint8Array | null = null;
   #last: EditBatch<Viewer> | null = null;
   #closed: string | null = null;
@@ -144,18 +145,21 @@ export class Room {
     this.#host.left(this);
   }
 
-  /** The memory differs from the disk, so it must be read again. Viewers stay, except the one whose edit was refused. */
+  /** The memory differs from the disk, so it must be read again. Viewers stay, except the one whose edit was
+   *  refused. */
   #invalidate(memory: DocumentState, reason: string): void {
     if (memory.lost !== null) return;
     memory.lost = reason;
     void this.unload();
   }
 
-  /** Takes the document out of memory once no edit is being written. Viewers stay, and still get the edits of others. */
+  /** Takes the document out of memory once no edit is being written. Viewers stay, and still get the edits of
+   *  others. */
   unload(): Promise<void> {
     return this.#lock.run(async () => {
       const doc = this.#memory?.lost === null ? this.#memory.doc : null;
-      // If the library's thread has ended, the old summary stays, and viewers later get somewhat more than they are missing.
+      // If the library's thread has ended, the old summary stays, and viewers later get somewhat more than they are
+      // missing.
       this.#viewersSummary = (await doc?.summary().catch(() => null)) ?? this.#viewersSummary;
       this.#drop();
     });
@@ -198,14 +202,14 @@ export class Room {
 
   // ---- local edits
 
-  /** Makes an edit. Resolves when the edit is durable at this node, or with null if it brings nothing new. Rejects with `no-base`
-   *  if the client must first send the edits on which this one builds. */
+  /** Makes an edit. Resolves when the edit is durable at this node, or with null if it brings nothing new. Rejects with
+   *  `no-base` if the client must first send the edits on which this one builds. */
   edit(update: Uint8Array, editor: Editor, from: Viewer | null = null): Promise<WriteResult | null> {
     return this.#runEdit((memory) => this.#applyEdit(memory, update, editor, from));
   }
 
-  /** Like `edit`, for clients that use the library's own protocol: their messages may contain edits. A deleted document responds to
-   *  them as if it still existed, until somebody edits it. */
+  /** Like `edit`, for clients that use the library's own protocol: their messages may contain edits. A deleted document
+   *  responds to them as if it still existed, until somebody edits it. */
   exchange(peer: string, message: Uint8Array, editor: Editor, from: Viewer): Promise<WriteResult | null> {
     return this.#runEdit(async (memory) => {
       await checkSize(memory, message, this.#host.limits.documentBytes);
@@ -220,7 +224,8 @@ export class Room {
     });
   }
 
-  /** Like `exchange`, for a client that may not edit: it is treated as if it had no edits. Resolves with true if it has some. */
+  /** Like `exchange`, for a client that may not edit: it is treated as if it had no edits. Resolves with true if it has
+   *  some. */
   follow(peer: string, message: Uint8Array): Promise<boolean> {
     return this.#withMemory(async (memory) => (await syncTarget(memory).follow?.(peer, message)) ?? false);
   }
@@ -257,8 +262,8 @@ export class Room {
     }
   }
 
-  /** Makes an edit from the present document: `make` returns it, or null if nothing has to change. Such an edit may contain text
-   *  that was deleted before, because it doesn't come from an editor that stayed open. */
+  /** Makes an edit from the present document: `make` returns it, or null if nothing has to change. Such an edit may
+   *  contain text that was deleted before, because it doesn't come from an editor that stayed open. */
   change(make: (doc: OpenDocument) => Promise<Uint8Array | null>, editor: Editor): Promise<WriteResult | null> {
     return this.#runEdit(async (memory) => {
       const update = await make(memory.doc);
@@ -359,7 +364,8 @@ export class Room {
 
   // ---- edits and deletions by others
 
-  /** Applies an edit that is on this node's disk. Most of this node's own edits have already passed through the room. */
+  /** Applies an edit that is on this node's disk. Most of this node's own edits have already passed through the
+   *  room. */
   receive(part: Received, isOwn: boolean): Promise<void> {
     return this.#lock.run(async () => {
       if (this.#closed !== null) return;
@@ -384,14 +390,16 @@ export class Room {
     if (newEdits) for (const viewer of this.#viewers) viewer.onUpdate(newEdits);
   }
 
-  /** Reads the document again. The edit builds on others that are missing here: the document was deleted here and kept elsewhere. */
+  /** Reads the document again. The edit builds on others that are missing here: the document was deleted here and kept
+   *  elsewhere. */
   async #reload({ doc, edits }: DocumentState): Promise<Uint8Array | null> {
     const { parts } = await this.#host.read(this.key);
     for (const { dot } of parts) edits.add(dotKey(dot));
     return doc.apply(await this.engine.merge(updatesOf(parts)));
   }
 
-  /** The row has no document any more. Clients keep their content until somebody edits the document or opens it again. */
+  /** The row has no document any more. Clients keep their content until somebody edits the document or opens it
+   *  again. */
   deleted(): Promise<void> {
     return this.#lock.run(async () => {
       const memory = this.#memory;
@@ -406,7 +414,8 @@ export class Room {
     });
   }
 
-  /** A deletion removed some edits, but not those that it had not seen. Editors must reopen what remains of the document. */
+  /** A deletion removed some edits, but not those that it had not seen. Editors must reopen what remains of the
+   *  document. */
   thinnedOut(): Promise<void> {
     return this.#lock.run(async () => {
       if (this.#closed !== null) return;

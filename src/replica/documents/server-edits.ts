@@ -11,7 +11,8 @@ import type { Engines } from "./engines.ts";
 import { type Selection, toUndo } from "./history.ts";
 import { inspectDocument } from "./inspect.ts";
 
-// Server-side edits: those that a node makes for a request, such as a new text or an undo. Editors send their own edits.
+// Server-side edits: those that a node makes for a request, such as a new text or an undo. Editors send their own
+// edits.
 
 export interface TextChange extends Rewriting {
   readonly text: string;
@@ -34,7 +35,8 @@ export async function putText(
   );
 }
 
-/** The parts that a reader's context covers: its live edits and those they build on. Throws `no-base` if they are no longer stored. */
+/** The parts that a reader's context covers: its live edits and those they build on. Throws `no-base` if they are no
+ *  longer stored. */
 export function partsSeen(
   parts: readonly Part[],
   seen: { readonly dots: readonly Dot[] } | { readonly vector: VersionVector },

@@ -10,8 +10,8 @@ export interface TextEdit {
   readonly inserted: string;
 }
 
-/** The most differences to search for among lines, and among the words of one hunk: the time grows with their square. Texts that differ
- *  more are replaced as a whole. */
+/** The most differences to search for among lines, and among the words of one hunk: the time grows with their square.
+ *  Texts that differ more are replaced as a whole. */
 const LINES_MAX = 500;
 const WORDS_MAX = 500;
 /** The same limit for the words of all hunks together. */
@@ -19,8 +19,8 @@ const ALL_WORDS_MAX = 2_000;
 /** Splitting a longer hunk into words would block the node for too long. */
 const HUNK_CHARS_MAX = 2 ** 20;
 
-/** The edits that turn one text into the other, from front to back. They cover only the words that differ, so that what others
- *  write next to them stays. */
+/** The edits that turn one text into the other, from front to back. They cover only the words that differ, so that what
+ *  others write next to them stays. */
 export function textEdits(before: string, after: string): TextEdit[] {
   let wordsLeft = ALL_WORDS_MAX;
   return differences(linesOf(before), linesOf(after), LINES_MAX).flatMap((hunk) => {
@@ -37,7 +37,8 @@ function linesOf(text: string): string[] {
   return text.match(/[^\n]*\n|[^\n]+$/g) ?? [];
 }
 
-/** Splits a text into words and single other characters, never inside a surrogate pair, because half a pair is not valid text. */
+/** Splits a text into words and single other characters, never inside a surrogate pair, because half a pair is not
+ *  valid text. */
 function wordsOf(text: string): string[] {
   return text.match(/[\p{L}\p{M}\p{N}_]+|./gsu) ?? [];
 }

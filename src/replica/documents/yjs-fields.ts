@@ -11,7 +11,8 @@ type Field = Y.Text | Y.Map<unknown> | Y.Array<unknown> | Y.XmlFragment;
 type Kind = "text" | "map" | "array" | "xml";
 type SharedType = ReturnType<Y.Doc["share"]["get"]>;
 
-/** The type of a field. A document from the network doesn't declare the types of its fields, so it is inferred from their content. */
+/** The type of a field. A document from the network doesn't declare the types of its fields, so it is inferred from
+ *  their content. */
 function kindOf(shared: SharedType): Kind {
   let item = shared?._start ?? null;
   if (shared && shared._map.size > 0 && item === null) return "map";

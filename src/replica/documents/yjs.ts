@@ -5,15 +5,17 @@ import type { Engine, OpenDocument, PastEdit, Rewriting } from "./engine.ts";
 import { editOf, nameAuthor } from "./yjs-author.ts";
 import { fieldOf, jsonOf, rewriteText, textOf } from "./yjs-fields.ts";
 
-// The document engine for Yjs: an adapter from that library to the interface in engine.ts, with limits on what an update may do. Selective
-// undo replays the document's history.
+// The document engine for Yjs: an adapter from that library to the interface in engine.ts, with limits on what an
+// update may do. Selective undo replays the document's history.
 
-/** `Y.mergeUpdates` takes quadratic time in the number of updates. So updates are merged in groups of this size, level by level. */
+/** `Y.mergeUpdates` takes quadratic time in the number of updates. So updates are merged in groups of this size, level
+ *  by level. */
 const MERGED_AT_ONCE = 32;
-/** More characters than one update can contain. Without this limit, a few bytes could claim so high a clock that all later edits of
- *  that author would seem known. */
+/** More characters than one update can contain. Without this limit, a few bytes could claim so high a clock that all
+ *  later edits of that author would seem known. */
 const STEP_MAX = 2 ** 26;
-/** How deep types may nest. Some thousand levels overflow the stack of whoever deletes the outermost one, here and in browsers. */
+/** How deep types may nest. Some thousand levels overflow the stack of whoever deletes the outermost one, here and in
+ *  browsers. */
 const DEPTH_MAX = 500;
 
 export const yjs: Engine = {
@@ -132,8 +134,8 @@ class YjsDocument implements OpenDocument {
 
 // ---- what an update needs
 
-/** Checks that an update can be applied at once. Throws `bad-update` or `no-base`. Otherwise Yjs would keep it in the document as
- *  pending, sometimes for ever. */
+/** Checks that an update can be applied at once. Throws `bad-update` or `no-base`. Otherwise Yjs would keep it in the
+ *  document as pending, sometimes for ever. */
 function checkUpdate(doc: Y.Doc, update: Uint8Array): { readonly types: number } {
   const { structs, ds } = decode(update);
   let types = 0;
@@ -194,8 +196,8 @@ function noBase(): InputError {
   );
 }
 
-/** Replays a document's edits and undoes some of them, as their author's own editor would: what they inserted goes, and what they
- *  deleted comes back unless others deleted it as well. */
+/** Replays a document's edits and undoes some of them, as their author's own editor would: what they inserted goes, and
+ *  what they deleted comes back unless others deleted it as well. */
 function undo(edits: readonly PastEdit[], sha256: Sha256): Uint8Array | null {
   // Deleted content must still be there, so that it can come back.
   const doc = new Y.Doc({ gc: false });

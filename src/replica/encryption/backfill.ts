@@ -21,8 +21,8 @@ export interface OldValues {
   readonly pause: () => Promise<void>;
 }
 
-/** Encrypts the rows of a bucket that were written before it had a key. Returns false if there are none. Rejects with Unavailable if the
- *  disk is full. */
+/** Encrypts the rows of a bucket that were written before it had a key. Returns false if there are none. Rejects with
+ *  Unavailable if the disk is full. */
 export async function encryptOldRows({ inner, store, alone, pause }: OldValues, bucket: string): Promise<boolean> {
   let hadPlain = false;
   for (const scope of scopesOf(bucket))
@@ -48,7 +48,8 @@ function isPlain({ body }: Pick<RowRead, "body">): boolean {
   return body !== null && !isEncrypted(body);
 }
 
-/** The buckets with plaintext values in the log or the journal, where they can't be encrypted. A bucket may be listed many times. */
+/** The buckets with plaintext values in the log or the journal, where they can't be encrypted. A bucket may be listed
+ *  many times. */
 async function* plainInLogs({ inner, pause }: OldValues): AsyncGenerator<readonly string[]> {
   for (let pos = 0; ; await pause()) {
     const records = await inner.readLog(pos, LOG_STEP.records, LOG_STEP.bytes);
@@ -72,7 +73,8 @@ export async function hasOldValues(old: OldValues, bucket: string): Promise<bool
   return false;
 }
 
-/** Encrypts the old rows of many buckets. Returns the buckets that had plaintext values in their rows, the log or the journal. */
+/** Encrypts the old rows of many buckets. Returns the buckets that had plaintext values in their rows, the log or the
+ *  journal. */
 export async function encryptOldBuckets(old: OldValues, isWanted: (bucket: string) => boolean): Promise<Set<string>> {
   const withPlain = new Set<string>();
   for (const { bucket } of await old.inner.buckets())

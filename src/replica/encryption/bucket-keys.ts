@@ -43,7 +43,8 @@ export interface Agreement {
 
 type Host = Pick<Replica, "peerListener" | "owners" | "readiness" | "followerRpc" | "remember" | "alone">;
 
-/** Manages the bucket keys of one replica. It unwraps committed keys, saves them wrapped for the next start, and forgets destroyed keys. */
+/** Manages the bucket keys of one replica. It unwraps committed keys, saves them wrapped for the next start, and
+ *  forgets destroyed keys. */
 export class BucketKeys {
   readonly #env: Env;
   readonly #fail: (reason: string) => void;
@@ -76,15 +77,16 @@ export class BucketKeys {
     this.#wrapping = new KeyWrapping(env);
   }
 
-  /** Wraps `store` in a store that encrypts bodies. Its `load` rejects with an InputError if the key of a bucket is unavailable. */
+  /** Wraps `store` in a store that encrypts bodies. Its `load` rejects with an InputError if the key of a bucket is
+   *  unavailable. */
   over(store: Store): Store {
     const encrypted = new EncryptedStore(store, this.#keyring, (settings) => this.#restore(settings));
     this.#stores = { inner: store, store: encrypted };
     return encrypted;
   }
 
-  /** Converts a log entry from a backup, which has the on-disk form, to the form that nodes send. If the bucket's key was destroyed, the
-   *  entry has no values. Throws InputError `no-bucket-key`. */
+  /** Converts a log entry from a backup, which has the on-disk form, to the form that nodes send. If the bucket's key
+   *  was destroyed, the entry has no values. Throws InputError `no-bucket-key`. */
   openEntry(body: Uint8Array): Uint8Array {
     if (!isEncrypted(body)) return body;
     const kind = kindOfEntry(body);
@@ -107,7 +109,8 @@ export class BucketKeys {
     replica.owners.destroyed = new Set(this.#destroyed.keys());
     replica.owners.keys.here = countKeys(this.#known.values(), this.#releases);
     replica.peerListener.agreedKeys = () => countKeys(plane.state?.bucketKeys.values() ?? [], plane.state?.releases);
-    // The first holders of a new shard have no peer yet to learn of keys from, and must not store plaintext in the meantime.
+    // The first holders of a new shard have no peer yet to learn of keys from, and must not store plaintext in the
+    // meantime.
     replica.owners.keys.recordReport(replica.peerListener.ownHello.node, replica.peerListener.agreedKeys());
     this.#keyRpc = new KeyRpc(replica, this.#wrapping, (bucket) => this.#stateAtNode(bucket));
     for (const bucket of this.#known.keys()) void this.#encryptOld(bucket);
@@ -276,8 +279,8 @@ export class BucketKeys {
 
   // ---- operator requests
 
-  /** Wraps the bucket's key with the newest wrapping key, and first creates a key if the bucket has none. Rejects with InputError
-   *  `no-bucket-key`, also if one of these nodes is missing that wrapping key. */
+  /** Wraps the bucket's key with the newest wrapping key, and first creates a key if the bucket has none. Rejects with
+   *  InputError `no-bucket-key`, also if one of these nodes is missing that wrapping key. */
   wrap(bucket: string, agreed: AgreedKey | undefined, among: Among = null): Promise<AgreedKey> {
     return this.#rpc.wrap(bucket, agreed, among);
   }

@@ -19,10 +19,11 @@ import { decodeRows, encodeRows } from "../snapshot/staged-rows.ts";
 import { encrypt, isEncrypted, type Kind, kindOfEntry, kindOfJournal, kindOfRow, open } from "./envelope.ts";
 import type { Keyring } from "./keyring.ts";
 
-// Transparent encryption at rest, as a decorator of the store, so that no caller has to know which buckets are encrypted.
+// Transparent encryption at rest, as a decorator of the store, so that no caller has to know which buckets are
+// encrypted.
 
-/** A store that encrypts the bodies of buckets that have a key. Callers see plaintext bodies, or only the readable part if the key was
- *  destroyed. While no bucket has a key, everything passes through unchanged. */
+/** A store that encrypts the bodies of buckets that have a key. Callers see plaintext bodies, or only the readable part
+ *  if the key was destroyed. While no bucket has a key, everything passes through unchanged. */
 export class EncryptedStore implements Store {
   readonly #inner: Store;
   readonly #keyring: Keyring;

@@ -22,8 +22,9 @@ import type { Keyring } from "./keyring.ts";
 
 // The format of encrypted rows and log entries. Their dots stay readable, so replicas converge even without the key.
 
-// An encrypted body has three parts: a marker byte that no other body begins with, the part that is readable without the key, and the
-// ciphertext of the complete body. A body that was written after the key was destroyed has no ciphertext.
+// An encrypted body has three parts: a marker byte that no other body begins with, the part that is readable without
+// the key, and the ciphertext of the complete body. A body that was written after the key was destroyed has no
+// ciphertext.
 const ENCRYPTED = 0xe5;
 
 export function isEncrypted(body: Uint8Array): boolean {
@@ -44,7 +45,8 @@ export function encrypt(keyring: Keyring, { bucket, about, remains }: Kind, plai
   return ciphertext ? concatBytes([head, ciphertext]) : head;
 }
 
-/** The plaintext body, or only its readable part if the key is gone for good. Null if the body was modified or its key is unknown. */
+/** The plaintext body, or only its readable part if the key is gone for good. Null if the body was modified or its key
+ *  is unknown. */
 export function open(
   keyring: Keyring,
   { bucket, about }: Pick<Kind, "bucket" | "about">,
@@ -74,7 +76,8 @@ export function kindOfRow(row: RowKey): Kind | null {
   return { bucket: recordOfAuxRow(row).record.bucket, about, remains };
 }
 
-/** Leaves out the hash of the request's body and what the request added to counters, because both leak information about values. */
+/** Leaves out the hash of the request's body and what the request added to counters, because both leak information
+ *  about values. */
 function remainsOfReceipt(plain: Uint8Array): Uint8Array {
   const { idempotencyKey, duplicates } = readReceipt(plain);
   return encodeReceipt({

@@ -2,13 +2,15 @@ import { DEFAULT_KEY, isCovered } from "../../core/metadata/default-key.ts";
 import { encryptOldBuckets, encryptOldRows, hasOldValues, type OldValues } from "./backfill.ts";
 import type { AgreedKey } from "./key-wrapping.ts";
 
-// The backfill progress that a replica saves with each key. The default key has old values to encrypt in three cases: a bucket that was
-// created while the key was being committed, a bucket whose drop has begun, and after a restore to an earlier point in time.
+// The backfill progress that a replica saves with each key. The default key has old values to encrypt in three cases: a
+// bucket that was created while the key was being committed, a bucket whose drop has begun, and after a restore to an
+// earlier point in time.
 
 interface Progress {
   /** For a bucket's own key. Absent while old rows are being encrypted. */
   readonly plainIsLeft?: boolean;
-  /** For the default key: the buckets that may still have plaintext rows. Absent means all buckets that the key covers. */
+  /** For the default key: the buckets that may still have plaintext rows. Absent means all buckets that the key
+   *  covers. */
   readonly unchecked?: readonly string[];
   /** For the default key: the buckets that had plain values. */
   readonly hadPlain?: readonly string[];

@@ -17,7 +17,8 @@ export interface KeyState {
   readonly keyIsLeft: string | null;
   /** True if the node's log or journal had values from before the bucket was encrypted. */
   readonly plainIsLeft: boolean;
-  /** Only for the default key: the wrapped form with which all replicas of the node would start. Absent while they differ. */
+  /** Only for the default key: the wrapped form with which all replicas of the node would start. Absent while they
+   *  differ. */
   readonly saved?: string;
 }
 
@@ -63,8 +64,8 @@ export class KeyRpc {
     return this.#host.peerListener.ownHello.node;
   }
 
-  /** Wraps the bucket's key, or a new one, at one of these nodes. Rejects with InputError `no-bucket-key` unless each of them has that
-   *  wrapping key. */
+  /** Wraps the bucket's key, or a new one, at one of these nodes. Rejects with InputError `no-bucket-key` unless each
+   *  of them has that wrapping key. */
   async wrap(bucket: string, agreed: AgreedKey | undefined, among: Among): Promise<AgreedKey> {
     const [first = this.#self] = among === null || among.includes(this.#self) ? [] : among;
     const made: Wrapped | null =

@@ -4,7 +4,8 @@ import { DEFAULT_KEY } from "../../core/metadata/default-key.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import { DATA_KEY_BYTES } from "./keyring.ts";
 
-// Envelope encryption: a bucket's data key is only stored and sent wrapped, by a key that is kept outside the data directory.
+// Envelope encryption: a bucket's data key is only stored and sent wrapped, by a key that is kept outside the data
+// directory.
 
 /** A bucket's key or the default key, as all nodes have it. */
 export interface AgreedKey {
@@ -20,7 +21,8 @@ export interface AgreedKey {
   readonly revision?: number;
 }
 
-/** Peers compare this number to see who is missing a key. Each revision of the default key counts, because it encrypts one more bucket.
+/** Peers compare this number to see who is missing a key. Each revision of the default key counts, because it encrypts
+ *  one more bucket.
  *  @param releases the revision of the released keys, which keeps the number from falling */
 export function countKeys(keys: Iterable<AgreedKey>, releases = 0): number {
   return [...keys].reduce((sum, { revision = 1 }) => sum + revision, releases);
@@ -34,7 +36,8 @@ export interface Wrapped {
 
 const FINGERPRINT_CHARS = 32;
 
-/** Wraps and unwraps the keys of buckets with the keys in this node's key file. All methods reject with InputError `no-bucket-key`. */
+/** Wraps and unwraps the keys of buckets with the keys in this node's key file. All methods reject with InputError
+ *  `no-bucket-key`. */
 export class KeyWrapping {
   readonly #env: Env;
 
@@ -61,8 +64,8 @@ export class KeyWrapping {
     );
   }
 
-  /** Wraps the bucket's key with the newest wrapping key, and first creates a key if the bucket has none. A key that is already wrapped
-   *  with the newest wrapping key keeps its bytes, so the caller can see that nothing has changed. */
+  /** Wraps the bucket's key with the newest wrapping key, and first creates a key if the bucket has none. A key that is
+   *  already wrapped with the newest wrapping key keeps its bytes, so the caller can see that nothing has changed. */
   async wrap(bucket: string, agreed: AgreedKey | undefined): Promise<Wrapped> {
     const candidates = await this.#find(bucket);
     const newest = candidates === "destroyed" ? undefined : candidates.at(-1);

@@ -10,8 +10,8 @@ export const DATA_KEY_BYTES = 32;
 const SALT_BYTES = 16;
 /** A salt begins with so many bytes of the fingerprint of its key. Salts of earlier releases are random throughout. */
 const FINGERPRINT_BYTES = 4;
-/** How many messages one derived key encrypts. Random nonces are safe for 2^32 messages under one key (NIST SP 800-38D), and a busy
- *  cluster writes more. */
+/** How many messages one derived key encrypts. Random nonces are safe for 2^32 messages under one key (NIST SP
+ *  800-38D), and a busy cluster writes more. */
 const MESSAGES_MAX = 2 ** 28;
 /** Each run of each node has at least one derived key. */
 const SUBKEYS_MAX = 4_096;
@@ -22,14 +22,16 @@ interface Subkey {
   messages: number;
 }
 
-/** The keys of buckets, in memory only. Each ciphertext is bound to associated data (`about`), and decrypts only with the same data. */
+/** The keys of buckets, in memory only. Each ciphertext is bound to associated data (`about`), and decrypts only with
+ *  the same data. */
 export class Keyring {
   readonly #env: Pick<Env, "aead" | "sha256" | "secretBytes">;
   /** Null: the key was destroyed. */
   readonly #keys = new Map<string, Uint8Array | null>();
   /** The buckets whose keys don't derive from the default key; null if there is no such key. */
   #exempt: readonly string[] | null = null;
-  /** True once the cluster may have released a key, so that stored bodies may be older than the key that their bucket has now. */
+  /** True once the cluster may have released a key, so that stored bodies may be older than the key that their bucket
+   *  has now. */
   hasReleased = false;
   readonly #writing = new LruMap<string, Subkey>(SUBKEYS_MAX);
   readonly #subkeys = new LruMap<string, Uint8Array>(SUBKEYS_MAX);

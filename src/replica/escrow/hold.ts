@@ -16,10 +16,11 @@ import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ClientWrite } from "../types/records.ts";
 
-// Holds are reservations with a TTL: a hold takes an amount from a bounded counter for a while. A hold is an expiring record, written
-// atomically with the decrement. A client ends a hold by keeping it or giving it back, and a node ends it once it has expired. Either way,
-// the hold's removal is written together with a request to the counter that says what becomes of the amount. That request's idempotency
-// key derives from the hold's id, so it is applied once even if several nodes make it.
+// Holds are reservations with a TTL: a hold takes an amount from a bounded counter for a while. A hold is an expiring
+// record, written atomically with the decrement. A client ends a hold by keeping it or giving it back, and a node ends
+// it once it has expired. Either way, the hold's removal is written together with a request to the counter that says
+// what becomes of the amount. That request's idempotency key derives from the hold's id, so it is applied once even if
+// several nodes make it.
 
 const HOLD_TYPE = "application/vnd.starling.hold+json";
 /** The type of a hold that was kept. */
@@ -106,7 +107,8 @@ export function holdsIn(row: Row): readonly Hold[] {
   return [...holds.values()];
 }
 
-/** The first share of a counter, which distinguishes it from a later counter at the same place; null if no bounds are known. */
+/** The first share of a counter, which distinguishes it from a later counter at the same place; null if no bounds are
+ *  known. */
 export function firstShare(row: Row, path: readonly string[]): Dot | null {
   const names = boundedIn(row)
     .filter((counter) => samePath(counter.path, path))

@@ -4,8 +4,8 @@ import type { Commit, RowKey } from "../../storage/store.ts";
 import { dueBucket, dueKey } from "../expiry/expiry-index.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// A secondary index of the records in which this node has shares to merge, so that it finds them after a start without a scan. Like the
-// expiry index, each node builds it from its own records, in the transactions that change them.
+// A secondary index of the records in which this node has shares to merge, so that it finds them after a start without
+// a scan. Like the expiry index, each node builds it from its own records, in the transactions that change them.
 
 export const mergeBucket: string = `${dueBucket}-shares`;
 

@@ -4,8 +4,9 @@ import type { Log } from "../read/log-entry.ts";
 import { type ClientWrite, hasSeen } from "../types/records.ts";
 import { isShare, nameOf, type ShareCell, stateAt } from "./share-log.ts";
 
-// A transfer gives an escrow share a new dot, although no client has written. So a removal whose writer saw the share's last count also
-// removes the new dot. orphan-shares.ts does the same for transfers that the removing node doesn't have yet.
+// A transfer gives an escrow share a new dot, although no client has written. So a removal whose writer saw the share's
+// last count also removes the new dot. orphan-shares.ts does the same for transfers that the removing node doesn't have
+// yet.
 
 /** How many states of a share are read from the log. Beyond them, the share counts as unseen. */
 const STATES_MAX = 64;
@@ -22,7 +23,8 @@ export function mayMissShares({ seen, ops, life }: ClientWrite): boolean {
   return ops.some((op) => "removeAll" in op || ("slot" in op && op.slot.op === "assign" && op.path.length === 0));
 }
 
-/** Adds `seenCounts` to a request. It names versions and not dots, because nodes may transfer again before the commit. */
+/** Adds `seenCounts` to a request. It names versions and not dots, because nodes may transfer again before the
+ *  commit. */
 export async function withSeenCounts(log: Log, pipeline: Rows, request: ClientWrite): Promise<ClientWrite> {
   if (request.seen === "blind" || !mayMissShares(request)) return request;
   const row = await pipeline.rows.read(request);
@@ -59,8 +61,8 @@ export function hasUnseenCount(cell: Cell, seenCounts: ReadonlyMap<string, numbe
   return isShare(cell) && cell.content.counted > (seenCounts.get(dotKey(nameOf(cell))) ?? 0);
 }
 
-/** The current dots of the shares in which no client has counted since the writer saw them. Shares that only nodes wrote are removed
- *  together with the last of the other shares. */
+/** The current dots of the shares in which no client has counted since the writer saw them. Shares that only nodes
+ *  wrote are removed together with the last of the other shares. */
 export function dotsOfSeenShares({ cells }: Row, seenCounts: ReadonlyMap<string, number>): Dot[] {
   const shares = [...cells.values()].filter(isShare);
   const isUnseen = (share: ShareCell): boolean => hasUnseenCount(share, seenCounts);

@@ -10,8 +10,9 @@ import { isShare, nameOf, type ShareCell, stateAt } from "./share-log.ts";
 
 const GONE = { author: "starling", reason: "its counter was deleted" };
 
-/** A client that deletes a bounded counter can't have seen concurrent transfers between its shares. Unlike a client's concurrent write, a
- *  transfer must not survive the delete. So each node removes those of its own shares that survived only because of a transfer. */
+/** A client that deletes a bounded counter can't have seen concurrent transfers between its shares. Unlike a client's
+ *  concurrent write, a transfer must not survive the delete. So each node removes those of its own shares that survived
+ *  only because of a transfer. */
 export class OrphanShares {
   readonly #node: NodeId;
   readonly #store: Log;
@@ -53,7 +54,8 @@ export class OrphanShares {
     return nodeOfActor(actor) === this.#node;
   }
 
-  /** Dots of this node that other nodes removed. A node that inherits the share replaces its dot, which is not a delete. */
+  /** Dots of this node that other nodes removed. A node that inherits the share replaces its dot, which is not a
+   *  delete. */
   #removedBy(entries: readonly Entry[], share: ShareCell): Dot[] {
     const name = dotKey(nameOf(share));
     const continuesShare = ({ adds }: Entry): boolean =>

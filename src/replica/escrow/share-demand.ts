@@ -1,8 +1,8 @@
 import type { Side } from "../../../crdt/index.ts";
 import type { Counter } from "./share-handoff.ts";
 
-// What this process has needed of each bounded counter. A restart freezes a node's shares while an owner is away, so a node in that
-// state asks for no more than this. A restart then freezes about as much as the run has sold.
+// What this process has needed of each bounded counter. A restart freezes a node's shares while an owner is away, so a
+// node in that state asks for no more than this. A restart then freezes about as much as the run has sold.
 
 /** How many counters are remembered. For any other counter, a node starts again by asking for what a request needs. */
 const COUNTERS_MAX = 4_096;
@@ -27,7 +27,8 @@ export class ShareDemand {
     this.touch(counter)[by < 0n ? "down" : "up"] += by < 0n ? -by : by;
   }
 
-  /** Counts the amount as needed while a write waits for it. Concurrent writes thus get their rights in one transfer. */
+  /** Counts the amount as needed while a write waits for it. Concurrent writes thus get their rights in one
+   *  transfer. */
   async during<T>(counter: Counter, side: Side, amount: bigint, wait: () => Promise<T>): Promise<T> {
     const needed = this.touch(counter);
     needed[side] += amount;

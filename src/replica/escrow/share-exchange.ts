@@ -23,7 +23,8 @@ import { sumOf, waitingIn } from "./share-shortage.ts";
 
 // Both sides of a transfer between two nodes: one node requests a part of a bounded counter, and the other gives it.
 
-/** How long a write waits for other nodes' shares. Longer: more writes succeed on slow links; shorter: refused clients know sooner. */
+/** How long a write waits for other nodes' shares. Longer: more writes succeed on slow links; shorter: refused clients
+ *  know sooner. */
 export const FIND_MS = 2_000;
 const RPC_TIMEOUT_MS = 1_000;
 /** How long to wait for the requesting node's share to arrive here. Its push is in flight. */
@@ -33,7 +34,8 @@ const DIALS_UNTIL_DOWN = 2;
 
 /** How a request for rights has ended.
  *  - `received`: this node has more rights now.
- *  - `pending`: a retry may succeed. A transfer is on its way, or a node that holds rights has not decided on the request yet.
+ *  - `pending`: a retry may succeed. A transfer is on its way, or a node that holds rights has not decided on the
+ *    request yet.
  *  - `refused`: each node that holds rights has declined, or is unreachable. */
 export type Outcome = "received" | "pending" | "refused";
 
@@ -52,7 +54,8 @@ export class ShareExchange {
   readonly #isLeaving: () => boolean;
   readonly #syncBarrier: SyncBarrier;
   readonly #inFlight = new Map<string, Promise<Outcome>>();
-  /** False until this node has reached its peers after a start. Before that, a peer without a link may still be reachable. */
+  /** False until this node has reached its peers after a start. Before that, a peer without a link may still be
+   *  reachable. */
   isReady: () => boolean = () => true;
 
   constructor(options: ShareExchangeOptions, demand: ShareDemand, isLeaving: () => boolean) {
@@ -77,8 +80,8 @@ export class ShareExchange {
     return 2n * sumOf(held.filter(this.isOwn), side) < target ? target : 0n;
   }
 
-  /** How much this node wants to hold: an even share, so that it can sell in a partition. But a run that hasn't heard from all owners
-   *  takes no more than it has needed so far, because each further restart freezes what it holds. */
+  /** How much this node wants to hold: an even share, so that it can sell in a partition. But a run that hasn't heard
+   *  from all owners takes no more than it has needed so far, because each further restart freezes what it holds. */
   target(counter: Counter, held: readonly Held[], side: Side): bigint {
     const { owners, pipeline } = this.#options;
     const all = sumOf(held, side);
@@ -157,7 +160,8 @@ export class ShareExchange {
     return held.filter((share) => (share[side] ?? 0n) > 0n && !this.isOwn(share));
   }
 
-  /** After a start, waits briefly until the peers have confirmed that this node has lost no writes of its earlier runs. */
+  /** After a start, waits briefly until the peers have confirmed that this node has lost no writes of its earlier
+   *  runs. */
   async #regainEarlierShares(held: readonly Held[]): Promise<boolean> {
     const { pipeline, peers, env } = this.#options;
     const own = held.filter(({ run }) => pipeline.runs.isOwn(run));
@@ -200,7 +204,8 @@ export class ShareExchange {
 
   // ---- giving
 
-  /** Resolves with null if this node has nothing to give. Rejects if it can't decide now, as when the receiver's share hasn't arrived. */
+  /** Resolves with null if this node has nothing to give. Rejects if it can't decide now, as when the receiver's share
+   *  hasn't arrived. */
   async #give({
     bucket,
     key,

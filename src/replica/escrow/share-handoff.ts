@@ -29,7 +29,8 @@ export interface EscrowHandoffOptions {
 }
 
 const PAGE = { prefix: "", limit: 500, maxBytes: 2 ** 20 } as const;
-/** How many shares are handed off concurrently. One at a time, a hundred thousand shares would take hours between regions. */
+/** How many shares are handed off concurrently. One at a time, a hundred thousand shares would take hours between
+ *  regions. */
 const CONCURRENCY = 50;
 /** After this time the node leaves, even with shares that nobody took. */
 const TIMEOUT_MS = 60_000;
@@ -37,7 +38,8 @@ const RETRY_MS = 500;
 /** If `isDone` isn't polled for this long, the node is no longer leaving. */
 const POLL_TIMEOUT_MS = 10_000;
 
-/** A node that leaves permanently gives its shares of bounded counters to other nodes, because nobody may use them once it is gone. */
+/** A node that leaves permanently gives its shares of bounded counters to other nodes, because nobody may use them once
+ *  it is gone. */
 export class EscrowHandoff {
   readonly #options: EscrowHandoffOptions;
   #polledMs = Number.NEGATIVE_INFINITY;
@@ -52,7 +54,8 @@ export class EscrowHandoff {
     return this.#isStopping || this.#options.env.clock.monotonicMs() - this.#polledMs < POLL_TIMEOUT_MS;
   }
 
-  /** Hands off the shares of these counters, as long as other nodes take them. From now on, the node prefetches nothing. */
+  /** Hands off the shares of these counters, as long as other nodes take them. From now on, the node prefetches
+   *  nothing. */
   async beforeStop(counters: readonly Counter[], sharesOf: (counter: Counter) => Promise<Passed[]>): Promise<void> {
     this.#isStopping = true;
     const passAll = async (counter: Counter): Promise<boolean> => {

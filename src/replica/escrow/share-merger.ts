@@ -11,8 +11,9 @@ import { ignoreTransient, isTransient } from "../types/transient-errors.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import { mergeBucket } from "./merge-index.ts";
 
-// Merges this node's shares of bounded counters in the background (crdt/escrow-merge.ts). A round reads the records, waits until all
-// owners have everything that this node had then, and takes one step in each record. The step's commit queues the record again.
+// Merges this node's shares of bounded counters in the background (crdt/escrow-merge.ts). A round reads the records,
+// waits until all owners have everything that this node had then, and takes one step in each record. The step's commit
+// queues the record again.
 
 /** The most records in one round, and in the queue. More: fewer rounds; fewer: less memory. */
 const ROUND_MAX = 5_000;

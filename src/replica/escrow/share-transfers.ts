@@ -29,14 +29,16 @@ import { type Counter, EscrowHandoff, type Passed } from "./share-handoff.ts";
 import { ShareMerger } from "./share-merger.ts";
 import { explainRefusal, shortageIn, sumOf, waitingIn } from "./share-shortage.ts";
 
-// Decides when shares of bounded counters move (crdt/escrow-counter.ts): for a write that needs more than this node's share, as a prefetch,
-// and when the node leaves. share-exchange.ts carries out each transfer.
+// Decides when shares of bounded counters move (crdt/escrow-counter.ts): for a write that needs more than this node's
+// share, as a prefetch, and when the node leaves. share-exchange.ts carries out each transfer.
 
 /** After a request that got nothing, prefetching pauses for this long. */
 const QUIET_MS = 2_000;
-/** For how many counters shares are prefetched at a time. For further counters, shares are requested when a write needs them. */
+/** For how many counters shares are prefetched at a time. For further counters, shares are requested when a write needs
+ *  them. */
 const PREFETCH_MAX = 64;
-/** How long a node that stops tries to pass its shares on. Longer: more counters keep their stock; shorter: a faster restart. */
+/** How long a node that stops tries to pass its shares on. Longer: more counters keep their stock; shorter: a faster
+ *  restart. */
 const STOP_MS = 3_000;
 const SIDES = ["down", "up"] as const;
 const STILL_FETCHING =
@@ -92,7 +94,8 @@ export class EscrowTransfers {
     this.#merger.stop();
   }
 
-  /** Like `Pipeline.write`. A request that is refused because other nodes hold the rest is retried with what they give. */
+  /** Like `Pipeline.write`. A request that is refused because other nodes hold the rest is retried with what they
+   *  give. */
   async write(sent: readonly ClientWrite[], isAtomic = false): Promise<(Accepted | Error)[]> {
     const { store, pipeline } = this.#options;
     const requests =
@@ -118,7 +121,8 @@ export class EscrowTransfers {
     );
   }
 
-  /** @param wasLevel false if the shares of earlier runs may still have been out of use when the requests were refused */
+  /** @param wasLevel false if the shares of earlier runs may still have been out of use when the requests were
+   *  refused */
   async #retryWithTransfers(
     requests: readonly ClientWrite[],
     isAtomic: boolean,
@@ -134,7 +138,8 @@ export class EscrowTransfers {
       const outcome = await this.#obtain({ bucket, key, path: short.refusal.path }, short.refusal, untilMs);
       const hasFound = outcome === "received" || (!hadOwn && runs.wasLevel);
       hadOwn = runs.wasLevel;
-      // A request with an idempotency key may have been applied at the node that was called. If so, its entry has arrived by now.
+      // A request with an idempotency key may have been applied at the node that was called. If so, its entry has
+      // arrived by now.
       if (hasFound || requests.some(({ idempotencyKey }) => idempotencyKey)) {
         results = await this.#options.pipeline.write(requests, isAtomic);
         for (const [at, request] of requests.entries()) this.#afterWrite(request, results[at]);
@@ -174,14 +179,16 @@ export class EscrowTransfers {
     return boundedIn(row).flatMap(({ path, held }) => this.#toPass({ bucket, key, path }, held));
   }
 
-  /** The shares to hand off. Shares of earlier runs are included, because soon after a start it is unknown whether they may be used. */
+  /** The shares to hand off. Shares of earlier runs are included, because soon after a start it is unknown whether they
+   *  may be used. */
   #toPass(counter: Counter, held: readonly Held[]): Passed[] {
     const { runs } = this.#options.pipeline;
     const own = held.filter((share) => this.exchange.isOwn(share) || (runs.isOwn(share.run) && !runs.isLevel()));
     return SIDES.filter((side) => sumOf(own, side) > 0n).map((side) => ({ ...counter, side }));
   }
 
-  /** To be called before the node stops. While an owner is away, the next run can't spend this run's shares, so they go to a peer. */
+  /** To be called before the node stops. While an owner is away, the next run can't spend this run's shares, so they go
+   *  to a peer. */
   async passBeforeStop(): Promise<void> {
     const { env, owners, peers, pipeline } = this.#options;
     if (owners.notServing !== null || new Set(peers.outgoing.map(({ isUp }) => isUp)).size < 2) return;
@@ -236,8 +243,8 @@ export class EscrowTransfers {
     }
   }
 
-  /** To be called after a commit. If there is a counter of which this node has no share yet, it gets one. Shares that outlived their
-   *  counter are removed. */
+  /** To be called after a commit. If there is a counter of which this node has no share yet, it gets one. Shares that
+   *  outlived their counter are removed. */
   committed({ rows, log }: Published): void {
     for (const working of rows) {
       const counters = boundedIn(working.row);
@@ -256,8 +263,8 @@ export class EscrowTransfers {
     }
   }
 
-  /** Requests more if less than half of the target is left here. For a new counter, or a counter in which this node is in debt, it
-   *  makes the request even if this node hasn't written to the counter. */
+  /** Requests more if less than half of the target is left here. For a new counter, or a counter in which this node is
+   *  in debt, it makes the request even if this node hasn't written to the counter. */
   #refill(counter: Counter, held: readonly Held[], isNew = false): void {
     if (held.length === 0 || this.exchange.inFlight >= PREFETCH_MAX) return;
     const own = held.filter(this.exchange.isOwn);

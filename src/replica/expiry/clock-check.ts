@@ -24,9 +24,9 @@ export interface ClockCheckOptions {
   readonly timestamper: { readonly isCompared: boolean };
 }
 
-/** The first comparison of this node's clock with its peers after a start. Until then the clock may be off by any amount: the node would
- *  hide valid records, leave them out of removals, and give new records a wrong expiry time. So reads and writes that involve expiry wait
- *  for the comparison, but only while enough peers may still respond. */
+/** The first comparison of this node's clock with its peers after a start. Until then the clock may be off by any
+ *  amount: the node would hide valid records, leave them out of removals, and give new records a wrong expiry time. So
+ *  reads and writes that involve expiry wait for the comparison, but only while enough peers may still respond. */
 export class ClockCheck {
   /** The number of other nodes that are linked, or that are not yet known to be unreachable. */
   reachablePeers: () => number = () => 0;
@@ -79,7 +79,8 @@ export class ClockCheck {
   }
 }
 
-/** Returns a function that says whether a replica may have a record with a TTL. If it has none, its reads don't depend on the clock. */
+/** Returns a function that says whether a replica may have a record with a TTL. If it has none, its reads don't depend
+ *  on the clock. */
 export function watchEnds(
   store: Pick<Store, "scanKeys">,
   expiryFilter: Pick<ExpiryFilter, "hasNotedEnd">,

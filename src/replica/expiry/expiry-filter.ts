@@ -19,8 +19,8 @@ export interface Shown {
   readonly ended?: { readonly atMs: number; readonly last: Dot };
 }
 
-/** Adds a record's expiry to a result. This doesn't use `{ ...shown, more }`, because V8 (11.3) makes a new hidden class for each such
- *  object. That took a tenth of a read's time, and more of the garbage collector's. */
+/** Adds a record's expiry to a result. This doesn't use `{ ...shown, more }`, because V8 (11.3) makes a new hidden
+ *  class for each such object. That took a tenth of a read's time, and more of the garbage collector's. */
 export function withEnd<T extends object>(result: T, { expiresMs, phases, ended }: Shown): T & Omit<Shown, "row"> {
   const extended: T & { -readonly [Name in Exclude<keyof Shown, "row">]?: Shown[Name] } = result;
   if (expiresMs !== undefined) extended.expiresMs = expiresMs;
@@ -32,8 +32,8 @@ export function withEnd<T extends object>(result: T, { expiresMs, phases, ended 
 /** Author and reason of the writes that remove expired records. */
 export const OVER = { author: "starling", reason: "its time to live was over" };
 
-/** Decides by this node's clock which records have expired. It hides records, and removes nothing (expiry-horizon.ts). All reads and
- *  events pass through here, so only replication sees rows with expiry cells. */
+/** Decides by this node's clock which records have expired. It hides records, and removes nothing (expiry-horizon.ts).
+ *  All reads and events pass through here, so only replication sees rows with expiry cells. */
 export class ExpiryFilter {
   /** The present time (wall ms), as the cluster's clocks have it. */
   readonly nowMs: () => number;
@@ -76,7 +76,8 @@ export class ExpiryFilter {
     for (const row of rowsBeforeDuplicates(stored)) yield this.show(row, nowMs).row;
   }
 
-  /** Do readers see this row exactly as it is stored? That is true of most rows. A caller that keeps a row may cache the result. */
+  /** Do readers see this row exactly as it is stored? That is true of most rows. A caller that keeps a row may cache
+   *  the result. */
   showsAsItIs(row: Row): boolean {
     return !mayHide(row) && this.#lifetimeOf(row) === null;
   }

@@ -21,19 +21,22 @@ export interface ExpiryHorizonOptions {
 const NEVER = Number.NEGATIVE_INFINITY;
 /** An owner may still be receiving entries for this long after it was last known to be up. */
 const REACHED_MS = 3_000;
-/** An owner that gossip reports as alive, but is silent here for this long, has no link to this node. Gossip detects a crash sooner. */
+/** An owner that gossip reports as alive, but is silent here for this long, has no link to this node. Gossip detects a
+ *  crash sooner. */
 const UNLINKED_MS = 10_000;
 
-/** Decides which expired records may be removed. An unconfirmed clock may hide records, because hiding is reversible. Removal has two
- *  more conditions. The expiry time must certainly have passed. And this node must have everything that each owner wrote before that
- *  time, so that a record whose TTL was extended during a network partition is still complete when the extension arrives. */
+/** Decides which expired records may be removed. An unconfirmed clock may hide records, because hiding is reversible.
+ *  Removal has two more conditions. The expiry time must certainly have passed. And this node must have everything that
+ *  each owner wrote before that time, so that a record whose TTL was extended during a network partition is still
+ *  complete when the extension arrives. */
 export class ExpiryHorizon {
   /** Does gossip report this node as alive? That only keeps more values than would be kept without it (I11). */
   isAlive: (node: NodeId) => boolean = () => false;
   /** When each owner was last reported as alive (monotonic ms). */
   #aliveMs = new Map<NodeId, number>();
   readonly #options: ExpiryHorizonOptions;
-  /** The results for the write at this time. A write has a dry run first, and must get the same results when it is applied. */
+  /** The results for the write at this time. A write has a dry run first, and must get the same results when it is
+   *  applied. */
   #cached: { readonly nowMs: number; readonly byPartition: Map<number, SureTimes> } | null = null;
 
   constructor(options: ExpiryHorizonOptions) {

@@ -3,10 +3,11 @@ import { endsOf } from "../../../crdt/index.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import { auxPrefix } from "../rows/aux-rows.ts";
 
-// A secondary index by expiry time, so that expired records are found without a scan. Index rows are stored next to the records, ordered
-// by time, and written in the same transaction. Each node builds them from its own records, and never sends them. An expiring record has
-// an index row at or before its expiry time, and the reaper moves a row that is too early to the right time. So extending a TTL repeatedly
-// costs nothing extra. If a record expires in parts, each later part has its own index row.
+// A secondary index by expiry time, so that expired records are found without a scan. Index rows are stored next to the
+// records, ordered by time, and written in the same transaction. Each node builds them from its own records, and never
+// sends them. An expiring record has an index row at or before its expiry time, and the reaper moves a row that is too
+// early to the right time. So extending a TTL repeatedly costs nothing extra. If a record expires in parts, each later
+// part has its own index row.
 
 export const dueBucket = "$due";
 

@@ -16,12 +16,12 @@ export interface ExpiryWindow {
   readonly latestMs: number;
 }
 
-/** While clocks are compared, the clock for reads may differ from elapsed time by less than this. Higher: a record that such a clock hides
- *  is reported late; lower: records near their expiry are reported twice. */
+/** While clocks are compared, the clock for reads may differ from elapsed time by less than this. Higher: a record that
+ *  such a clock hides is reported late; lower: records near their expiry are reported twice. */
 const JUMP_MS = 1_000;
 
-/** The clock readings up to which expiries were reported to a reader. A clock that is ahead hides live records, and a clock that is behind
- *  shows expired ones. No commit announces that the clock was corrected. */
+/** The clock readings up to which expiries were reported to a reader. A clock that is ahead hides live records, and a
+ *  clock that is behind shows expired ones. No commit announces that the clock was corrected. */
 export class ReaderWatermarks {
   readonly #options: ReaderWatermarksOptions;
   #times: ExpiryWindow;
@@ -45,7 +45,8 @@ export class ReaderWatermarks {
     return nowMs - this.#options.clock.monotonicMs();
   }
 
-  /** Did the clock jump since the last check for expiries? Call this right after reading records: the clock may be corrected later. */
+  /** Did the clock jump since the last check for expiries? Call this right after reading records: the clock may be
+   *  corrected later. */
   wasClockSet(): boolean {
     const nowMs = this.#options.ends.nowMs();
     if (Math.abs(this.#offset(nowMs) - this.#offsetMs) > JUMP_MS) {
@@ -55,7 +56,8 @@ export class ReaderWatermarks {
     return this.#wasSet;
   }
 
-  /** Moves the watermarks to the current time. Returns the window in which the reader must be sent what has expired or reappeared. */
+  /** Moves the watermarks to the current time. Returns the window in which the reader must be sent what has expired or
+   *  reappeared. */
   advance(): ExpiryWindow {
     const nowMs = this.#options.ends.nowMs();
     const due = joined(this.#times, nowMs);

@@ -10,7 +10,8 @@ import type { Pipeline } from "../write/pipeline.ts";
 
 // Pruning of version vectors. Each restart adds an actor, so actors are retired once every owner has all their entries.
 
-/** Runs of one node on which the cluster can agree: they began before `beforeMs`, are over, and every owner has all their entries. */
+/** Runs of one node on which the cluster can agree: they began before `beforeMs`, are over, and every owner has all
+ *  their entries. */
 export interface RunsToEnd extends ActorDigest {
   readonly node: string;
   readonly beforeMs: number;
@@ -30,10 +31,10 @@ export interface ActorRetirementOptions {
 /** How many former members are remembered. Above this number, all of them are checked again. */
 const FORMER_MAX = 1_024;
 
-/** Finds runs that vectors no longer need to list. Each node declares that its own earlier runs are over, and any node can be asked to do
- *  so for a former member. Whether every owner has all their entries follows from the vectors that owners sent over their links since this
- *  process began, or from their watermarks. By then, every entry of such a run had reached some owner. So if all owners have the same
- *  entries, no further entries exist. */
+/** Finds runs that vectors no longer need to list. Each node declares that its own earlier runs are over, and any node
+ *  can be asked to do so for a former member. Whether every owner has all their entries follows from the vectors that
+ *  owners sent over their links since this process began, or from their watermarks. By then, every entry of such a run
+ *  had reached some owner. So if all owners have the same entries, no further entries exist. */
 export class ActorRetirement {
   readonly #options: ActorRetirementOptions;
   /** The current run, once there is nothing left to propose about the earlier runs. */
@@ -50,7 +51,8 @@ export class ActorRetirement {
     const { endedRuns, node, pipeline } = this.#options;
     const run = pipeline.actor;
     const agreed = endedRuns.agreedOf(node);
-    // This disk was rolled back or emptied, and the clock went back too. New writes must not be mistaken for those of a retired run.
+    // This disk was rolled back or emptied, and the clock went back too. New writes must not be mistaken for those of a
+    // retired run.
     if (agreed && startOfActor(run) < agreed.beforeMs) pipeline.beginRunAfter(agreed.beforeMs);
     if (this.#checkedRun === run && (!agreed || endedRuns.isHeld(node))) return null;
     // A commit that is under way may be of a run that has just ended.

@@ -13,7 +13,8 @@ import { pagesOf } from "./bucket-scopes.ts";
 // Usage accounting for quotas: an incremental count, corrected by a periodic scan.
 
 const STEP = { limit: 500, maxBytes: 2 ** 20 };
-/** The pause after a count, as a multiple of the time that the count took. So counting one bucket takes at most 2 % of the time. */
+/** The pause after a count, as a multiple of the time that the count took. So counting one bucket takes at most 2 % of
+ *  the time. */
 const REST_FACTOR = 50;
 const REST_MS_MIN = 5_000;
 
@@ -32,7 +33,8 @@ interface Tally {
 
 const NONE: ReadonlySet<string> = new Set();
 
-/** Caches set differences, by the later set and then the earlier set. All shards of a home make the same transition between sets. */
+/** Caches set differences, by the later set and then the earlier set. All shards of a home make the same transition
+ *  between sets. */
 const steps = new WeakMap<ReadonlySet<string>, WeakMap<ReadonlySet<string>, readonly string[]>>();
 
 function addedTo(before: ReadonlySet<string>, after: ReadonlySet<string>): readonly string[] {
@@ -42,14 +44,16 @@ function addedTo(before: ReadonlySet<string>, after: ReadonlySet<string>): reado
   return added;
 }
 
-/** The bytes of a record's objects that are stored in chunks. Equal chunks count each time, so that the figure matches what clients see. */
+/** The bytes of a record's objects that are stored in chunks. Equal chunks count each time, so that the figure matches
+ *  what clients see. */
 function fileBytesOf(row: Row): number {
   return mayHaveBodies(row) ? bodiesIn(row).reduce((sum, { size }) => sum + size, 0) : 0;
 }
 
-/** Knows the bytes of each bucket with a quota in one replica: keys, rows, the files of objects, and the edits of documents that exist.
- *  A count reads the whole bucket, and each commit changes the number afterwards. A commit can't tell what the deletion of a document
- *  frees, and knows the size of a large row only roughly, so a bucket that changes is counted again from time to time. */
+/** Knows the bytes of each bucket with a quota in one replica: keys, rows, the files of objects, and the edits of
+ *  documents that exist. A count reads the whole bucket, and each commit changes the number afterwards. A commit can't
+ *  tell what the deletion of a document frees, and knows the size of a large row only roughly, so a bucket that changes
+ *  is counted again from time to time. */
 export class BucketBytes {
   readonly #options: BucketBytesOptions;
   readonly #tallies = new Map<string, Tally>();
@@ -100,7 +104,8 @@ export class BucketBytes {
     }
   }
 
-  /** To be called when the rules have changed. Writes to a bucket without a quota are not tracked, so its count becomes wrong. */
+  /** To be called when the rules have changed. Writes to a bucket without a quota are not tracked, so its count becomes
+   *  wrong. */
   followRules(): void {
     const { withQuota, bytesHere } = this.#options.rules;
     for (const bucket of addedTo(this.#followed, withQuota)) this.#tallyOf(bucket);
@@ -149,7 +154,8 @@ export class BucketBytes {
     });
     if (this.#tallies.get(bucket) !== tally) return;
     const nowMs = env.clock.monotonicMs();
-    // The count may have seen some of the commits that came meanwhile. These commits cause another count, which corrects that.
+    // The count may have seen some of the commits that came meanwhile. These commits cause another count, which
+    // corrects that.
     rules.bytesHere.set(bucket, Math.max(0, bytes + tally.addedBytes));
     tally.isCounted = true;
     this.#counted = null;

@@ -8,7 +8,8 @@ import { type Pipeline, SUMS_TOGETHER } from "../write/pipeline.ts";
 
 // The checkpoint of a replica: state that the next start would otherwise have to recompute, or to ask its peers for.
 
-/** A start reads the log from the oldest saved sums on. So unchanged sums are saved again once they are this many records behind. */
+/** A start reads the log from the oldest saved sums on. So unchanged sums are saved again once they are this many
+ *  records behind. */
 const REPLAY_RECORDS_MAX = 20_000;
 
 export interface CheckpointOptions {
@@ -21,7 +22,8 @@ export interface CheckpointOptions {
 
 type Ack = Commit["acks"][number];
 
-/** Saves the sums with the log position that they include, and the peers' acknowledgements, as far as they have changed. */
+/** Saves the sums with the log position that they include, and the peers' acknowledgements, as far as they have
+ *  changed. */
 export class Checkpoint {
   readonly #options: CheckpointOptions;
   readonly #savedAcks: Map<string, Ack["vector"]>;
@@ -56,8 +58,9 @@ export class Checkpoint {
   #acksOf(partitions: readonly Partition[]): Ack[] {
     const { peers, owners } = this.#options;
     const writers = [...owners.regions.keys()];
-    // Saving the acks of all regions would grow with the square of the number of owners, and nothing needs them before their links are up.
-    // The ack of a peer that is far ahead isn't saved either: it would list every past run that this node is missing.
+    // Saving the acks of all regions would grow with the square of the number of owners, and nothing needs them before
+    // their links are up. The ack of a peer that is far ahead isn't saved either: it would list every past run that
+    // this node is missing.
     return partitions.flatMap((p) =>
       [...p.acks].map(([peer, vector]) => ({
         peer,

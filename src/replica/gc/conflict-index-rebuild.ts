@@ -16,8 +16,8 @@ export interface RestoreOptions {
   readonly env: Env;
 }
 
-/** Indexes the conflicts of a store that an older version wrote: that version marked their rows, but had no index by age. At other starts
- *  there is nothing to do, and no row is read. If the disk is full, the next start continues. */
+/** Indexes the conflicts of a store that an older version wrote: that version marked their rows, but had no index by
+ *  age. At other starts there is nothing to do, and no row is read. If the disk is full, the next start continues. */
 export async function rebuildConflictIndex({ store, owners, env }: RestoreOptions): Promise<void> {
   const listed = (await store.countOpenings()).reduce((sum, { open }) => sum + open, 0);
   if (listed === (await store.countConflicts())) return;

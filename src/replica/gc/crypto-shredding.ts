@@ -17,8 +17,9 @@ export interface ErasingOptions {
   readonly peers: Pick<Peers, "nearestFirst">;
 }
 
-/** Removes what is left of buckets whose keys are destroyed. One node removes the records, by ordinary writes; each node removes its own
- *  auxiliary rows. Rows that arrive later, from nodes that were partitioned, are removed by the next pass. */
+/** Removes what is left of buckets whose keys are destroyed. One node removes the records, by ordinary writes; each
+ *  node removes its own auxiliary rows. Rows that arrive later, from nodes that were partitioned, are removed by the
+ *  next pass. */
 export async function purgeShredded({ store, pipeline, owners, peers }: ErasingOptions): Promise<void> {
   for (const bucket of owners.destroyed) {
     const [records, ...auxiliary] = scopesOf(bucket);

@@ -23,14 +23,15 @@ const STEP = { limit: 200, maxBytes: 2 ** 20 };
 /** An expiry is reported at most SWEEP_MS late. A record that can't be removed yet is checked again after RETRY_MS. */
 const SWEEP_MS = 1_000;
 const RETRY_MS = 5_000;
-/** The longest time between two sweeps, because the clock may jump. Higher: records that the jump hides or reveals are reported later;
- *  lower: idle nodes wake more often. */
+/** The longest time between two sweeps, because the clock may jump. Higher: records that the jump hides or reveals are
+ *  reported later; lower: idle nodes wake more often. */
 const LONGEST_MS = 15_000;
 /** A clock that is compared with others goes back by less than this. */
 const SET_BACK_MS = 1_000;
 /** Rechecking records that can't be removed yet takes at most 1/REST of a node's time. */
 const REST = 20;
-/** The node that wrote the expiry removes the record. Each other node waits this much longer than its predecessor, which may be down. */
+/** The node that wrote the expiry removes the record. Each other node waits this much longer than its predecessor,
+ *  which may be down. */
 const TURN_MS = 60_000;
 
 export interface ExpiryReaperOptions {
@@ -45,8 +46,8 @@ export interface ExpiryReaperOptions {
   readonly onOver: (key: RowKey, partition: number, row: Row) => void;
 }
 
-/** Removes expired records, by ordinary writes that list the dots they saw. Reads hide an expired record even before its removal, because
- *  they check the clock. replica/expiry/expiry-horizon.ts decides when a record may be removed. */
+/** Removes expired records, by ordinary writes that list the dots they saw. Reads hide an expired record even before
+ *  its removal, because they check the clock. replica/expiry/expiry-horizon.ts decides when a record may be removed. */
 export class ExpiryReaper {
   readonly #options: ExpiryReaperOptions;
   readonly #holds: HoldExpiry;
@@ -105,7 +106,8 @@ export class ExpiryReaper {
     const startedMs = env.clock.monotonicMs();
     const nowMs = expiryFilter.nowMs();
     this.#nextMs = Number.POSITIVE_INFINITY;
-    // If the clock was set back since the last sweep, records that were reported as expired are visible again, and will expire again.
+    // If the clock was set back since the last sweep, records that were reported as expired are visible again, and will
+    // expire again.
     const backMs = nowMs - (startedMs - this.#sweptAtMs);
     if (backMs < this.#reportedMs - SET_BACK_MS) this.#reportedMs = backMs;
     let remaining = 0;
@@ -163,7 +165,8 @@ export class ExpiryReaper {
       const at = dueMs(due[i] as RowRead);
       if (row === null || endMs === null || endMs > nowMs) {
         moved.push(dueRow(record, at, false));
-        // A reader that searched for later expiries, before the clock jumped, missed this record (replica/expiry/expired-keys.ts).
+        // A reader that searched for later expiries, before the clock jumped, missed this record
+        // (replica/expiry/expired-keys.ts).
         if (row !== null && at < nowMs - LATE_MS) {
           const { partition } = pipeline.place(record);
           this.#options.onOver({ bucket: record.bucket, key: record.key }, partition, row);

@@ -38,7 +38,8 @@ export interface FoldScheduleOptions {
   readonly earliestNowMs: () => number;
 }
 
-/** A counter grows only when a run counts in it for the first time. So only that write checks whether it should fold. */
+/** A counter grows only when a run counts in it for the first time. So only that write checks whether it should
+ *  fold. */
 export class FoldSchedule {
   readonly #options: FoldScheduleOptions;
   /** The starts of all known runs, in order. */
@@ -71,8 +72,8 @@ export class FoldSchedule {
     return beforeMs > 0 && startOfActor(run) < beforeMs;
   }
 
-  /** Null if the bucket's counters can't fold now. After a move, this replica doesn't know when the runs of the other replica ended. And
-   *  before the upgrade, no run stopped counting by itself. */
+  /** Null if the bucket's counters can't fold now. After a move, this replica doesn't know when the runs of the other
+   *  replica ended. And before the upgrade, no run stopped counting by itself. */
   termsOf(bucket: string): FoldTerms | null {
     const { owners, tuning, earliestNowMs } = this.#options;
     const atMs = earliestNowMs() - tuning.lagMs;

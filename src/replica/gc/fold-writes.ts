@@ -40,7 +40,8 @@ export function foldOf(record: RowKey, stable: VersionVector): GcWrite {
   );
 }
 
-/** A fold is no change of the record. So it keeps the time, the author and the incarnations of what it replaces, as a move does. */
+/** A fold is no change of the record. So it keeps the time, the author and the incarnations of what it replaces, as a
+ *  move does. */
 function stampOf(replaced: readonly Cell[]): Stamp {
   const stamp = { ...latest(replaced).stamp, reason: FOLDED.reason };
   const cells = new Map(replaced.map((cell) => [dotKey(cell.dot), cell]));

@@ -15,8 +15,8 @@ export interface HoldExpiryOptions extends Omit<ExpiryHorizonOptions, "replicati
   readonly pipeline: Pick<Pipeline, "write">;
 }
 
-/** Gives back what expired holds took. A hold that was kept in time, at any node, must not be given back. So this waits for the writes of
- *  every owner, however long an owner is unreachable. */
+/** Gives back what expired holds took. A hold that was kept in time, at any node, must not be given back. So this waits
+ *  for the writes of every owner, however long an owner is unreachable. */
 export class HoldExpiry {
   readonly #options: HoldExpiryOptions;
   readonly #horizon: ExpiryHorizon;

@@ -7,7 +7,8 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
-// Reports the counts that arrive after their runs were folded. They are the exception to I4, so they must never be dropped in silence.
+// Reports the counts that arrive after their runs were folded. They are the exception to I4, so they must never be
+// dropped in silence.
 
 const SETTING = "ignoredCounts";
 

@@ -51,7 +51,8 @@ export class JournalRetention {
     env.log.warn("journal.shortened", { bytes: bytesBefore, left: this.bytes, oldest });
   }
 
-  /** Adds up only the records since the last measurement. The whole journal is read once at first, and again after each removal. */
+  /** Adds up only the records since the last measurement. The whole journal is read once at first, and again after each
+   *  removal. */
   async #measure(): Promise<void> {
     const { bytes, lastSeq, oldestAtMs } = this.#measured;
     const more = await this.#options.store.journalSize(lastSeq);

@@ -10,14 +10,15 @@ import { JournalRetention } from "./journal-retention.ts";
 
 // Truncation of the replication log. A peer that is behind the truncation point catches up by a snapshot.
 
-/** The fraction of the history, and of the limit in bytes, that is truncated at once. All rows of a partition are read before its log is
- *  truncated, and that check holds for this fraction of the history. So rows are read about eight times per history period, however
- *  often the log is truncated. */
+/** The fraction of the history, and of the limit in bytes, that is truncated at once. All rows of a partition are read
+ *  before its log is truncated, and that check holds for this fraction of the history. So rows are read about eight
+ *  times per history period, however often the log is truncated. */
 const FRACTION = 1 / 8;
 /** How many records of one actor are read and cut at a time. More: longer pauses for writes; fewer: more commits. */
 const CUT_RECORDS = 500;
 const CUT_BYTES = 2 ** 20;
-/** How many partitions one commit cuts. Each such commit causes a flush. More: it needs more space on a disk that is nearly full. */
+/** How many partitions one commit cuts. Each such commit causes a flush. More: it needs more space on a disk that is
+ *  nearly full. */
 const CUT_PARTITIONS = 16;
 
 export interface LogRetentionOptions extends MerkleRepairOptions {
@@ -36,7 +37,8 @@ interface Cut {
   readonly records: number;
 }
 
-/** Multiplies a bucket's own history period: when checking whether truncation is due, when truncating, and when the log is too large. */
+/** Multiplies a bucket's own history period: when checking whether truncation is due, when truncating, and when the log
+ *  is too large. */
 const STRETCH = { due: 1 + FRACTION, cut: 1, noRoom: 0 } as const;
 
 /** Truncates the old end of the log, as far as no owner needs it any more (I6), and the old end of the journal. */
@@ -70,7 +72,8 @@ export class LogRetention {
     return bytes > this.logMaxBytes ? this.#shrink() : 0;
   }
 
-  /** Cuts records older than the history period. Skips a partition until its oldest record exceeds that period by FRACTION of it. */
+  /** Cuts records older than the history period. Skips a partition until its oldest record exceeds that period by
+   *  FRACTION of it. */
   async #cutOld(): Promise<number> {
     const { store, env, replication } = this.#options;
     const { historyMs } = replication;
@@ -91,8 +94,8 @@ export class LogRetention {
     return total;
   }
 
-  /** Frees FRACTION of the log's limit. Cuts the oldest records first, so that all partitions keep the same span of time. Each round takes
-   *  as much of that span as would be enough under a steady load. */
+  /** Frees FRACTION of the log's limit. Cuts the oldest records first, so that all partitions keep the same span of
+   *  time. Each round takes as much of that span as would be enough under a steady load. */
   async #shrink(): Promise<number> {
     const { store } = this.#options;
     for (let total = 0; ; ) {
@@ -104,7 +107,8 @@ export class LogRetention {
       for (const [p, actors] of inLog) oldest.set(p, await this.#oldestOf(p, actors, STRETCH.noRoom));
       const beforeMs = this.#fractionAfter(Math.min(...oldest.values()), Math.max(FRACTION, excessBytes / bytes));
       const due = [...inLog].filter(([p]) => (oldest.get(p) as number) < beforeMs);
-      // After a burst, that span may hold the whole log. So each run gives at most its share of the excess and another FRACTION.
+      // After a burst, that span may hold the whole log. So each run gives at most its share of the excess and another
+      // FRACTION.
       const runs = due.reduce((sum, [, actors]) => sum + actors.length, 0);
       const bytesEach = Math.min(CUT_BYTES, Math.ceil((excessBytes + this.logMaxBytes * FRACTION) / runs));
       let cut = 0;
@@ -129,7 +133,8 @@ export class LogRetention {
     return env.clock.monotonicMs() - checkedMs < replication.historyMs * FRACTION;
   }
 
-  /** For each partition, the runs that have records in the log. In an old cluster these are few of the runs that its vector names. */
+  /** For each partition, the runs that have records in the log. In an old cluster these are few of the runs that its
+   *  vector names. */
   async #actorsInLog(): Promise<Map<Partition, ActorId[]>> {
     const { partitions, store } = this.#options;
     const actors = partitions.map((): ActorId[] => []);
@@ -137,7 +142,8 @@ export class LogRetention {
     return new Map(partitions.map((p, at) => [p, actors[at]?.sort() ?? []]));
   }
 
-  /** The time this fraction of the way from `atMs` to now. Records from the future mean that the clock was set back, so any may be cut. */
+  /** The time this fraction of the way from `atMs` to now. Records from the future mean that the clock was set back, so
+   *  any may be cut. */
   #fractionAfter(atMs: number, fraction: number): number {
     const ageMs = this.#options.env.clock.wallMs() - atMs;
     return ageMs > 0 ? atMs + Math.ceil(ageMs * fraction) : Number.POSITIVE_INFINITY;
@@ -175,8 +181,8 @@ export class LogRetention {
     return this.#options.pipeline.alone(() => this.#cut(cuts, deletions));
   }
 
-  /** The records at the old end of an actor's log that may be cut. A record that must stay blocks all later records of its actor, but not
-   *  those of other actors, as it would in a single shared log. */
+  /** The records at the old end of an actor's log that may be cut. A record that must stay blocks all later records of
+   *  its actor, but not those of other actors, as it would in a single shared log. */
   async #cuttable(
     p: Partition,
     actor: ActorId,
@@ -198,8 +204,8 @@ export class LogRetention {
     return end < 0 ? records : records.slice(0, end);
   }
 
-  /** The history of a deleted key begins at its deletion record. So deletion records are kept for the longest history of any bucket, but
-   *  no longer than the log. */
+  /** The history of a deleted key begins at its deletion record. So deletion records are kept for the longest history
+   *  of any bucket, but no longer than the log. */
   async #deletionsFromMs(): Promise<number> {
     const { store, owners, env, replication } = this.#options;
     const { longestHistoryMs } = owners.rules;
@@ -211,8 +217,8 @@ export class LogRetention {
   }
 
   async #cut(wanted: readonly Cut[], deletions: number): Promise<number> {
-    // Cut only if the rows are undamaged, because a peer behind the floor will need them. The check didn't block writers: damage since
-    // then has the same effect as damage right after the cut.
+    // Cut only if the rows are undamaged, because a peer behind the floor will need them. The check didn't block
+    // writers: damage since then has the same effect as damage right after the cut.
     const cuts = wanted.filter(({ p }) => p.damaged.size === 0);
     if (cuts.length === 0) return 0;
     const { pipeline } = this.#options;

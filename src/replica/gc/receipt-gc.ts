@@ -17,8 +17,8 @@ const STEP = { limit: 1_000, maxBytes: 2 ** 20 };
 
 const OVER = { author: "starling", reason: "another copy of this value was removed" };
 
-/** How long receipts are kept if a member is unreachable. Higher: requests that it accepted during a network partition are still applied
- *  once after a longer partition; but each receipt takes about 150 bytes on disk. */
+/** How long receipts are kept if a member is unreachable. Higher: requests that it accepted during a network partition
+ *  are still applied once after a longer partition; but each receipt takes about 150 bytes on disk. */
 const KEEP_MS: number = (DAYS - 2) * DAY_MS;
 
 export interface ReceiptGcOptions extends Omit<ExpiryHorizonOptions, "replication"> {
@@ -28,8 +28,8 @@ export interface ReceiptGcOptions extends Omit<ExpiryHorizonOptions, "replicatio
   readonly expiryFilter: Pick<ExpiryFilter, "nowMs">;
 }
 
-/** Deletes the receipts of requests that may no longer be retried. This node must first have everything that any owner accepted until
- *  then, because a duplicate that arrived later would be applied again. */
+/** Deletes the receipts of requests that may no longer be retried. This node must first have everything that any owner
+ *  accepted until then, because a duplicate that arrived later would be applied again. */
 export class ReceiptGc {
   readonly #options: ReceiptGcOptions;
   readonly #horizon: ExpiryHorizon;

@@ -39,7 +39,8 @@ export interface GcSchedulerOptions
   readonly peers: Pick<Peers, "nearestFirst" | "isRelayed">;
 }
 
-/** Runs periodic maintenance: it truncates the log, repairs damage, and saves what the next start would otherwise have to recompute. */
+/** Runs periodic maintenance: it truncates the log, repairs damage, and saves what the next start would otherwise have
+ *  to recompute. */
 export class GcScheduler {
   readonly #options: GcSchedulerOptions;
   readonly #receiptGc: ReceiptGc;

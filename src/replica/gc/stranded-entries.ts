@@ -13,8 +13,9 @@ export interface StrandedOptions {
   readonly pipeline: Pick<Pipeline, "alone">;
 }
 
-/** Drops buffered entries that wait for entries that no owner has. That happens if the author's disk was rolled back after it sent them:
- *  its run has ended, and nobody will fill the gap. An entry stays while any owner is unreachable, because that owner may fill the gap. */
+/** Drops buffered entries that wait for entries that no owner has. That happens if the author's disk was rolled back
+ *  after it sent them: its run has ended, and nobody will fill the gap. An entry stays while any owner is unreachable,
+ *  because that owner may fill the gap. */
 export class StrandedEntries {
   readonly #options: StrandedOptions;
   /** When each waiting entry was first seen here (monotonic ms). */
@@ -39,7 +40,8 @@ export class StrandedEntries {
     early.splice(0, early.length, ...kept);
   }
 
-  /** Has every other owner reported, since the entry arrived, that it has nothing that this node is missing, not even this entry? */
+  /** Has every other owner reported, since the entry arrived, that it has nothing that this node is missing, not even
+   *  this entry? */
   #isStranded(p: Partition, entry: Entry): boolean {
     const { owners, partitions } = this.#options;
     const sinceMs = this.#seenMs.get(entry);

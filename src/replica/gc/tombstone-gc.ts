@@ -26,10 +26,10 @@ import { INDEX_PAGE, tombstoneRowOf } from "./tombstone-index.ts";
 
 // Removes tombstones, in two rounds of causal stability.
 //
-// 1. All owners have the tombstone, and this node has all that they wrote before. So no node continues a sum that the tombstone names.
-//    This node then removes the cells that the tombstone hides.
-// 2. All owners have those removals. Only now is the tombstone removed. Otherwise its removal could reach a node first, and a deleted
-//    counter would show again there.
+// 1. All owners have the tombstone, and this node has all that they wrote before. So no node continues a sum that the
+//    tombstone names. This node then removes the cells that the tombstone hides.
+// 2. All owners have those removals. Only now is the tombstone removed. Otherwise its removal could reach a node first,
+//    and a deleted counter would show again there.
 //
 // The first round also serves to fold counters: one such round precedes a fold intent, and another precedes its fold
 // (crdt/fold-plan.ts).
@@ -102,7 +102,8 @@ export class TombstoneGc {
     for (const { place, row } of this.#isStarted ? rows : []) {
       if (!tombstoneRowOf(place, row, owners.self)) continue;
       this.#task.within(POLL_MS);
-      // At a node that is behind, a fold may overtake the entries that have rewritten its sums. Then only the next round can tell.
+      // At a node that is behind, a fold may overtake the entries that have rewritten its sums. Then only the next
+      // round can tell.
       if (row.stubs.size === 0 && owners.notServing === null && !owners.isFollower && owners.isListed(place))
         ignoredCounts.check(place, row);
     }
@@ -183,7 +184,8 @@ export class TombstoneGc {
     return idle;
   }
 
-  /** Reads the records of these index rows. Corrects an index row that doesn't match its record, as after the bucket's key was destroyed. */
+  /** Reads the records of these index rows. Corrects an index row that doesn't match its record, as after the bucket's
+   *  key was destroyed. */
   async #read(due: readonly RowRead[]): Promise<(RowKey & { readonly row: Row })[]> {
     const { store, pipeline, owners } = this.#options;
     const keys = due.map((row) => ({ ...recordOfAuxRow(row).record, slot: row.slot }));

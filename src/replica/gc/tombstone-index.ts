@@ -10,7 +10,8 @@ import { recordOfAuxRow } from "../rows/aux-rows.ts";
 
 export const tombstoneBucket: string = `${dueBucket}-tombstones`;
 
-/** The node that wrote a tombstone removes it. The other nodes wait this much longer, in case that the writer has left. */
+/** The node that wrote a tombstone removes it. The other nodes wait this much longer, in case that the writer has
+ *  left. */
 const OTHERS_WAIT_MS = 60_000;
 
 const PRESENT = 1;

@@ -28,9 +28,10 @@ import type { ClientWrite, IdempotentWrite } from "../types/records.ts";
 import type { Receipt, ReceiptCount, ReceiptDuplicate, ReceiptShareChange } from "./receipt-fields.ts";
 import { receiptRow } from "./receipts.ts";
 
-// Deduplication by idempotency key: a request with an `Idempotency-Key` is applied once, wherever it is retried. Its entry carries the key,
-// and each node that applies the entry stores a receipt next to the record, so that it doesn't accept the request again. Nodes that can't
-// reach each other may all accept the request. Their writes are then duplicates of one value (crdt/duplicates.ts).
+// Deduplication by idempotency key: a request with an `Idempotency-Key` is applied once, wherever it is retried. Its
+// entry carries the key, and each node that applies the entry stores a receipt next to the record, so that it doesn't
+// accept the request again. Nodes that can't reach each other may all accept the request. Their writes are then
+// duplicates of one value (crdt/duplicates.ts).
 
 /** Identifies a request at a record. The same idempotency key at another record is a different request. */
 function requestAt(record: RowKey, { id }: IdempotencyKey): string {
@@ -132,7 +133,8 @@ export function joinReceipts(a: Receipt, b: Receipt): Receipt {
   };
 }
 
-/** True if a client has used one key for two requests. A node that is missing the bucket's encryption key has only zeros as the body. */
+/** True if a client has used one key for two requests. A node that is missing the bucket's encryption key has only
+ *  zeros as the body. */
 function areOtherRequests({ body: a }: IdempotencyKey, { body: b }: IdempotencyKey): boolean {
   return !equalBytes(a, b) && a.some(Boolean) && b.some(Boolean);
 }

@@ -2,10 +2,11 @@ import type { Dot, DotKey, DuplicatedValue, OpenRow } from "../../../crdt/index.
 import { dotKey, letStand, tanglesIn } from "../../../crdt/index.ts";
 import type { Receipt, ReceiptDuplicate } from "./receipt-fields.ts";
 
-// Cycle detection among duplicate requests that replaced each other at different nodes, so that not all of their values vanish.
+// Cycle detection among duplicate requests that replaced each other at different nodes, so that not all of their values
+// vanish.
 
-/** How many receipts of a record are read to find out what replaced what. Higher: on busy records, a replaced value reappears as a sibling
- *  less often; but writers wait while the receipts are read. */
+/** How many receipts of a record are read to find out what replaced what. Higher: on busy records, a replaced value
+ *  reappears as a sibling less often; but writers wait while the receipts are read. */
 export const RECEIPTS_MAX = 5_000;
 
 interface Request {

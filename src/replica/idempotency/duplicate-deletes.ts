@@ -45,7 +45,8 @@ function isCounter({ content }: Cell): boolean {
 
 /** Returns the dots of counters of which deletes have seen every count.
  *  @param receipts the record's receipts
- *  @param deleted the dots that the record's last delete removed, because only requests with an idempotency key have receipts */
+ *  @param deleted the dots that the record's last delete removed, because only requests with an idempotency key have
+ *  receipts */
 export function outlivedDeletes(
   row: Row,
   receipts: readonly Receipt[],
@@ -142,7 +143,8 @@ function isRedundant(cell: Cell, receipts: readonly Receipt[], known: Knowledge,
   );
 }
 
-/** The entry of the idempotent request that wrote this dot, and the entries in which other nodes wrote the same values. */
+/** The entry of the idempotent request that wrote this dot, and the entries in which other nodes wrote the same
+ *  values. */
 function duplicatesOf(
   dot: Dot,
   receipts: readonly Receipt[],
@@ -165,7 +167,8 @@ function carriesForward(duplicate: ReceiptDuplicate, dot: Dot): boolean {
   return changed.some(({ share }) => !wrote(duplicate, share)) && isOfNode(dot, actor);
 }
 
-/** True if the cell may hold what this entry has counted. A bounded counter that was created again has different shares. */
+/** True if the cell may hold what this entry has counted. A bounded counter that was created again has different
+ *  shares. */
 function mayCarry({ dot, content }: Cell, { actor, changed }: ReceiptDuplicate): boolean {
   if (content.kind !== "share") return isOfNode(dot, actor);
   return changed.some(({ share }) => dotKey(share) === dotKey(content.name ?? dot));

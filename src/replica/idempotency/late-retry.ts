@@ -2,11 +2,12 @@ import { type Cell, meets, onlyRemoves, type Row, removalsOf, samePath } from ".
 import type { ClientWrite, Retry } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
-// A request without a context replaces what its node has. If it was already applied on the other side of a network partition, its retry
-// would also replace later writes here, which its client never saw. Clocks decide only what is spared, never what is removed (I15).
+// A request without a context replaces what its node has. If it was already applied on the other side of a network
+// partition, its retry would also replace later writes here, which its client never saw. Clocks decide only what is
+// spared, never what is removed (I15).
 
-/** Rewrites the request so that values newer than its first attempt stay as siblings. A removal of such a value is refused: the first
- *  attempt may have failed, and then the value would stay without a conflict.
+/** Rewrites the request so that values newer than its first attempt stay as siblings. A removal of such a value is
+ *  refused: the first attempt may have failed, and then the value would stay without a conflict.
  *  @param shown the row without what has expired */
 export function sparingNewer(shown: Row, request: ClientWrite, retry: Retry, maxDriftMs: number): ClientWrite {
   if (request.seen !== "blind") return request;

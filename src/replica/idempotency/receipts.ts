@@ -12,14 +12,14 @@ import { type Receipt, type ReceiptCount, type ReceiptDuplicate, readPath, write
 
 export type { Receipt };
 
-// Receipts are stored in auxiliary rows next to their records (replica/rows/aux-rows.ts). The bucket of such a row stands for the day on
-// which the request was first accepted, so that the oldest receipts are found together.
+// Receipts are stored in auxiliary rows next to their records (replica/rows/aux-rows.ts). The bucket of such a row
+// stands for the day on which the request was first accepted, so that the oldest receipts are found together.
 
 export const DAY_MS: number = 24 * 3_600_000;
 /** For how long a client may repeat a request after it was first sent. */
 export const REPEAT_MS: number = DAY_MS;
-/** Buckets are reused after this many days. Higher: a member may be down for longer before the others forget idempotency keys without
- *  waiting for it. */
+/** Buckets are reused after this many days. Higher: a member may be down for longer before the others forget
+ *  idempotency keys without waiting for it. */
 export const DAYS = 10;
 
 const BUCKET = "$requests";

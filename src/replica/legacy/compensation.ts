@@ -53,7 +53,8 @@ function takeBack(batch: Transaction, { place, duplicate, after }: Doubled, auth
   writeOwn(batch, working, { ...plan, after }, author);
 }
 
-/** Plans how to undo a request that was also applied elsewhere: its increments are subtracted, and its other values are removed. */
+/** Plans how to undo a request that was also applied elsewhere: its increments are subtracted, and its other values are
+ *  removed. */
 function planCompensation(
   stored: Row,
   { actor, first, last, counted, changed }: ReceiptDuplicate,

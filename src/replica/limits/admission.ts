@@ -5,7 +5,8 @@ import { isWellFormed, utf8Length } from "../../core/kernel/bytes.ts";
 import type { Limits } from "../../runtime/config/types.ts";
 import type { ClientWrite } from "../types/records.ts";
 
-// Admission control: the limits on keys, values and siblings. They refuse only local writes, because a merge never refuses (I3).
+// Admission control: the limits on keys, values and siblings. They refuse only local writes, because a merge never
+// refuses (I3).
 
 const BUCKET = /^[a-z0-9._-]{1,64}$/;
 
@@ -60,8 +61,8 @@ function checkSize(what: string, bytes: number, limit: number, name: string, slu
   if (bytes > limit) throw new InputError(slug, `${what} is ${bytes} bytes; the limit is ${limit} (${name})`);
 }
 
-/** Refuses a write only if it raises the number of siblings above the limit (`checkRowSize`: the size). Other writes may resolve the
- *  conflict. */
+/** Refuses a write only if it raises the number of siblings above the limit (`checkRowSize`: the size). Other writes
+ *  may resolve the conflict. */
 export function checkGrowth(before: Row, after: Row, ops: readonly (Op | BackOp)[], limits: Limits): void {
   if (after.cells.size <= limits.siblings) return;
   const values = ops.filter((op) => !("removeAll" in op || ("slot" in op && op.slot.op !== "assign")));
@@ -75,7 +76,8 @@ export function checkGrowth(before: Row, after: Row, ops: readonly (Op | BackOp)
   }
 }
 
-/** With more operations than this, only crowded paths are checked: scanning all values per operation is quadratic in a large map. */
+/** With more operations than this, only crowded paths are checked: scanning all values per operation is quadratic in a
+ *  large map. */
 const OPS_FEW = 8;
 
 /** The operations whose path has more than `max` values. */

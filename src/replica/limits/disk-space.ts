@@ -20,7 +20,8 @@ const THRESHOLDS: readonly { readonly level: DiskSpaceLevel; readonly share: num
 /** Below the smaller of these thresholds, the log is shortened to leave space for records. The thresholds are well
  *  above `low`, because the pages of a truncated log stay in the file until new records fill them. */
 const SHORT_LOG_THRESHOLD = { share: 0.4, bytes: 2048 * MIB };
-/** A shortened log has this fraction of its store's size. So the logs of many shards together take this fraction of their data. */
+/** A shortened log has this fraction of its store's size. So the logs of many shards together take this fraction of
+ *  their data. */
 const SHORT_LOG_PART = 1 / 32;
 const SHORT_LOG_BYTES_MIN = MIB / 2;
 
@@ -32,7 +33,8 @@ export function logRoomOf({ dataBytes, freeBytes, totalBytes }: Usage): number {
   return isShort ? Math.max(SHORT_LOG_BYTES_MIN, Math.ceil(SHORT_LOG_PART * dataBytes)) : Number.POSITIVE_INFINITY;
 }
 
-/** The maximum age of a free-space reading. While space is low, the node polls this often, so that it recovers even without writes. */
+/** The maximum age of a free-space reading. While space is low, the node polls this often, so that it recovers even
+ *  without writes. */
 const POLL_MS = 1_000;
 
 export function levelOf({ freeBytes, totalBytes }: { freeBytes: number; totalBytes: number }): DiskSpaceLevel {
@@ -70,7 +72,8 @@ export class DiskSpaceMonitor {
     if (this.level === "full") throw diskFull("full");
   }
 
-  /** To be called when a commit found the disk full, whatever the file system reports (because of a quota, for example). */
+  /** To be called when a commit found the disk full, whatever the file system reports (because of a quota, for
+   *  example). */
   noteFull(): void {
     this.#setLevel("full");
   }

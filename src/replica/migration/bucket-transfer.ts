@@ -26,8 +26,8 @@ export interface BucketTransferOptions extends MigrationSourceOptions {
   readonly expiryFilter: Pick<ExpiryFilter, "nowMs">;
 }
 
-/** Exports a bucket's records to another replica, and imports another replica's records as new writes. Methods that write resolve when
- *  everything is durable here, and may be retried. They reject with Unavailable. */
+/** Exports a bucket's records to another replica, and imports another replica's records as new writes. Methods that
+ *  write resolve when everything is durable here, and may be retried. They reject with Unavailable. */
 export class BucketTransfer {
   readonly source: MigrationSource;
   readonly #options: BucketTransferOptions;
@@ -42,7 +42,8 @@ export class BucketTransfer {
     return this.#options.pipeline.runs.selling();
   }
 
-  /** Makes these records equal to those of the other replica. Requests that were applied there count as applied here, too (I14).
+  /** Makes these records equal to those of the other replica. Requests that were applied there count as applied here,
+   *  too (I14).
    *  @param ended the runs whose shares nobody may sell there */
   async migrate(
     bucket: string,
@@ -71,7 +72,8 @@ export class BucketTransfer {
     await this.#write(writes);
   }
 
-  /** Adds these records' values as siblings of the values here. A request that was applied in both replicas takes effect once.
+  /** Adds these records' values as siblings of the values here. A request that was applied in both replicas takes
+   *  effect once.
    *  @param idempotencyKeyOf the key of a record's import, so that the import is applied once even if a client has
    *  since replaced the values */
   async putBeside(

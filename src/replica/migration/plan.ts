@@ -142,7 +142,8 @@ function compare(
   return { kept, lacking };
 }
 
-/** The wanted edits that a dot doesn't lead to. Null if the dot leads to an edit that isn't wanted: the document was deleted or folded. */
+/** The wanted edits that a dot doesn't lead to. Null if the dot leads to an edit that isn't wanted: the document was
+ *  deleted or folded. */
 function editsAfter(dot: Dot, all: Target["parts"], wanted: readonly Part[]): Part[] | null {
   const { parts, missing } = documentValue([dot], all);
   return missing.length > 0 || missingFrom(wanted, parts).length > 0 ? null : missingFrom(parts, wanted);
@@ -178,8 +179,10 @@ class Steps {
       this.#push({ adds: [], removes: sorted.slice(at, at + MAX_REMOVES) });
   }
 
-  /** Adds the values that expire first, then their expiry, and so on. Each expiry marks the earlier values, so it doesn't extend them.
-   *  @param kept values of the row that need an expiry too, at `keptUntilMs`; in that case all values have that expiry time */
+  /** Adds the values that expire first, then their expiry, and so on. Each expiry marks the earlier values, so it
+   *  doesn't extend them.
+   *  @param kept values of the row that need an expiry too, at `keptUntilMs`; in that case all values have that expiry
+   *  time */
   addWithEnds(values: readonly MissingValue[], kept: readonly Dot[] = [], keptUntilMs: number = NEVER): void {
     const ends = new Set([...values.map(({ untilMs }) => untilMs), ...(kept.length > 0 ? [keptUntilMs] : [])]);
     let earlier: Dot | null = null;

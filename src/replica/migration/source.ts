@@ -76,7 +76,8 @@ const ENTRIES_MAX = 4_096;
 /** Ranges of the log that are read at once. */
 const READAHEAD_MAX = 64;
 
-/** Reads a bucket as it is stored, for another replica. Each method rejects with Unavailable while storage is damaged. */
+/** Reads a bucket as it is stored, for another replica. Each method rejects with Unavailable while storage is
+ *  damaged. */
 export class MigrationSource {
   readonly #options: MigrationSourceOptions;
 
@@ -89,7 +90,8 @@ export class MigrationSource {
     return this.#options.pipeline.alone(async () => this.#options.partitions.map(({ state }) => state.vector.copy()));
   }
 
-  /** A row without values doesn't count: it may wait forever for a value that was removed before it arrived, and was then lost. */
+  /** A row without values doesn't count: it may wait forever for a value that was removed before it arrived, and was
+   *  then lost. */
   async has(bucket: string): Promise<boolean> {
     for (let after: string | undefined; ; ) {
       const reads = await this.#options.store.scanKeys({
@@ -142,7 +144,8 @@ export class MigrationSource {
     return receipts;
   }
 
-  /** Holds that are in the bucket, or that took from a counter there. Every hold expires, so only expiring records are read. */
+  /** Holds that are in the bucket, or that took from a counter there. Every hold expires, so only expiring records are
+   *  read. */
   async holds(bucket: string, after: string | null): Promise<{ holds: HoldAt[]; next: string | null }> {
     const due = await this.#scan(dueBucket, "", after);
     const reads = await this.#options.store.readRows(due.map((row) => recordOfAuxRow(row).record));
@@ -171,8 +174,8 @@ export class MigrationSource {
       maxBytes: number,
     ): ReturnType<Store["readLogOf"]> =>
       this.#options.store.readLogOf(partition, actor, mine.seq(actor) + 1, STEP.limit, maxBytes);
-    // On a busy node each read waits for a turn of the event loop, and a shard may have hundreds of short gaps. The readahead starts
-    // small, so that little is wasted if the first entries fill the response.
+    // On a busy node each read waits for a turn of the event loop, and a shard may have hundreds of short gaps. The
+    // readahead starts small, so that little is wasted if the first entries fill the response.
     for (let ahead = 2; gaps.length > 0; ahead = Math.min(2 * ahead, READAHEAD_MAX)) {
       const batch = gaps.splice(0, ahead);
       const firstPages = await Promise.all(batch.map((gap) => read(gap, STEP.maxBytes / ahead)));

@@ -36,9 +36,9 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import type { Receipt, ReceiptDuplicate } from "../idempotency/receipt-fields.ts";
 import { NOBODY } from "../types/share-owners.ts";
 
-// Pure: extracts the values of a row that a migration writes to another replica. The dots are not migrated, because the other replica's
-// vector would cover dots that it never had, and later arrivals from the same replica would look deleted. No clock is read: expired values
-// move too, with their expiry time (I15).
+// Pure: extracts the values of a row that a migration writes to another replica. The dots are not migrated, because the
+// other replica's vector would cover dots that it never had, and later arrivals from the same replica would look
+// deleted. No clock is read: expired values move too, with their expiry time (I15).
 
 export const NEVER: number = Number.POSITIVE_INFINITY;
 
@@ -184,8 +184,9 @@ function withoutDuplicates(content: Content, path: readonly string[], twice: rea
   return { kind: "past", runs };
 }
 
-/** A share keeps its name, by which holds and other shares refer to it. No rights are pending any more: every request has been received.
- *  A share of an ended run can't stay with that run, because its node knows that the run ended only in the source replica. */
+/** A share keeps its name, by which holds and other shares refer to it. No rights are pending any more: every request
+ *  has been received. A share of an ended run can't stay with that run, because its node knows that the run ended only
+ *  in the source replica. */
 function shareOf(
   { dot, content }: Cell,
   heir: ActorId,
@@ -208,7 +209,8 @@ function shareOf(
   return { ...share, name, version, heir: run === NOBODY || ended.has(run) ? NOBODY : heir, value, down, up };
 }
 
-/** Policies rank a value by its origin. Its trace keeps the old dot: by the new dots, each sibling would seem to have seen earlier ones. */
+/** Policies rank a value by its origin. Its trace keeps the old dot: by the new dots, each sibling would seem to have
+ *  seen earlier ones. */
 function registerOf(cell: Cell, row: Row): Content {
   const content = { ...(cell.content as RegisterContent), origin: originOf(cell) };
   const { trace } = content;

@@ -5,7 +5,8 @@ import { missingInAll } from "./lag.ts";
 
 // Progress reporting for a node that catches up.
 
-/** Describes the progress of a catch-up, for users who wait for the data. A catch-up from the log is measured in entries. */
+/** Describes the progress of a catch-up, for users who wait for the data. A catch-up from the log is measured in
+ *  entries. */
 export class CatchUpProgress {
   readonly #clock: Env["clock"];
   readonly #partitions: readonly Partition[];

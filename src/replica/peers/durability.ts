@@ -39,7 +39,8 @@ const PUSHED_MS = 25;
 /** If the nodes of this region can meet a level, other regions are asked only after this time. */
 const NEAR_FIRST_MS = 100;
 const FORWARD_EVERY_MS = 100;
-/** A node that has just started is queried again after this time, because its replica will soon count for read quorums. */
+/** A node that has just started is queried again after this time, because its replica will soon count for read
+ *  quorums. */
 const RETRY_MS = 100;
 const FORWARD_RECORDS = 512;
 const FORWARD_BYTES = 512 * 2 ** 10;
@@ -67,7 +68,8 @@ export class Durability {
     this.#options.waiters.stop();
   }
 
-  /** The reachable owners that have all of `seen`. An unreachable owner may have lost its disk, which is when durability matters. */
+  /** The reachable owners that have all of `seen`. An unreachable owner may have lost its disk, which is when
+   *  durability matters. */
   holders(seen: readonly PartitionSeen[]): readonly Owner[] {
     const up = new Set(this.#options.peers.outgoing.filter(({ isUp }) => isUp).map(({ node }) => node));
     return this.#options.owners.all.filter(({ id }) => (id === this.#self || up.has(id)) && this.#has(id, seen));
@@ -121,8 +123,8 @@ export class Durability {
     return this.#options.waiters.until(partitions, isReached, timeoutMs);
   }
 
-  /** True if all other owners are reachable, and are all missing entries that this node has cut from its log. Only a snapshot can give
-   *  them those writes. */
+  /** True if all other owners are reachable, and are all missing entries that this node has cut from its log. Only a
+   *  snapshot can give them those writes. */
   mustServeSnapshot(): boolean {
     const { outgoing } = this.#options.peers;
     if (outgoing.length === 0 || !outgoing.every(({ isUp }) => isUp)) return false;
@@ -160,8 +162,8 @@ export class Durability {
     } while (!isDone());
   }
 
-  /** Only a write's author pushes it. The author doesn't report here who has the write, and may be down. So this node queries the other
-   *  owners, and sends them what they are missing. */
+  /** Only a write's author pushes it. The author doesn't report here who has the write, and may be down. So this node
+   *  queries the other owners, and sends them what they are missing. */
   async #forward(seen: readonly PartitionSeen[], isDone: () => boolean): Promise<void> {
     while (!isDone()) {
       const behind = this.#options.peers.outgoing.filter((peer) => peer.isUp && !this.#has(peer.node, seen));
@@ -194,9 +196,9 @@ export class Durability {
     await within(this.#options.env, timeoutMs, Promise.all(probes));
   }
 
-  /** Resolves when this node has everything that enough owners for the level had at the time of the call. Returns [] if the level is met.
-   *  Otherwise returns the missing owners: they didn't respond in time, don't count yet after their start (quorum-fence.ts), or their
-   *  writes didn't arrive. (For writes, each disk that has them counts.) */
+  /** Resolves when this node has everything that enough owners for the level had at the time of the call. Returns [] if
+   *  the level is met. Otherwise returns the missing owners: they didn't respond in time, don't count yet after their
+   *  start (quorum-fence.ts), or their writes didn't arrive. (For writes, each disk that has them counts.) */
   async join(partitions: readonly number[], level: Level, timeoutMs: number): Promise<readonly NodeId[]> {
     const { env, owners, peers, waiting } = this.#options;
     const untilMs = env.clock.monotonicMs() + timeoutMs;
@@ -206,8 +208,8 @@ export class Durability {
       ...(peers.countsIn(partitions) ? [this.#self] : []),
       ...[...responses.keys()].map((peer) => peer.node),
     ];
-    // An owner that has responded may afterwards receive a write from an owner that leaves. So the responses must also meet the level
-    // among the owners of the read's start.
+    // An owner that has responded may afterwards receive a write from an owner that leaves. So the responses must also
+    // meet the level among the owners of the read's start.
     const atStart = this.#placed;
     const isEnough = (): boolean => this.#isMet(level, responders()) && this.#isMet(level, responders(), atStart);
     await new Promise<void>((done) => {

@@ -8,7 +8,8 @@ import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 import { ignoreTransient } from "../types/transient-errors.ts";
 
-// Requests to followers. No node can dial a follower, and a follower may reach only one owner. So a request goes through a linked owner.
+// Requests to followers. No node can dial a follower, and a follower may reach only one owner. So a request goes
+// through a linked owner.
 
 const LOOKUP_TIMEOUT_MS = 2_000;
 const CALL_TIMEOUT_MS = 5_000;

@@ -11,8 +11,9 @@ import type { Durability } from "./durability.ts";
 import { askVectors } from "./owner-probe.ts";
 import type { Peers } from "./peers.ts";
 
-// Keeps a follower's reads up to date. Once all owners have a write, session tokens omit it and moves continue, but a follower may still
-// be missing it. So the follower fetches one owner's vectors and waits until it has as much, as a Raft follower does with a read index.
+// Keeps a follower's reads up to date. Once all owners have a write, session tokens omit it and moves continue, but a
+// follower may still be missing it. So the follower fetches one owner's vectors and waits until it has as much, as a
+// Raft follower does with a read index.
 
 const COMPARE_EVERY_MS = 5_000;
 const RETRY_MS = 100;
@@ -62,7 +63,8 @@ export class FollowerSync {
     return this.#options.peers.upstream;
   }
 
-  /** Waits briefly until this owner has everything that is here, so that the next writes follow those that another owner accepted. */
+  /** Waits briefly until this owner has everything that is here, so that the next writes follow those that another
+   *  owner accepted. */
   async handOver(node: string): Promise<void> {
     const { env, peers } = this.#options;
     const peer = peers.nearestFirst().find((candidate) => candidate.node === node);
@@ -79,7 +81,8 @@ export class FollowerSync {
     return !this.#has(this.#neededMs);
   }
 
-  /** Resolves with true once this node has all that every owner had at this time (monotonic ms), or with false after `timeoutMs`. */
+  /** Resolves with true once this node has all that every owner had at this time (monotonic ms), or with false after
+   *  `timeoutMs`. */
   async reach(atMs: number, timeoutMs: number): Promise<boolean> {
     const { env } = this.#options;
     for (const untilMs = env.clock.monotonicMs() + timeoutMs; !this.#has(atMs); ) {

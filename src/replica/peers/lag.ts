@@ -19,8 +19,8 @@ function leadOf(peer: NodeId, { state, acks, leading }: Partition): number {
 }
 
 /** How many of this node's entries a peer is missing, by its last report. Null if the peer has reported nothing.
- *  @param by counts only entries of this writer; null: all. A connected peer gets other nodes' entries directly from them, and reports
- *  what it has only once per round */
+ *  @param by counts only entries of this writer; null: all. A connected peer gets other nodes' entries directly from
+ *  them, and reports what it has only once per round */
 export function missingAtPeer(peer: NodeId, partitions: readonly Partition[], by: NodeId | null): number | null {
   const isKnown = partitions.some(({ acks }) => acks.has(peer));
   if (!isKnown) return null;
@@ -29,7 +29,8 @@ export function missingAtPeer(peer: NodeId, partitions: readonly Partition[], by
 
 function missingOf(by: NodeId | null, { state: { vector }, actors }: Partition, known: VersionVector): number {
   if (by === null) return vector.dotsMissingFrom(known);
-  // Visit the writer's runs or the difference, whichever is shorter. The difference from a new peer has every run of every writer.
+  // Visit the writer's runs or the difference, whichever is shorter. The difference from a new peer has every run of
+  // every writer.
   const runs = actors.runsOf(by);
   if (runs.length <= vector.size - known.size)
     return runs.reduce((sum, run) => sum + Math.max(0, vector.seqAt(actors, run) - known.seqAt(actors, run)), 0);
@@ -71,7 +72,8 @@ function missingAnywhere(
   return missing;
 }
 
-/** The entries beyond `other`. If they are too many for a token anyway, the whole vector, which takes no time to find. */
+/** The entries beyond `other`. If they are too many for a token anyway, the whole vector, which takes no time to
+ *  find. */
 function atLeastBeyond(vector: VersionVector, other: VersionVector): VersionVector {
   return vector.isFarAheadOf(other) ? vector : vector.beyond(other);
 }

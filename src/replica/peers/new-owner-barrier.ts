@@ -3,9 +3,11 @@ import type { Env } from "../../runtime/env/env.ts";
 import type { OutboundPeer } from "../sync/outbound-peer.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// A barrier for new owners, so that a write that was acknowledged by all owners is never missing at one that just joined.
+// A barrier for new owners, so that a write that was acknowledged by all owners is never missing at one that just
+// joined.
 
-/** How long a peer may take to push to a new owner. A peer that hasn't by then can't reach it, or gets no control plane updates. */
+/** How long a peer may take to push to a new owner. A peer that hasn't by then can't reach it, or gets no control plane
+ *  updates. */
 const PUSHED_WITHIN_MS = 15_000;
 
 export interface NewOwnerBarrierOptions {
@@ -17,8 +19,9 @@ export interface NewOwnerBarrierOptions {
   readonly onArrival: () => void;
 }
 
-/** For a node that becomes an owner while it runs. Until a peer learns of that, the peer acknowledges writes at level `all` without this
- *  node. A peer that pushes to this node has learned of it, so the vectors that it reports from then on cover all such writes. */
+/** For a node that becomes an owner while it runs. Until a peer learns of that, the peer acknowledges writes at level
+ *  `all` without this node. A peer that pushes to this node has learned of it, so the vectors that it reports from then
+ *  on cover all such writes. */
 export class NewOwnerBarrier {
   readonly #options: NewOwnerBarrierOptions;
   /** True while others own the data and this node doesn't. */

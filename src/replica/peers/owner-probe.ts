@@ -6,7 +6,8 @@ import { ignoreTransient } from "../types/transient-errors.ts";
 import type { VectorWaiters } from "../types/waiters.ts";
 import type { Peers } from "./peers.ts";
 
-// A round trip to all owners. In a network partition, a link seems up until it times out, so only a response proves an owner reachable.
+// A round trip to all owners. In a network partition, a link seems up until it times out, so only a response proves an
+// owner reachable.
 
 export interface OwnerProbeParts {
   readonly peers: Pick<Peers, "outgoing" | "acknowledge">;

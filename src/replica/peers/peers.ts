@@ -435,7 +435,8 @@ export class Peers implements PeerHost {
     p.acks.set(node, known);
     if (!p.state.vector.reaches(vector)) p.leading.add(node);
     this.#options.onAcknowledged(partition);
-    // A peer with more entries of this actor saw what this node's memory or disk lost (docs/internals/data.md, Actors, dots and vectors).
+    // A peer with more entries of this actor saw what this node's memory or disk lost (docs/internals/data.md, Actors,
+    // dots and vectors).
     const actor = this.#options.pipeline.currentActor;
     if (actor && vector.seq(actor) > p.state.vector.seq(actor)) {
       this.env.log.error("actor.known-better-elsewhere", { peer: node, partition, actor });

@@ -4,10 +4,11 @@ import { isStopped } from "../write/quarantine.ts";
 
 // A fence that keeps a restarted node out of read quorums until it has caught up with a majority.
 
-/** Decides whether this replica counts towards a read's consistency level. A `quorum` write may have been acknowledged because it was on
- *  this disk. Since then the disk may have been emptied or rolled back, which the node can't detect. So after each start, this node counts
- *  only once it has what more than half of the other owners first reported: one of them has that write, too. It does not matter whether
- *  those owners count already. Otherwise no replica would ever count after all nodes have started at once. */
+/** Decides whether this replica counts towards a read's consistency level. A `quorum` write may have been acknowledged
+ *  because it was on this disk. Since then the disk may have been emptied or rolled back, which the node can't detect.
+ *  So after each start, this node counts only once it has what more than half of the other owners first reported: one
+ *  of them has that write, too. It does not matter whether those owners count already. Otherwise no replica would ever
+ *  count after all nodes have started at once. */
 export class QuorumFence {
   readonly #partitions: readonly Pick<Partition, "state" | "shown" | "quarantined">[];
   readonly #peers: () => readonly Pick<OutboundPeer, "node" | "shownAtStart">[];

@@ -10,11 +10,11 @@ import { isStopped } from "../write/quarantine.ts";
 import { CatchUpProgress } from "./catch-up-progress.ts";
 import { NewOwnerBarrier } from "./new-owner-barrier.ts";
 
-// The readiness check of a replica, which keeps a restarted node from serving stale reads. Its catch-up target is fixed, so that a node
-// becomes ready although writes never stop.
+// The readiness check of a replica, which keeps a restarted node from serving stale reads. Its catch-up target is
+// fixed, so that a node becomes ready although writes never stop.
 
-/** Nodes that start together come up within this time, and such a peer may have more than this node. A peer that comes up later does so
- *  because a network partition heals, and both sides keep serving. */
+/** Nodes that start together come up within this time, and such a peer may have more than this node. A peer that comes
+ *  up later does so because a network partition heals, and both sides keep serving. */
 const STARTING_MS = 60_000;
 /** After this many failed dials, or after DOWN_MS, a peer counts as down, and this node stops waiting for it. */
 const DIALS_UNTIL_DOWN = 3;
@@ -54,9 +54,10 @@ export interface ReadinessOptions {
   readonly snapshotAtMs: () => number | null;
 }
 
-/** Decides whether this replica is as current as its peers. After a start it may be days old. So it serves no reads, and reports that to
- *  load balancers, until it has caught up with every reachable peer. A node that started empty while others had data is not ready until
- *  it has been complete once, because it would report existing records as absent. */
+/** Decides whether this replica is as current as its peers. After a start it may be days old. So it serves no reads,
+ *  and reports that to load balancers, until it has caught up with every reachable peer. A node that started empty
+ *  while others had data is not ready until it has been complete once, because it would report existing records as
+ *  absent. */
 export class Readiness {
   readonly peers: () => readonly OutboundPeer[];
   peerReports: PeerReports = { isAlive: () => false, isOtherReady: () => false, isReady: () => true };
@@ -75,7 +76,8 @@ export class Readiness {
   /** True if this node had nothing when it started. */
   readonly #wasEmpty: boolean;
   #isPartial: boolean;
-  /** What the peers have reported since the last snapshot. `goals` is null once no atomic write can be partly present any more. */
+  /** What the peers have reported since the last snapshot. `goals` is null once no atomic write can be partly present
+   *  any more. */
   #torn: { readonly snapshotAtMs: number; readonly goals: Map<NodeId, CatchUpTarget> | null } | null = null;
   #startedMs: number;
   #isSettled = false;
@@ -158,7 +160,8 @@ export class Readiness {
     return false;
   }
 
-  /** True if all peers became unreachable during the snapshots, or before they reported their vectors. One may have the missing part. */
+  /** True if all peers became unreachable during the snapshots, or before they reported their vectors. One may have the
+   *  missing part. */
   #isAloneWithHalf(snapshotAtMs: number): boolean {
     const wasLeft = this.peers().some(({ brokeAtMs }) => brokeAtMs !== null && brokeAtMs >= snapshotAtMs);
     return wasLeft && this.#env.clock.monotonicMs() - snapshotAtMs <= MAX_WAIT_MS;
@@ -210,8 +213,8 @@ export class Readiness {
       : caughtUp.some(({ node }) => this.peerReports.isReady(node));
   }
 
-  /** For a node that is to hold a shard: a write at `quorum` is on more than half of the holders, so this node needs what more than half
-   *  of them have. */
+  /** For a node that is to hold a shard: a write at `quorum` is on more than half of the holders, so this node needs
+   *  what more than half of them have. */
   isCaughtUpWithMost(): boolean {
     const peers = this.peers();
     if (peers.length === 0) return true;
@@ -258,8 +261,8 @@ export class Readiness {
   }
 }
 
-/** A peer's vectors at a fixed moment, as far as this node hasn't reached them. Under continuous writes, there may never be a moment at
- *  which nothing is missing. But a node can always catch up with a past moment. */
+/** A peer's vectors at a fixed moment, as far as this node hasn't reached them. Under continuous writes, there may
+ *  never be a moment at which nothing is missing. But a node can always catch up with a past moment. */
 class CatchUpTarget {
   readonly #peer: NodeId;
   readonly #left: Map<Partition, VersionVector>;
@@ -282,7 +285,8 @@ class CatchUpTarget {
     return true;
   }
 
-  /** To be called when the peer reports its vectors again. Its disk may have been rolled back, and then the rest may exist nowhere. */
+  /** To be called when the peer reports its vectors again. Its disk may have been rolled back, and then the rest may
+   *  exist nowhere. */
   shownAnew(): void {
     for (const [partition, vector] of this.#left) {
       const shown = partition.acks.get(this.#peer);

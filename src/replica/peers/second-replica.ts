@@ -6,8 +6,9 @@ import type { PartitionSeen } from "../types/records.ts";
 import type { Owner, ReplicaSet } from "../types/replica-set.ts";
 import type { Waiters } from "../types/waiters.ts";
 
-// Implements `w=auto`, which waits for a second disk in the region. The writes of one commit share one wait, and the push is flushed at
-// once to only one peer. The other peers get their frames at the usual pace, which hedges against a slow peer.
+// Implements `w=auto`, which waits for a second disk in the region. The writes of one commit share one wait, and the
+// push is flushed at once to only one peer. The other peers get their frames at the usual pace, which hedges against a
+// slow peer.
 
 /** How long a write waits for a second replica. */
 const AUTO_MS = 50;
@@ -38,7 +39,8 @@ export class SecondReplica {
     this.#options = options;
   }
 
-  /** Does another node of this region accept entries now? Waiting for a node that doesn't would cost each write 50 ms. */
+  /** Does another node of this region accept entries now? Waiting for a node that doesn't would cost each write 50
+   *  ms. */
   get isPossible(): boolean {
     return this.#open !== null || this.#options.peers.outgoing.some((peer) => this.#takesEntries(peer));
   }
@@ -49,8 +51,8 @@ export class SecondReplica {
     );
   }
 
-  /** Resolves with owners that have these new writes of this node, as soon as a second one of the region is among them; with null if that
-   *  takes too long. Returns null if there is no node to wait for. */
+  /** Resolves with owners that have these new writes of this node, as soon as a second one of the region is among them;
+   *  with null if that takes too long. Returns null if there is no node to wait for. */
   reach(wrote: readonly PartitionSeen[]): Promise<readonly Owner[] | null> | null {
     this.#open ??= this.#begin();
     for (const seen of wrote) this.#open?.wrote.push(seen);
@@ -85,7 +87,8 @@ export class SecondReplica {
     this.#open = null;
     // Another commit may have ended in this turn.
     hurried.deltaPush.expedite();
-    // Entries are pushed in the order of the log. So the first wait watches one partition, and the second is nearly always over at once.
+    // Entries are pushed in the order of the log. So the first wait watches one partition, and the second is nearly
+    // always over at once.
     for (const seen of [wrote.slice(-1), wrote]) {
       const partitions = seen.map(({ partition }) => partition);
       const hasSecondReplica = (): boolean => holders(seen).some((owner) => this.#isSecond(owner));

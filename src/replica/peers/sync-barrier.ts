@@ -9,14 +9,18 @@ import type { VectorWaiters } from "../types/waiters.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { Peers } from "./peers.ts";
 
-// An on-demand round of synchronization with all owners, for escrow rights that wait until all owners know their request.
+// An on-demand round of synchronization with all owners, for escrow rights that wait until all owners know their
+// request.
 
-/** The pause between queries to a peer while a push is in flight. Longer: the waiting write takes longer; shorter: more queries. */
+/** The pause between queries to a peer while a push is in flight. Longer: the waiting write takes longer; shorter: more
+ *  queries. */
 const RETRY_MS = 20;
-/** How long to wait for the push of entries that a peer has and this node is missing. After that, this node pulls them. */
+/** How long to wait for the push of entries that a peer has and this node is missing. After that, this node pulls
+ *  them. */
 const PUSHED_MS = 200;
 
-/** A broken link is usually up again after this time. Longer: writes wait for a node that is down; shorter: needless refusals. */
+/** A broken link is usually up again after this time. Longer: writes wait for a node that is down; shorter: needless
+ *  refusals. */
 const DOWN_MS = 1_000;
 const POLL_MS = 50;
 
@@ -27,8 +31,8 @@ export interface SyncBarrierOptions {
   readonly peers: Pick<Peers, "outgoing" | "showed">;
 }
 
-/** Makes sure at once that all owners have a request, and that this node has what they had at that time. The next round of anti-entropy
- *  does that too, but a write may be waiting for the rights that the request gave. */
+/** Makes sure at once that all owners have a request, and that this node has what they had at that time. The next round
+ *  of anti-entropy does that too, but a write may be waiting for the rights that the request gave. */
 export class SyncBarrier {
   readonly #options: SyncBarrierOptions;
   /** Since when each peer has been down (monotonic ms), as far as a barrier has observed. */

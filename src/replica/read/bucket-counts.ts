@@ -22,8 +22,8 @@ interface Tally {
   isComplete: boolean;
 }
 
-/** The number of records in each bucket. Counting reads a whole index, so it happens once, on first use, while writes continue. Each
- *  commit after the beginning of the count updates the numbers. */
+/** The number of records in each bucket. Counting reads a whole index, so it happens once, on first use, while writes
+ *  continue. Each commit after the beginning of the count updates the numbers. */
 export class BucketCounts {
   readonly #parts: Parts;
   #tally: Tally | null = null;
@@ -54,7 +54,8 @@ export class BucketCounts {
     const onRows = (rows: readonly RowRead[]): void => {
       for (const { bucket, key } of deletedRecords(rows)) if (!isMarkKey(key)) addTo(tally.hidden, bucket, 1);
     };
-    // Between two transactions, so that each commit is either counted or passed to `committed`. The slow count is awaited outside.
+    // Between two transactions, so that each commit is either counted or passed to `committed`. The slow count is
+    // awaited outside.
     const { counting } = await alone(async () => {
       this.#tally = tally;
       return { counting: store.buckets({ bucket: tombstoneBucket, onRows }) };
@@ -80,8 +81,8 @@ export class BucketCounts {
     }
   }
 
-  /** To be called when a row was found to be damaged: it counts as absent from then on, though it is stored. Also when an index was
-   *  rebuilt. A count that is running then begins again. */
+  /** To be called when a row was found to be damaged: it counts as absent from then on, though it is stored. Also when
+   *  an index was rebuilt. A count that is running then begins again. */
   forget(): void {
     this.#tally = null;
   }

@@ -8,8 +8,9 @@ import { rowId } from "../rows/row-ids.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// The change feed of one reader. It coalesces changes by key, so a slow reader needs bounded memory. A feed may resume here after a node
-// that was ahead served it, so it also tracks the writes that the reader has seen and this node is missing.
+// The change feed of one reader. It coalesces changes by key, so a slow reader needs bounded memory. A feed may resume
+// here after a node that was ahead served it, so it also tracks the writes that the reader has seen and this node is
+// missing.
 
 export interface ChangesOptions extends UnreplicatedReadsOptions {
   readonly store: Pick<Store, "readLogOf">;
@@ -23,7 +24,8 @@ export interface FeedPosition extends ExpiryWindow {
   readonly ahead: readonly PartitionSeen[];
 }
 
-/** How many changed records may wait to be reported; only their keys are kept. A reader that is further behind is served from the log. */
+/** How many changed records may wait to be reported; only their keys are kept. A reader that is further behind is
+ *  served from the log. */
 const WAITING_MAX = 10_000;
 const LOG_RECORDS = 512;
 const LOG_BYTES = 2 ** 20;
@@ -37,8 +39,8 @@ function notedOf(key: RowKey): { readonly id: string; readonly bare: RowKey } {
   return known;
 }
 
-/** Lists for one reader which records changed: first since what it had seen, then as commits come. It lists keys, not values. So the
- *  memory for a slow reader is limited, and the reader gets each record as it is by then. */
+/** Lists for one reader which records changed: first since what it had seen, then as commits come. It lists keys, not
+ *  values. So the memory for a slow reader is limited, and the reader gets each record as it is by then. */
 export class ChangedKeys {
   readonly #options: ChangesOptions;
   readonly #wants: (key: RowKey) => boolean;
@@ -46,7 +48,8 @@ export class ChangedKeys {
   #reported: readonly VersionVector[];
   #ahead: UnreplicatedReads;
   readonly #expiries: ReaderWatermarks;
-  /** Null if there are too many, or if they aren't known yet. Then changes come from the log, and expiries from the store. */
+  /** Null if there are too many, or if they aren't known yet. Then changes come from the log, and expiries from the
+   *  store. */
   #waiting: Map<string, RowKey> | null;
 
   /** @param seen null: from now on
@@ -67,7 +70,8 @@ export class ChangedKeys {
     this.#waiting = seen === null ? new Map() : null;
   }
 
-  /** For a reader that begins with a snapshot but remembers writes from an earlier position, so that `isLost` covers those writes. */
+  /** For a reader that begins with a snapshot but remembers writes from an earlier position, so that `isLost` covers
+   *  those writes. */
   recall(before: FeedPosition): void {
     this.#ahead = unreplicatedOf(this.#options, before);
   }
@@ -82,7 +86,8 @@ export class ChangedKeys {
     else this.#waiting.set(id, bare);
   }
 
-  /** Did one of these records change since `take` returned it? Then what was read of them does not belong to one moment. */
+  /** Did one of these records change since `take` returned it? Then what was read of them does not belong to one
+   *  moment. */
   hasAnyChanged(taken: readonly RowKey[]): boolean {
     const waiting = this.#waiting;
     return waiting === null || (waiting.size > 0 && taken.some((key) => waiting.has(rowId(key))));
@@ -96,19 +101,21 @@ export class ChangedKeys {
     return { seen: this.seen, ahead: this.#ahead.left, ...this.#expiries.times };
   }
 
-  /** To be called after records were read. If true, the read may have returned expired records, or hidden live ones. The next `take`
-   *  returns those records. */
+  /** To be called after records were read. If true, the read may have returned expired records, or hidden live ones.
+   *  The next `take` returns those records. */
   wasClockSet(): boolean {
     return this.#expiries.wasClockSet();
   }
 
-  /** The resume position of a reader that had reached `before`, and then received only some of the records that are visible now. */
+  /** The resume position of a reader that had reached `before`, and then received only some of the records that are
+   *  visible now. */
   partlyReported(before: FeedPosition): FeedPosition {
     const { endsMs, latestMs } = this.#expiries.times;
     return { ...before, ...joined(before, endsMs, latestMs || endsMs) };
   }
 
-  /** To be called for a reader that is about to receive all records, and so needs no earlier changes. Returns what that reader has seen.
+  /** To be called for a reader that is about to receive all records, and so needs no earlier changes. Returns what that
+   *  reader has seen.
    *  @param seenBefore what the reader has seen elsewhere, and doesn't forget with its records */
   restart(seenBefore: readonly PartitionSeen[] = []): readonly PartitionSeen[] {
     this.#waiting = new Map();
@@ -142,7 +149,8 @@ export class ChangedKeys {
     return here && seen ? seen.vector.missingFrom(stateOfLeaf(here, leaf).vector) : [];
   }
 
-  /** Makes the next `take` read its changes from the log. If this node has adopted a snapshot since, the reader gets a snapshot, too. */
+  /** Makes the next `take` read its changes from the log. If this node has adopted a snapshot since, the reader gets a
+   *  snapshot, too. */
   catchUpFromLog(): void {
     this.#waiting = null;
   }
@@ -152,8 +160,8 @@ export class ChangedKeys {
     return this.#ahead.isLost();
   }
 
-  /** Can the reader catch up change by change? If not, it must receive all records again: the log no longer has all changes, or the
-   *  reader has seen writes that are lost. */
+  /** Can the reader catch up change by change? If not, it must receive all records again: the log no longer has all
+   *  changes, or the reader has seen writes that are lost. */
   reachesBack(): boolean {
     if (this.isLost) return false;
     // A reader that is notified of each commit needs no log.
@@ -168,8 +176,9 @@ export class ChangedKeys {
     });
   }
 
-  /** Returns which records changed since the last call, and what a reader has seen who knows these records as they are now. Returns no
-   *  records if the log was truncated while it was read, or replaced by snapshots: then `reachesBack` is false. */
+  /** Returns which records changed since the last call, and what a reader has seen who knows these records as they are
+   *  now. Returns no records if the log was truncated while it was read, or replaced by snapshots: then `reachesBack`
+   *  is false. */
   async take(): Promise<{ readonly keys: readonly RowKey[]; readonly seen: readonly PartitionSeen[] }> {
     const waiting = this.#waiting;
     const now = this.#options.partitions.map(({ state }) => state.vector.copy());
@@ -183,8 +192,8 @@ export class ChangedKeys {
     }
     // A clock that was ahead, here or at the reader's previous node, may have reported live records as expired.
     if (!areExpiriesKnown) await this.#addExpired(changed, due);
-    // Advance only to this node's vectors, not to what the reader saw elsewhere. These records are reported without those writes, so
-    // they must be reported again by a node that has them.
+    // Advance only to this node's vectors, not to what the reader saw elsewhere. These records are reported without
+    // those writes, so they must be reported again by a node that has them.
     this.#reported = now;
     return { keys: [...changed.values()], seen: this.seen };
   }
@@ -227,8 +236,8 @@ interface UnreplicatedReadsOptions {
   readonly clock: Pick<Env["clock"], "monotonicMs">;
 }
 
-/** This node's clock and that of a reader's previous node differ by less than this. Higher: lost writes are noticed later; lower: a reader
- *  may receive all records again although nothing was lost. */
+/** This node's clock and that of a reader's previous node differ by less than this. Higher: lost writes are noticed
+ *  later; lower: a reader may receive all records again although nothing was lost. */
 const CLOCKS_MS = 5_000;
 
 /** The writes that a reader received from another node, and that this node is missing. */
@@ -262,8 +271,8 @@ class UnreplicatedReads {
     return this.#left;
   }
 
-  /** True if no owner has some of these writes any more, because a disk was lost or rolled back. Those writes are in no log, so nothing
-   *  would ever correct the reader's state. */
+  /** True if no owner has some of these writes any more, because a disk was lost or rolled back. Those writes are in no
+   *  log, so nothing would ever correct the reader's state. */
   isLost(): boolean {
     return this.left.some((seen) => this.#isGone(seen));
   }

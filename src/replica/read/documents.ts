@@ -26,13 +26,15 @@ export interface DocumentStoreOptions {
   readonly read: (key: RowKey) => Promise<ReadResult>;
   /** Gives other work a turn. */
   readonly pause: () => Promise<void>;
-  /** Called if a part is damaged or missing: fetches it from a peer. Resolves when the document is complete, or after a timeout. */
+  /** Called if a part is damaged or missing: fetches it from a peer. Resolves when the document is complete, or after a
+   *  timeout. */
   readonly complete: (key: RowKey, isWhole: () => Promise<boolean>) => Promise<void>;
 }
 
 /** Reading one page blocks the event loop for a few ms. */
 const PAGE = { limit: 200, maxBytes: 2 ** 20 };
-/** If a commit comes between the two reads, the row that was read first leads to other parts. Then both are read again. */
+/** If a commit comes between the two reads, the row that was read first leads to other parts. Then both are read
+ *  again. */
 const TRIES = 2;
 
 /** The parts of documents, as this node has them. */
@@ -86,14 +88,15 @@ export class DocumentStore {
     }
   }
 
-  /** Returns a predicate that is true for an edit whose base nobody will extend any more. That holds when each owner has the edit, and
-   *  this node has everything that those owners had written until then. */
+  /** Returns a predicate that is true for an edit whose base nobody will extend any more. That holds when each owner
+   *  has the edit, and this node has everything that those owners had written until then. */
   settled(key: RowKey): (dot: Dot) => boolean {
     const { stable, levelled } = this.#knownOf(key);
     return (dot) => stable?.covers(dot) || levelled.every((vector) => vector?.covers(dot));
   }
 
-  /** Does each other owner have all that `vector` covers, and does this node have all that those owners had written until then? */
+  /** Does each other owner have all that `vector` covers, and does this node have all that those owners had written
+   *  until then? */
   isKnownToAll(key: RowKey, vector: VersionVector): boolean {
     const { stable, levelled } = this.#knownOf(key);
     return stable?.reaches(vector) || levelled.every((known) => known?.reaches(vector));
@@ -131,7 +134,8 @@ function liveEdits({ row }: Pick<ReadResult, "row">): Dot[] {
   return [...row.cells.values()].filter(({ content }) => content.kind === "document").map(({ dot }) => dot);
 }
 
-/** Finds documents in a commit that still exist, but lost an edit that no other edit extends: a deletion had not seen all edits. */
+/** Finds documents in a commit that still exist, but lost an edit that no other edit extends: a deletion had not seen
+ *  all edits. */
 export function thinnedOut({ rows, edits }: Pick<Published, "rows" | "edits">): ReadonlySet<WorkingRow> {
   const documents = rows.filter(({ row }) => isDocument(row));
   if (documents.length === 0) return NONE;

@@ -27,11 +27,12 @@ export type ReplicaEvent =
       readonly row: Row;
       /** True if a deletion removed some edits of the document, and left others that it had not seen. */
       readonly isThinned: boolean;
-      /** The commit only purges expired values. Listeners got the expiry event earlier, and the visible record is unchanged. */
+      /** The commit only purges expired values. Listeners got the expiry event earlier, and the visible record is
+       *  unchanged. */
       readonly isKnown?: boolean;
     }
-  /** Edits of a document. Listeners get them before the commit of the document's row. `isCarried`: this node has taken them over from
-   *  another replica. */
+  /** Edits of a document. Listeners get them before the commit of the document's row. `isCarried`: this node has taken
+   *  them over from another replica. */
   | { readonly kind: "edited"; readonly key: RowKey; readonly parts: readonly Part[]; readonly isCarried?: true }
   | { readonly kind: "conflict"; readonly change: ConflictChange }
   | { readonly kind: "link"; readonly peer: NodeId; readonly state: PeerSync["link"]; readonly reason?: string }
@@ -39,7 +40,8 @@ export type ReplicaEvent =
   | { readonly kind: "hint"; readonly hint: PeerHint }
   | { readonly kind: "failed"; readonly reason: string };
 
-/** How many records are remembered whose expiry was reported, but which are not purged yet. Beyond that, listeners get two events. */
+/** How many records are remembered whose expiry was reported, but which are not purged yet. Beyond that, listeners get
+ *  two events. */
 const EXPIRED_MAX = 10_000;
 /** A clock that is compared with others is corrected by less than this. */
 const JUMP_MS = 1_000;
@@ -99,7 +101,8 @@ export class EventBus {
     for (const change of conflicts) this.emit({ kind: "conflict", change });
   }
 
-  /** To be called when some or all of a record has expired. Also if it hasn't expired, but may have been reported as expired. */
+  /** To be called when some or all of a record has expired. Also if it hasn't expired, but may have been reported as
+   *  expired. */
   expired(key: RowKey, partition: number, row: Row): void {
     this.#forgetIfClockJumped();
     if ((firstEndOf(row) ?? Number.POSITIVE_INFINITY) <= this.#expiryFilter().nowMs())

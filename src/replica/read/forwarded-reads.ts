@@ -8,16 +8,17 @@ import type { VectorWaiters } from "../types/waiters.ts";
 
 // Keeps writes causally after the reads that this node forwarded while it was catching up.
 
-/** How long a write waits for the data of a forwarded read. Longer: fewer writes are refused while this node catches up; shorter: clients
- *  learn sooner that they must retry. */
+/** How long a write waits for the data of a forwarded read. Longer: fewer writes are refused while this node catches
+ *  up; shorter: clients learn sooner that they must retry. */
 const LATE_MS = 4_000;
-/** How long a forwarded read is remembered. A later write applies to the record as it is by then. So even if the data never arrive, no
- *  write is refused for longer than this. */
+/** How long a forwarded read is remembered. A later write applies to the record as it is by then. So even if the data
+ *  never arrive, no write is refused for longer than this. */
 const REMEMBERED_MS = 10_000;
 const RECORDS_MAX = 10_000;
 
-/** Records that another node served to clients of this node, because this node had stale data. A client that then writes to such a record
- *  means to replace, remove or reset the values that it read. So the write waits until those values are here, or they would survive it. */
+/** Records that another node served to clients of this node, because this node had stale data. A client that then
+ *  writes to such a record means to replace, remove or reset the values that it read. So the write waits until those
+ *  values are here, or they would survive it. */
 export class ForwardedReads {
   readonly #waiting: Pick<VectorWaiters, "wait">;
   readonly #clock: Env["clock"];
@@ -41,7 +42,8 @@ export class ForwardedReads {
     this.#shown.set(rowId(key), { seen, untilMs: this.#untilMs }, 1);
   }
 
-  /** Resolves when this node has what forwarded reads returned for these records. Throws Unavailable when that takes too long. */
+  /** Resolves when this node has what forwarded reads returned for these records. Throws Unavailable when that takes
+   *  too long. */
   async arrived(requests: readonly ClientWrite[]): Promise<void> {
     // A write with a causal context replaces exactly what its author saw, even if those values haven't arrived.
     const ids = requests.filter(({ seen }) => seen === "blind").map(rowId);

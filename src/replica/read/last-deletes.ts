@@ -4,12 +4,13 @@ import type { Partition } from "../rows/partitions.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import type { Published } from "../write/pipeline.ts";
 
-// A listing shows a delete only by the absence of a row. For monotonic reads, its session must cover that delete all the same.
+// A listing shows a delete only by the absence of a row. For monotonic reads, its session must cover that delete all
+// the same.
 
 /** Deletes are tracked by bucket for this many buckets. Deletes in further buckets count for all buckets. */
 export const BUCKETS_MAX = 256;
-/** Partitions that may have deletes of any bucket are left out beyond this number. They would fill a session's token, which must have room
- *  for its own writes. */
+/** Partitions that may have deletes of any bucket are left out beyond this number. They would fill a session's token,
+ *  which must have room for its own writes. */
 export const VAGUE_PARTITIONS_MAX = 16;
 
 type Vectors = Map<number, VersionVector>;

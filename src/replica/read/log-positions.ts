@@ -4,8 +4,8 @@ import type { Partition } from "../rows/partitions.ts";
 import { type PartitionSeen, seenOf } from "../types/records.ts";
 import { ALL_WRITERS, type WriterSums, writerOf, writerSumsOf } from "./writer-sums.ts";
 
-// Compact log positions. A point in a replica's past is encoded as the number of dots that its vectors covered then, in total or for each
-// writer. Walking the log backwards turns these numbers into the vectors again.
+// Compact log positions. A point in a replica's past is encoded as the number of dots that its vectors covered then, in
+// total or for each writer. Walking the log backwards turns these numbers into the vectors again.
 
 const PAGE_RECORDS = 512;
 const PAGE_BYTES = 2 ** 20;
@@ -21,14 +21,15 @@ export interface LogEnd {
   readonly lastPos: number;
 }
 
-/** Returns the vectors that a replica had when they covered this many dots. Null if they never did, or if the log was since truncated or
- *  replaced by snapshots. A log that was rolled back may lead to different vectors than before, so the caller must compare them. */
+/** Returns the vectors that a replica had when they covered this many dots. Null if they never did, or if the log was
+ *  since truncated or replaced by snapshots. A log that was rolled back may lead to different vectors than before, so
+ *  the caller must compare them. */
 export function seenAtDots(end: LogEnd, dots: number): Promise<PartitionSeen[] | null> {
   return walkBack(end, new Map([[ALL_WRITERS, dots]]));
 }
 
-/** Returns the vectors that these sums stand for. Null if this replica is missing some of their entries, if its log was truncated since,
- *  or if a writer's entries arrived here in another order. */
+/** Returns the vectors that these sums stand for. Null if this replica is missing some of their entries, if its log was
+ *  truncated since, or if a writer's entries arrived here in another order. */
 export async function seenAtSums(end: LogEnd, { dots, hash }: WriterSums): Promise<PartitionSeen[] | null> {
   const seen = await walkBack(end, dots);
   return seen && writerSumsOf(seen).hash.every((word, i) => word === hash[i]) ? seen : null;

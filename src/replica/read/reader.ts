@@ -30,8 +30,8 @@ import { Unavailable } from "../types/unavailable.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 import type { TransactionContext } from "../write/transaction.ts";
 
-// The read path: point reads and scans of committed rows, with read repair of damaged ones, and lookups of log entries by their dots, for
-// the history of a record and the ancestors of a conflict.
+// The read path: point reads and scans of committed rows, with read repair of damaged ones, and lookups of log entries
+// by their dots, for the history of a record and the ancestors of a conflict.
 
 export interface RowReaderOptions extends TransactionContext {
   readonly env: Env;
@@ -109,7 +109,8 @@ export class RowReader {
     while (!this.#isDamaged(partition, leaf)) {
       const { damageChanges } = repair;
       const row = await pipeline.rows.read(key);
-      // The leaf may have been marked, and even healed, during this read. Read again, because only a row that is bad now is damage.
+      // The leaf may have been marked, and even healed, during this read. Read again, because only a row that is bad
+      // now is damage.
       if (damageChanges !== repair.damageChanges) continue;
       // Here, and not in the caller: by then a leaf that was damaged may have healed, and would be marked again.
       if (row === null) repair.quarantine(partition, leaf);
@@ -118,12 +119,14 @@ export class RowReader {
     return null;
   }
 
-  /** No row of a damaged leaf is served, not even an intact one: entries since the damage were applied to incomplete data. */
+  /** No row of a damaged leaf is served, not even an intact one: entries since the damage were applied to incomplete
+   *  data. */
   #isDamaged(partition: number, leaf: number): boolean {
     return this.#options.pipeline.partition(partition).damaged.has(leaf);
   }
 
-  /** A bad checksum damages the whole leaf. The leaf is healed from a peer at once (docs/internals/storage.md, Damaged leaves). */
+  /** A bad checksum damages the whole leaf. The leaf is healed from a peer at once (docs/internals/storage.md, Damaged
+   *  leaves). */
   async #healForRead(partition: number, leaf: number): Promise<void> {
     await this.#retryUntil(
       () => this.#once(`${partition} ${leaf}`, () => this.heal(partition, [leaf])),
@@ -149,8 +152,9 @@ export class RowReader {
     return pending;
   }
 
-  /** Fetches this key's missing auxiliary rows from peers, until `isComplete` or a timeout. The leaf isn't marked as damaged, because its
-   *  rows are not in doubt. It must keep serving snapshots: the only peer that has the missing rows may be waiting for one. */
+  /** Fetches this key's missing auxiliary rows from peers, until `isComplete` or a timeout. The leaf isn't marked as
+   *  damaged, because its rows are not in doubt. It must keep serving snapshots: the only peer that has the missing
+   *  rows may be waiting for one. */
   async complete(key: RowKey, isComplete: () => Promise<boolean>): Promise<void> {
     const { partition, leaf } = this.#options.pipeline.place(key);
     const compareWithPeers = async (): Promise<void> => {
@@ -196,8 +200,8 @@ export class RowReader {
     );
   }
 
-  /** Reads until the page is full or nothing is left: a stored row may have no visible value, and a damaged row may be empty once healed.
-   *  If many records have expired but are not removed yet, a page ends early, and may be empty. */
+  /** Reads until the page is full or nothing is left: a stored row may have no visible value, and a damaged row may be
+   *  empty once healed. If many records have expired but are not removed yet, a page ends early, and may be empty. */
   async #page<P extends RowKey, R extends RowRead>(
     { limit, maxBytes }: Bounds,
     from: P | undefined,
@@ -211,8 +215,8 @@ export class RowReader {
     const isFull = (): boolean => rows.length >= limit || (rows.length > 0 && bytes >= maxBytes);
     for (let scanned = 0; !isFull() && scanned < SCANNED_MAX; ) {
       const { damageChanges } = this.#options.repair;
-      // One more row tells whether the page is the last. After many rows without a visible value, more are likely to follow, so take
-      // larger steps.
+      // One more row tells whether the page is the last. After many rows without a visible value, more are likely to
+      // follow, so take larger steps.
       const step = Math.max(limit - rows.length + 1, scanned);
       const reads = await readAfter(after, { limit: step, maxBytes: Math.min(maxBytes - bytes, SCAN_BYTES) });
       if (reads.length === 0) return { rows, next: null };
@@ -297,7 +301,8 @@ function keyOf({ bucket, key }: RowKey): RowKey {
   return { bucket, key };
 }
 
-/** Scans as if the bucket had no device marks. It skips all marks at once, so no mark ends a page or becomes a cursor. */
+/** Scans as if the bucket had no device marks. It skips all marks at once, so no mark ends a page or becomes a
+ *  cursor. */
 function scanWithoutMarks(store: Pick<Store, "scanKeys">, range: KeyRange): Promise<RowRead[]> {
   return store.scanKeys(range).then((reads) => {
     const first = reads.findIndex(({ key }) => isMarkKey(key));

@@ -5,11 +5,13 @@ import { type ActorId, nodeOfActor } from "../../core/kernel/ids.ts";
 import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { PartitionSeen } from "../types/records.ts";
 
-// A short form of all vectors of a replica: for each writer, how many dots of its runs they cover in all partitions. A writer pushes its
-// entries in one order, so the log of any node leads back to the vectors (log-positions.ts). A hash proves that they are the same.
+// A short form of all vectors of a replica: for each writer, how many dots of its runs they cover in all partitions. A
+// writer pushes its entries in one order, so the log of any node leads back to the vectors (log-positions.ts). A hash
+// proves that they are the same.
 
 export interface WriterSums {
-  /** By `writerOf`. If there is only ALL_WRITERS, it leads back only in a log that has passed through the same vectors. */
+  /** By `writerOf`. If there is only ALL_WRITERS, it leads back only in a log that has passed through the same
+   *  vectors. */
   readonly dots: ReadonlyMap<number, number>;
   /** Guards against accidental mismatches, not against forgery: tokens have a MAC. */
   readonly hash: readonly [number, number];

@@ -4,8 +4,8 @@ import { callRpc, type Requester } from "../../runtime/transport/rpc.ts";
 import type { PartitionSeen } from "../types/records.ts";
 import { AWAIT_ENTRIES } from "./messages.ts";
 
-// Requests acknowledgements from a node that receives this node's entries through a relay. A write that waits for other regions asks
-// their nodes directly to respond once they have it, so its entry still crosses to each region only once.
+// Requests acknowledgements from a node that receives this node's entries through a relay. A write that waits for other
+// regions asks their nodes directly to respond once they have it, so its entry still crosses to each region only once.
 
 /** How long the called node waits for the entries. */
 export const AWAIT_MS = 2_000;
@@ -36,7 +36,8 @@ export class AckRequests {
     this.#peer = peer;
   }
 
-  /** Resolves with what the peer has of `seen`, and of what other callers added to the request. Rejects with LinkError and InputError. */
+  /** Resolves with what the peer has of `seen`, and of what other callers added to the request. Rejects with LinkError
+   *  and InputError. */
   ask(seen: readonly PartitionSeen[]): Promise<PartitionSeen[]> {
     const { vectors, answer } = this.#next ?? this.#begin();
     for (const { partition, vector } of seen) {

@@ -4,7 +4,8 @@ import { bytes, count, MAX_PARTITIONS, text } from "../../runtime/transport/fram
 import { defineRpc } from "../../runtime/transport/rpc.ts";
 import { OWNERS_MAX, type Owner } from "../types/replica-set.ts";
 
-// The schemas of the relay protocol. All of it travels on the link that the receiver has opened, so a receiver needs no open port.
+// The schemas of the relay protocol. All of it travels on the link that the receiver has opened, so a receiver needs no
+// open port.
 
 const nodes = z.array(text.transform((name) => parseNodeId(name))).max(OWNERS_MAX);
 
@@ -22,8 +23,8 @@ export const sourceNote = z.union([
   z.object({ sincePingMs: count, watermarks: z.array(z.tuple([text, count, bytes])).max(OWNERS_MAX) }),
 ]);
 
-/** The node responds as soon as it has these entries, which come to it over a relay. `lacking`: the partitions in which they did not come
- *  in time. */
+/** The node responds as soon as it has these entries, which come to it over a relay. `lacking`: the partitions in which
+ *  they did not come in time. */
 export const AWAIT_ENTRIES = defineRpc(
   "await",
   z.object({ seen: z.array(z.tuple([count, bytes])).max(MAX_PARTITIONS) }),

@@ -7,7 +7,8 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 import { bitsOf } from "./messages.ts";
 import { Subscriber } from "./subscriber.ts";
 
-// This node as a source for other nodes: it announces to each caller which writers it can relay, and keeps their subscriptions.
+// This node as a source for other nodes: it announces to each caller which writers it can relay, and keeps their
+// subscriptions.
 
 export class Relay {
   readonly #host: PeerHost;

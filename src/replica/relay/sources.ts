@@ -19,13 +19,14 @@ import { nextUpstream, type UpstreamChoice } from "./upstream-choice.ts";
 
 // Observes the links, chooses a source for each writer (topology.ts), and subscribes there.
 
-/** All times are in heartbeats. A peer sends a ping and a pong in each one. Longer: a relay that dies silently holds writes up for longer;
- *  shorter: a peer that pauses costs a change of source. */
+/** All times are in heartbeats. A peer sends a ping and a pong in each one. Longer: a relay that dies silently holds
+ *  writes up for longer; shorter: a peer that pauses costs a change of source. */
 const SILENT = 2;
 /** The links to all nodes of a region come up within this time after a network partition has healed. */
 const STEADY = 5;
-/** A reachable relay may still deliver nothing, for example if its disk is full. After this time without progress, this node subscribes at
- *  the writer itself. With a shorter timeout, the backlog of a network partition would cross to each node of a region. */
+/** A reachable relay may still deliver nothing, for example if its disk is full. After this time without progress, this
+ *  node subscribes at the writer itself. With a shorter timeout, the backlog of a network partition would cross to each
+ *  node of a region. */
 const STARVED = 8;
 const BYPASS = 30;
 

@@ -3,8 +3,9 @@ import type { NodeId, Region } from "../../core/kernel/ids.ts";
 import { digestOfText } from "../rows/run-table.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// Chooses the node from which a receiver gets each writer's entries. Each receiver decides by itself, and nothing is elected: a wrong
-// choice costs time or bytes, never data, because a source sends from its log and begins at the receiver's vectors.
+// Chooses the node from which a receiver gets each writer's entries. Each receiver decides by itself, and nothing is
+// elected: a wrong choice costs time or bytes, never data, because a source sends from its log and begins at the
+// receiver's vectors.
 
 /** Up to this number of owners, each writer pushes to all, and each pair of owners compares in each interval. */
 const FULL_MESH_MAX = 5;
@@ -20,8 +21,8 @@ export function isRelayed(owners: Pick<ReplicaSet, "featureLevel" | "all" | "reg
   return here !== undefined && there !== undefined && here !== there;
 }
 
-/** The nodes of a region in the order in which they become the relay for a writer. It is rendezvous hashing, so the writers spread over
- *  the nodes, and few change their relay when a node joins. */
+/** The nodes of a region in the order in which they become the relay for a writer. It is rendezvous hashing, so the
+ *  writers spread over the nodes, and few change their relay when a node joins. */
 export function relayOrder(writer: NodeId, nodes: readonly NodeId[]): NodeId[] {
   const ranked = nodes.map((node) => ({ node, rank: digestOfText(`${writer} ${node}`) }));
   return ranked.sort((a, b) => a.rank - b.rank).map(({ node }) => node);
@@ -33,8 +34,8 @@ export interface Neighbour {
   readonly region: Region;
   /** Bytes have come on its link just now. */
   readonly isReachable: boolean;
-  /** It has been reachable for some time. After a network partition, links come up one after the other, and a detour over the first link
-   *  would transfer the backlog a second time. */
+  /** It has been reachable for some time. After a network partition, links come up one after the other, and a detour
+   *  over the first link would transfer the backlog a second time. */
   readonly isSteady: boolean;
   readonly rttMs: number;
   /** The writers that it reaches itself, and can relay. */
@@ -47,7 +48,8 @@ export interface Situation {
   readonly neighbours: ReadonlyMap<NodeId, Neighbour>;
 }
 
-/** Where a node subscribes to a writer's entries and watermarks. Null if they are pushed without a subscription, or if nobody has them. */
+/** Where a node subscribes to a writer's entries and watermarks. Null if they are pushed without a subscription, or if
+ *  nobody has them. */
 export interface Source {
   readonly entries: NodeId | null;
   readonly watermarks: NodeId | null;
@@ -79,7 +81,8 @@ export function sourceOfFollower(writer: Neighbour, upstream: Neighbour | undefi
   return { entries: isServed ? (upstream?.node ?? null) : (detour ?? writer.node), watermarks: detour };
 }
 
-/** The nearest node that reaches a writer which this node doesn't. Its region takes that writer directly, so no loop forms. */
+/** The nearest node that reaches a writer which this node doesn't. Its region takes that writer directly, so no loop
+ *  forms. */
 function detourTo(writer: Neighbour, { neighbours }: Situation): NodeId | null {
   if (writer.isReachable) return null;
   const candidates = [...neighbours.values()].filter(({ isSteady, offers }) => isSteady && offers.has(writer.node));

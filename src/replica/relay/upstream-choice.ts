@@ -1,7 +1,8 @@
 import type { NodeId } from "../../core/kernel/ids.ts";
 import { type Neighbour, nearestOf, relayOrder } from "./topology.ts";
 
-// Chooses a follower's upstream owner. The choice has hysteresis: writes go there too, and conditions and jobs hold at one node only.
+// Chooses a follower's upstream owner. The choice has hysteresis: writes go there too, and conditions and jobs hold at
+// one node only.
 
 /** Another owner takes over only if it has been much nearer for so long. */
 const NEARER_FOR_MS = 10_000;

@@ -31,9 +31,9 @@ interface Remains {
   readonly beside: readonly WireRow[];
 }
 
-/** Declares damaged leaves sound, at an operator's request (docs/internals/storage.md, Damaged leaves). Peers then treat whatever such a
- *  leaf is missing as removed (I5). So the leaf first gets each value that any other owner can still read, and nothing is accepted while
- *  an owner is unreachable. */
+/** Declares damaged leaves sound, at an operator's request (docs/internals/storage.md, Damaged leaves). Peers then
+ *  treat whatever such a leaf is missing as removed (I5). So the leaf first gets each value that any other owner can
+ *  still read, and nothing is accepted while an owner is unreachable. */
 export class LossAcceptance {
   readonly #options: MerkleRepairOptions;
   readonly #repair: MerkleRepair;
@@ -133,8 +133,9 @@ export class LossAcceptance {
     return loss;
   }
 
-  /** Takes each value that the vector covers, unless the log says that it was removed. Unlike a repair, this also takes values of a peer
-   *  that is behind the floor: they may have been removed, but removed and lost values can no longer be distinguished (I4). */
+  /** Takes each value that the vector covers, unless the log says that it was removed. Unlike a repair, this also takes
+   *  values of a peer that is behind the floor: they may have been removed, but removed and lost values can no longer
+   *  be distinguished (I4). */
   async #take(p: Partition, batch: Transaction, leaves: readonly number[], { vector, rows }: Remains): Promise<void> {
     const { store, pipeline } = this.#options;
     const removedAbove = await new Removals(store, p.id, vector).read(p.state);

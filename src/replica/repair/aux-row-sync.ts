@@ -16,11 +16,11 @@ import type { Transaction } from "../write/transaction.ts";
 /** A row with a bad checksum. Its key may be garbled, too, and then says nothing about its slot. */
 export type GarbledRow = RowKey & { readonly slot: number };
 
-/** Adopts a peer's auxiliary rows. These rows record facts, so a node that is missing one takes it. Only the rows of the expiry index are
- *  left out, because each node builds them from its own records.
+/** Adopts a peer's auxiliary rows. These rows record facts, so a node that is missing one takes it. Only the rows of
+ *  the expiry index are left out, because each node builds them from its own records.
  *  @param beside the peer's rows, of some leaves
- *  @param garbled this node's rows there that have a bad checksum. If the peer doesn't have such a row, it is removed: it would damage
- *  its leaf for ever */
+ *  @param garbled this node's rows there that have a bad checksum. If the peer doesn't have such a row, it is removed:
+ *  it would damage its leaf for ever */
 export async function syncAuxRows(
   { store, pipeline }: { readonly store: Store; readonly pipeline: Pipeline },
   batch: Transaction,
@@ -39,7 +39,8 @@ export async function syncAuxRows(
     const place = pipeline.place(recordOfAuxRow(row).record);
     const { dot } = documentOf(row);
     const part = decodePart(dot, row.body);
-    // A part with more edits is one into which the peer has compacted others. It replaces them, and the peer no longer has them.
+    // A part with more edits is one into which the peer has compacted others. It replaces them, and the peer no longer
+    // has them.
     if (!local || part.edits > decodePart(dot, local).edits) batch.edits.push({ place, part });
   }
   pipeline.planner.takeBackDoubled(batch);

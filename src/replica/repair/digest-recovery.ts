@@ -107,7 +107,8 @@ async function sumsOfLog({ id, state }: Partition, { store, layout }: Context): 
   for (const [actor, seq] of state.vector.entries())
     for (let next = 1; next <= seq; ) {
       const records = await store.readLogOf(id, actor, next, LOG_RECORDS, LOG_BYTES).catch((error: unknown) => {
-        // Damage to the log is handled where the log is needed. Here it is only a cross-check, and a peer can provide another.
+        // Damage to the log is handled where the log is needed. Here it is only a cross-check, and a peer can provide
+        // another.
         if (error instanceof DamagedError) return [];
         throw error;
       });

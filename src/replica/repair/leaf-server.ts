@@ -12,9 +12,11 @@ import type { Pipeline } from "../write/pipeline.ts";
 
 // The serving side of Merkle repair: it sends a peer the rows of the leaves that differ.
 
-/** A response ends with the leaf that takes it to this size: writes wait while it is read, and a slow link must carry it in time. */
+/** A response ends with the leaf that takes it to this size: writes wait while it is read, and a slow link must carry
+ *  it in time. */
 const RESPONSE_BYTES = 4 * 2 ** 20;
-/** The rows that one frame takes, with room for the rest of the frame. A larger leaf is never sent: it would break the link each time. */
+/** The rows that one frame takes, with room for the rest of the frame. A larger leaf is never sent: it would break the
+ *  link each time. */
 const MAX_RESPONSE_BYTES = MAX_FRAME_BYTES - 2 ** 20;
 /** A row's overhead in a response besides its bucket, key and body: their names and lengths. */
 const ROW_FRAME_BYTES = 32;
@@ -27,9 +29,9 @@ interface Options {
   readonly vectors: VectorExchange;
 }
 
-/** Responds to a peer's request for leaves with the rows of undamaged leaves, as many as fit, and the vector that they belong to. A
- *  damaged leaf may hold values that were removed long ago, which a peer would mistake for its own lost rows, and spread. So a damaged
- *  leaf is sent only on explicit request. Must be called inside `pipeline.alone`.
+/** Responds to a peer's request for leaves with the rows of undamaged leaves, as many as fit, and the vector that they
+ *  belong to. A damaged leaf may hold values that were removed long ago, which a peer would mistake for its own lost
+ *  rows, and spread. So a damaged leaf is sent only on explicit request. Must be called inside `pipeline.alone`.
  *  @param scrub checks a leaf, and marks it if it is damaged */
 export async function answerRows(
   options: Options,

@@ -18,7 +18,8 @@ import type { Pipeline } from "../write/pipeline.ts";
 
 // Repair of a damaged replication log by truncation, so that one bad record doesn't stop replication.
 
-/** After a repair that changed nothing, reads start no new repair for this long, because each repair reads the whole log. */
+/** After a repair that changed nothing, reads start no new repair for this long, because each repair reads the whole
+ *  log. */
 const BACKOFF_MS = 10_000;
 
 export interface LogRepairOptions {
@@ -30,8 +31,9 @@ export interface LogRepairOptions {
   readonly scrub: (partition: number) => Promise<unknown>;
 }
 
-/** Removes damaged records from the log, and raises the floor above them (docs/internals/storage.md, A damaged log). To each reader, the
- *  log then looks truncated there. Peers that are missing these entries get their effect by a snapshot (I6). */
+/** Removes damaged records from the log, and raises the floor above them (docs/internals/storage.md, A damaged log). To
+ *  each reader, the log then looks truncated there. Peers that are missing these entries get their effect by a snapshot
+ *  (I6). */
 export class LogRepair {
   readonly #options: LogRepairOptions;
   #running: Promise<void> | null = null;
@@ -41,7 +43,8 @@ export class LogRepair {
     this.#options = options;
   }
 
-  /** Wraps the store so that log reads that meet damage wait for the repair. Not for use in `pipeline.alone`, which the repair needs. */
+  /** Wraps the store so that log reads that meet damage wait for the repair. Not for use in `pipeline.alone`, which the
+   *  repair needs. */
   waiting(store: Store): Store {
     return this.#guarded(store, async (read) => {
       await this.#begin();
@@ -102,7 +105,8 @@ export class LogRepair {
     const lost = lostEntries(states, sound).filter(isAboveFloor);
     if (lost.length + damaged.length === 0) return;
     const touched = partitionsOf(lost);
-    // A peer behind the new floor will trust these rows. So any leaf that the same fault has damaged must be marked first.
+    // A peer behind the new floor will trust these rows. So any leaf that the same fault has damaged must be marked
+    // first.
     for (const partition of touched) await scrub(partition);
     await pipeline.alone(async () => {
       const batch = pipeline.newBatch();
@@ -117,8 +121,8 @@ export class LogRepair {
   }
 }
 
-/** Like `loadPartitions`, but repairs the log first if it meets a damaged record. The sums are then missing the changes of the lost
- *  records, so the caller must check the rows of the partitions in `unchecked`. */
+/** Like `loadPartitions`, but repairs the log first if it meets a damaged record. The sums are then missing the changes
+ *  of the lost records, so the caller must check the rows of the partitions in `unchecked`. */
 export async function loadRepairing(
   { store, env }: Pick<LogRepairOptions, "store" | "env">,
   loaded: StoreState,
@@ -179,10 +183,11 @@ function withLog(store: Store, { readLog, readLogOf }: LogReads): Store {
   };
 }
 
-// The log of a partition has every entry between its floor and its vector. An entry that is missing there was lost to damage.
+// The log of a partition has every entry between its floor and its vector. An entry that is missing there was lost to
+// damage.
 
-/** For each actor in each partition, the highest seq above the floor that the vector covers and that no span has. Actors without a gap
- *  are left out.
+/** For each actor in each partition, the highest seq above the floor that the vector covers and that no span has.
+ *  Actors without a gap are left out.
  *  @param states one for each partition */
 function lostEntries(states: readonly VectorAndFloor[], sound: readonly LogSpan[]): VectorEntry[] {
   const missing = states.map(({ vector, floor }) => new Map(vector.beyond(floor).entries()));

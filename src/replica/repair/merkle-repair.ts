@@ -47,8 +47,8 @@ const LEAVES_PER_REQUEST = 64;
 const LEAVES_AT_ONCE = 64;
 /** How many bytes of rows this node requests at a time. A larger leaf is fetched as a snapshot. */
 const ROWS_BYTES = 2 ** 20;
-/** The most stubs (dots removed before they arrived) in a peer's reply: a few bytes could encode millions and block the event loop. A
- *  reply with more is refused, and requested again; stubs disappear as their entries arrive. */
+/** The most stubs (dots removed before they arrived) in a peer's reply: a few bytes could encode millions and block the
+ *  event loop. A reply with more is refused, and requested again; stubs disappear as their entries arrive. */
 const STUBS_AT_ONCE = 262_144;
 
 export interface MerkleRepairOptions extends TransactionContext {
@@ -62,12 +62,13 @@ export interface MerkleRepairOptions extends TransactionContext {
   readonly reached: (partition: number, vector: VersionVector, timeoutMs: number) => Promise<boolean>;
 }
 
-/** Finds damage and heals it: checks leaves, and compares rows with those of peers. Catch-up by snapshots uses this, too. Each change
- *  runs inside `pipeline.alone`, so that rows and vectors are consistent (I5). */
+/** Finds damage and heals it: checks leaves, and compares rows with those of peers. Catch-up by snapshots uses this,
+ *  too. Each change runs inside `pipeline.alone`, so that rows and vectors are consistent (I5). */
 export class MerkleRepair {
   readonly #options: MerkleRepairOptions;
   repairedRows = 0;
-  /** Changes when a leaf is found damaged or has healed. A read during which this changed may have returned damaged data. */
+  /** Changes when a leaf is found damaged or has healed. A read during which this changed may have returned damaged
+   *  data. */
   damageChanges = 0;
 
   constructor(options: MerkleRepairOptions) {
@@ -76,8 +77,8 @@ export class MerkleRepair {
 
   // ---- the leaf check
 
-  /** Compares rows with the inventories of their leaves, and marks leaves that don't add up. Returns the damaged leaves. Writes continue,
-   *  and wait only while suspect leaves are checked again. */
+  /** Compares rows with the inventories of their leaves, and marks leaves that don't add up. Returns the damaged
+   *  leaves. Writes continue, and wait only while suspect leaves are checked again. */
   async scrub(partition: number): Promise<number[]> {
     const { layout, pipeline } = this.#options;
     const p = pipeline.partition(partition);
@@ -161,7 +162,8 @@ export class MerkleRepair {
 
   // ---- rows from a peer
 
-  /** Compares a peer's rows of these leaves with those here. Damaged leaves heal if its vector allows that. Returns how many healed. */
+  /** Compares a peer's rows of these leaves with those here. Damaged leaves heal if its vector allows that. Returns how
+   *  many healed. */
   async compareLeaves(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<number> {
     let healed = 0;
     for (let at = 0; at < leaves.length; at += LEAVES_PER_REQUEST)
@@ -169,7 +171,8 @@ export class MerkleRepair {
     return healed;
   }
 
-  /** A response may end early, and omits leaves that are damaged at the peer. So the rest is requested until nothing more arrives. */
+  /** A response may end early, and omits leaves that are damaged at the peer. So the rest is requested until nothing
+   *  more arrives. */
   async #compareSome(peer: BulkSource, partition: number, leaves: readonly number[]): Promise<number> {
     let healed = 0;
     for (let left = leaves; left.length > 0; ) {
@@ -206,8 +209,8 @@ export class MerkleRepair {
     return this.#options.pipeline.alone(() => this.#reconcile(partition, leaves, remote));
   }
 
-  /** Counts the rows of marked leaves that were not counted in this run. That is done before a peer is asked: its vector must reach the
-   *  vector that this node has then. */
+  /** Counts the rows of marked leaves that were not counted in this run. That is done before a peer is asked: its
+   *  vector must reach the vector that this node has then. */
   async #count(partition: number, leaves: readonly number[]): Promise<void> {
     const { pipeline } = this.#options;
     const p = pipeline.partition(partition);
@@ -238,7 +241,8 @@ export class MerkleRepair {
     return decoded;
   }
 
-  /** @param leaves the leaves that the peer reports as sound. Older nodes also send rows of damaged leaves, which prove nothing */
+  /** @param leaves the leaves that the peer reports as sound. Older nodes also send rows of damaged leaves, which prove
+   *  nothing */
   async #reconcile(
     partition: number,
     leaves: readonly number[],
@@ -297,7 +301,8 @@ export class MerkleRepair {
     return heals.length;
   }
 
-  /** Call only once the healed rows are durable: until then, a reader would mistake the remains of the leaf for the complete leaf. */
+  /** Call only once the healed rows are durable: until then, a reader would mistake the remains of the leaf for the
+   *  complete leaf. */
   noteHealed(p: Partition, leaves: readonly number[]): void {
     for (const leaf of leaves) {
       p.damaged.delete(leaf);
@@ -363,8 +368,8 @@ export interface StoredState {
   readonly bytes: number;
 }
 
-/** Sets the sums of a healed leaf to those of its present rows, all of which were compared with a sound peer's. To be called before
- *  anything is written in this batch: the commit adds what that changes. */
+/** Sets the sums of a healed leaf to those of its present rows, all of which were compared with a sound peer's. To be
+ *  called before anything is written in this batch: the commit adds what that changes. */
 export function resum(p: Partition, leaf: number, rows: Iterable<WorkingRow>): void {
   p.sums.clearLeaf(leaf);
   for (const { place, digests, row } of rows)

@@ -27,14 +27,17 @@ export interface ConflictResolverOptions {
 }
 
 const EVERY_MS = 1_000;
-/** How many conflicts of a bucket are read and resolved at a time. More: other writes wait longer; fewer: a long list takes longer. */
+/** How many conflicts of a bucket are read and resolved at a time. More: other writes wait longer; fewer: a long list
+ *  takes longer. */
 const PAGE = { order: "key", tags: [], limit: 100, maxBytes: 2 ** 20 } as const;
-/** The shortest pause between pages of a long list. If the last page took longer, the pause is as long as that, so that clients have
- *  half of the node. */
+/** The shortest pause between pages of a long list. If the last page took longer, the pause is as long as that, so that
+ *  clients have half of the node. */
 const REST_MS = 10;
-/** A conflict is resolved once it has lasted this long, because writes that are still in flight may end it, or belong to it. */
+/** A conflict is resolved once it has lasted this long, because writes that are still in flight may end it, or belong
+ *  to it. */
 const RESOLVE_AFTER_MS = 2_000;
-/** How long to wait for each owner that precedes this one in a conflict's order. An owner that resolves nothing by then counts as down. */
+/** How long to wait for each owner that precedes this one in a conflict's order. An owner that resolves nothing by then
+ *  counts as down. */
 const NEXT_AFTER_MS = 15_000;
 /** How many new conflicts are remembered until they are due. Further conflicts are found in the list. */
 const NEW_MAX = 10_000;
@@ -59,10 +62,11 @@ interface Listed {
   readonly awaited: Set<NodeId>;
 }
 
-/** Resolves conflicts if the policy says so. One owner resolves each conflict, by an ordinary write that removes exactly the values that
- *  it saw, and writes their current value. Values that arrive later stay, and are evaluated again. Type clashes, and fields that several
- *  writers had changed, are left to users. A new conflict is resolved once it has lasted for a while. The conflict list is scanned for
- *  conflicts that are older than the policy, and for those that other owners leave unresolved. */
+/** Resolves conflicts if the policy says so. One owner resolves each conflict, by an ordinary write that removes
+ *  exactly the values that it saw, and writes their current value. Values that arrive later stay, and are evaluated
+ *  again. Type clashes, and fields that several writers had changed, are left to users. A new conflict is resolved once
+ *  it has lasted for a while. The conflict list is scanned for conflicts that are older than the policy, and for those
+ *  that other owners leave unresolved. */
 export class ConflictResolver {
   readonly #options: ConflictResolverOptions;
   readonly #lists = new Map<string, Listed>();
@@ -105,7 +109,8 @@ export class ConflictResolver {
     list.isUrgent = true;
   }
 
-  /** Resolves with true if the next round should begin at once. Doesn't reject for transient errors, or errors that stop the node. */
+  /** Resolves with true if the next round should begin at once. Doesn't reject for transient errors, or errors that
+   *  stop the node. */
   async #round(): Promise<boolean> {
     this.#follow();
     const { owners, readiness } = this.#options.replica;
@@ -181,7 +186,8 @@ export class ConflictResolver {
     return due;
   }
 
-  /** True if every owner before this one seems down or stuck: it has resolved nothing, although conflicts are waiting for it. */
+  /** True if every owner before this one seems down or stuck: it has resolved nothing, although conflicts are waiting
+   *  for it. */
   #isOwnTurn({ idleSinceMs, awaited }: Listed, keyHash: Uint8Array): boolean {
     const nowMs = this.#options.env.clock.monotonicMs();
     for (const node of this.#ownersBefore(keyHash)) {
@@ -193,7 +199,8 @@ export class ConflictResolver {
     return true;
   }
 
-  /** The owners that come before this one in the order for this key. The order begins with another owner for each key. */
+  /** The owners that come before this one in the order for this key. The order begins with another owner for each
+   *  key. */
   #ownersBefore(keyHash: Uint8Array): NodeId[] {
     const { node, owners } = this.#options.replica;
     const ids = owners.all.map(({ id }) => id).sort(compareText);

@@ -4,13 +4,15 @@ import { entryAt, type Log } from "../read/log-entry.ts";
 import { type ClientWrite, hasSeen } from "../types/records.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
-// A policy that resolves conflicts rewrites the winner, possibly some seconds after a client has read the conflict. A writer that saw all
-// values of the conflict has seen everything that the policy's value stands for, so its write replaces that value, too.
+// A policy that resolves conflicts rewrites the winner, possibly some seconds after a client has read the conflict. A
+// writer that saw all values of the conflict has seen everything that the policy's value stands for, so its write
+// replaces that value, too.
 
 /** How many entries are read from the log for one write. Beyond them, a value counts as unseen. */
 const ENTRIES_MAX = 64;
 
-/** Adds to the request's causal context the dots of values that a policy wrote to replace only values that the writer saw. */
+/** Adds to the request's causal context the dots of values that a policy wrote to replace only values that the writer
+ *  saw. */
 export async function withSettledSeen(
   log: Log,
   pipeline: Pick<Pipeline, "rows" | "place">,

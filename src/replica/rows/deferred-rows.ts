@@ -1,7 +1,8 @@
 import type { Row } from "../../../crdt/index.ts";
 import type { RowKey } from "../../storage/store.ts";
 
-// The table of deferred rows (delta-rows.ts). It keeps running totals, so that a commit costs the same however many rows are deferred.
+// The table of deferred rows (delta-rows.ts). It keeps running totals, so that a commit costs the same however many
+// rows are deferred.
 
 /** A row of which the store has an earlier version, and the changes since. */
 export interface DeferredRow {
@@ -17,8 +18,8 @@ export interface DeferredRow {
   readonly garbled?: readonly string[];
 }
 
-/** The most values in all deferred rows together; a single row may exceed it. Higher: more memory, some 300 bytes a value. Lower: a client
- *  that writes to several rows in turn waits for full row writes. */
+/** The most values in all deferred rows together; a single row may exceed it. Higher: more memory, some 300 bytes a
+ *  value. Lower: a client that writes to several rows in turn waits for full row writes. */
 const DEFERRED_VALUES_MAX = 500_000;
 /** The same limit in bytes, for rows whose values are large. */
 const DEFERRED_BYTES_MAX = 128 * 2 ** 20;
@@ -102,7 +103,8 @@ export class DeferredDraft {
     return rows > 1 && (rows > DEFERRED_ROWS_MAX || values > DEFERRED_VALUES_MAX || sizeBytes > DEFERRED_BYTES_MAX);
   }
 
-  /** Yields the rows, beginning with the one that has been unchanged for longest. The caller may delete rows meanwhile. */
+  /** Yields the rows, beginning with the one that has been unchanged for longest. The caller may delete rows
+   *  meanwhile. */
   *oldestFirst(): Generator<[string, DeferredRow]> {
     for (const [id, row] of this.#before) if (!this.changes.has(id)) yield [id, row];
     for (const [id, row] of this.changes) if (row) yield [id, row];

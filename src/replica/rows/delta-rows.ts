@@ -23,13 +23,14 @@ import { LargeRow } from "./large-row.ts";
 import { rowId } from "./row-ids.ts";
 import { rowPages } from "./row-pages.ts";
 
-// Delta encoding of large rows, against write amplification. A row is stored as one blob, so writing a large row is slow. After a small
-// change, the stored row therefore stays as it is, and the changes go into a separate delta row. Such a row is called deferred. Once the
-// deltas have cost as much as the full row, the full row is written again.
+// Delta encoding of large rows, against write amplification. A row is stored as one blob, so writing a large row is
+// slow. After a small change, the stored row therefore stays as it is, and the changes go into a separate delta row.
+// Such a row is called deferred. Once the deltas have cost as much as the full row, the full row is written again.
 
 const changesBucket = "$changes";
 
-/** A commit that changes deferred rows. These commits form a list, so that a read can tell which of them it has overlapped. */
+/** A commit that changes deferred rows. These commits form a list, so that a read can tell which of them it has
+ *  overlapped. */
 interface DeferringCommit {
   /** The rows whose deferred state it changes. */
   readonly ids: ReadonlySet<string>;
@@ -39,7 +40,8 @@ interface DeferringCommit {
 /** How often a read is tried concurrently with commits that change its rows. After that it takes their mutex. */
 const READS_MAX = 3;
 
-/** A store that writes a large row in full only occasionally, and deltas in between. Callers always see complete rows. */
+/** A store that writes a large row in full only occasionally, and deltas in between. Callers always see complete
+ *  rows. */
 export class DeltaRowStore implements Store {
   readonly #inner: Store;
   readonly #owners: { readonly featureLevel: number };
@@ -89,7 +91,8 @@ export class DeltaRowStore implements Store {
     return state;
   }
 
-  /** The records that this damaged delta row may belong to. Either its key or its slot may be damaged, so both are tried. */
+  /** The records that this damaged delta row may belong to. Either its key or its slot may be damaged, so both are
+   *  tried. */
   async #recordsOfDamaged(changes: RowRead): Promise<readonly RowRead[]> {
     const record = recordNamedBy(changes);
     const [named] = record ? await this.#inner.readRows([record]) : [];
@@ -174,8 +177,9 @@ export class DeltaRowStore implements Store {
     return this.#deferred.size === 0 && !this.#lastEnded.next;
   }
 
-  /** Reads rows, and substitutes the current version of deferred rows. The stored and the deferred version of a row must be from the same
-   *  commit, so the read is repeated if a commit has changed the deferred state of one of its rows meanwhile. */
+  /** Reads rows, and substitutes the current version of deferred rows. The stored and the deferred version of a row
+   *  must be from the same commit, so the read is repeated if a commit has changed the deferred state of one of its
+   *  rows meanwhile. */
   async #read<T>(
     read: () => Promise<T>,
     rowsOf: (result: T) => readonly (RowKey | undefined)[],
@@ -294,7 +298,8 @@ export class DeltaRowStore implements Store {
     return this.#inner.usage();
   }
 
-  /** Flushes deferred rows, so that older versions can open the data. If that fails, nothing is lost: the deltas are durable. */
+  /** Flushes deferred rows, so that older versions can open the data. If that fails, nothing is lost: the deltas are
+   *  durable. */
   async close(): Promise<void> {
     if (this.#deferred.size > 0) await this.#mutex.run(() => this.#flush(() => true)).catch(() => {});
     await this.#inner.close();
@@ -309,8 +314,8 @@ function changesOf(row: RowKey & { readonly slot: number }): Omit<StoredRow, "bo
   return { bucket: changesBucket, key: auxPrefix(row), slot: row.slot, conflict: false };
 }
 
-/** True if damage has given another row's delta the key that this row's delta needs. This row must not be deferred then, because repairing
- *  the other row removes that key. */
+/** True if damage has given another row's delta the key that this row's delta needs. This row must not be deferred
+ *  then, because repairing the other row removes that key. */
 function isKeyGarbled(row: RowKey, deferred: DeferredDraft): boolean {
   return deferred.isGarbled(auxPrefix(row));
 }

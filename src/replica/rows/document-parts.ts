@@ -3,8 +3,8 @@ import { decodePart, dotKey, encodePart, parseDotKey } from "../../../crdt/index
 import type { RowKey, RowRead, StoredRow } from "../../storage/store.ts";
 import { auxPrefix, recordOfAuxRow } from "./aux-rows.ts";
 
-// The keys and rows under which the edits of documents are stored. A document's bytes are kept outside its row, because otherwise each
-// edit would rewrite all of them.
+// The keys and rows under which the edits of documents are stored. A document's bytes are kept outside its row, because
+// otherwise each edit would rewrite all of them.
 
 export const partsBucket = "$documents";
 

@@ -2,8 +2,8 @@ import type { LogRecord } from "../../storage/store.ts";
 
 // A cache of the replication log's tail, for delta push.
 
-/** Keeps the newest log records in memory until they have been pushed, so that pushing a recent write needs no disk read.
- *  Its size in bytes is limited: a peer that is further behind is served from the store. */
+/** Keeps the newest log records in memory until they have been pushed, so that pushing a recent write needs no disk
+ *  read. Its size in bytes is limited: a peer that is further behind is served from the store. */
 export class LogTail {
   readonly #maxBytes: number;
   #records: LogRecord[] = [];
@@ -28,8 +28,8 @@ export class LogTail {
     this.#dropWhile(() => this.#bytes > this.#maxBytes);
   }
 
-  /** Drops the records up to this position, which no longer need pushing. If kept, they would be promoted to the old generation, which is
-   *  the most expensive for the garbage collector: a third of its time under write load. */
+  /** Drops the records up to this position, which no longer need pushing. If kept, they would be promoted to the old
+   *  generation, which is the most expensive for the garbage collector: a third of its time under write load. */
   forget(upToPos: number): void {
     this.#dropWhile(({ pos }) => pos <= upToPos);
   }

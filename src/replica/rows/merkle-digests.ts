@@ -5,9 +5,9 @@ import { Reader, Writer } from "../../core/kernel/bytes.ts";
 
 // The leaves of the Merkle tree, as additive digests that a commit updates without reading other rows.
 
-/** The digest sums of a partition's leaves. They are derived state: each commit applies a difference, and they are saved periodically with
- *  the log position that they include. They are never rebuilt from rows without a comparison with a peer, because that would hide data
- *  loss. */
+/** The digest sums of a partition's leaves. They are derived state: each commit applies a difference, and they are
+ *  saved periodically with the log position that they include. They are never rebuilt from rows without a comparison
+ *  with a peer, because that would hide data loss. */
 export class MerkleDigests {
   /** What peers compare: sums over live dots. Four numbers (lanes) for each leaf. */
   readonly digests: Uint32Array;
@@ -27,8 +27,8 @@ export class MerkleDigests {
 
   /** Rows with live dots in all leaves. */
   records = 0;
-  /** The sum of all leaves' digests. It is cached because each anti-entropy round needs it, and computing it for all partitions took
-   *  10 ms. */
+  /** The sum of all leaves' digests. It is cached because each anti-entropy round needs it, and computing it for all
+   *  partitions took 10 ms. */
   readonly #total = new Uint32Array(4);
 
   /** Resets the sums of a repaired leaf. The caller then adds the leaf's rows again. */
@@ -114,8 +114,8 @@ export class MerkleDigests {
 
 const IS_LITTLE_ENDIAN = new Uint8Array(Uint32Array.of(1).buffer)[0] === 1;
 
-/** The lanes as bytes, in the saved byte order. A little-endian machine needs no conversion. That matters because all sums are saved in one
- *  turn of the event loop, and converting lane by lane took 65 ms. */
+/** The lanes as bytes, in the saved byte order. A little-endian machine needs no conversion. That matters because all
+ *  sums are saved in one turn of the event loop, and converting lane by lane took 65 ms. */
 export function littleEndian(lanes: Uint32Array | Int32Array, isNativeOrder = IS_LITTLE_ENDIAN): Uint8Array {
   const bytes = new Uint8Array(lanes.buffer, lanes.byteOffset, lanes.byteLength);
   return isNativeOrder ? bytes : Buffer.from(bytes).swap32();

@@ -26,14 +26,17 @@ export interface Partition extends StoredPartition {
   readonly shown: Map<NodeId, { readonly vector: VersionVector; readonly askedMs: number }>;
   /** The owners whose `acks` may cover entries that this node is missing. */
   readonly leading: Set<NodeId>;
-  /** What the watermarks of all owners prove together (replica/watermarks/stability.ts). Null while they prove nothing. */
+  /** What the watermarks of all owners prove together (replica/watermarks/stability.ts). Null while they prove
+   *  nothing. */
   stable: Stable | null;
-  /** By actor: from which seq on its entries are dropped, because one of them can't be applied (replica/write/quarantine.ts). */
+  /** By actor: from which seq on its entries are dropped, because one of them can't be applied
+   *  (replica/write/quarantine.ts). */
   readonly quarantined: Map<ActorId, { readonly from: number; droppedUpTo: number; readonly cause: BadEntry }>;
 }
 
 export interface Stable {
-  /** Every owner has reached this vector, and this node has everything that each owner had written when it reached it. */
+  /** Every owner has reached this vector, and this node has everything that each owner had written when it reached
+   *  it. */
   readonly vector: VersionVector;
   /** This node has all that was written before this time and that any owner still has (monotonic ms). */
   readonly completeMs: number;
@@ -51,8 +54,8 @@ export function isBeyondHealing({ damaged, failedHeals }: Partition): boolean {
 export interface Damage {
   /** This node's vector at the last damage, or a later one. */
   readonly vector: VersionVector;
-  /** The difference between the leaf's inventory and its rows at that time. Entries change both equally, so a different value means new
-   *  damage. Null until the rows have been counted in this run. */
+  /** The difference between the leaf's inventory and its rows at that time. Entries change both equally, so a different
+   *  value means new damage. Null until the rows have been counted in this run. */
   readonly lack: Digest | null;
 }
 
@@ -97,8 +100,8 @@ export async function loadPartitions(store: Store, saved: StoreState, layout: La
   return partitions;
 }
 
-/** Partitions whose sums the disk lost. Either their record is damaged, or it is gone and the log that could replace it was truncated
- *  (truncation saves the sums with the floor). See replica/repair/digest-recovery.ts. */
+/** Partitions whose sums the disk lost. Either their record is damaged, or it is gone and the log that could replace it
+ *  was truncated (truncation saves the sums with the floor). See replica/repair/digest-recovery.ts. */
 export function partitionsWithoutSums({ sums, lostSums }: StoreState, partitions: readonly Partition[]): Set<number> {
   const lost = new Set([...lostSums, ...partitions.filter(({ state }) => state.floor.size > 0).map(({ id }) => id)]);
   for (const { partition } of sums) lost.delete(partition);

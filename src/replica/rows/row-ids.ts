@@ -5,7 +5,8 @@ import { LruMap } from "../../core/kernel/lru-map.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isAuxRow, recordOfAuxRow } from "./aux-rows.ts";
 
-// Hash partitioning: maps a key to its slot, partition and Merkle leaf. Results are cached, because each lookup costs a hash.
+// Hash partitioning: maps a key to its slot, partition and Merkle leaf. Results are cached, because each lookup costs a
+// hash.
 
 /** Where a key lives. */
 export interface KeyLocation extends RowKey {
@@ -26,7 +27,8 @@ export interface Hashing {
   readonly layout: Layout;
 }
 
-/** Computes a key's location. Scans and snapshots call this directly: they meet each key once, so a cache would only cost them time. */
+/** Computes a key's location. Scans and snapshots call this directly: they meet each key once, so a cache would only
+ *  cost them time. */
 export function locate({ sha256, salt, layout }: Hashing, { bucket, key }: RowKey): KeyLocation {
   // An auxiliary row has the location of its record.
   const hashed = isAuxRow({ bucket }) ? recordOfAuxRow({ key }).record : { bucket, key };

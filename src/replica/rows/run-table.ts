@@ -14,7 +14,8 @@ export interface RunSeqs {
   readonly seqs: readonly number[];
 }
 
-/** Digests are added modulo this number, so that their sums are exact. They only detect accidental differences: only members send them. */
+/** Digests are added modulo this number, so that their sums are exact. They only detect accidental differences: only
+ *  members send them. */
 const DIGEST_MODULUS = 2 ** 48;
 
 export function addDigests(a: number, b: number): number {

@@ -3,16 +3,17 @@ import { VersionVector } from "../../../crdt/index.ts";
 import { fromBase64Url, Reader, toBase64Url, Writer } from "../../core/kernel/bytes.ts";
 import type { Commit } from "../../storage/store.ts";
 
-// The checkpoint of a snapshot installation, so that it resumes after a crash: the snapshot's vector, and the leaves that are done.
+// The checkpoint of a snapshot installation, so that it resumes after a crash: the snapshot's vector, and the leaves
+// that are done.
 
 // Stored names call a snapshot a "copy".
 const nameOf = (partition: number): string => `copy/${partition}`;
 /** If this setting has a value, it replaces the vector in the checkpoint. */
 const nameOfVector = (partition: number): string => `copy/${partition}/vector`;
 
-/** Where a commit puts the vector. "inside": into the checkpoint, where earlier releases expect it. A vector of an old cluster is larger
- *  than the rows of one commit, so with the feature `packedVectors` the first commit writes it "beside" the checkpoint, and the later ones
- *  know that it is "saved". */
+/** Where a commit puts the vector. "inside": into the checkpoint, where earlier releases expect it. A vector of an old
+ *  cluster is larger than the rows of one commit, so with the feature `packedVectors` the first commit writes it
+ *  "beside" the checkpoint, and the later ones know that it is "saved". */
 export type VectorPlace = "inside" | "beside" | "saved";
 
 export function snapshotCheckpoint(

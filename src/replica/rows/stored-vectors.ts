@@ -14,12 +14,14 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import type { PackedVectors, StoreState, VectorEntry } from "../../storage/store.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// How a replica's vectors and floors are stored. A commit writes a row for each entry that it raises. Once a partition has many such rows,
-// they are replaced by one packed record, which takes a twentieth of the space and loads much faster.
+// How a replica's vectors and floors are stored. A commit writes a row for each entry that it raises. Once a partition
+// has many such rows, they are replaced by one packed record, which takes a twentieth of the space and loads much
+// faster.
 
 export type VectorAndFloor = Pick<PartitionState, "vector" | "floor">;
 
-/** A partition is packed when it has more rows than this. Higher: a start reads more rows. Lower: the record is rewritten more often. */
+/** A partition is packed when it has more rows than this. Higher: a start reads more rows. Lower: the record is
+ *  rewritten more often. */
 const ROWS_MAX = 128;
 
 export interface LoadedVectors extends VectorAndFloor {
@@ -108,7 +110,8 @@ export class VectorPacker {
   }
 }
 
-/** The stored form of what a peer has acknowledged. Beside packed vectors, it leaves out the earlier runs that this node has, too. */
+/** The stored form of what a peer has acknowledged. Beside packed vectors, it leaves out the earlier runs that this
+ *  node has, too. */
 export function encodeAck(
   { actors, packed, state }: StoredPartition,
   acknowledged: VersionVector,
@@ -117,7 +120,8 @@ export function encodeAck(
   return packed ? ShortVectors.of(actors, [acknowledged], owners, [state.vector]).encode() : acknowledged.encode();
 }
 
-/** Null if entries of earlier runs have arrived since it was stored. The peer acknowledges again as soon as it is reachable. */
+/** Null if entries of earlier runs have arrived since it was stored. The peer acknowledges again as soon as it is
+ *  reachable. */
 export function decodeAck({ actors, state }: StoredPartition, bytes: Uint8Array): VersionVector | null {
   if (!ShortVectors.isShort(bytes)) return VersionVector.decode(bytes, actors);
   return ShortVectors.decode(bytes).expand(actors, 0, [state.vector]);

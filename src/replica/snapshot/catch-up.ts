@@ -14,7 +14,8 @@ import { SnapshotInstaller } from "./install.ts";
 
 // Schedules snapshot transfers for partitions in which this node is behind its peers' truncated logs.
 
-/** How many partitions are transferred concurrently. Higher: a slow peer delays less; lower: less memory and disk space. */
+/** How many partitions are transferred concurrently. Higher: a slow peer delays less; lower: less memory and disk
+ *  space. */
 const CONCURRENCY = 4;
 const PAUSE_MS = { firstMs: 500, maxMs: 30_000 };
 /** How long the leaves that an earlier run staged are kept if no transfer needs them. */
@@ -37,15 +38,16 @@ interface Wanted {
   staged: StagedLeaves | null;
 }
 
-/** Catch-up by snapshots (docs/internals/data.md, Rows). Each partition is fetched once, and different partitions come from different
- *  peers. An unavailable partition never blocks another. */
+/** Catch-up by snapshots (docs/internals/data.md, Rows). Each partition is fetched once, and different partitions come
+ *  from different peers. An unavailable partition never blocks another. */
 export class CatchUp {
   readonly #options: CatchUpOptions;
   readonly #repair: MerkleRepair;
   readonly #installer: SnapshotInstaller;
   readonly #wanted = new Map<number, Wanted>();
   readonly #busy = new Set<NodeId>();
-  /** Keyed by what failed: an unreachable peer, a partition that one peer can't serve, or a partition that this node can't install. */
+  /** Keyed by what failed: an unreachable peer, a partition that one peer can't serve, or a partition that this node
+   *  can't install. */
   readonly #backoff: Backoff<string>;
   readonly #leaves: number;
   #timer: Timer | null = null;
@@ -79,7 +81,8 @@ export class CatchUp {
     this.#cleanupTimer?.cancel();
   }
 
-  /** To be called when a peer's log of a partition begins above this node's vector. The peer reports that again in each round. */
+  /** To be called when a peer's log of a partition begins above this node's vector. The peer reports that again in each
+   *  round. */
   offer(node: NodeId, partition: number, floor: VersionVector): void {
     this.#want(partition).floors.set(node, floor);
     this.#backoff.succeeded(node); // the peer is reachable

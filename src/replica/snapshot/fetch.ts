@@ -28,8 +28,8 @@ export interface FetchedSnapshot {
   readonly sums: (leaf: number) => Uint8Array;
 }
 
-/** The staged leaves that are known to have all receipts up to a vector. An inventory doesn't cover receipts: a leaf has the same one
- *  after a request has added a value and another has removed it. */
+/** The staged leaves that are known to have all receipts up to a vector. An inventory doesn't cover receipts: a leaf
+ *  has the same one after a request has added a value and another has removed it. */
 export interface StagedLeaves {
   readonly vector: VersionVector;
   readonly leaves: Set<number>;
@@ -44,8 +44,8 @@ export interface FetchProgress {
   received(bytes: number): void;
 }
 
-/** Downloads to disk the leaves of a partition that this node is missing. Leaves that an earlier attempt staged aren't fetched again,
- *  whichever peer sent them, because leaves are identified by their inventories. */
+/** Downloads to disk the leaves of a partition that this node is missing. Leaves that an earlier attempt staged aren't
+ *  fetched again, whichever peer sent them, because leaves are identified by their inventories. */
 export class SnapshotFetcher {
   readonly #options: MerkleRepairOptions;
   readonly #repair: MerkleRepair;
@@ -69,12 +69,14 @@ export class SnapshotFetcher {
     this.#leaves = [...Array(2 ** options.layout.leafBits).keys()];
   }
 
-  /** Returns null if a peer's log got here first. Rejects with LinkError, InputError, Unavailable, DamagedError or DiskFullError. */
+  /** Returns null if a peer's log got here first. Rejects with LinkError, InputError, Unavailable, DamagedError or
+   *  DiskFullError. */
   async run(): Promise<FetchedSnapshot | null> {
     for (let sent = 0; ; ) {
       const link = await this.#peer.bulk();
       const { askedAt, mine } = await this.#options.pipeline.alone(async () => this.#localState());
-      // Leaves that change faster than they arrive would be resent for ever. In that case, request all at one vector, whatever the size.
+      // Leaves that change faster than they arrive would be resent for ever. In that case, request all at one vector,
+      // whatever the size.
       const whole = sent > 2 * this.#leaves.length;
       const { vectors } = this.#options;
       const { kept } = this.#progress;
@@ -168,7 +170,8 @@ export class SnapshotFetcher {
     for (let leaf = remaining.shift(); leaf !== undefined; leaf = remaining.shift()) await endLeaf(leaf);
   }
 
-  /** Encodes a leaf for staging. An unreadable record must not block the others, so its leaf is staged without a body. */
+  /** Encodes a leaf for staging. An unreadable record must not block the others, so its leaf is staged without a
+   *  body. */
   #encodeLeaf(leaf: number, rows: readonly LocatedRow[], expected = UNKNOWN_SUM): StagedLeaf {
     const { id: partition } = this.#partition;
     const { sha256, salt } = this.#options;

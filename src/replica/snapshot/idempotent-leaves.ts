@@ -5,11 +5,12 @@ import type { Store } from "../../storage/store.ts";
 import { type Receipt, readReceipt, receiptBuckets } from "../idempotency/receipts.ts";
 import type { Pipeline } from "../write/pipeline.ts";
 
-// Finds the leaves that a snapshot must include although their rows are equal, because their idempotency receipts differ.
+// Finds the leaves that a snapshot must include although their rows are equal, because their idempotency receipts
+// differ.
 
 const PAGE = { limit: 2_000, maxBytes: 2 ** 20 };
-/** How long the index is kept after the last snapshot. Longer: the next snapshot after a pause starts sooner; shorter: less memory is
- *  wasted. */
+/** How long the index is kept after the last snapshot. Longer: the next snapshot after a pause starts sooner; shorter:
+ *  less memory is wasted. */
 const KEPT_MS = 60_000;
 
 interface Options {

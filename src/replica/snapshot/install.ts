@@ -27,7 +27,8 @@ import { decodeRows } from "./staged-rows.ts";
 
 // Installs a staged snapshot of a partition by merging it, without stopping the replica.
 
-/** A leaf of the snapshot: its rows by id, "alike" if it equals the local leaf, or "lost" if its staged data is gone. */
+/** A leaf of the snapshot: its rows by id, "alike" if it equals the local leaf, or "lost" if its staged data is
+ *  gone. */
 type SnapshotLeaf = ReadonlyMap<string, PeerRow> | "alike" | "lost";
 
 interface Plan {
@@ -39,8 +40,8 @@ interface Plan {
   readonly beside: WireRow[];
 }
 
-/** Merges a staged snapshot into its partition, leaf by leaf, while reads and writes continue. Once begun, an installation doesn't depend
- *  on the peer any more, and resumes after a restart. */
+/** Merges a staged snapshot into its partition, leaf by leaf, while reads and writes continue. Once begun, an
+ *  installation doesn't depend on the peer any more, and resumes after a restart. */
 export class SnapshotInstaller {
   readonly #options: MerkleRepairOptions;
   readonly #repair: MerkleRepair;
@@ -52,8 +53,8 @@ export class SnapshotInstaller {
     this.#repair = repair;
   }
 
-  /** Returns false if the snapshot is no longer needed (the log reaches far enough) or no longer complete. Rejects with Unavailable if
-   *  the disk is full; `resume` then continues the installation. */
+  /** Returns false if the snapshot is no longer needed (the log reaches far enough) or no longer complete. Rejects with
+   *  Unavailable if the disk is full; `resume` then continues the installation. */
   async begin(partition: number, fetched: FetchedSnapshot): Promise<boolean> {
     const { pipeline } = this.#options;
     const p = pipeline.partition(partition);
@@ -82,7 +83,8 @@ export class SnapshotInstaller {
         await pipeline.alone(async () => this.#adopt(p, plan, await this.#withStaged(p, plan, new Map())));
     }
     await store.staging.drop(partition);
-    // Retry entries that waited for one in the snapshot, as it may never be resent. In other partitions these are parts of atomic batches.
+    // Retry entries that waited for one in the snapshot, as it may never be resent. In other partitions these are parts
+    // of atomic batches.
     const waiting = this.#options.partitions.flatMap(({ id, state }) =>
       state.early.filter(
         ({ group }) => id === partition || group?.elsewhere.some((run) => run.partition === partition),
@@ -142,7 +144,8 @@ export class SnapshotInstaller {
     const { pipeline } = this.#options;
     pipeline.admitEntries();
     const touched = [...chosen].filter(([, content]) => typeof content !== "string").map(([leaf]) => leaf);
-    // Below, a garbled row is treated as absent. Its leaf must be marked as damaged first, or the sums would still include the row.
+    // Below, a garbled row is treated as absent. Its leaf must be marked as damaged first, or the sums would still
+    // include the row.
     await this.#repair.scrubNow(p, touched);
     const garbled: GarbledRow[] = [];
     const localRows = await this.#repair.readLeaves(p, touched, garbled);

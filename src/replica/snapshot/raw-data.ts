@@ -21,7 +21,8 @@ import { Unavailable } from "../types/unavailable.ts";
 const MIB = 2 ** 20;
 /** The most disk space that one snapshot takes on this node. A larger partition gets a snapshot of its own. */
 const SNAPSHOT_BYTES = 256 * MIB;
-/** The space that a snapshot leaves free: a share of the disk, or a fixed amount if that is less. Imports have the same thresholds. */
+/** The space that a snapshot leaves free: a share of the disk, or a fixed amount if that is less. Imports have the same
+ *  thresholds. */
 const FREE_SHARE = 0.15;
 const FREE_BYTES = 1024 * MIB;
 
@@ -72,8 +73,8 @@ export class RawData {
     );
   }
 
-  /** Takes a snapshot of these partitions, or of as many as fit in one snapshot. Rejects with Unavailable while a partition is damaged or
-   *  incomplete, and if there isn't enough disk space. */
+  /** Takes a snapshot of these partitions, or of as many as fit in one snapshot. Rejects with Unavailable while a
+   *  partition is damaged or incomplete, and if there isn't enough disk space. */
   async snapshot(partitions: readonly number[]): Promise<RawRows> {
     const { pipeline, layout, store } = this.#options;
     const chosen = partitions.slice(0, await this.#countFitting()).map((id) => pipeline.partition(id));
@@ -144,8 +145,8 @@ export class RawRows {
     return new Map([...this.#partitions].map(([id, { vector }]) => [id, vector]));
   }
 
-  /** Returns the next rows in slot order, and none at the end. Rejects with Unavailable at the end if this disk has lost rows, because in a
-   *  backup they would look deleted. */
+  /** Returns the next rows in slot order, and none at the end. Rejects with Unavailable at the end if this disk has
+   *  lost rows, because in a backup they would look deleted. */
   async next(maxBytes: number): Promise<readonly StoredRow[]> {
     if (this.#read >= this.#snapshot.rows) {
       await this.#check();

@@ -34,8 +34,8 @@ interface OpenSnapshot {
   large: { readonly offset: number; readonly row: StoredRow } | null;
 }
 
-/** Serves snapshots of partitions to peers, each at one vector (docs/internals/data.md, Rows). Leaves that are equal on both nodes are
- *  omitted, and rows that are too large for a response are sent in pieces. Writes continue meanwhile. */
+/** Serves snapshots of partitions to peers, each at one vector (docs/internals/data.md, Rows). Leaves that are equal on
+ *  both nodes are omitted, and rows that are too large for a response are sent in pieces. Writes continue meanwhile. */
 export class SnapshotServer {
   readonly #options: MerkleRepairOptions;
   readonly #repair: MerkleRepair;
@@ -67,7 +67,8 @@ export class SnapshotServer {
       if (request.vector) await this.#receiptLeaves.refresh();
       // Checking a whole partition takes too long to hold the writer.
       if (!request.known && !request.leaves) await this.#repair.scrub(request.partition);
-      // The snapshot is of the last commit, and no other commit may come between it and the vector. The slow copying is awaited outside.
+      // The snapshot is of the last commit, and no other commit may come between it and the vector. The slow copying is
+      // awaited outside.
       const begun = await this.#options.pipeline.alone(() => this.#begin(request));
       const snapshot = await begun.opening;
       const id = this.#nextId++;
@@ -108,8 +109,8 @@ export class SnapshotServer {
     };
     const { differing, staged } = compareLeaves(sums, request.known, lacksRequests);
     const leaves = request.leaves ?? differing;
-    // A damaged leaf is never served: a node that is behind the log would mistake lost rows for deletions. A peer that sends its sums
-    // verifies what it receives. For other peers, this node verifies the leaves.
+    // A damaged leaf is never served: a node that is behind the log would mistake lost rows for deletions. A peer that
+    // sends its sums verifies what it receives. For other peers, this node verifies the leaves.
     if (!request.known && request.leaves) await this.#repair.scrubNow(p, request.leaves);
     if (request.leaves ? request.leaves.some((leaf) => p.damaged.has(leaf)) : p.damaged.size > 0) throw damaged();
     const maxBytes = request.known && !request.whole ? this.#options.sizes.partBytes : undefined;

@@ -12,22 +12,23 @@ import { LoadHistory } from "./load-history.ts";
 
 // The periodic exchange of health reports, so that any node can show the state of the whole cluster.
 
-/** The number of heartbeats between two reports. Higher: problems on other nodes appear later; lower: more small messages, one for each
- *  pair of nodes. */
+/** The number of heartbeats between two reports. Higher: problems on other nodes appear later; lower: more small
+ *  messages, one for each pair of nodes. */
 const REPORT_EVERY = 5;
-/** The same between regions that use relays, as long as nothing but the load changes. Each step of the load history still gets one. */
+/** The same between regions that use relays, as long as nothing but the load changes. Each step of the load history
+ *  still gets one. */
 const REPORT_RELAYED_EVERY = 12.5;
 const TIMEOUT_MS = 5_000;
 /** How long a node that doesn't support this call (an older version) is skipped. */
 const UNSUPPORTED_RETRY_MS = 600_000;
 /** Members and followers come and go. Above this number the oldest report is forgotten. */
 const NODES_MAX = 1_024;
-/** Building a report examines each peer. With more peers than this, one report is reused for a heartbeat: otherwise a node's work would
- *  grow with the square of the number of peers. */
+/** Building a report examines each peer. With more peers than this, one report is reused for a heartbeat: otherwise a
+ *  node's work would grow with the square of the number of peers. */
 export const FRESH_PEERS_MAX = 4;
 
-/** The reports that nodes exchange about themselves, so that any node can show the problems of all. Reports are small, bounded and
- *  timestamped. Each request carries the caller's report, so one call updates both nodes. */
+/** The reports that nodes exchange about themselves, so that any node can show the problems of all. Reports are small,
+ *  bounded and timestamped. Each request carries the caller's report, so one call updates both nodes. */
 export class HealthReports {
   readonly #env: Env;
   readonly #replica: Replica;

@@ -10,7 +10,8 @@ import { ANSWER_BYTES_MAX, type ReadRequest } from "../types/records.ts";
 
 // Read forwarding, so that clients get responses from a node that is still catching up.
 
-/** How long the receiving node waits for entries that the forwarding node has and it is missing. Pushes arrive quickly. */
+/** How long the receiving node waits for entries that the forwarding node has and it is missing. Pushes arrive
+ *  quickly. */
 const CATCH_UP_MS = 500;
 const TIMEOUT_MS = 5_000;
 
@@ -51,8 +52,8 @@ export class ReadForwarder {
     return null;
   }
 
-  /** Sends a request about a node (or this one) to that node, even if it isn't ready. Rejects with LinkError if the node is unreachable
-   *  or can't respond. */
+  /** Sends a request about a node (or this one) to that node, even if it isn't ready. Rejects with LinkError if the
+   *  node is unreachable or can't respond. */
   async askNode(node: string, request: ReadRequest, timeoutMs: number = TIMEOUT_MS): Promise<BufferedResponse> {
     if (node === this.#replica.node) return this.#handleLocally(request, node);
     const peer = this.#replica.readiness.peers().find((candidate) => candidate.node === node);

@@ -26,8 +26,9 @@ export class AntiEntropy {
     this.#link = link;
   }
 
-  /** Runs the pulls in sequence. If the peer fails one (a damaged partition, say), the rest still run, because each round begins with the
-   *  same pulls. If this node can't store entries (Unavailable: its disk is full), the round ends. */
+  /** Runs the pulls in sequence. If the peer fails one (a damaged partition, say), the rest still run, because each
+   *  round begins with the same pulls. If this node can't store entries (Unavailable: its disk is full), the round
+   *  ends. */
   async all(link: Link, pulls: readonly (() => Promise<void>)[]): Promise<void> {
     const failures: Error[] = [];
     try {
@@ -60,8 +61,8 @@ export class AntiEntropy {
     }
   }
 
-  /** True if the peer has entries that no push is delivering. That is certain if the peer is far ahead, so no gaps are noted then: an
-   *  empty node in an old cluster would have millions of gaps. */
+  /** True if the peer has entries that no push is delivering. That is certain if the peer is far ahead, so no gaps are
+   *  noted then: an empty node in an old cluster would have millions of gaps. */
   needsPull(partition: number, peerVector: VersionVector): boolean {
     if (peerVector.isFarAheadOf(this.#host.partition(partition).state.vector)) return true;
     return (
@@ -74,8 +75,9 @@ export class AntiEntropy {
     return peerVector.missingFrom(this.#host.partition(partition).state.vector);
   }
 
-  /** Only entries that were already missing in an earlier round are pulled, because a push may be delivering the rest. A node that owns
-   *  nothing yet gets no pushes, so it pulls at once: otherwise it would stay behind for as long as others write. */
+  /** Only entries that were already missing in an earlier round are pulled, because a push may be delivering the rest.
+   *  A node that owns nothing yet gets no pushes, so it pulls at once: otherwise it would stay behind for as long as
+   *  others write. */
   #isOverdue(partition: number, actor: ActorId, from: number): boolean {
     const { sharedGaps, env, syncIntervalMs } = this.#host;
     const openMs = (sharedGaps ?? this.#gaps).note(partition, actor, from, env.clock.monotonicMs());
@@ -84,7 +86,8 @@ export class AntiEntropy {
     return (openMs ?? 0) >= syncIntervalMs / 2 || this.#host.isOnlyAt(this.#peer, nodeOfActor(actor));
   }
 
-  /** Pulls the entries of one actor up to `to`, and the entries that they depend on. Rejects with LinkError, InputError or Unavailable. */
+  /** Pulls the entries of one actor up to `to`, and the entries that they depend on. Rejects with LinkError, InputError
+   *  or Unavailable. */
   async pull(partition: number, actor: ActorId, to: number, pages: Pages = newPages()): Promise<void> {
     for (let lastRequested = 0; ; ) {
       const from = firstToAsk(this.#host.partition(partition).state, actor);

@@ -5,13 +5,14 @@ import { type Link, LinkError } from "../../runtime/transport/link.ts";
 
 // A separate connection for bulk transfers, with exponential backoff, so that they don't delay pushes.
 
-/** Longer: an interrupted transfer resumes later; shorter: a connection that fails on large transfers is retried more often. */
+/** Longer: an interrupted transfer resumes later; shorter: a connection that fails on large transfers is retried more
+ *  often. */
 const PAUSE_MS = { firstMs: 200, maxMs: 10_000 };
 /** A connection that lasted this long has transferred data, so the backoff is reset. */
 const STEADY_MS = 10_000;
 
-/** The connection on which a peer sends rows and snapshots. It opens on first use. If it breaks, it can be reopened after a backoff that
- *  grows with each failure. */
+/** The connection on which a peer sends rows and snapshots. It opens on first use. If it breaks, it can be reopened
+ *  after a backoff that grows with each failure. */
 export class BulkLink {
   readonly #env: Env;
   readonly #open: () => Promise<Link>;
@@ -75,8 +76,8 @@ export class BulkLink {
     this.#backoff.failed("link", reason);
   }
 
-  /** Closes the link. Dropping the reference wouldn't be enough, because heartbeats keep the link alive. The next call of `get` opens a new
-   *  link at once. */
+  /** Closes the link. Dropping the reference wouldn't be enough, because heartbeats keep the link alive. The next call
+   *  of `get` opens a new link at once. */
   close(reason: string): void {
     const link = this.#link;
     this.#opening = null;

@@ -6,12 +6,13 @@ import type { PeerHost } from "./host.ts";
 
 // Delivers pulled entries after the entries that they depend on (crdt/causal-delivery.ts).
 //
-// A peer sends the entries of one actor in one partition at a time. But if several nodes take turns at a record, each of their entries
-// waits for an entry of another actor, and an entry of an atomic batch waits for other partitions. A long backlog of such entries doesn't
-// fit into the buffer for early entries. So this reads several ranges side by side, and merges them.
+// A peer sends the entries of one actor in one partition at a time. But if several nodes take turns at a record, each
+// of their entries waits for an entry of another actor, and an entry of an atomic batch waits for other partitions. A
+// long backlog of such entries doesn't fit into the buffer for early entries. So this reads several ranges side by
+// side, and merges them.
 
-/** The most bytes of fetched entries that wait for their turn. Higher: more writers of one record are merged without fetching a page
- *  twice. Lower: less memory while a node catches up. */
+/** The most bytes of fetched entries that wait for their turn. Higher: more writers of one record are merged without
+ *  fetching a page twice. Lower: less memory while a node catches up. */
 const WAITING_BYTES_MAX = 32 * 2 ** 20;
 /** How many bytes of entries are applied together. */
 const BATCH_BYTES = 128 * 2 ** 10;
@@ -49,7 +50,8 @@ export class CausalPull {
     this.#pages = pages;
   }
 
-  /** Stops at the first entry whose dependencies the peer can't send. Rejects with LinkError, InputError or Unavailable. */
+  /** Stops at the first entry whose dependencies the peer can't send. Rejects with LinkError, InputError or
+   *  Unavailable. */
   async deliver(partition: number, page: readonly Uint8Array[]): Promise<void> {
     for (const body of page) if (!(await this.#add(partition, decodeEntry(body), body))) break;
     await this.#flush();

@@ -63,7 +63,8 @@ export class Comparison implements SyncHost<VersionVector> {
     return present(this.#all[id], "a partition of the layout");
   }
 
-  /** Cached, because each round needs all of these hashes, and most vectors haven't changed since the previous round. */
+  /** Cached, because each round needs all of these hashes, and most vectors haven't changed since the previous
+   *  round. */
   #vectorHash({ id, state: { vector } }: Partition): Uint8Array {
     const cached = this.#vectorHashes.get(id);
     if (cached?.vector.equals(vector)) return cached.hash;

@@ -14,15 +14,16 @@ import type { Receiver } from "./wan-compression.ts";
 
 // Delta push, the fast path of replication: a write goes to each peer right after its commit.
 
-/** The most unacknowledged bytes. Higher: a high-latency link stays full; lower: a slow peer costs this node less memory. */
+/** The most unacknowledged bytes. Higher: a high-latency link stays full; lower: a slow peer costs this node less
+ *  memory. */
 const WINDOW_BYTES = 4 * 2 ** 20;
 /** The same limit in frames. While the peer is busy, new entries gather into larger frames. */
 const WINDOW_FRAMES = 32;
 const FRAME_BYTES = 512 * 2 ** 10;
 const FRAME_RECORDS = 512;
-/** The minimum interval between frames that aren't full, so that writes are batched under load. Each frame costs the peer a commit, and
- *  costs both nodes a system call that wakes the other. Longer: writes become visible on peers later; shorter: both nodes do more work for
- *  each write. */
+/** The minimum interval between frames that aren't full, so that writes are batched under load. Each frame costs the
+ *  peer a commit, and costs both nodes a system call that wakes the other. Longer: writes become visible on peers
+ *  later; shorter: both nodes do more work for each write. */
 const FRAME_EVERY_MS = 10;
 /** A peer that is busy applying entries responds late. The link to a dead peer closes much sooner than this. */
 const PUSH_TIMEOUT_MS = 60_000;
@@ -35,9 +36,9 @@ interface Push {
   readonly traced: { end(): void } | null | undefined;
 }
 
-/** Pushes the entries of some writers to one peer: this node's own, or those that it relays. It keeps a position in the log instead of a
- *  queue of entries, so a slow or dead peer costs only that position. Each actor's entries are sent in order: an entry that the peer
- *  could not apply next is skipped, and anti-entropy finds it. */
+/** Pushes the entries of some writers to one peer: this node's own, or those that it relays. It keeps a position in the
+ *  log instead of a queue of entries, so a slow or dead peer costs only that position. Each actor's entries are sent in
+ *  order: an entry that the peer could not apply next is skipped, and anti-entropy finds it. */
 export class DeltaPush {
   readonly #host: PeerHost;
   readonly #peer: Receiver & { readonly node: NodeId };
@@ -48,8 +49,8 @@ export class DeltaPush {
   #sent: VersionVector[] = [];
   #inFlightBytes = 0;
   #inFlightFrames = 0;
-  /** True from a frame of which the peer dropped entries until it takes a frame after the push was reopened. Meanwhile, frames are sent
-   *  one by one. */
+  /** True from a frame of which the peer dropped entries until it takes a frame after the push was reopened. Meanwhile,
+   *  frames are sent one by one. */
   #isPeerDropping = false;
   #frameDueMs = 0;
   #batchTimer: Timer | null = null;
@@ -87,7 +88,8 @@ export class DeltaPush {
     this.#cursor = Number.MAX_SAFE_INTEGER;
   }
 
-  /** Log records up to this position were sent, or need not be. Infinite without a link, because a new link finds its own position. */
+  /** Log records up to this position were sent, or need not be. Infinite without a link, because a new link finds its
+   *  own position. */
   get pushedPos(): number {
     return this.#link ? this.#cursor : Number.POSITIVE_INFINITY;
   }
@@ -181,7 +183,8 @@ export class DeltaPush {
     }
   }
 
-  /** To be called when a caller waits for the writes so far. Their entries are sent as soon as no frame is in flight. */
+  /** To be called when a caller waits for the writes so far. Their entries are sent as soon as no frame is in
+   *  flight. */
   expedite(): void {
     this.#urgentPos = this.#host.tail.lastPos;
     if (this.#cursor < this.#urgentPos) this.pump();
@@ -192,7 +195,8 @@ export class DeltaPush {
     return this.#link !== null && this.#inFlightBytes < WINDOW_BYTES && this.#inFlightFrames < frames;
   }
 
-  /** True if it is too early to send a frame that isn't full. In that case, a timer resumes pumping when the frame is due. */
+  /** True if it is too early to send a frame that isn't full. In that case, a timer resumes pumping when the frame is
+   *  due. */
   #waitsForBatch(): boolean {
     const { tail, env } = this.#host;
     const leftMs = this.#frameDueMs - env.clock.monotonicMs();
@@ -218,7 +222,8 @@ export class DeltaPush {
 
   #send(link: Link, { records, bytes, body, traced }: Push): void {
     const generation = this.#generation;
-    // After a frame that large records filled, the next is sent at once. Otherwise throughput would be capped at one frame per 10 ms.
+    // After a frame that large records filled, the next is sent at once. Otherwise throughput would be capped at one
+    // frame per 10 ms.
     if (bytes <= FRAME_BYTES) this.#frameDueMs = this.#host.env.clock.monotonicMs() + FRAME_EVERY_MS;
     this.#inFlightBytes += bytes;
     this.#inFlightFrames += 1;
@@ -238,8 +243,8 @@ export class DeltaPush {
         if (generation !== this.#generation) return;
         if (!(error instanceof RemoteError)) link.close(`push failed: ${error.message}`);
         else {
-          // The peer can't accept the entries now (its disk is full, say). The link stays open for other traffic, and the next round
-          // requests the peer's vectors.
+          // The peer can't accept the entries now (its disk is full, say). The link stays open for other traffic, and
+          // the next round requests the peer's vectors.
           this.close();
           this.stalled = true;
         }
@@ -283,12 +288,14 @@ export class DeltaPush {
     // The peer has buffered all of them, or the response to an earlier frame has reported this gap.
     if (!sent || from > last || sent.seq(actor) < last) return;
     this.#sent[partition] = sent.with(new Map([[actor, Math.max(0, from - 1)]]));
-    // If the peer has dropped an entry of this frame, it would do so again until it has pulled the entry's dependencies.
+    // If the peer has dropped an entry of this frame, it would do so again until it has pulled the entry's
+    // dependencies.
     if (from >= first) [this.stalled, this.#isPeerDropping] = [true, true];
     else this.#rewind(partition, actor, from);
   }
 
-  /** The peer is missing entries that it was thought to have, because its disk or memory was rolled back. Resends from `from`. */
+  /** The peer is missing entries that it was thought to have, because its disk or memory was rolled back. Resends from
+   *  `from`. */
   #rewind(partition: number, actor: ActorId, from: number): void {
     const generation = this.#generation;
     void this.#host.store.readLogOf(partition, actor, from, 1, 1).then(
@@ -301,8 +308,8 @@ export class DeltaPush {
     );
   }
 
-  /** A stopping node closes its store, but its links are closed by then. If the log is damaged and can't be repaired yet, the next round
-   *  restarts the push. */
+  /** A stopping node closes its store, but its links are closed by then. If the log is damaged and can't be repaired
+   *  yet, the next round restarts the push. */
   #onReadFailed(generation: number, error: unknown): void {
     if (generation !== this.#generation) return;
     if (!(error instanceof Unavailable)) throw error;

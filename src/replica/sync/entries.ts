@@ -6,12 +6,12 @@ import { InputError } from "../../core/kernel/assert.ts";
 
 const MAX_BUCKET_LENGTH = 64;
 const MAX_KEY_LENGTH = 65_536;
-/** How many removed dots are decoded and applied at once. Higher: fewer transactions for large removals, but each million blocks the
- *  event loop for a second or two, and a peer can name a million in 23 bytes. */
+/** How many removed dots are decoded and applied at once. Higher: fewer transactions for large removals, but each
+ *  million blocks the event loop for a second or two, and a peer can name a million in 23 bytes. */
 const REMOVES_AT_ONCE = 65_536;
 
-/** Decodes a peer's entries into the batches in which to apply them: a single batch, unless they remove very many dots. Throws InputError
- *  on reaching a body that is not an entry of this cluster. */
+/** Decodes a peer's entries into the batches in which to apply them: a single batch, unless they remove very many dots.
+ *  Throws InputError on reaching a body that is not an entry of this cluster. */
 export function* decodeInParts(bodies: readonly Uint8Array[]): Generator<Entry[]> {
   let part: Entry[] = [];
   let removes = 0;

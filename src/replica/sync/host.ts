@@ -43,7 +43,8 @@ export interface PeerHost {
   readonly vectors: VectorExchange;
   readonly watermarks: Pick<Watermarks, "take" | "newestOf" | "noteRound" | "stalenessMsOf" | "ownersDigest">;
   readonly rounds: Pick<RoundSchedule, "isDue">;
-  /** Null in a full mesh. In a larger cluster each round has another peer, so all rounds share what they found missing. */
+  /** Null in a full mesh. In a larger cluster each round has another peer, so all rounds share what they found
+   *  missing. */
   readonly sharedGaps: Gaps | null;
   /** True from the feature level on at which peers of earlier releases send their vectors as differences. */
   readonly hasVectorDiffs: boolean;
@@ -75,7 +76,8 @@ export interface PeerHost {
   showed(node: NodeId, partition: number, vector: VersionVector, askedMs: number): void;
   /** Discards the peer's acknowledgements. Only what the peer reports from now on counts. */
   forgetAcknowledged(node: NodeId): void;
-  /** Takes all entries that come from peers. Rejects with InputError on something that is not an entry of this cluster. */
+  /** Takes all entries that come from peers. Rejects with InputError on something that is not an entry of this
+   *  cluster. */
   takeEntries(bodies: readonly Uint8Array[]): Promise<Received>;
   comparisonWith(peer: WithFeatures): SyncHost<VersionVector>;
   readonly peerListener: Pick<PeerListener, "reverseRpc" | "dialer">;
@@ -87,7 +89,8 @@ export interface PeerHost {
   isOwner(node: NodeId): boolean;
   /** False while this node joins: it gets entries only by pulling them. */
   readonly isPushedTo: boolean;
-  /** Runs a pull. A new holder of a shard pulls a partition from one holder at a time, or each holder would send it everything. */
+  /** Runs a pull. A new holder of a shard pulls a partition from one holder at a time, or each holder would send it
+   *  everything. */
   inTurn(partition: number, pull: () => Promise<void>): Promise<void>;
   /** True if this node only hands over what it has, and fetches nothing. */
   readonly isLeft: boolean;

@@ -5,7 +5,8 @@ import { LABELS_BYTES_MAX } from "../../runtime/config/node-labels.ts";
 import { bytes, count, MAX_PARTITIONS, text } from "../../runtime/transport/frames.ts";
 import { defineRpc } from "../../runtime/transport/rpc.ts";
 
-// The calls of the replication protocol, with the schemas of their requests and responses (src/runtime/transport/rpc.ts).
+// The calls of the replication protocol, with the schemas of their requests and responses
+// (src/runtime/transport/rpc.ts).
 
 const entriesBody = z.object({
   entries: z.array(bytes).max(4096),
@@ -40,8 +41,8 @@ export const RUNS = defineRpc("runs", bytes, bytes);
 const runsPage = z.object({ page: bytes, nextMs: count.nullable() });
 export type RunsPage = z.infer<typeof runsPage>;
 export const RUNS_PAGE = defineRpc("runs-page", z.object({ digests: bytes, fromMs: count }), runsPage);
-/** The vectors of some partitions in the short form (vector-exchange.ts). `levelled`: does the sender's replica count towards a read's
- *  consistency level? */
+/** The vectors of some partitions in the short form (vector-exchange.ts). `levelled`: does the sender's replica count
+ *  towards a read's consistency level? */
 export const SHORT_VECTORS = defineRpc(
   "short-vectors",
   z.object({ partitions: partitionList, withFloors: z.boolean() }),
@@ -55,8 +56,8 @@ export type WireRow = z.infer<typeof wireRow>;
 const rowsBody = z.object({
   partition: count,
   leaves: z.array(count).max(1024),
-  /** A larger leaf is only listed in the response (`large`), and can be fetched as a snapshot. If absent, the caller accepts as much as
-   *  fits in a frame. */
+  /** A larger leaf is only listed in the response (`large`), and can be fetched as a snapshot. If absent, the caller
+   *  accepts as much as fits in a frame. */
   maxBytes: count.optional(),
   /** Also send the readable rows of damaged leaves. Earlier releases ignore this, and omit damaged leaves. */
   evenDamaged: z.boolean().optional(),
@@ -79,14 +80,17 @@ const snapshotOpenBody = z.object({
   partition: count,
   /** Send exactly these leaves, whatever the caller has. */
   leaves: leafList.optional(),
-  /** The caller's inventories of all leaves, 16 bytes each, followed by those of any leaves that it staged from earlier snapshots. A leaf
-   *  with one of these inventories need not be sent. */
+  /** The caller's inventories of all leaves, 16 bytes each, followed by those of any leaves that it staged from earlier
+   *  snapshots. A leaf with one of these inventories need not be sent. */
   known: bytes.optional(),
-  /** The caller's vector at that moment. A leaf with idempotent requests above this vector is sent even if its rows are equal. */
+  /** The caller's vector at that moment. A leaf with idempotent requests above this vector is sent even if its rows are
+   *  equal. */
   vector: bytes.optional(),
-  /** The staged leaves have the receipts of all requests up to this vector. A leaf with later requests is sent even if its rows are equal. */
+  /** The staged leaves have the receipts of all requests up to this vector. A leaf with later requests is sent even if
+   *  its rows are equal. */
   stagedAt: bytes.optional(),
-  /** If true, the snapshot has all leaves that differ, however large they are. Otherwise it has as many as fit in one part. */
+  /** If true, the snapshot has all leaves that differ, however large they are. Otherwise it has as many as fit in one
+   *  part. */
   whole: z.boolean().optional(),
 });
 export type SnapshotOpen = z.infer<typeof snapshotOpenBody>;
@@ -95,7 +99,8 @@ const snapshotOpenReply = z.object({
   rows: count,
   vector: bytes,
   floor: bytes,
-  /** The leaves in the snapshot; `sums` has their inventories. Nodes of the first version omit this, and send all leaves. */
+  /** The leaves in the snapshot; `sums` has their inventories. Nodes of the first version omit this, and send all
+   *  leaves. */
   leaves: leafList.optional(),
   sums: bytes.optional(),
   /** The omitted leaves that equal those that the caller has staged. */
@@ -105,7 +110,8 @@ const snapshotOpenReply = z.object({
 });
 export type SnapshotOpened = z.infer<typeof snapshotOpenReply>;
 export const SNAPSHOT_OPEN = defineRpc("copy-open", snapshotOpenBody, snapshotOpenReply);
-/** A row larger than `maxBytes` is sent in pieces; `skip` is the offset of the next piece. Without `maxBytes`, rows are never split. */
+/** A row larger than `maxBytes` is sent in pieces; `skip` is the offset of the next piece. Without `maxBytes`, rows are
+ *  never split. */
 const snapshotReadBody = z.object({
   id: count,
   offset: count,
@@ -174,8 +180,8 @@ export type KeyResponse = z.infer<typeof bucketKeyReply>;
 export const KEY_STATE = defineRpc("bucket-key", bucketKeyBody, bucketKeyReply);
 
 const amount = z.string().regex(/^\d{1,39}$/);
-/** Requests a transfer to the share `to` of a bounded counter: at least `least`, if the node has that much, and `wished`, if the node can
- *  spare it. */
+/** Requests a transfer to the share `to` of a bounded counter: at least `least`, if the node has that much, and
+ *  `wished`, if the node can spare it. */
 const shareBody = z.object({
   bucket: text,
   key: text,
@@ -196,7 +202,8 @@ const readBody = z.object({
   target: z.string().max(65_536),
   headers,
   body: bytes.optional(),
-  /** For each partition, what the caller has and the receiver may be missing: the caller's clients may have just written it. */
+  /** For each partition, what the caller has and the receiver may be missing: the caller's clients may have just
+   *  written it. */
   vectors: z.array(bytes).max(MAX_PARTITIONS),
 });
 /** The response is null if that node isn't ready, either. */

@@ -27,7 +27,8 @@ import { VectorProbe } from "./vector-probe.ts";
 // The client side of the replication protocol, for one peer.
 
 const FIRST_RETRY_MS = 200;
-/** Longer: a link recovers later after a network partition heals; shorter: a dead peer costs more connection attempts. */
+/** Longer: a link recovers later after a network partition heals; shorter: a dead peer costs more connection
+ *  attempts. */
 const MAX_RETRY_MS = 1_500;
 const REFUSED_RETRY_MS = 5_000;
 const REQUEST_TIMEOUT_MS = 15_000;
@@ -36,8 +37,8 @@ const HINTS_QUEUED_MAX = 2 ** 20;
 
 const FETCHING: ReadonlySet<SyncEffect["kind"]> = new Set(["level", "catch-up", "compare-leaves"]);
 
-/** This node's outbound side for one peer: it keeps dialing the peer, pushes its own entries, and in each anti-entropy round pulls what it
- *  is missing. The peer sends its own requests over links that it opens. */
+/** This node's outbound side for one peer: it keeps dialing the peer, pushes its own entries, and in each anti-entropy
+ *  round pulls what it is missing. The peer sends its own requests over links that it opens. */
 export class OutboundPeer implements BulkSource {
   readonly node: NodeId;
   readonly region: Region;
@@ -64,9 +65,11 @@ export class OutboundPeer implements BulkSource {
   #round: Promise<void> | null = null;
   #stopped = false;
   failedDials = 0;
-  /** What the peer had when its link first came up. This node is ready for reads when it has that, too (`/health/ready`). */
+  /** What the peer had when its link first came up. This node is ready for reads when it has that, too
+   *  (`/health/ready`). */
   shownAtStart: VersionVector[] | null = null;
-  /** When the last completed round began (monotonic ms). The vectors that the peer reported in that round are no older. */
+  /** When the last completed round began (monotonic ms). The vectors that the peer reported in that round are no
+   *  older. */
   shownSinceMs: number | null = null;
   roundBeganMs: number | null = null;
   wasEven = false;
@@ -137,7 +140,8 @@ export class OutboundPeer implements BulkSource {
     }
   }
 
-  /** Connects and performs the handshake. Rejects with LinkError if the peer is unreachable, and with InputError if either side refuses.
+  /** Connects and performs the handshake. Rejects with LinkError if the peer is unreachable, and with InputError if
+   *  either side refuses.
    *  @param source null for a bulk link, which needs no vectors */
   async #open(address: Address, source: SourceLink | null): Promise<{ link: Link; vectors: VersionVector[] }> {
     const traffic = source ? "delta" : "bulk";

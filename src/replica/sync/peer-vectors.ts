@@ -85,7 +85,8 @@ export class PeerVectors {
     return { items, isCaughtUp: response.levelled };
   }
 
-  /** In an old cluster, the long forms of all partitions don't fit into one frame. A cluster with fewer than 256 runs needs one page. */
+  /** In an old cluster, the long forms of all partitions don't fit into one frame. A cluster with fewer than 256 runs
+   *  needs one page. */
   async #inLongForm(link: Requester, partitions: readonly number[], timeoutMs: number): Promise<FetchedVectors> {
     const { vectors } = this.#host;
     const items: FetchedVectors["items"][number][] = [];

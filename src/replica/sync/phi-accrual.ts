@@ -2,20 +2,20 @@ import type { GrayReason } from "../types/status.ts";
 
 // A phi accrual failure detector. It notices a slow or silent peer long before gossip declares it dead.
 
-/** One in 10^8 pauses of a healthy peer is this long (Akka's default). Lower: ordinary jitter diverts traffic; higher: a hanging peer gets
- *  traffic for longer. With a heartbeat each second this is reached after some 2.4 s, before SWIM would have suspected a member that still
- *  responds to its pings. */
+/** One in 10^8 pauses of a healthy peer is this long (Akka's default). Lower: ordinary jitter diverts traffic; higher:
+ *  a hanging peer gets traffic for longer. With a heartbeat each second this is reached after some 2.4 s, before SWIM
+ *  would have suspected a member that still responds to its pings. */
 const PHI_GRAY = 8;
 /** Reported values are capped at this one, because higher values add no information. */
 const PHI_MAX = 99;
 /** Some packet loss is normal, but three losses in a row are not (the newest probe has a weight of one eighth). */
 const LOSS_GRAY = 0.25;
-/** A peer is slow if its responses take this many times as long as the fastest recent one, and at least SLOW_MS_MIN longer: on a
- *  low-latency link, any pause would exceed the factor alone. */
+/** A peer is slow if its responses take this many times as long as the fastest recent one, and at least SLOW_MS_MIN
+ *  longer: on a low-latency link, any pause would exceed the factor alone. */
 const SLOW_FACTOR = 4;
 const SLOW_MS_MIN = 50;
-/** A peer is silent after this many heartbeats without a response. Lower: one late response marks the peer's status as stale; higher:
- *  during a network partition, the displayed status may be older. */
+/** A peer is silent after this many heartbeats without a response. Lower: one late response marks the peer's status as
+ *  stale; higher: during a network partition, the displayed status may be older. */
 const SILENT_AFTER = 3;
 const SAMPLES_MAX = 100;
 const RECENT_SAMPLES = 5;
@@ -23,8 +23,8 @@ const RECENT_SAMPLES = 5;
  *  first late packet must not raise an alarm. */
 const DEVIATION_PART_MIN = 1 / 4;
 
-/** Tracks one peer's heartbeat responses: how overdue the next one is, and how slow they have become. This steers traffic
- *  away from a gray failure (slow, lossy) long before the peer counts as dead, and does nothing else (I11).
+/** Tracks one peer's heartbeat responses: how overdue the next one is, and how slow they have become. This steers
+ *  traffic away from a gray failure (slow, lossy) long before the peer counts as dead, and does nothing else (I11).
  *  Hayashibara, Défago, Yared, Katayama, "The φ accrual failure detector" (2004). */
 export class PhiAccrual {
   readonly #everyMs: number;
@@ -54,8 +54,8 @@ export class PhiAccrual {
     addSample(this.#rttsMs, rttMs);
   }
 
-  /** To be called when this process was paused for `byMs` and could not receive. If a queued response was handled before the pause was
-   *  detected, its interval only measured the pause, and is discarded. */
+  /** To be called when this process was paused for `byMs` and could not receive. If a queued response was handled
+   *  before the pause was detected, its interval only measured the pause, and is discarded. */
   recordPause(byMs: number, nowMs: number): void {
     if (this.#lastMs === null) return;
     if (this.#lastMs + byMs <= nowMs) {

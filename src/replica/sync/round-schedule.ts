@@ -3,11 +3,12 @@ import type { Clock } from "../../runtime/env/env.ts";
 import { isFullMesh } from "../relay/topology.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// Chooses which peers get a round of anti-entropy. In a large cluster, watermarks prove that nothing is missing, so a node compares with
-// only one peer in each interval, alternating between a node of its region and any node.
+// Chooses which peers get a round of anti-entropy. In a large cluster, watermarks prove that nothing is missing, so a
+// node compares with only one peer in each interval, alternating between a node of its region and any node.
 
-/** When the writes have ended, each node compares with all peers. The more peers there are, the longer a pause must be to count as that
- *  end. Otherwise each lull costs a round for each pair of nodes, and on busy machines these rounds cause the next lull. */
+/** When the writes have ended, each node compares with all peers. The more peers there are, the longer a pause must be
+ *  to count as that end. Otherwise each lull costs a round for each pair of nodes, and on busy machines these rounds
+ *  cause the next lull. */
 const PEERS_PER_QUIET_INTERVAL = 5;
 const QUIET_INTERVALS_MAX = 5;
 
@@ -64,7 +65,8 @@ export class RoundSchedule {
     return true;
   }
 
-  /** After a start, streams deliver what was missed. A node that stays behind needs snapshots, and the vectors of all peers. */
+  /** After a start, streams deliver what was missed. A node that stays behind needs snapshots, and the vectors of all
+   *  peers. */
   #staysUnready(nowMs: number): boolean {
     this.#unreadySinceMs = this.isReady() ? null : (this.#unreadySinceMs ?? nowMs);
     return this.#unreadySinceMs !== null && nowMs - this.#unreadySinceMs >= this.#options.syncIntervalMs;
@@ -77,7 +79,8 @@ export class RoundSchedule {
     return nowMs - this.#quiet.sinceMs >= intervals * this.#options.syncIntervalMs;
   }
 
-  /** The peer whose last round is the oldest. Ties go to the next name after this node's, so that nodes begin with different peers. */
+  /** The peer whose last round is the oldest. Ties go to the next name after this node's, so that nodes begin with
+   *  different peers. */
   #next(): RoundPeer | undefined {
     const { owners, region, peers } = this.#options;
     const up = peers().filter(({ isUp }) => isUp);

@@ -13,7 +13,8 @@ import {
   type WireRow,
 } from "./messages.ts";
 
-// The client side of snapshot transfer: it reads the pages that snapshot/server.ts serves. The batch sizes of a transfer bound its memory.
+// The client side of snapshot transfer: it reads the pages that snapshot/server.ts serves. The batch sizes of a
+// transfer bound its memory.
 
 const MIB = 2 ** 20;
 
@@ -23,16 +24,19 @@ export interface SnapshotSizes {
   readonly partBytes: number;
   /** The most bytes in one response. A larger row is split over several responses. */
   readonly answerBytes: number;
-  /** How much is staged or installed in one transaction; at least one leaf. Larger: writers wait longer; smaller: more commits. */
+  /** How much is staged or installed in one transaction; at least one leaf. Larger: writers wait longer; smaller: more
+   *  commits. */
   readonly stepBytes: number;
 }
 
 export const SNAPSHOT_SIZES: SnapshotSizes = { partBytes: 64 * MIB, answerBytes: 8 * MIB, stepBytes: MIB / 4 };
 
-/** A peer first copies its rows to a file, which is slow for a large partition. The link to a dead peer closes much sooner than this. */
+/** A peer first copies its rows to a file, which is slow for a large partition. The link to a dead peer closes much
+ *  sooner than this. */
 const OPEN_TIMEOUT_MS = 10 * 60_000;
 const READ_TIMEOUT_MS = 30_000;
-/** The target duration of a response. Larger responses lose more when the link breaks; smaller ones make the reader wait more often. */
+/** The target duration of a response. Larger responses lose more when the link breaks; smaller ones make the reader
+ *  wait more often. */
 const TARGET_RESPONSE_MS = 1_000;
 const FIRST_BYTES = 2 ** 19;
 /** A response of this size arrives within the timeout if the link carries 3 kB a second. */
@@ -71,8 +75,8 @@ export class SnapshotReader {
     return this.#opened;
   }
 
-  /** Yields the rows in slot order, and prefetches the next response while the caller works. The snapshot is closed even if reading fails,
-   *  because a peer serves only a few snapshots at a time, and other nodes may be waiting. */
+  /** Yields the rows in slot order, and prefetches the next response while the caller works. The snapshot is closed
+   *  even if reading fails, because a peer serves only a few snapshots at a time, and other nodes may be waiting. */
   async *rows(): AsyncGenerator<readonly WireRow[]> {
     try {
       let next = this.#read(0);
@@ -95,7 +99,8 @@ export class SnapshotReader {
     return all;
   }
 
-  /** Asks the peer to close the snapshot, without waiting for the response. If the link broke, the peer closes it after a timeout. */
+  /** Asks the peer to close the snapshot, without waiting for the response. If the link broke, the peer closes it after
+   *  a timeout. */
   close(): void {
     callRpc(this.#link, SNAPSHOT_CLOSE, { id: this.#opened.id }, READ_TIMEOUT_MS).catch(() => {});
   }

@@ -5,9 +5,9 @@ import { fnv1a } from "../../core/kernel/hashing.ts";
 import { type ActorId, type NodeId, parseActorId } from "../../core/kernel/ids.ts";
 import type { RunTable } from "../rows/run-table.ts";
 
-// Transfers a peer's version vectors as a difference from this node's. The request has one digest for the earlier runs of each writer.
-// The response omits the runs whose digest matches, and names each other run once, not once for each partition. This needs no agreement
-// on which runs have ended, so it also works while a member is down.
+// Transfers a peer's version vectors as a difference from this node's. The request has one digest for the earlier runs
+// of each writer. The response omits the runs whose digest matches, and names each other run once, not once for each
+// partition. This needs no agreement on which runs have ended, so it also works while a member is down.
 
 /** A request must fit into the handshake. The earlier runs of further writers are sent in full. */
 const DIGESTS_MAX = 512;
@@ -31,7 +31,8 @@ export class VectorDiffRequest {
   /** For each digest: its writer, and the time before which the runs began. */
   readonly #offered: readonly (readonly [NodeId, number])[];
 
-  /** @param only limits the request to the runs of these nodes. For other nodes, the result has this node's own seqs. */
+  /** @param only limits the request to the runs of these nodes. For other nodes, the result has this node's own
+   *  seqs. */
   constructor(table: RunTable, only?: readonly NodeId[]) {
     this.#table = table;
     this.#only = only;
@@ -49,7 +50,8 @@ export class VectorDiffRequest {
   }
 
   /** The peer's vectors, by partition. Throws InputError if the response is malformed.
-   *  @param pages the whole response, or its pages. Pages are made at different times, so their result is only an approximation. */
+   *  @param pages the whole response, or its pages. Pages are made at different times, so their result is only an
+   *  approximation. */
   read(pages: readonly Uint8Array[]): VersionVector[] {
     const { actors, partitions } = this.#table;
     const sharedBeforeMs = new Map(this.#offered);
@@ -85,7 +87,8 @@ export function answerVectors(table: RunTable, request: Uint8Array, only?: reado
   return withRuns(out, table, compareDigests(table, request, out, only));
 }
 
-/** Builds the page of a response that begins with the runs that started at `fromMs`. `nextMs` is null for the last page. */
+/** Builds the page of a response that begins with the runs that started at `fromMs`. `nextMs` is null for the last
+ *  page. */
 export function answerVectorsPage(
   table: RunTable,
   request: Uint8Array,
@@ -102,7 +105,8 @@ export function answerVectorsPage(
   return { page: withRuns(out, table, inPage), nextMs };
 }
 
-/** Writes for each digest of the request whether it matches. Returns the numbers of the runs that no matching digest covers. */
+/** Writes for each digest of the request whether it matches. Returns the numbers of the runs that no matching digest
+ *  covers. */
 function compareDigests(table: RunTable, request: Uint8Array, out: Writer, only?: readonly NodeId[]): number[] {
   const writers = writersIn(table, only);
   const byTag = new Map(writers.map((node) => [tagOf(node), node]));

@@ -10,8 +10,8 @@ import type { ReplicaSet } from "../types/replica-set.ts";
 import { RUNS_PAGE, type RunsPage } from "./messages.ts";
 import { VectorDiffRequest } from "./vector-diff.ts";
 
-// Encodes the version vectors that a replica sends, and decodes those that it receives. Nodes send each other the short form
-// (crdt/short-vectors.ts). Earlier releases get and send the long form.
+// Encodes the version vectors that a replica sends, and decodes those that it receives. Nodes send each other the short
+// form (crdt/short-vectors.ts). Earlier releases get and send the long form.
 
 /** The feature with which a node announces in the handshake that it reads the short form. */
 export const READS_SHORT_VECTORS = "short-vectors";
@@ -39,7 +39,8 @@ export class VectorExchange {
   readonly #actors: ActorIndex;
   readonly #partitions: readonly Pick<Partition, "state">[];
   readonly #owners: Pick<ReplicaSet, "regions">;
-  /** By peer: its vectors when its runs were last fetched. They fill in what the peer leaves out, until this node has that itself. */
+  /** By peer: its vectors when its runs were last fetched. They fill in what the peer leaves out, until this node has
+   *  that itself. */
   readonly #fetched = new Map<NodeId, readonly VersionVector[]>();
   /** A new node meets all peers at once, and needs the runs of only one. */
   readonly #fetching = new Mutex();
@@ -76,8 +77,9 @@ export class VectorExchange {
     return present(vector, "there is a vector for each partition");
   }
 
-  /** The vectors of these partitions. If they leave out runs that this node doesn't know, it fetches these runs first. Rejects with
-   *  InputError if the bytes are malformed, and with LinkError if the fetch fails or the sender's earlier runs change meanwhile. */
+  /** The vectors of these partitions. If they leave out runs that this node doesn't know, it fetches these runs first.
+   *  Rejects with InputError if the bytes are malformed, and with LinkError if the fetch fails or the sender's earlier
+   *  runs change meanwhile. */
   async decodeShort(sender: Sender, partitions: readonly number[], bytes: Uint8Array): Promise<VersionVector[]> {
     const short = decodeFor(partitions.length, bytes);
     const vectors =

@@ -35,7 +35,8 @@ export class VectorProbe {
     this.#fetch = fetch;
   }
 
-  /** The peer's vectors as of now, or a little later. Rejects with LinkError, and with InputError if the response is malformed. */
+  /** The peer's vectors as of now, or a little later. Rejects with LinkError, and with InputError if the response is
+   *  malformed. */
   ask(partitions: readonly number[]): Promise<ProbedVectors> {
     const request = this.#next ?? this.#begin();
     for (const partition of partitions) request.partitions.add(partition);

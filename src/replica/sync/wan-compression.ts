@@ -12,8 +12,8 @@ export interface Receiver {
   readonly features: readonly string[];
 }
 
-/** Prepares messages for nodes of other regions, where bytes cost money and links are slow: they are compressed, and throttled to
- *  `replication.region_bytes_per_second`. */
+/** Prepares messages for nodes of other regions, where bytes cost money and links are slow: they are compressed, and
+ *  throttled to `replication.region_bytes_per_second`. */
 export class WanCompression {
   readonly #env: Env;
   readonly #config: Pick<Config, "node" | "settings">;

@@ -14,12 +14,13 @@ interface Waiting {
 
 /** The longest that snapshot data waits behind pushes. Its receiver times out after 30 s. */
 const SNAPSHOT_WAIT_MS_MAX = 5_000;
-/** The longest that one large response may delay later messages. It caps the token debt at what the limit allows in this time. */
+/** The longest that one large response may delay later messages. It caps the token debt at what the limit allows in
+ *  this time. */
 const DEBT_MS = 5_000;
 const SECOND_MS = 1_000;
 
-/** Limits the bytes a second that this node sends to other regions, with a token bucket that holds one second's worth. Each link has only a
- *  few frames in flight, so the queue stays short. */
+/** Limits the bytes a second that this node sends to other regions, with a token bucket that holds one second's worth.
+ *  Each link has only a few frames in flight, so the queue stays short. */
 export class WanThrottle {
   readonly #env: Pick<Env, "clock" | "timers">;
   /** Bytes per second; null: no limit. A reload may change it. */

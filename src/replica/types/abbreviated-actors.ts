@@ -1,8 +1,8 @@
 import type { ActorIndex, VersionVector } from "../../../crdt/index.ts";
 import type { ActorId } from "../../core/kernel/ids.ts";
 
-// A session token with many writers names each run only by the four random bytes of its actor. The node that reads the token may not
-// know that run yet, so the vector keeps a placeholder, and each comparison looks up the run again.
+// A session token with many writers names each run only by the four random bytes of its actor. The node that reads the
+// token may not know that run yet, so the vector keeps a placeholder, and each comparison looks up the run again.
 
 /** No real run has such a late start time. */
 const PLACEHOLDER = "0@zzzzzzzzz.";
@@ -23,7 +23,8 @@ export function isPlaceholder(actor: ActorId): boolean {
 /** For each index: the numbers of its runs by their random bytes, and how many runs were entered. */
 const byRandom = new WeakMap<ActorIndex, { readonly runs: Map<number, number>; entered: number }>();
 
-/** The number of the run with these random bytes. If two runs have the same, the later one is meant: tokens name recent runs. */
+/** The number of the run with these random bytes. If two runs have the same, the later one is meant: tokens name recent
+ *  runs. */
 export function runWithRandom(index: ActorIndex, random: number): number | undefined {
   const known = byRandom.get(index) ?? { runs: new Map<number, number>(), entered: 0 };
   byRandom.set(index, known);

@@ -7,7 +7,8 @@ import { randomOfActor } from "./abbreviated-actors.ts";
 
 /** A sum of what some runs of one node wrote, in all partitions. */
 export interface ActorDigest {
-  /** 64 bits in hex, equal if the vectors are equal. The sum detects accidental differences, not forgery: only members send it. */
+  /** 64 bits in hex, equal if the vectors are equal. The sum detects accidental differences, not forgery: only members
+   *  send it. */
   readonly sum: string;
   readonly entries: number;
 }

@@ -7,7 +7,8 @@ export interface BucketRule {
   readonly type: string | null;
   readonly quotaBytes: number | null;
   readonly historyMs: number | null;
-  /** Why the bucket takes no values. `dropped`: it was encrypted, so a new bucket of its name must not begin unnoticed. */
+  /** Why the bucket takes no values. `dropped`: it was encrypted, so a new bucket of its name must not begin
+   *  unnoticed. */
   readonly closed: "dropping" | "dropped" | null;
 }
 

@@ -1,12 +1,13 @@
 import { Unavailable } from "./unavailable.ts";
 
-// Gates that keep a node from serving until it has the metadata that its peers report: which buckets are encrypted, and where buckets
-// live. Without it, the node would store values in plain text, or in the wrong regions.
+// Gates that keep a node from serving until it has the metadata that its peers report: which buckets are encrypted, and
+// where buckets live. Without it, the node would store values in plain text, or in the wrong regions.
 
-/** Compares the number of bucket keys that this node has with the numbers that its peers report. Until it has all keys, the node accepts no
- *  data: it would store some in plain text, not knowing that the bucket is encrypted. */
+/** Compares the number of bucket keys that this node has with the numbers that its peers report. Until it has all keys,
+ *  the node accepts no data: it would store some in plain text, not knowing that the bucket is encrypted. */
 export class AwaitedKeys {
-  /** Bucket keys that were agreed on and that this node knows of, destroyed and released ones included. It never falls. */
+  /** Bucket keys that were agreed on and that this node knows of, destroyed and released ones included. It never
+   *  falls. */
   here = 0;
   readonly #reportedBy = new Map<string, number>();
   /** The largest number that a peer reported. It is cached because each client write needs it. */
@@ -40,15 +41,16 @@ export class AwaitedKeys {
       );
   }
 
-  /** Called for client writes. Throws Unavailable only while this node has no key at all, so that a node that is already serving continues
-   *  while it receives one more key. */
+  /** Called for client writes. Throws Unavailable only while this node has no key at all, so that a node that is
+   *  already serving continues while it receives one more key. */
   mustHaveSome(): void {
     if (this.here === 0) this.mustBeHere();
   }
 }
 
-/** A node with a new data directory has no agreed state. Once a peer reports that the cluster has homes, the node serves no client until
- *  it knows them: it would spread a home's records to all regions, and report existing records as missing. */
+/** A node with a new data directory has no agreed state. Once a peer reports that the cluster has homes, the node
+ *  serves no client until it knows them: it would spread a home's records to all regions, and report existing records
+ *  as missing. */
 export class AwaitedHomes {
   /** True once this node has a state in which some home was made. */
   areKnown = false;

@@ -38,7 +38,8 @@ export interface Authorship {
 export interface IdempotentWrite extends RowKey {
   /** Identifies the request, so that it is applied once even if it is repeated, here or at another node. */
   readonly idempotencyKey?: IdempotencyKey;
-  /** The id of this atomic batch's first write. If this record has a receipt for it, the key was used for a batch in another order. */
+  /** The id of this atomic batch's first write. If this record has a receipt for it, the key was used for a batch in
+   *  another order. */
   readonly firstKeyId?: Uint8Array;
 }
 
@@ -48,9 +49,9 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   /** Never set: only the other kinds of `Write` name their kind. */
   readonly kind?: undefined;
   readonly ops: readonly (Op | BackOp)[];
-  /** What the writer had seen, and so what this write replaces. "blind": this node's current values. Dots: exactly those the client saw.
-   *  A vector: all values of the row that it covers (for rows with more dots than a context can list, and for readers of changes).
-   *  Both: what either names. */
+  /** What the writer had seen, and so what this write replaces. "blind": this node's current values. Dots: exactly
+   *  those the client saw. A vector: all values of the row that it covers (for rows with more dots than a context can
+   *  list, and for readers of changes). Both: what either names. */
   readonly seen:
     | "blind"
     | ({ readonly dots: readonly Dot[] } & SeenNames)
@@ -63,9 +64,9 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly requestId?: string;
   /** The write resolves a conflict, so it is accepted even if disk space is low. */
   readonly settles?: boolean;
-  /** Checks the row inside the transaction, before anything is planned. It throws InputError to refuse the write (If-Match).
-   *  `alike` has other rows in which clients had written the same; `ends` says when the values expire. The replica adds `seenCounts`
-   *  and the stored row. */
+  /** Checks the row inside the transaction, before anything is planned. It throws InputError to refuse the write
+   *  (If-Match). `alike` has other rows in which clients had written the same; `ends` says when the values expire. The
+   *  replica adds `seenCounts` and the stored row. */
   readonly guard?: (
     row: Row,
     alike?: Iterable<Row>,
@@ -73,7 +74,8 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
     seenCounts?: ClientWrite["seenCounts"],
     stored?: Row,
   ) => void;
-  /** Validates the write's effect, inside the transaction. A request that was already applied is not validated again. */
+  /** Validates the write's effect, inside the transaction. A request that was already applied is not validated
+   *  again. */
   readonly judge?: Judge;
   /** An earlier attempt may have been applied at a node that this node has had no contact with since. */
   readonly retry?: Retry;
@@ -81,10 +83,12 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly hasOwnValues?: boolean;
   /** Holds that end with this write (replica/escrow/hold.ts). */
   readonly endsHolds?: readonly Dot[];
-  /** True once the request has waited for parts of the record that this node is missing (replica/write/causal-wait.ts). */
+  /** True once the request has waited for parts of the record that this node is missing
+   *  (replica/write/causal-wait.ts). */
   readonly hasWaited?: boolean;
-  /** When the record expires: `ttlMs` after this write, or at `untilMs` (wall ms). Null: never. "kept": as before, although the values are
-   *  rewritten. If absent, an existing record keeps its expiry, and a new record gets its bucket's default. */
+  /** When the record expires: `ttlMs` after this write, or at `untilMs` (wall ms). Null: never. "kept": as before,
+   *  although the values are rewritten. If absent, an existing record keeps its expiry, and a new record gets its
+   *  bucket's default. */
   readonly life?: { readonly ttlMs: number } | { readonly untilMs: number } | null | "kept" | undefined;
   /** The values were written earlier, on a device. */
   readonly offline?: OfflineWrite;
@@ -92,8 +96,8 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly hasOwnCounts?: (cell: Cell) => boolean;
   /** The request is traced, and this is the span of its commit. */
   readonly span?: Span;
-  /** Runs inside the transaction, and replaces `ops` and `life` by what suits the record at that moment. Null: nothing is written. Limits
-   *  are checked before, on `ops`. It may run more than once. */
+  /** Runs inside the transaction, and replaces `ops` and `life` by what suits the record at that moment. Null: nothing
+   *  is written. Limits are checked before, on `ops`. It may run more than once. */
   readonly revise?: (current: CurrentRecord) => Pick<ClientWrite, "ops" | "life"> | null;
 }
 
@@ -189,10 +193,11 @@ export interface WriteResult {
   /** When the record expires (wall ms). */
   readonly expiresMs?: number;
   readonly partition: number;
-  /** The dots that the entry took (a pure removal takes one, too). If the request was already applied, the dots of all its duplicates, with
-   *  those of the first application last. Empty if nothing changed. */
+  /** The dots that the entry took (a pure removal takes one, too). If the request was already applied, the dots of all
+   *  its duplicates, with those of the first application last. Empty if nothing changed. */
   readonly dots: readonly Dot[];
-  /** The dots that the write removed. For a request that was already applied, a long list is no longer known, and this is empty. */
+  /** The dots that the write removed. For a request that was already applied, a long list is no longer known, and this
+   *  is empty. */
   readonly removed?: readonly Dot[];
   /** True if the request was already applied, so that nothing was written now. */
   readonly isRepeated: boolean;
@@ -278,7 +283,8 @@ export interface ReadRequest {
   readonly body?: Uint8Array | undefined;
 }
 
-/** The presence state of an open document, for other nodes. It is never stored. Null requests the other node's state. */
+/** The presence state of an open document, for other nodes. It is never stored. Null requests the other node's
+ *  state. */
 export interface PeerHint extends RowKey {
   readonly presence: Uint8Array | null;
 }

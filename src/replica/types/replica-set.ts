@@ -21,8 +21,8 @@ export interface Owner {
 /** Each owner costs a link, a vector of acknowledgements and metrics. */
 export const OWNERS_MAX = 128;
 
-/** The nodes that own a replica's data; each owner holds all its partitions. Owners change while the node runs. Code that keeps state for
- *  each owner subscribes with `onChange`; all other code reads the owners when it needs them. */
+/** The nodes that own a replica's data; each owner holds all its partitions. Owners change while the node runs. Code
+ *  that keeps state for each owner subscribes with `onChange`; all other code reads the owners when it needs them. */
 export class ReplicaSet {
   readonly self: NodeId;
   readonly #listeners = new Set<() => void>();
@@ -36,7 +36,8 @@ export class ReplicaSet {
   mayNoteDuplicates = true;
   /** By bucket: how long records live if their writers set no time, in ms. The cluster agreed on this, too. */
   ttls: ReadonlyMap<string, number> = new Map();
-  /** What the agreed state says about the cluster's past, which decides when counters fold. Null while nothing was agreed. */
+  /** What the agreed state says about the cluster's past, which decides when counters fold. Null while nothing was
+   *  agreed. */
   past: Pick<ControlState, "members" | "removed" | "moves" | "endedMoves" | "foldsSinceMs"> | null = null;
   readonly rules: BucketRules = new BucketRules();
   /** Buckets whose keys are destroyed. This node never serves their remaining data. */
@@ -45,7 +46,8 @@ export class ReplicaSet {
   readonly homes: AwaitedHomes = new AwaitedHomes();
   /** Runs whose entries all owners have. */
   readonly endedRuns: RetiredActors = new RetiredActors();
-  /** Why this node's replica may not be read (the node is joining, or no longer a member). Null while it may be read. */
+  /** Why this node's replica may not be read (the node is joining, or no longer a member). Null while it may be
+   *  read. */
   notServing: string | null = null;
   /** True if this node replicates all data and serves reads, but owns nothing: no quorum waits for it. */
   isFollower = false;
@@ -120,7 +122,8 @@ export class ReplicaSet {
     if (this.refusesEntries) throw new Unavailable("not-serving", "this node no longer holds the shard");
   }
 
-  /** Throws Unavailable if this replica may not accept the write now. The single writer calls this for each write, also the node's own. */
+  /** Throws Unavailable if this replica may not accept the write now. The single writer calls this for each write, also
+   *  the node's own. */
   mustTake(request: Write): void {
     if (this.isFollower)
       throw new Unavailable("moved", `${this.self} is a follower, and writes nothing itself: try again`);

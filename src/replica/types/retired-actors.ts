@@ -18,13 +18,14 @@ export type AgreedRuns = RunsBefore & ActorDigest;
 
 type Entries = readonly (readonly [ActorId, number])[];
 
-/** How many results of `whole` are cached for readers that return with a position from some restarts ago. Higher: more memory; lower: the
- *  result is recomputed for each reader. */
+/** How many results of `whole` are cached for readers that return with a position from some restarts ago. Higher: more
+ *  memory; lower: the result is recomputed for each reader. */
 const CACHED_MAX = 8;
 
-/** Runs that vectors can omit, because every owner has all that they wrote. Without this, each restart of a node would permanently lengthen
- *  everything that names versions. An agreed cutoff applies here only while this node has exactly the agreed entries: a disk that was
- *  rolled back has fewer, and if the clock was set back with it, a new run may add entries to runs that had ended. */
+/** Runs that vectors can omit, because every owner has all that they wrote. Without this, each restart of a node would
+ *  permanently lengthen everything that names versions. An agreed cutoff applies here only while this node has exactly
+ *  the agreed entries: a disk that was rolled back has fewer, and if the clock was set back with it, a new run may add
+ *  entries to runs that had ended. */
 export class RetiredActors {
   /** One vector for each partition, as of the last commit. */
   vectors: () => readonly VersionVector[] = () => [];
@@ -51,7 +52,8 @@ export class RetiredActors {
     return this.#held.has(node) && this.#held.get(node) === this.#agreed.get(node);
   }
 
-  /** Compares the agreed cutoffs with the local vectors. Until a cutoff matches, the last one that did match applies. */
+  /** Compares the agreed cutoffs with the local vectors. Until a cutoff matches, the last one that did match
+   *  applies. */
   verify(): void {
     for (const [node, cutoff] of this.#agreed) {
       if (this.#held.get(node) === cutoff) continue;
@@ -69,7 +71,8 @@ export class RetiredActors {
     return this.#incomplete.size > 0;
   }
 
-  /** To be called before these vectors are committed. If an ended run gets new entries, its agreed cutoff no longer applies here. */
+  /** To be called before these vectors are committed. If an ended run gets new entries, its agreed cutoff no longer
+   *  applies here. */
   note(risen: Commit["vectors"]): void {
     if (this.#held.size > 0) for (const { actor } of risen) if (this.#hasEnded(actor)) this.#drop(nodeOfActor(actor));
   }
@@ -112,8 +115,8 @@ export class RetiredActors {
     return this.#held.size === 0 ? settled.size : this.#unendedOf(settled).length;
   }
 
-  /** Returns the numbers of the runs that have not ended, and visits only these. There may be thousands for each partition, because the
-   *  cluster agrees on the ended runs of a limited number of former members. */
+  /** Returns the numbers of the runs that have not ended, and visits only these. There may be thousands for each
+   *  partition, because the cluster agrees on the ended runs of a limited number of former members. */
   #unendedOf(settled: Settled): readonly number[] {
     if (settled.size === 0) return [];
     const known = this.#unendedCache.get(settled);

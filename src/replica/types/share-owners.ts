@@ -1,10 +1,12 @@
 import { decodeRow, runOf } from "../../../crdt/index.ts";
 import { type ActorId, parseActorId, startOfActor } from "../../core/kernel/ids.ts";
 
-// Pure functions that decide which escrow shares of bounded counters may be spent. The share itself doesn't say: only the node of its run
-// knows, and only in that replica (replica/write/own-actors.ts). So a share that moves to another replica must carry the decision with it.
+// Pure functions that decide which escrow shares of bounded counters may be spent. The share itself doesn't say: only
+// the node of its run knows, and only in that replica (replica/write/own-actors.ts). So a share that moves to another
+// replica must carry the decision with it.
 
-/** The heir of shares that no node may spend. No run starts at 0, so this is no node's run, whatever the nodes are called. */
+/** The heir of shares that no node may spend. No run starts at 0, so this is no node's run, whatever the nodes are
+ *  called. */
 export const NOBODY: ActorId = parseActorId("nobody@0.00000000");
 
 /** The runs whose shares one node may spend, in one replica. */

@@ -6,14 +6,14 @@ import type { RowKey } from "../../storage/store.ts";
 
 // The types of the reports that a replica gives about itself and its peers.
 
-/** Why other peers are preferred to one that is alive. `silent`: its heartbeats are overdue; `slow`: it responds several times more slowly
- *  than it used to; `lossy`: gossip's packets to or from it are lost. */
+/** Why other peers are preferred to one that is alive. `silent`: its heartbeats are overdue; `slow`: it responds
+ *  several times more slowly than it used to; `lossy`: gossip's packets to or from it are lost. */
 export type GrayReason = "silent" | "slow" | "lossy";
 
 export interface ReplicaStatus {
   readonly actor: ActorId;
-  /** The number of live records, and the digest over all partitions (32 hex digits). The owners have converged if their digests are
-   *  equal. */
+  /** The number of live records, and the digest over all partitions (32 hex digits). The owners have converged if their
+   *  digests are equal. */
   readonly records: number;
   readonly digest: string;
   readonly partitions: readonly PartitionStatus[];
@@ -86,19 +86,21 @@ export interface CatchUpStatus {
 
 /** This node's wall clock compared with those of its peers. */
 export interface ClockStatus {
-  /** True if the clock is certainly further than `clock.max_drift` from the median. What this node writes is marked then. */
+  /** True if the clock is certainly further than `clock.max_drift` from the median. What this node writes is marked
+   *  then. */
   readonly suspect: boolean;
   /** Clocks that are known, this node's included. */
   readonly clocks: number;
   /** This node's clock minus the median; null while fewer than three clocks are known. */
   readonly offsetMs: number | null;
   readonly uncertaintyMs: number | null;
-  /** Present if only one other clock is known, and the two certainly differ by more than `clock.max_drift`: ours minus the peer's. */
+  /** Present if only one other clock is known, and the two certainly differ by more than `clock.max_drift`: ours minus
+   *  the peer's. */
   readonly apart?: { readonly peer: NodeId; readonly offsetMs: number; readonly uncertaintyMs: number };
 }
 
-/** How much disk space is left. `low`: no imports. `scarce`: only writes that remove something or resolve a conflict. `full`: reads
- *  only. */
+/** How much disk space is left. `low`: no imports. `scarce`: only writes that remove something or resolve a conflict.
+ *  `full`: reads only. */
 export type DiskSpaceLevel = "ample" | "low" | "scarce" | "full";
 
 /** `warning` says why the node isn't ready, or what is wrong although it is ready. */
@@ -152,7 +154,8 @@ export interface LoadHistoryView {
   /** The end of the last step (wall ms). */
   readonly untilMs: number;
   readonly stepMs: number;
-  /** By node: for each figure its value in every step, the oldest first. Null: the node didn't report, or didn't know. */
+  /** By node: for each figure its value in every step, the oldest first. Null: the node didn't report, or didn't
+   *  know. */
   readonly nodes: ReadonlyMap<string, Readonly<Record<LoadFigure, readonly (number | null)[]>>>;
 }
 
@@ -177,19 +180,21 @@ export interface PeerSync {
   /** Found in that round: partitions with different vectors, and partitions with equal vectors but different sums. */
   readonly differences: number;
   readonly sumDifferences: number;
-  /** Entries that the peer is missing, according to its reports; null before the first. While the link is up, this counts only entries
-   *  written here: the peer gets the others from their writers. */
+  /** Entries that the peer is missing, according to its reports; null before the first. While the link is up, this
+   *  counts only entries written here: the peer gets the others from their writers. */
   readonly lagEntries: number | null;
   /** Entries that the peer reported and this node is missing; null before its first report. */
   readonly behindEntries: number | null;
-  /** The node from which this node takes the peer's entries: a relay, or a detour round a broken link. Null if they come directly. */
+  /** The node from which this node takes the peer's entries: a relay, or a detour round a broken link. Null if they
+   *  come directly. */
   readonly via: NodeId | null;
   /** All that the peer wrote more than this time ago is provably here (replica/watermarks); null without a proof. */
   readonly stalenessMs: number | null;
   readonly sentBytes: number;
   readonly receivedBytes: number;
   readonly rttMs: number | null;
-  /** `phi` says how overdue the peer's heartbeat is (φ accrual), null before the first one; `gray` says why other peers are preferred. */
+  /** `phi` says how overdue the peer's heartbeat is (φ accrual), null before the first one; `gray` says why other peers
+   *  are preferred. */
   readonly phi: number | null;
   readonly gray: readonly GrayReason[];
   /** When the peer last responded (wall ms); null if it never did. */

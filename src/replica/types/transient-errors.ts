@@ -7,8 +7,8 @@ import { Unavailable } from "./unavailable.ts";
 
 const KINDS = [LinkError, InputError, Unavailable, DamagedError, DiskFullError, StoreFailedError];
 
-/** True for errors that background work must expect. They are reported where they occur, and then either clear up or stop the node there.
- *  Every other error is a failure (I13). */
+/** True for errors that background work must expect. They are reported where they occur, and then either clear up or
+ *  stop the node there. Every other error is a failure (I13). */
 export function isTransient(error: unknown): error is Error {
   return KINDS.some((kind) => error instanceof kind);
 }

@@ -16,7 +16,8 @@ interface Waiter {
 /** The most requests that may wait for the same kind of condition; further requests are refused. */
 const MAX_WAITERS = 10_000;
 
-/** Requests that wait until a condition on some partitions holds. It is checked when one of these partitions has changed. */
+/** Requests that wait until a condition on some partitions holds. It is checked when one of these partitions has
+ *  changed. */
 export class Waiters {
   readonly #timers: Env["timers"];
   readonly #waiters = new Set<Waiter>();
@@ -30,7 +31,8 @@ export class Waiters {
     return this.#waiters.size >= MAX_WAITERS;
   }
 
-  /** Resolves with true as soon as `isSo` holds, and with false after `timeoutMs`. If too many requests wait, it resolves at once. */
+  /** Resolves with true as soon as `isSo` holds, and with false after `timeoutMs`. If too many requests wait, it
+   *  resolves at once. */
   until(partitions: readonly number[], isSo: () => boolean, timeoutMs: number): Promise<boolean> {
     const holdsNow = isSo();
     if (holdsNow || timeoutMs <= 0 || this.isFull) return Promise.resolve(holdsNow);

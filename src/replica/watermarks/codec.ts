@@ -6,8 +6,8 @@ import type { RunSeqs } from "../rows/run-table.ts";
 // A watermark on the wire: what its writer had committed at one moment. It names only what has changed since the last
 // one on the same link, so an idle node sends three bytes. watermarks.ts explains watermarks, with an example.
 //
-// It has the exact seqs of the writer's current run, not their sum. The receiver can therefore check it against its own vectors, and it
-// holds however the entries arrived: pushed, relayed, pulled partition by partition, or in a snapshot.
+// It has the exact seqs of the writer's current run, not their sum. The receiver can therefore check it against its own
+// vectors, and it holds however the entries arrived: pushed, relayed, pulled partition by partition, or in a snapshot.
 
 export interface Watermark extends RunSeqs {
   /** A digest of the other entries that the writer vouches for (digests.ts). */
@@ -20,7 +20,8 @@ export interface Watermark extends RunSeqs {
 
 export interface Heartbeat {
   readonly watermark: Watermark;
-  /** How many of the receiver's own dots the sender has. 0 unless the sender gets them from a relay, and so acknowledges none. */
+  /** How many of the receiver's own dots the sender has. 0 unless the sender gets them from a relay, and so
+   *  acknowledges none. */
   readonly receivedDots: number;
 }
 

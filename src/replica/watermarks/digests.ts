@@ -35,13 +35,15 @@ export class PastDigests {
     return this.#ofOwners;
   }
 
-  /** What an owner vouches for besides its current run: its earlier runs, and the runs of all non-owners, which no other node covers. */
+  /** What an owner vouches for besides its current run: its earlier runs, and the runs of all non-owners, which no
+   *  other node covers. */
   own(node: NodeId, present: ActorId): number {
     return addDigests(this.#former(), this.#earlier(node, present));
   }
 
-  /** Covers all entries except those of the owners' current runs, and the names of those runs. Null if an owner's current run is unknown.
-   *  One node may hold the last entries from another's lost disk, and only this digest reveals that. */
+  /** Covers all entries except those of the owners' current runs, and the names of those runs. Null if an owner's
+   *  current run is unknown. One node may hold the last entries from another's lost disk, and only this digest reveals
+   *  that. */
   past(presentOf: (node: NodeId) => ActorId | undefined): number | null {
     let digest = this.#former();
     for (const { id } of this.#owners.all) {

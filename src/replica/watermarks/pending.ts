@@ -3,7 +3,8 @@ import type { Watermark } from "./codec.ts";
 
 // The watermarks of one writer that wait for their entries. watermarks.ts explains watermarks, with an example.
 
-/** Beyond this limit, a new watermark replaces the last one in the queue. A backlog then advances the watermark in larger steps. */
+/** Beyond this limit, a new watermark replaces the last one in the queue. A backlog then advances the watermark in
+ *  larger steps. */
 const PENDING_MAX = 16;
 
 export interface TimedWatermark {

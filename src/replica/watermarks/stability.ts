@@ -10,7 +10,8 @@ import type { Watermarks } from "./watermarks.ts";
 // says up to when its writer had everything. What this node had before the earliest of those times had been written by
 // then, so every owner has it. watermarks.ts explains watermarks, with an example.
 
-/** How many earlier states of the vectors are kept. An owner that lags by more leaves decisions to the rounds of anti-entropy. */
+/** How many earlier states of the vectors are kept. An owner that lags by more leaves decisions to the rounds of
+ *  anti-entropy. */
 const SNAPSHOTS_MAX = 40;
 
 export interface StabilityOptions {

@@ -127,7 +127,8 @@ export class Watermarks {
     return { actor, seqs: runs.seqsOf(actor), ownDigest, pastDigest: pastDigest ?? 0, lagMs };
   }
 
-  /** For relaying to a node that can't reach the writer. The receiver checks the watermark, so its entries needn't be here yet. */
+  /** For relaying to a node that can't reach the writer. The receiver checks the watermark, so its entries needn't be
+   *  here yet. */
   newestOf(node: NodeId): { readonly watermark: Watermark; readonly ageMs: number } | null {
     const { watermark, made } = this.#newest.get(node) ?? {};
     return watermark && made ? { watermark, ageMs: Math.max(0, ageMs(made, this.#now())) } : null;
@@ -146,14 +147,16 @@ export class Watermarks {
   /** @param made its writer made it at this moment of this node's clocks, or later */
   take(node: NodeId, watermark: Watermark, made: Instant): void {
     const { actor, ownDigest } = watermark;
-    // In this order, because the digest of all earlier runs must be computed again after each snapshot that a new node installs.
+    // In this order, because the digest of all earlier runs must be computed again after each snapshot that a new node
+    // installs.
     const isReached = (): boolean => this.#options.runs.has(watermark) && this.#digests.own(node, actor) === ownDigest;
     const now = this.#now();
     // Clocks run at slightly different rates, so `made` may be in the future.
     this.#take(node, { watermark, made: made.monotonicMs > now.monotonicMs ? now : made, isReached });
   }
 
-  /** Without the feature `watermarks`, the vectors that a peer reported in a round of anti-entropy substitute for its watermark. */
+  /** Without the feature `watermarks`, the vectors that a peer reported in a round of anti-entropy substitute for its
+   *  watermark. */
   noteRound(node: NodeId, began: Instant): void {
     if (hasFeature(this.#options.owners, "watermarks")) return;
     const unreached = this.#options.partitions.map((partition) => ({
@@ -203,7 +206,8 @@ export class Watermarks {
     return true;
   }
 
-  /** Earlier watermarks relied on a former owner to vouch for its own entries, so they are lowered to that owner's last watermark. */
+  /** Earlier watermarks relied on a former owner to vouch for its own entries, so they are lowered to that owner's last
+   *  watermark. */
   #onOwnersChanged(): void {
     const { owners } = this.#options;
     const former = this.#others.filter(({ id }) => !owners.regions.has(id));
@@ -230,8 +234,9 @@ export class Watermarks {
     return watermark ? !this.#options.runs.has(watermark) : false;
   }
 
-  /** The reached watermarks of all other owners. Null unless all owners, including this node, agree on which runs have ended and have the
-   *  same entries of those runs. Then each entry that any owner has is here, or belongs to a run that one of these watermarks covers. */
+  /** The reached watermarks of all other owners. Null unless all owners, including this node, agree on which runs have
+   *  ended and have the same entries of those runs. Then each entry that any owner has is here, or belongs to a run
+   *  that one of these watermarks covers. */
   ofAllOwners(): { readonly node: NodeId; readonly made: Instant; readonly lagMs: number | null }[] | null {
     const { owners } = this.#options;
     if (this.#others.length === 0 || !owners.regions.has(owners.self)) return null;
@@ -267,8 +272,9 @@ export class Watermarks {
     return oldest;
   }
 
-  /** Waits until this node has all that the owners, except `without` of them, wrote more than `maxMs` before this call. Resolves with
-   *  the late owners, the most stale first; after `timeoutMs` there may be too many. Throws Unavailable if too many requests wait. */
+  /** Waits until this node has all that the owners, except `without` of them, wrote more than `maxMs` before this call.
+   *  Resolves with the late owners, the most stale first; after `timeoutMs` there may be too many. Throws Unavailable
+   *  if too many requests wait. */
   async reach({ maxMs, without }: StalenessBound, timeoutMs: number): Promise<LateOwner[]> {
     const began = this.#now();
     const isFresh = (made: Instant | null | undefined): boolean =>

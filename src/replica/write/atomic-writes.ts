@@ -5,8 +5,8 @@ import type { Transaction } from "./transaction.ts";
 
 // Makes several writes one atomic group, which every node applies as a whole (crdt/atomic-group.ts).
 
-/** Makes writes atomically. A trial on copies runs first, so that a refusal leaves nothing behind, and each entry can name the other
- *  entries of its group. `write` must do the same both times. */
+/** Makes writes atomically. A trial on copies runs first, so that a refusal leaves nothing behind, and each entry can
+ *  name the other entries of its group. `write` must do the same both times. */
 export function together<T>(batch: Transaction, rows: readonly string[], write: (batch: Transaction) => T): T {
   const trial = batch.trial(rows);
   const tried = write(trial);

@@ -8,7 +8,8 @@ import type { ClientWrite } from "../types/records.ts";
 
 // Enforces a bucket's settings and its quota on local writes.
 
-/** Throws InputError if the bucket's settings forbid this local write. Entries of other nodes are never checked here (I3).
+/** Throws InputError if the bucket's settings forbid this local write. Entries of other nodes are never checked here
+ *  (I3).
  *  @param usedBytes the bytes of the whole bucket, as far as this replica knows them */
 export function checkBucketRule(request: ClientWrite, rule: BucketRule, usedBytes: number): void {
   const { bucket, ops, settles, endsHolds } = request;

@@ -8,8 +8,8 @@ import type { Accepted } from "./jobs.ts";
 
 // Waits for the causal dependencies of a write, so that a short replication lag doesn't become the client's error.
 
-/** How long a request waits for the parts of its record that this node is missing. Longer: fewer siblings during a network partition;
- *  shorter: clients that write during one get a response sooner. */
+/** How long a request waits for the parts of its record that this node is missing. Longer: fewer siblings during a
+ *  network partition; shorter: clients that write during one get a response sooner. */
 const CAUSAL_WAIT_MS = 2_000;
 
 /** This node refuses a request because it is missing some writes to the record. */

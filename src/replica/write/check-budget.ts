@@ -1,8 +1,8 @@
 import { InputError } from "../../core/kernel/assert.ts";
 import { Unavailable } from "../types/unavailable.ts";
 
-// Limits the steps (runtime/async/counted-work.ts) that the schema checks of one request take at one shard. The check that passes a
-// limit is finished, so each request makes progress.
+// Limits the steps (runtime/async/counted-work.ts) that the schema checks of one request take at one shard. The check
+// that passes a limit is finished, so each request makes progress.
 
 /** The single writer commits nothing else meanwhile, for a second or two. */
 export const BATCH_STEPS_MAX = 100_000_000;

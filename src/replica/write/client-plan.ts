@@ -64,7 +64,8 @@ function asSeen({ row, place }: WorkingRow, request: ClientWrite): ClientWrite {
   return { ...request, seen: { dots: [] } };
 }
 
-/** Another node may accept the same request, so what the request adds to shares of bounded counters can be spent only later. */
+/** Another node may accept the same request, so what the request adds to shares of bounded counters can be spent only
+ *  later. */
 function sharedWith(
   batch: Transaction,
   row: Row,

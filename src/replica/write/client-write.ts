@@ -133,7 +133,8 @@ function addRequestMetadata(
   if (request.idempotencyKey) entry.request = request.idempotencyKey;
   if (alike) entry.alike = alike;
   if (requestId !== undefined && hasFeature(batch.context.owners, "requestIds")) entry.requestId = requestId;
-  // A node must have the preceding request before this entry. Otherwise it would treat a retry of that request as new, and undo this write.
+  // A node must have the preceding request before this entry. Otherwise it would treat a retry of that request as new,
+  // and undo this write.
   const last = batch.context.owners.mayNoteDuplicates ? author.lastTaken(working.id) : undefined;
   if (last && last.actor !== author.actor) entry.after = last;
 }

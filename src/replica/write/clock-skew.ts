@@ -2,7 +2,8 @@ import type { NodeId } from "../../core/kernel/ids.ts";
 import type { Instant } from "../../runtime/transport/instant.ts";
 import type { ClockExchange } from "../../runtime/transport/link.ts";
 
-// Estimates clock skew from round trips to peers, with error bounds. Timestamps and TTLs must not trust a clock that is off.
+// Estimates clock skew from round trips to peers, with error bounds. Timestamps and TTLs must not trust a clock that is
+// off.
 
 export interface ClockSample {
   readonly peer: NodeId;
@@ -15,7 +16,8 @@ export interface ClockSample {
 export interface ClockReading {
   /** Clocks that are known, this node's included. */
   readonly clocks: number;
-  /** Our clock minus the median certainly lies within these bounds; null if too few clocks are known. Positive: our clock is ahead. */
+  /** Our clock minus the median certainly lies within these bounds; null if too few clocks are known. Positive: our
+   *  clock is ahead. */
   readonly bounds: Bounds | null;
 }
 
@@ -36,14 +38,15 @@ export interface ClockDifference {
 const MIN_CLOCKS = 3;
 /** Wall times are whole ms, on both sides. */
 const ROUNDING_MS = 2;
-/** How fast two clocks may drift apart: the fastest correction that adjtime makes. Higher: a sample becomes useless sooner; lower: a poor
- *  clock is trusted too much. */
+/** How fast two clocks may drift apart: the fastest correction that adjtime makes. Higher: a sample becomes useless
+ *  sooner; lower: a poor clock is trusted too much. */
 const DRIFT_PPM = 500;
-/** How long a sample is valid. This is long, so that a partitioned node keeps marking its writes, which is exactly when others write the
- *  same keys. At this age, drift has made a sample uncertain by 43 s. */
+/** How long a sample is valid. This is long, so that a partitioned node keeps marking its writes, which is exactly when
+ *  others write the same keys. At this age, drift has made a sample uncertain by 43 s. */
 const MAX_AGE_MS = 24 * 3_600_000;
 
-/** Returns null if our wall clock was set between request and response, which makes the midpoint of the round trip meaningless. */
+/** Returns null if our wall clock was set between request and response, which makes the midpoint of the round trip
+ *  meaningless. */
 export function sampleOf(peer: NodeId, { asked, answered, peerWallMs }: ClockExchange): ClockSample | null {
   if (Math.abs(stepBetween(asked, answered)) > 2 * ROUNDING_MS) return null;
   const rttMs = answered.monotonicMs - asked.monotonicMs;
@@ -55,9 +58,9 @@ function stepBetween(from: Instant, to: Instant): number {
   return to.wallMs - from.wallMs - (to.monotonicMs - from.monotonicMs);
 }
 
-/** The bounds of the peer's clock now, minus ours. If our clock was set since the sample was taken, there are two cases: the offset is
- *  still as measured (the machine slept), or it moved by as much as our clock (the clock was set). The bounds cover both, so that no clock
- *  is marked as suspect until a newer sample decides. */
+/** The bounds of the peer's clock now, minus ours. If our clock was set since the sample was taken, there are two
+ *  cases: the offset is still as measured (the machine slept), or it moved by as much as our clock (the clock was set).
+ *  The bounds cover both, so that no clock is marked as suspect until a newer sample decides. */
 function boundsOf({ offsetMs, rttMs, at }: ClockSample, now: Instant): Bounds {
   const ageMs = Math.max(now.monotonicMs - at.monotonicMs, now.wallMs - at.wallMs);
   const uncertaintyMs = rttMs / 2 + ROUNDING_MS + (ageMs * DRIFT_PPM) / 1e6;
@@ -87,8 +90,8 @@ export class ClockSkewEstimator {
     return { clocks, bounds: { lowMs, highMs } };
   }
 
-  /** With two clocks, neither node can tell which is wrong, but both know that one is. Null unless exactly one other clock is known, and it
-   *  is certainly further from ours than allowed. */
+  /** With two clocks, neither node can tell which is wrong, but both know that one is. Null unless exactly one other
+   *  clock is known, and it is certainly further from ours than allowed. */
   apart(now: Instant, maxDriftMs: number): ClockDifference | null {
     const [only, ...more] = this.#known(now);
     if (!only || more.length > 0) return null;
@@ -105,9 +108,9 @@ export class ClockSkewEstimator {
     return [...this.#samples.values()].filter(({ at }) => now.monotonicMs - at.monotonicMs <= MAX_AGE_MS);
   }
 
-  /** The most by which our clock is ahead of the time that has certainly been reached. Null if no peer reported its time. That time is the
-   *  lower median of all clocks ever known: of two clocks the slower, as either may be right. The result grows with the age of the
-   *  samples. */
+  /** The most by which our clock is ahead of the time that has certainly been reached. Null if no peer reported its
+   *  time. That time is the lower median of all clocks ever known: of two clocks the slower, as either may be right.
+   *  The result grows with the age of the samples. */
   aheadAtMostMs(now: Instant): number | null {
     if (this.#samples.size === 0) return null;
     const lowMs = [0, ...[...this.#samples.values()].map((sample) => boundsOf(sample, now).lowMs)].sort(
@@ -117,7 +120,8 @@ export class ClockSkewEstimator {
   }
 }
 
-/** How far a clock may be ahead of the time that passed since `since`, if there is no other clock to compare it with. */
+/** How far a clock may be ahead of the time that passed since `since`, if there is no other clock to compare it
+ *  with. */
 export function steppedMs(since: Instant, now: Instant): number {
   return Math.max(0, stepBetween(since, now));
 }

@@ -10,7 +10,8 @@ import type { JournalRecord } from "../../storage/store.ts";
 
 /** What happened to a conflict, as the journal keeps it (docs/internals/data.md, Conflicts). JSON. */
 export interface JournalBody {
-  /** `taken`: the delete of a counter with bounds has won over concurrent changes. That conflict is never open, and has only `before`. */
+  /** `taken`: the delete of a counter with bounds has won over concurrent changes. That conflict is never open, and has
+   *  only `before`. */
   readonly event: "opened" | "changed" | "settled" | "taken";
   /** The conflict's id before and after; null if there was, or is, none. */
   readonly before: string | null;
@@ -19,8 +20,8 @@ export interface JournalBody {
   readonly lost: readonly JournalValue[];
   /** The removed values, encoded as one row; base64url. */
   readonly cells?: string;
-  /** When each removed value would have expired (wall ms; null: never), in the order of `cells`. Absent if none would have, or if the
-   *  expiry wasn't recorded. */
+  /** When each removed value would have expired (wall ms; null: never), in the order of `cells`. Absent if none would
+   *  have, or if the expiry wasn't recorded. */
   readonly ends?: readonly (number | null)[];
   /** How many more values were removed that are not kept. */
   readonly dropped?: number;

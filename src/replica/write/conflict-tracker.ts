@@ -31,13 +31,14 @@ interface TrackedRow {
   isAsked: boolean;
 }
 
-/** Tracks how one transaction changes conflicts. Each entry is evaluated separately, so that the journal is the same on all nodes, however
- *  the entries were grouped into transactions. */
+/** Tracks how one transaction changes conflicts. Each entry is evaluated separately, so that the journal is the same on
+ *  all nodes, however the entries were grouped into transactions. */
 export class ConflictTracker {
   readonly #sha256: Sha256;
   readonly #regionOf: (node: NodeId) => string | undefined;
   readonly #wallMs: number;
-  /** Includes the allowed drift. Otherwise nodes whose clocks differ by a millisecond would report different times for one conflict. */
+  /** Includes the allowed drift. Otherwise nodes whose clocks differ by a millisecond would report different times for
+   *  one conflict. */
   readonly #openedByMs: number;
   readonly #tracked = new Map<string, TrackedRow>();
   readonly #records: { readonly key: RowKey; readonly body: Uint8Array }[] = [];
@@ -118,8 +119,8 @@ export class ConflictTracker {
   }
 }
 
-/** Readers see a part of the cells that writers see. This check spares finding out which counts are live, which is slow for a counter
- *  that many runs have incremented. */
+/** Readers see a part of the cells that writers see. This check spares finding out which counts are live, which is slow
+ *  for a counter that many runs have incremented. */
 function mayConflict(row: Row): boolean {
   return conflictsOf(valuesOf(withoutHidden(row))).length > 0;
 }

@@ -27,7 +27,8 @@ import { isSettled } from "../../core/conflicts/settled.ts";
 import type { ClientWrite } from "../types/records.ts";
 import { checkDotsAtFolds, namesAtFolds, opsAtFolds, refusalAtFold } from "./folded-counters.ts";
 
-// The part of a local write that needs feature level 5: ids for its values, tombstones for its removals, and its record's incarnations.
+// The part of a local write that needs feature level 5: ids for its values, tombstones for its removals, and its
+// record's incarnations.
 
 type Ops = readonly (Op | BackOp)[];
 
@@ -72,7 +73,8 @@ function planWithNames<T extends Plan>(input: ExactInput, given: Ops, byDots: Se
   return withTombstones(write, known, named ? { ...planned, adds: withId(planned.adds, named.id) } : planned);
 }
 
-/** If the bucket has moved away and back since a context was made, the context's values have new dots, and still have their ids. */
+/** If the bucket has moved away and back since a context was made, the context's values have new dots, and still have
+ *  their ids. */
 function withMovedValues({ seen: context }: ClientWrite, { cells }: Row, seen: Seen): Seen {
   if (seen === "blind" || context === "blind" || !("ids" in context && context.ids)) return seen;
   const gone = seen.filter((dot) => !cells.has(dotKey(dot)));
@@ -82,7 +84,8 @@ function withMovedValues({ seen: context }: ClientWrite, { cells }: Row, seen: S
   return [...seen, ...moved.map(({ dot }) => dot)];
 }
 
-/** Leaves out the values that a policy has written. Below feature level 5, a merged value got the id of one of its parts. */
+/** Leaves out the values that a policy has written. Below feature level 5, a merged value got the id of one of its
+ *  parts. */
 function mayHaveMoved(cell: Cell): boolean {
   return ("id" in cell.content || "origin" in cell.content) && !isSettled(cell);
 }
@@ -112,8 +115,9 @@ function namesInContext({ seen }: ClientWrite): Naming["names"] | undefined {
   return seen !== "blind" && "names" in seen ? seen.names : undefined;
 }
 
-/** A context names the values of the whole record, without their paths. So only a removal of the whole record can hide those that are
- *  absent. Rules can't validate such a removal, and make the write wait for the absent dots instead (judging.ts). */
+/** A context names the values of the whole record, without their paths. So only a removal of the whole record can hide
+ *  those that are absent. Rules can't validate such a removal, and make the write wait for the absent dots instead
+ *  (judging.ts). */
 function namingsOfContext(request: ClientWrite): Naming[] {
   const names = namesInContext(request);
   if (!names) return [];

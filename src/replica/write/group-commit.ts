@@ -55,9 +55,9 @@ const SLOW_COMMIT_MS = 2_000;
 /** The store counts as slow for this time after such a commit. */
 const STAYS_SLOW_MS = 10_000;
 
-/** Runs jobs in order, one transaction at a time. While the store commits one transaction, the next is planned on top of it. The next goes
- *  to the store only when the first is durable and published; if the first fails, the next is refused, too. Jobs that run alone wait until
- *  no transaction is in flight. */
+/** Runs jobs in order, one transaction at a time. While the store commits one transaction, the next is planned on top
+ *  of it. The next goes to the store only when the first is durable and published; if the first fails, the next is
+ *  refused, too. Jobs that run alone wait until no transaction is in flight. */
 export class GroupCommit {
   readonly #work: JobWork;
   readonly #queue: Job[] = [];
@@ -144,10 +144,11 @@ export class GroupCommit {
     }
   }
 
-  /** Plans the waiting jobs, and those that arrive until the store is free. Returns null if no work is left. It yields one turn of the
-   *  event loop after a commit, so that its writers get their results, and their next writes share a commit with the waiting jobs. Without
-   *  that turn, commits are a third smaller, and each write costs a sixth more. But a slow disk must not sit idle, so there a full
-   *  transaction goes to the store at once: that gives a tenth more writes on a slow disk, and would give a tenth less on others. */
+  /** Plans the waiting jobs, and those that arrive until the store is free. Returns null if no work is left. It yields
+   *  one turn of the event loop after a commit, so that its writers get their results, and their next writes share a
+   *  commit with the waiting jobs. Without that turn, commits are a third smaller, and each write costs a sixth more.
+   *  But a slow disk must not sit idle, so there a full transaction goes to the store at once: that gives a tenth more
+   *  writes on a slow disk, and would give a tenth less on others. */
   async #form(previous: InFlight | null): Promise<Forming | null> {
     let under = previous;
     let forming: Forming | null = null;
@@ -180,8 +181,9 @@ export class GroupCommit {
     }
   }
 
-  /** With many active jobs, one commit takes at most half of them. The other half is planned while the first is written, and the two halves
-   *  then alternate. With all jobs in one commit, there would be nothing to plan until it ends. Larger first commits gained nothing. */
+  /** With many active jobs, one commit takes at most half of them. The other half is planned while the first is
+   *  written, and the two halves then alternate. With all jobs in one commit, there would be nothing to plan until it
+   *  ends. Larger first commits gained nothing. */
   #jobsMax(previous: InFlight | null, forming: Forming | null): number {
     const active = (previous?.jobs ?? 0) + (forming?.jobs.length ?? 0) + this.#queue.length;
     return Math.max(TOGETHER_JOBS, Math.ceil(active / 2));
@@ -203,8 +205,8 @@ export class GroupCommit {
     }
   }
 
-  /** Resolves when the commit in flight ends, or when there is more to plan. Jobs that arrive in one turn of the event loop are planned
-   *  together. */
+  /** Resolves when the commit in flight ends, or when there is more to plan. Jobs that arrive in one turn of the event
+   *  loop are planned together. */
   #nextEvent({ ended }: InFlight): Promise<unknown> {
     const arrival = new Promise<void>((resolve) => {
       this.#arrived = resolve;

@@ -67,7 +67,8 @@ export function isFull(jobs: readonly BatchJob[], jobsMax: number): boolean {
   return !hasCapacity(jobs.length, itemsOfAll(jobs), jobsMax);
 }
 
-/** Takes jobs for the next transaction off the queue: all jobs before one that runs alone, up to the one that fills the batch.
+/** Takes jobs for the next transaction off the queue: all jobs before one that runs alone, up to the one that fills the
+ *  batch.
  *  @param taken the jobs that the transaction has already
  *  @param jobsMax how many jobs it may have, with those in `taken` */
 export function takeBatch(

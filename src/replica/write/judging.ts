@@ -4,7 +4,8 @@ import type { ClientWrite, Judge, WriteEffect } from "../types/records.ts";
 import { Lacking } from "./causal-wait.ts";
 import type { Transaction, WorkingRow } from "./transaction.ts";
 
-// Validates a client's write inside the transaction. Its validator (`Judge`) gets the record before the write, and a copy of it after.
+// Validates a client's write inside the transaction. Its validator (`Judge`) gets the record before the write, and a
+// copy of it after.
 
 interface Judging extends Pick<WriteEffect, "overBudget"> {
   readonly request: ClientWrite;
@@ -22,7 +23,8 @@ export function judged<T extends Entry>(batch: Transaction, working: WorkingRow,
     runValidator(batch, working, judging, entry);
     return entry;
   }
-  // The removal of values that haven't arrived can't be validated. The write waits for them; after that, it keeps them as siblings.
+  // The removal of values that haven't arrived can't be validated. The write waits for them; after that, it keeps them
+  // as siblings.
   if (!request.hasWaited || entry.adds.length === 0) throw new Lacking(partition, absent);
   const nonRemoving = { ...entry, removes: entry.removes.filter((dot) => vector.covers(dot)) };
   try {

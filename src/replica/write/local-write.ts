@@ -18,7 +18,8 @@ export interface Author {
   readonly nowMs: number;
   /** May this node spend that run's shares of bounded counters? */
   readonly mayCountFor: (run: ActorId) => boolean;
-  /** For a request that added to such shares: true once no node can accept it again, and all its duplicates have arrived here. */
+  /** For a request that added to such shares: true once no node can accept it again, and all its duplicates have
+   *  arrived here. */
   readonly hasAllHeard: (partition: number, dot: Dot) => boolean;
   /** The last request that another node accepted for this record, as far as this node remembers. */
   readonly lastTaken: (row: string) => Dot | undefined;
@@ -68,8 +69,8 @@ export function writeOwn(
   return applyInParts(batch, working, { actor, first, bucket, key, ...plan, stamp }, []);
 }
 
-/** An entry removes at most MAX_REMOVES dots: a larger removal becomes several entries of one transaction. Returns the last entry, which
- *  has everything that is added. */
+/** An entry removes at most MAX_REMOVES dots: a larger removal becomes several entries of one transaction. Returns the
+ *  last entry, which has everything that is added. */
 export function applyInParts(batch: Transaction, working: WorkingRow, entry: Entry, ops: ClientWrite["ops"]): Entry {
   let rest = entry;
   while (rest.removes.length > MAX_REMOVES) {

@@ -20,11 +20,12 @@ export function countsSince(settings: ReadonlyMap<string, string>): number {
   return Number(settings.get(SETTING) ?? 0);
 }
 
-/** Says which runs' shares of bounded counters this node may spend (crdt/escrow-counter.ts). This disk has the writes that spent the shares
- *  of earlier runs, unless it was rolled back or wiped. In that case, other nodes may have writes that it has lost, or no node does. So
- *  these shares are frozen until each other owner has shown that it has no more of the earlier runs than this disk. If one owner does have
- *  more, all earlier runs are fenced permanently. No replica can restore what their shares held: a node spends its share without
- *  coordination, so it may have spent all of it after its last contact with the others. */
+/** Says which runs' shares of bounded counters this node may spend (crdt/escrow-counter.ts). This disk has the writes
+ *  that spent the shares of earlier runs, unless it was rolled back or wiped. In that case, other nodes may have writes
+ *  that it has lost, or no node does. So these shares are frozen until each other owner has shown that it has no more
+ *  of the earlier runs than this disk. If one owner does have more, all earlier runs are fenced permanently. No replica
+ *  can restore what their shares held: a node spends its share without coordination, so it may have spent all of it
+ *  after its last contact with the others. */
 export class OwnActors {
   readonly #node: NodeId;
   readonly #partitions: readonly Partition[];
@@ -38,7 +39,8 @@ export class OwnActors {
   others: () => readonly OwnerAtStart[] | null = () => null;
   /** Could an owner that this node doesn't know of have more of its earlier runs? */
   mayBeMore: () => boolean = () => false;
-  /** Do the watermarks of all owners show the same entries for all ended runs? Watermarks also arrive by detours around a broken link. */
+  /** Do the watermarks of all owners show the same entries for all ended runs? Watermarks also arrive by detours around
+   *  a broken link. */
   isPastAgreed: () => boolean = () => false;
 
   constructor(node: NodeId, partitions: readonly Partition[], settings: ReadonlyMap<string, string>) {
@@ -84,8 +86,8 @@ export class OwnActors {
     return this.#isLevel;
   }
 
-  /** Does each other owner have this dot, and does this node have all that they had then? From then on no node accepts the dot's request
-   *  again, and all duplicates of that request are here. */
+  /** Does each other owner have this dot, and does this node have all that they had then? From then on no node accepts
+   *  the dot's request again, and all duplicates of that request are here. */
   hasAllHeard(partition: number, dot: Dot): boolean {
     const { levelled, stable } = this.#partitions[partition] ?? {};
     return this.others()?.every(({ node }) => stable?.vector.covers(dot) || levelled?.get(node)?.covers(dot)) ?? false;
@@ -111,7 +113,8 @@ export class OwnActors {
     );
   };
 
-  /** To be called before these dots are committed. A dot of an earlier run arrives from a peer only if this disk had lost it. */
+  /** To be called before these dots are committed. A dot of an earlier run arrives from a peer only if this disk had
+   *  lost it. */
   note(dots: Commit["vectors"]): void {
     for (const { actor } of dots) if (!this.#currentRuns.has(actor) && this.isOwn(actor)) this.#fenceThrough(actor);
   }

@@ -61,8 +61,8 @@ export interface Published {
 const SUMS_SAVE_CHANGES = 20_000;
 /** How many partitions' sums one commit saves. All at once would hold up the event loop for 100 ms. */
 export const SUMS_TOGETHER = 8;
-/** The single writer of a node. It takes jobs in order (GroupCommit), reads the rows they touch, applies the jobs and commits everything
- *  in one transaction. Only then do the changes become visible (I1, I7). */
+/** The single writer of a node. It takes jobs in order (GroupCommit), reads the rows they touch, applies the jobs and
+ *  commits everything in one transaction. Only then do the changes become visible (I1, I7). */
 export class Pipeline {
   readonly #options: PipelineOptions;
   readonly rows: CommittedRowCache;
@@ -139,8 +139,8 @@ export class Pipeline {
     this.#actor.renew();
   }
 
-  /** Makes the next write take a new actor, although no peer has more of the current one. The new run starts after `startMs`, because it
-   *  must start later than all earlier runs. */
+  /** Makes the next write take a new actor, although no peer has more of the current one. The new run starts after
+   *  `startMs`, because it must start later than all earlier runs. */
   beginRunAfter(startMs: number): void {
     this.#actor.renewAfter(startMs);
   }
@@ -232,9 +232,9 @@ export class Pipeline {
     return new Transaction(this.#options, this.#options.env.clock.wallMs(), { lastPos, hlc, under });
   }
 
-  /** Reads rows into a batch: as the batch below left them, else from the cache, else from the store. A damaged row counts as empty, and
-   *  its leaf is reported. Entries of peers are still applied to it, because the vector could not rise otherwise. What was lost comes
-   *  back when the leaf heals. */
+  /** Reads rows into a batch: as the batch below left them, else from the cache, else from the store. A damaged row
+   *  counts as empty, and its leaf is reported. Entries of peers are still applied to it, because the vector could not
+   *  rise otherwise. What was lost comes back when the leaf heals. */
   async readInto(batch: Transaction, keys: readonly RowKey[]): Promise<void> {
     const missing = new Map<string, KeyLocation>();
     for (const key of keys) {
@@ -313,8 +313,8 @@ export class Pipeline {
     return this.alone(() => this.#unlessDiskFull(() => this.#store(commit)));
   }
 
-  /** Saves the sums of these partitions, and `more` with the first of them. Returns false if the disk is full. The sums then stay unsaved:
-   *  they can be recomputed. */
+  /** Saves the sums of these partitions, and `more` with the first of them. Returns false if the disk is full. The sums
+   *  then stay unsaved: they can be recomputed. */
   async saveSums(partitions: readonly Partition[], more: Partial<Commit>): Promise<boolean> {
     const save = (group: readonly Partition[], first: Partial<Commit>): Promise<boolean> =>
       this.#unlessDiskFull(() => this.#store(commitOf({ sums: this.sumsToSave(group), ...first })));
@@ -323,8 +323,8 @@ export class Pipeline {
     return true;
   }
 
-  /** Commits rows that did not arrive as entries. The caller has already changed their sums in memory. If the disk is full, `undo` rolls
-   *  that change back, and Unavailable is thrown. */
+  /** Commits rows that did not arrive as entries. The caller has already changed their sums in memory. If the disk is
+   *  full, `undo` rolls that change back, and Unavailable is thrown. */
   async adopt(batch: Transaction, more: Partial<Commit>, undo: () => void): Promise<void> {
     // A snapshot of an old cluster raises thousands of entries.
     const [id, state] = [...batch.states].find(([at, after]) => this.packer.isDue(this.partition(at), after)) ?? [];
@@ -342,7 +342,8 @@ export class Pipeline {
     });
   }
 
-  /** Truncates the log. Returns false if the disk is full. The new floor is then only in memory, which at worst costs a peer a snapshot. */
+  /** Truncates the log. Returns false if the disk is full. The new floor is then only in memory, which at worst costs a
+   *  peer a snapshot. */
   cut(cut: Pick<Commit, "cutLog" | "floors" | "sums" | "forgetBeforeMs">): Promise<boolean> {
     return this.#unlessDiskFull(() => this.commit(this.newBatch(), cut));
   }
@@ -367,13 +368,14 @@ export class Pipeline {
     this.#options.room.noteFull();
   }
 
-  /** Notes that a leaf was marked as damaged in memory. The next commit writes this to disk, before rows that were built on the leaf. */
+  /** Notes that a leaf was marked as damaged in memory. The next commit writes this to disk, before rows that were
+   *  built on the leaf. */
   noteDamage(partition: number, leaf: number, vector: VersionVector): void {
     this.#unsavedDamage.push({ partition, leaf, vector: vector.encode() });
   }
 
-  /** Writes to disk now which leaves were found to be damaged; if the disk is full, the next commit does. May only run in a job that
-   *  runs alone. */
+  /** Writes to disk now which leaves were found to be damaged; if the disk is full, the next commit does. May only run
+   *  in a job that runs alone. */
   async saveDamage(): Promise<void> {
     await this.#unlessDiskFull(() => this.commit(this.newBatch(), {}));
   }

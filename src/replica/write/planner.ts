@@ -48,8 +48,8 @@ import type { Transaction, WorkingRow } from "./transaction.ts";
 
 const DELETED = { author: "starling", reason: "a delete or a TTL had seen this repeated request" };
 
-/** For how many records the planner remembers the last request that another node accepted. Higher: an entry that comes long after such a
- *  request still waits for it on other nodes; each record takes some 200 bytes. */
+/** For how many records the planner remembers the last request that another node accepted. Higher: an entry that comes
+ *  long after such a request still waits for it on other nodes; each record takes some 200 bytes. */
 const TAKEN_MAX = 10_000;
 
 export interface PlannerOptions {
@@ -190,7 +190,8 @@ export class Planner {
     return { kind: "entries", placed, gaps: [...gaps.values()], done };
   }
 
-  /** The entries that will be applied: those from peers, and buffered entries that they unblock. This depends only on the vectors. */
+  /** The entries that will be applied: those from peers, and buffered entries that they unblock. This depends only on
+   *  the vectors. */
   #ready(batch: Transaction, jobs: readonly ((Job & { kind: "write" }) | Arrival)[]): readonly Entry[] {
     const ready: Entry[] = [];
     const states = new Map<number, PartitionState>();
@@ -328,8 +329,8 @@ export class Planner {
     const waiting = new Map<string, Received["gaps"][number]>();
     for (const { entry, partition } of late) {
       const [state, { actor }] = [batch.stateNow(partition), entry];
-      // The entry's dependency may have arrived later in this job. An entry that waits for another actor's entry, or for other partitions,
-      // isn't requested again.
+      // The entry's dependency may have arrived later in this job. An entry that waits for another actor's entry, or
+      // for other partitions, isn't requested again.
       if (!includes(state.vector, entry))
         waiting.set(`${partition} ${actor}`, { partition, actor, from: firstMissing(state, actor) });
     }

@@ -3,8 +3,9 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import type { Partition } from "../rows/partitions.ts";
 import type { BadEntry } from "../types/status.ts";
 
-// A quarantine for entries that this node fails to apply. Entries reach every node, so if such an entry stopped the process, one bug would
-// stop all nodes, again after each restart. The quarantine is in memory only: each start tries again, and so does an upgrade.
+// A quarantine for entries that this node fails to apply. Entries reach every node, so if such an entry stopped the
+// process, one bug would stop all nodes, again after each restart. The quarantine is in memory only: each start tries
+// again, and so does an upgrade.
 
 /** Applying a peer's entry threw. Its transaction is in an undefined state, and must be planned again. */
 export class EntryFailed extends Error {
@@ -33,8 +34,8 @@ function stopGroup(partitions: readonly Partition[], at: number, { actor, group 
   for (const { partition, first } of group.elsewhere) stop(partitions[partition], actor, first, cause);
 }
 
-/** Drops an entry that follows a quarantined one. Returns the seq from which the sender may resume, so that it neither counts the entry as
- *  received nor resends it at once. Returns null if the entry may pass. */
+/** Drops an entry that follows a quarantined one. Returns the seq from which the sender may resume, so that it neither
+ *  counts the entry as received nor resends it at once. Returns null if the entry may pass. */
 export function dropIfStopped(partitions: readonly Partition[], at: number, entry: Entry): number | null {
   const partition = partitions[at];
   const stopped = partition?.quarantined.get(entry.actor);

@@ -68,7 +68,8 @@ export class ReceiptReader {
     return batch.receipts.ofRecord(id, stored);
   }
 
-  /** A damaged receipt must not count as missing: a retry would be applied again, and its receipt would overwrite the evidence.
+  /** A damaged receipt must not count as missing: a retry would be applied again, and its receipt would overwrite the
+   *  evidence.
    *  @param body undefined if there is no such row, and null if its checksum is wrong */
   #receiptIn(record: RowKey, body: Uint8Array | null | undefined): Receipt | null {
     if (body === null) this.#onDamage(record);

@@ -20,8 +20,8 @@ import type { Transaction, WorkingRow } from "./transaction.ts";
 /** The largest entry: what a frame to a peer holds, minus room for the rest of the frame. */
 const MAX_ENTRY_BYTES = MAX_FRAME_BYTES - 2 ** 20;
 
-/** Refuses a write that would grow a record above its limits. The write is tried, on a copy of all that it changes, only if the record
- *  comes near them. */
+/** Refuses a write that would grow a record above its limits. The write is tried, on a copy of all that it changes,
+ *  only if the record comes near them. */
 export function checkRecordLimits(batch: Transaction, working: WorkingRow, entry: Entry, request: ClientWrite): void {
   const { limits } = batch.context;
   const bytesMax = entry.adds.reduce((sum, add) => sum + roughSize(add), working.bytesMax);
@@ -42,8 +42,8 @@ function checkSize(working: WorkingRow, after: Row, entry: Entry, limits: Limits
   const rowBytes = encodeRow(after).length;
   checkRowSize(encodeRow(working.row).length, rowBytes, limits);
   working.bytesMax = rowBytes;
-  // A record that siblings had grown may be replaced by one above the size limit, but an entry must fit in one frame. Only its adds matter,
-  // and they are in the record: large removals are split over several entries.
+  // A record that siblings had grown may be replaced by one above the size limit, but an entry must fit in one frame.
+  // Only its adds matter, and they are in the record: large removals are split over several entries.
   if (rowBytes < MAX_ENTRY_BYTES / 2) return;
   const entryBytes = encodeEntry({ ...entry, removes: [] }).length;
   if (entryBytes > MAX_ENTRY_BYTES)
@@ -63,7 +63,8 @@ function metadataBytes({ trace, origin }: RegisterContent): number {
   return (trace ? TRACE_BYTES : 0) + (origin ? ORIGIN_BYTES : 0);
 }
 
-/** Errs on the high side. The path counts for each add, because a request can name a long path once for a thousand adds. */
+/** Errs on the high side. The path counts for each add, because a request can name a long path once for a thousand
+ *  adds. */
 function roughSize({ path, content }: Entry["adds"][number]): number {
   let bytes = 112;
   for (const field of path) bytes += 3 * field.length;

@@ -4,7 +4,8 @@ import type { Store } from "../../storage/store.ts";
 
 // An incremental index of the dots that the log removes, so that repair and snapshots don't bring deleted values back.
 
-/** Finds the dots that this node's log entries above a vector remove. Later calls read only the entries that were added since. */
+/** Finds the dots that this node's log entries above a vector remove. Later calls read only the entries that were added
+ *  since. */
 export class Removals {
   readonly #store: Store;
   readonly #partition: number;

@@ -9,8 +9,8 @@ import type { RowDigests, WorkingRow } from "./transaction.ts";
 
 // A cache of committed rows, so that hot keys are neither read nor decoded again.
 
-/** New rows of a commit with this many rows aren't cached. Few of them are read soon, and the store's memtable has them meanwhile. In the
- *  cache they would evict rows that are in use, and add work for the garbage collector. */
+/** New rows of a commit with this many rows aren't cached. Few of them are read soon, and the store's memtable has them
+ *  meanwhile. In the cache they would evict rows that are in use, and add work for the garbage collector. */
 const BULK_ROWS = 8;
 
 type CacheLimits = Pick<Limits, "cacheBytes">;
@@ -128,7 +128,8 @@ class RowCache {
     this.#rows.delete(id);
   }
 
-  /** Keeps what a batch made of a row, once that is durable. An empty row is not stored, so there is nothing to keep. */
+  /** Keeps what a batch made of a row, once that is durable. An empty row is not stored, so there is nothing to
+   *  keep. */
   putCommitted(id: string, working: WorkingRow): void {
     if (working.committedBytes === 0) {
       this.#rows.delete(id);
@@ -143,8 +144,8 @@ class RowCache {
   }
 }
 
-/** The rows of the commit in flight. A store exposes them just before it reports them durable, and their vectors are published only after
- *  that. A reader in between would get a session token that does not cover what it read. */
+/** The rows of the commit in flight. A store exposes them just before it reports them durable, and their vectors are
+ *  published only after that. A reader in between would get a session token that does not cover what it read. */
 class Publishing {
   #current: {
     readonly rows: ReadonlyMap<string, WorkingRow>;

@@ -12,10 +12,12 @@ import { ClockSkewEstimator, isOff, isSound, sampleOf, steppedMs } from "./clock
 
 /** A warning ends after this time without suspicion, so that a clock at the edge doesn't fill the log. */
 const QUIET_MS = 10_000;
-/** If the clock is set ahead and there is no other clock to compare it with, it is trusted after this time. Longer: after a correction,
- *  expired records stay on disk for longer; shorter: an operator who set the clock wrongly has less time to notice. */
+/** If the clock is set ahead and there is no other clock to compare it with, it is trusted after this time. Longer:
+ *  after a correction, expired records stay on disk for longer; shorter: an operator who set the clock wrongly has less
+ *  time to notice. */
 const TRUSTED_AFTER_MS = 3_600_000;
-/** A reading sorts all clocks. With more clocks than this, not every sample triggers a reading, or the cost would be quadratic. */
+/** A reading sorts all clocks. With more clocks than this, not every sample triggers a reading, or the cost would be
+ *  quadratic. */
 const READINGS_PER_HEARTBEAT = 8;
 
 /** Makes the stamps of this node's writes, and judges whether its clock can be trusted for them. */
@@ -25,7 +27,8 @@ export class Timestamper {
   readonly #estimator = new ClockSkewEstimator();
   #reading: ClockReading = { clocks: 1, bounds: null };
   #readAtWallMs: number | null = null;
-  /** The last moment at which the wall clock was trusted. It isn't advanced while a forward step is still distrusted. */
+  /** The last moment at which the wall clock was trusted. It isn't advanced while a forward step is still
+   *  distrusted. */
   #steady: Instant;
   /** When the clock was last found to be off, while the log has a warning that has not ended. */
   #lastOffMs: number | null = null;
@@ -45,14 +48,16 @@ export class Timestamper {
     if (wallMs !== this.#readAtWallMs) this.#read();
     const reading = this.#reading;
     const fromFuture = last.ms > wallMs + this.#maxDriftMs;
-    // If the clock was ahead and has been corrected, the stamps return from that future, too. Causality doesn't depend on them.
+    // If the clock was ahead and has been corrected, the stamps return from that future, too. Causality doesn't depend
+    // on them.
     const hlc = tickHlc(fromFuture && isSound(reading, this.#maxDriftMs) ? HLC_ZERO : last, wallMs);
     const suspect = this.#isOff() || (fromFuture && isOff(reading, this.#maxDriftMs, hlc.ms - wallMs));
     return { hlc, suspect };
   }
 
-  /** This node's wall clock or, if that is off, the latest possible time according to the peers' clocks. If a clock was set twice, the
-   *  earliest and the latest possible time can be hours apart, and a TTL counted from too early a time would expire a record too soon. */
+  /** This node's wall clock or, if that is off, the latest possible time according to the peers' clocks. If a clock was
+   *  set twice, the earliest and the latest possible time can be hours apart, and a TTL counted from too early a time
+   *  would expire a record too soon. */
   nowMs(): number {
     const wallMs = this.#env.clock.wallMs();
     if (wallMs !== this.#readAtWallMs) this.#read();

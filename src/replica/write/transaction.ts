@@ -44,8 +44,8 @@ import { ConflictTracker } from "./conflict-tracker.ts";
 // The write set of a transaction, isolated from readers until it is durable (invariant I1 in docs/internals/design.md).
 // One transaction commits one batch of writes.
 
-/** A row's hashes, which are added to those of its leaf in the Merkle tree. Both are the same object if the row has no stubs
- *  (docs/internals/data.md, Rows). */
+/** A row's hashes, which are added to those of its leaf in the Merkle tree. Both are the same object if the row has no
+ *  stubs (docs/internals/data.md, Rows). */
 export interface RowDigests {
   readonly digest: Digest;
   readonly inventory: Digest;
@@ -94,12 +94,13 @@ export interface Edit {
 export interface TransactionStart {
   readonly lastPos: number;
   readonly hlc: Hlc;
-  /** The batch in flight on top of which this one is planned, if any. This batch may be committed only after `under`. */
+  /** The batch in flight on top of which this one is planned, if any. This batch may be committed only after
+   *  `under`. */
   readonly under: Transaction | null;
 }
 
-/** The changes of one transaction while it is planned: rows, vectors and log entries, on copies. Nothing is visible until the pipeline has
- *  committed and published the batch. */
+/** The changes of one transaction while it is planned: rows, vectors and log entries, on copies. Nothing is visible
+ *  until the pipeline has committed and published the batch. */
 export class Transaction {
   readonly states = new Map<number, PartitionState>();
   readonly rows = new Map<string, WorkingRow>();
@@ -138,7 +139,8 @@ export class Transaction {
     return this.#pos;
   }
 
-  /** To be called when the batch below is published. Its result is visible then, so this batch can drop its reference. */
+  /** To be called when the batch below is published. Its result is visible then, so this batch can drop its
+   *  reference. */
   standAlone(): void {
     this.receipts.standAlone();
     this.#under = null;
@@ -243,7 +245,8 @@ export class Transaction {
     });
   }
 
-  /** Records a request, so that it is applied once even if several nodes accepted it. Returns whether the row now has duplicates of it. */
+  /** Records a request, so that it is applied once even if several nodes accepted it. Returns whether the row now has
+   *  duplicates of it. */
   noteReceipt(place: KeyLocation, row: OpenRow, receipt: Receipt): boolean {
     const known = this.receipts.note(place, receipt, this.context.owners.mayNoteDuplicates);
     if (known.duplicates.length < 2) return false;

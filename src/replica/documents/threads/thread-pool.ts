@@ -8,13 +8,15 @@ import { Thread, type ThreadLimits } from "./thread.ts";
 // A pool of worker threads that isolates the document engines from the node's memory and event loop.
 
 const LIMITS: ThreadLimits = { callMs: 30_000, callBytes: 1.5 * 2 ** 30 };
-/** How many documents may have a dedicated thread, because one of their calls terminated a thread. A thread takes 40 MB. */
+/** How many documents may have a dedicated thread, because one of their calls terminated a thread. A thread takes 40
+ *  MB. */
 const ISOLATED_MAX = 4;
 /** The key for work that belongs to no open document: one-off reads, merges, compaction. */
 const NO_DOCUMENT = "";
 
-/** Runs the libraries in threads: Automerge always, because its memory never shrinks, and Yjs for large jobs. If a thread is terminated,
- *  its open documents are lost, and their editors reconnect. The document that caused the termination gets a dedicated thread. */
+/** Runs the libraries in threads: Automerge always, because its memory never shrinks, and Yjs for large jobs. If a
+ *  thread is terminated, its open documents are lost, and their editors reconnect. The document that caused the
+ *  termination gets a dedicated thread. */
 export class EngineThreadPool implements Engines {
   readonly #limits: ThreadLimits;
   readonly #env: Pick<Env, "clock" | "timers" | "log">;

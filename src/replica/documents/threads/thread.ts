@@ -36,7 +36,8 @@ export class Thread {
   readonly #env: Pick<Env, "clock" | "timers">;
   #lastId = 0;
   #timer: Timer | null = null;
-  /** When the oldest call began, and the process size at or shortly before that time. Measuring the size costs more than many calls. */
+  /** When the oldest call began, and the process size at or shortly before that time. Measuring the size costs more
+   *  than many calls. */
   #began = { ms: 0, bytes: 0 };
   #measuredMs = Number.NEGATIVE_INFINITY;
   #ended: string | null = null;
@@ -56,15 +57,15 @@ export class Thread {
     return this.#ended !== null;
   }
 
-  /** Calls `listener` with the reason if the thread ends and its documents are lost. Returns the function that removes the
-   *  listener. */
+  /** Calls `listener` with the reason if the thread ends and its documents are lost. Returns the function that removes
+   *  the listener. */
   onEnd(listener: (reason: string) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  /** Makes a call. Rejects with the engine's InputError; with `too-heavy` if this call ended the thread; with Unavailable if
-   *  another call did.
+  /** Makes a call. Rejects with the engine's InputError; with `too-heavy` if this call ended the thread; with
+   *  Unavailable if another call did.
    *  @param key the document to which the call belongs */
   call(key: string, job: Job): Promise<unknown> {
     if (this.#ended !== null) return Promise.reject(lost());
