@@ -150,6 +150,14 @@ const ofEntries: Law[] = [
     );
     same(p.early.length, 0, "nothing waits");
   }),
+  law("a buffered entry leaves the buffer if it is received again in order", [lengths], (sizes) => {
+    const p = emptyPartition();
+    const entries = chain(ACTORS[0] as ActorId, sizes);
+    for (const e of entries.slice(1)) holdEarly(p, e);
+    for (const e of entries) applyEntry(p, openRow(EMPTY_ROW), e);
+    same(drain(p), [], "nothing is applied twice");
+    same(p.early, [], "nothing waits");
+  }),
   law("an entry that is applied twice is a bug that stops us", [entry], (e) => {
     const p = partition(new VersionVector(e.first > 1 ? [[e.actor, e.first - 1]] : []));
     applyEntry(p, openRow(EMPTY_ROW), e);
