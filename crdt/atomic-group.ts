@@ -32,7 +32,8 @@ export function writeGroup(out: Writer, { first, last, elsewhere }: Group): void
 }
 
 export function readGroup(input: Reader): Group {
-  const [first, last] = [input.uint(), input.uint()];
+  const first = input.uint();
+  const last = input.uint();
   mustBeRange(first, last);
   const elsewhere: SeqRange[] = [];
   const count = input.count(3);

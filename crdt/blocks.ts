@@ -108,7 +108,8 @@ export class Blocks<K, V extends K> {
       const shared = new Set(other.#blocks);
       return list.#blocks.flatMap((block) => (shared.has(block) ? [] : block.values));
     };
-    const [now, then] = [new Set(unshared(this, before)), new Set(unshared(before, this))];
+    const now = new Set(unshared(this, before));
+    const then = new Set(unshared(before, this));
     return { come: [...now].filter((value) => !then.has(value)), gone: [...then].filter((value) => !now.has(value)) };
   }
 
@@ -159,7 +160,8 @@ export class Blocks<K, V extends K> {
     this.#mutableBlock(at).values.splice(i, 1);
     // Merge small neighbours. Otherwise a list that keeps changing would end up with many nearly empty blocks.
     for (const first of [at, at - 1]) {
-      const [values, next] = [this.#blocks[first]?.values, this.#blocks[first + 1]?.values];
+      const values = this.#blocks[first]?.values;
+      const next = this.#blocks[first + 1]?.values;
       if (values?.length === 0) this.#blocks.splice(first, 1);
       else if (values && next && values.length + next.length <= this.#fullLength / 2)
         this.#blocks.splice(first, 2, this.#make([...values, ...next]));
@@ -169,7 +171,8 @@ export class Blocks<K, V extends K> {
 
   /** The index of the first block whose last value is not less than `key`. */
   #blockOf(key: K): number {
-    let [low, high] = [0, this.#blocks.length];
+    let low = 0;
+    let high = this.#blocks.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       const last = this.#blocks[middle]?.values.at(-1);
@@ -181,7 +184,8 @@ export class Blocks<K, V extends K> {
 
   /** The index of the first value that is not less than `key`. */
   #lowerBound(values: readonly V[], key: K): number {
-    let [low, high] = [0, values.length];
+    let low = 0;
+    let high = values.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
       if (this.#compare(values[middle] as V, key) < 0) low = middle + 1;

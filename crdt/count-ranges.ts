@@ -113,8 +113,11 @@ export function writeRanges(out: Writer, ranges: readonly CountRange[]): void {
 
 export function readRanges(input: Reader): CountRange[] {
   return Array.from({ length: input.count(6) }, () => {
-    const [actor, base, side] = [parseActorId(input.text()), input.uint(), SIDES[input.u8()]];
-    const [from, to] = [input.bigUint(), input.bigUint()];
+    const actor = parseActorId(input.text());
+    const base = input.uint();
+    const side = SIDES[input.u8()];
+    const from = input.bigUint();
+    const to = input.bigUint();
     if (side === undefined || from > to) throw new InputError("bad-encoding", "malformed range of counts");
     return { actor, base, side, from, to };
   });

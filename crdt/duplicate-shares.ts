@@ -60,7 +60,8 @@ export function sharedBy(row: Row, adds: readonly Add[]): readonly Amounts[] {
   return adds.flatMap(({ content }) => {
     if (content.kind !== "share") return [];
     const last = content.name ? shares.get(dotKey(content.name)) : undefined;
-    const [current, previous] = [ownIn(content), last ? ownIn(last) : NO_AMOUNTS];
+    const current = ownIn(content);
+    const previous = last ? ownIn(last) : NO_AMOUNTS;
     return [
       { value: current.value - previous.value, down: current.down - previous.down, up: current.up - previous.up },
     ];

@@ -328,7 +328,8 @@ export function readDuplicates(input: Reader, cells: Row["cells"]): Duplicates {
   });
   const counts = Array.from({ length: input.count(4) }, (): DuplicatedCount => {
     const path = readPath(input);
-    const [plus, minus] = [input.bigUint(), input.bigUint()];
+    const plus = input.bigUint();
+    const minus = input.bigUint();
     const stretches = Array.from({ length: input.count(5) }, () => ({
       actor: parseActorId(input.text()),
       base: input.uint(),

@@ -152,8 +152,10 @@ function readHead(input: Reader): OpenEntry {
   const alike = carries & WITH_ALIKE ? readAlike(input) : undefined;
   const group = carries & WITH_GROUP ? readGroup(input) : undefined;
   const after = carries & WITH_AFTER ? { actor: parseActorId(input.text()), seq: input.uint() } : undefined;
-  const [actor, first] = [parseActorId(input.text()), input.uint()];
-  const [bucket, key] = [input.text(), input.text()];
+  const actor = parseActorId(input.text());
+  const first = input.uint();
+  const bucket = input.text();
+  const key = input.text();
   const entry: OpenEntry = { actor, first, bucket, key, adds: NONE, removes: NONE, stamp: readStamp(input) };
   if (request) entry.request = request;
   if (alike) entry.alike = alike;

@@ -117,7 +117,8 @@ export const bounded: CrdtType<BoundedOp, Bounded> = {
 const NOTHING: Plan = { adds: [], removes: [] };
 function totalOf(all: readonly Share[]): Bounded {
   const shares = all.map(counting);
-  let [value, room] = [0n, 0n];
+  let value = 0n;
+  let room = 0n;
   const names = new Set(shares.map(({ name }) => name && dotKey(name)));
   for (const share of shares) {
     // Over all shares, these amounts add up to the rights that are in transit.
@@ -125,7 +126,8 @@ function totalOf(all: readonly Share[]): Bounded {
     value += share.value + down;
     room += down + up;
   }
-  const [lowest, highest] = [shares.map(lowestOf), shares.map(highestOf)];
+  const lowest = shares.map(lowestOf);
+  const highest = shares.map(highestOf);
   const min = lowest.includes(null) ? null : lowest.reduce<bigint>((sum, bound) => sum + (bound ?? 0n), 0n);
   const max = highest.includes(null) ? null : highest.reduce<bigint>((sum, bound) => sum + (bound ?? 0n), room);
   // One node's increment may arrive before the transfer from another node that allowed it.
@@ -178,7 +180,8 @@ function begin({ value, min, max, id }: BoundedOp & { op: "bound" }, shares: rea
     throw new InputError("bad-bounds", `a counter must start within its bounds, but ${value} is outside them`);
   if ([value, min ?? 0n, max ?? 0n].some((amount) => amount > MAX_STEP || amount < -MAX_STEP))
     throw new InputError("bad-bounds", "a counter's initial value and bounds must be between -2^63 and 2^63");
-  const [down, up] = [min === null ? null : value - min, max === null ? null : max - value];
+  const down = min === null ? null : value - min;
+  const up = max === null ? null : max - value;
   // Remove the shares that outlived the previous counter.
   return {
     ...planShares([{ ...EMPTY, ...(id !== undefined && { id }), value, down, up }], "counted"),
@@ -282,7 +285,8 @@ function owing([first, ...rest]: readonly Share[], other: Share, remaining: bigi
 
 /** Returns the share so that it no longer contributes to the counter's bounds. */
 function unbound(share: Share): Share {
-  const [lowest, highest] = [lowestOf(share), highestOf(share)];
+  const lowest = lowestOf(share);
+  const highest = highestOf(share);
   const given = sumOf(netGiven(share.moves.values(), share.settled));
   return {
     ...share,
@@ -333,7 +337,8 @@ export interface ClientsPart extends Bounded {
 export function clientsPartOf(cells: readonly SeenCell[]): ClientsPart {
   const shares = sharesIn(cells).map(counting);
   let value = 0n;
-  let [min, max]: [bigint | null, bigint | null] = [0n, 0n];
+  let min: bigint | null = 0n;
+  let max: bigint | null = 0n;
   for (const share of shares) {
     const { down, up } = netGiven(share.moves.values(), share.settled);
     value += share.value + down;

@@ -154,7 +154,8 @@ function withSettled({ settled: _, ...share }: Named, settled: Rights): Named {
 }
 
 function sumOf(into: Named, share: Named): Named {
-  const [net, { settled = { down: 0n, up: 0n } }] = [netGiven(share.moves.values(), share.settled), into];
+  const net = netGiven(share.moves.values(), share.settled);
+  const { settled = { down: 0n, up: 0n } } = into;
   // The counter exists as long as one of its shares has a client's count.
   const counted = into.counted === 0 && share.counted > 0 ? 1 : into.counted;
   const counts = [into, share, { name: into.name, counted }].map(countsDigest).reduce(joinDigests);

@@ -147,7 +147,8 @@ export function readMergingShare(input: Reader): ShareContent {
 }
 
 function readSettled(input: Reader): Rights {
-  const [down, up] = [readAmount(input), readAmount(input)];
+  const down = readAmount(input);
+  const up = readAmount(input);
   if (down === null || up === null || (down === 0n && up === 0n))
     throw new InputError("bad-encoding", "malformed amount");
   return { down, up };
@@ -186,8 +187,11 @@ function writeExtension(out: Writer, { waiting = [], heir }: ShareContent): void
 export function readShare(input: Reader, hasExtension: boolean): ShareContent {
   const seq = input.uint();
   const name = seq === 0 ? null : { actor: parseActorId(input.text()), seq };
-  const [version, counted] = [input.uint(), input.uint()];
-  const [value, down, up] = [readAmount(input), readAmount(input), readAmount(input)];
+  const version = input.uint();
+  const counted = input.uint();
+  const value = readAmount(input);
+  const down = readAmount(input);
+  const up = readAmount(input);
   if (counted > version || value === null) throw new InputError("bad-encoding", "malformed share");
   const moves: Move[] = [];
   for (let left = input.count(6); left > 0; left--) {
@@ -195,7 +199,8 @@ export function readShare(input: Reader, hasExtension: boolean): ShareContent {
     const last = moves.at(-1);
     if (other.seq < 1 || (last && compareDots(last.with, other) >= 0))
       throw new InputError("bad-encoding", "the moves of a share are not in order");
-    const [gave, got] = [readRights(input), readRights(input)];
+    const gave = readRights(input);
+    const got = readRights(input);
     moves.push({ with: other, gave, got });
   }
   const share = { kind: "share" as const, name, version, counted, value, down, up, moves };
@@ -242,7 +247,9 @@ export function writeAmounts(out: Writer, { value, down, up }: Amounts): void {
 }
 
 export function readAmounts(input: Reader): Amounts {
-  const [value, down, up] = [readAmount(input), readAmount(input), readAmount(input)];
+  const value = readAmount(input);
+  const down = readAmount(input);
+  const up = readAmount(input);
   if (value === null || down === null || up === null) throw new InputError("bad-encoding", "malformed amount");
   return { value, down, up };
 }

@@ -147,7 +147,8 @@ export function collected<T extends Share>(share: T, shares: readonly Share[]): 
   for (const from of shares) {
     if (key === null || !from.moves.has(key)) continue;
     const coming = inTransit(share, from);
-    const [down, up] = [greater(coming.down, 0n), greater(coming.up, 0n)];
+    const down = greater(coming.down, 0n);
+    const up = greater(coming.up, 0n);
     if (!from.name || down + up === 0n) continue;
     all = { ...moved(all, down, -up), moves: withMove(all, from.name, "got", { down, up }) };
   }

@@ -157,7 +157,8 @@ class Tombstones {
   }
 
   #addStock(share: Cell, met: readonly Cell[], namings: readonly Naming[]): void {
-    const [key, id] = [stockKey(share), idOf(share)];
+    const key = stockKey(share);
+    const id = idOf(share);
     if (this.#stocks.has(key)) return;
     this.#stocks.add(key);
     const cells = met.filter((cell) => cell.content.kind === "share" && stockKey(cell) === key);

@@ -79,11 +79,14 @@ export function mayFold(row: Row, path: Path, { lineMs, leastSums }: FoldTerms):
 export function planFoldIntents(row: Row, terms: FoldTerms, isStable: IsStable): { adds: Add[]; isPending: boolean } {
   const plan = { adds: [] as Add[], isPending: false };
   if (hasKind(row, "expiry")) return plan;
-  const [shown, intents, { hidden }] = [onceOf(row), foldIntentsIn(row), hidingIn(row)];
+  const shown = onceOf(row);
+  const intents = foldIntentsIn(row);
+  const { hidden } = hidingIn(row);
   for (const cells of countersIn(row)) {
     const { path } = cells[0] as Cell;
     const cutoffMs = cutoffBetween(duplicatesOf(row, path, cells), terms.lineMs);
-    const [cutoff, fold] = [foldOf(cutoffMs, []), foldAmong(cells)];
+    const cutoff = foldOf(cutoffMs, []);
+    const fold = foldAmong(cells);
     if (fold && cutoffMs <= startOfActor(fold.actor)) continue;
     const old = cells.filter((cell) => !hidden.has(cell.dot) && namesBefore([cell], cutoff).size > 0);
     if (namesBefore(old, cutoff).size < terms.leastSums || !old.some(holdsCounts)) continue;
@@ -122,9 +125,11 @@ export interface FoldStep {
 /** Carries out or drops the fold intents that all owners have, and removes the sums that a fold ignores. */
 export function planFolds(row: Row, isStable: IsStable): FoldStep[] {
   const paths = new Map(garbageIn(row).folding.map(({ path }) => [JSON.stringify(path), path]));
-  const [shown, all] = [onceOf(row), foldIntentsIn(row)];
+  const shown = onceOf(row);
+  const all = foldIntentsIn(row);
   return [...paths.values()].flatMap((path): FoldStep | [] => {
-    const [cells, intents] = [counterAt(row, path), all.filter((intent) => samePath(intent.path, path))];
+    const cells = counterAt(row, path);
+    const intents = all.filter((intent) => samePath(intent.path, path));
     const stored = foldAmong(cells);
     const fold = intents.map((intent) => intent.fold).reduce<SeenSums | undefined>(higher, undefined);
     if (!fold) return stored ? withoutSumsBefore(stored, row, path, cells) : [];

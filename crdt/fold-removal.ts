@@ -61,7 +61,8 @@ export function namesAcrossFolds({ stored, shown }: Rows, op: Op, names: Names):
 function foldsSeenInParts(shown: Row, op: Op, ranges: readonly CountRange[]): SeenSums[] {
   const counters = countersIn(shown);
   const here = counters.flatMap(shownRangesOf);
-  const [stored, named] = [new Set(here.map(sumsKey)), new Set(ranges.map(sumsKey))];
+  const stored = new Set(here.map(sumsKey));
+  const named = new Set(ranges.map(sumsKey));
   const absent = ranges.filter((range) => !stored.has(sumsKey(range)));
   const before = (folds: readonly SeenSums[]): CountRange[] =>
     absent.filter((range) => folds.some((fold) => isBefore(range, fold)));

@@ -105,7 +105,8 @@ export function hidingIn(row: Row): Hiding {
   const cached = known.get(row);
   if (cached) return cached;
   const tombstones = findCells(row, "tombstone").filter(isTombstone);
-  const [hidden, inUse] = [new Set<Cell["dot"]>(), new Set<TombstoneCell>()];
+  const hidden = new Set<Cell["dot"]>();
+  const inUse = new Set<TombstoneCell>();
   hideValues(row, tombstones, hidden, inUse);
   const ignored: Cell[] = [];
   const counters = countersIn(row).flatMap((cells): Counter[] => {
@@ -167,7 +168,8 @@ export function hasId({ content }: Pick<Cell, "content">): boolean {
 
 /** True if the tombstone names this value by its id. */
 export function hides({ path, content: { ids, elements } }: TombstoneCell, cell: Cell): boolean {
-  const [id, { content }] = [idOf(cell), cell];
+  const id = idOf(cell);
+  const { content } = cell;
   if (!startsWith(cell.path, path) || !ids.some(([first, last]) => first <= id && id <= last)) return false;
   return elements.length === 0 || (content.kind === "element" && elements.includes(idOfBytes(content.element)));
 }

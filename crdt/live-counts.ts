@@ -58,7 +58,8 @@ export function liveSumsOf(
   const live = groupedBySums(counting);
   // Without one of its duplicates, a live increment would look like the duplicate of a deleted one.
   const needed = new Set(withOtherDuplicates(counting, groups).map(sumsKey));
-  const [named, leftovers] = [new Set(removed.map(sumsKey)), new Set(ofDeleted.map(sumsKey))];
+  const named = new Set(removed.map(sumsKey));
+  const leftovers = new Set(ofDeleted.map(sumsKey));
   return new Map(
     [...totals].map(([key, sums]) => {
       const left = live.get(key) ?? [];
@@ -92,7 +93,8 @@ function excludedAmong(
   groups: readonly DuplicatedRanges[],
   totals: ReadonlyMap<string, SeenSums>,
 ): { excluded: CountRange[]; ofDeleted: CountRange[] } {
-  const [excluded, ofDeleted]: [CountRange[], CountRange[]] = [[], []];
+  const excluded: CountRange[] = [];
+  const ofDeleted: CountRange[] = [];
   const bySums = groupedBySums(counted);
   // An undo may bring back the sums that a run had before the request.
   const isReached = (duplicate: CountRange): boolean =>

@@ -36,7 +36,8 @@ function placeOfStock(path: readonly string[]): ValueId {
 
 /** The value at which the reader last saw the counter of this share. */
 export function seenValueOf(share: Cell, { stocks }: Pick<Names, "stocks">): bigint | undefined {
-  const [id, here] = [idOf(share), placeOfStock(share.path)];
+  const id = idOf(share);
+  const here = placeOfStock(share.path);
   return stocks.findLast((stock) => stock.id === id && (stock.place ?? here) === here)?.value;
 }
 
@@ -115,7 +116,8 @@ export function cellsMetBy(op: Op, row: Pick<Row, "cells">): Cell[] {
   const cells = near ?? [...row.cells.values()];
   if (!("slot" in op) || (op.slot.op === "assign" && op.path.length === 0))
     return cells.filter(({ path }) => startsWith(path, op.path));
-  const [type, wanted] = [slotTypeOfOp(op.slot), elements && new Set(elements.map(toHex))];
+  const type = slotTypeOfOp(op.slot);
+  const wanted = elements && new Set(elements.map(toHex));
   return cells.filter(
     ({ path, content }) =>
       samePath(path, op.path) &&

@@ -27,7 +27,8 @@ export function packActors(index: ActorIndex): Uint8Array {
 
 /** Throws InputError if the bytes are malformed. */
 export function unpackActors(bytes: Uint8Array): ActorIndex {
-  const [input, index] = [new Reader(bytes), new ActorIndex()];
+  const input = new Reader(bytes);
+  const index = new ActorIndex();
   const nodes: string[] = [];
   for (let number = 0, count = input.count(2); number < count; number++) {
     const at = input.uint();

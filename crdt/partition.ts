@@ -59,7 +59,8 @@ export function copyPartition(p: PartitionState): PartitionState {
 export function stateOfLeaf(p: PartitionState, leaf: number): PartitionState {
   const ahead = p.ahead?.get(leaf);
   if (!ahead) return p;
-  const [vector, floor] = [p.vector.copy(), p.floor.copy()];
+  const vector = p.vector.copy();
+  const floor = p.floor.copy();
   floor.join(ahead.beyond(p.vector));
   vector.join(ahead);
   return { ...p, vector, floor };

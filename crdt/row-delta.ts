@@ -13,7 +13,8 @@ export function canChangeInPart(row: Row): boolean {
 /** The delta from a large row to a later version of it, in the form of a row: its cells are new, and its stubs name
  *  removed cells. If the later row was derived from the earlier row, the cost is proportional to their difference. */
 export function changesBetween(before: Row, after: Row): Row {
-  const [oldCells, newCells] = [largeCells(before), largeCells(after)];
+  const oldCells = largeCells(before);
+  const newCells = largeCells(after);
   const { come, gone } =
     oldCells && newCells
       ? newCells.changedSince(oldCells)

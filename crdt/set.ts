@@ -27,7 +27,8 @@ function elementOf(content: Content): Uint8Array {
 
 /** @param sorted in byte order */
 function isIn(sorted: readonly Uint8Array[], element: Uint8Array): boolean {
-  let [low, high] = [0, sorted.length];
+  let low = 0;
+  let high = sorted.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     const order = compareBytes(sorted[middle] as Uint8Array, element);

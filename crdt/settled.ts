@@ -86,7 +86,8 @@ export class Settled {
     const changed = new Map<number, number[]>();
     for (const [actor, seq] of changes) {
       const number = this.index.add(actor);
-      const [at, offset] = [number >> PAGE_BITS, number % PAGE_SEQS];
+      const at = number >> PAGE_BITS;
+      const offset = number % PAGE_SEQS;
       let seqs = changed.get(at);
       if (!seqs) {
         seqs = Array.from(this.#page(at).seqs);
@@ -109,7 +110,8 @@ export class Settled {
     if (other === this) return false;
     const isAlike = other.index === this.index;
     for (let at = 0; at < this.#pages.length; at++) {
-      const [page, otherPage] = [this.#page(at), isAlike ? other.#page(at) : EMPTY_PAGE];
+      const page = this.#page(at);
+      const otherPage = isAlike ? other.#page(at) : EMPTY_PAGE;
       if (page === otherPage || page.size === 0) continue;
       let isEqual = page.size === otherPage.size;
       for (let offset = 0; offset < page.seqs.length; offset++) {

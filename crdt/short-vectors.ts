@@ -77,7 +77,8 @@ function choose(
   const nonEmpty = vectors.filter(({ size }) => size > 0);
   if (nonEmpty.length === 0) return { cutoffs: NO_CUTOFFS, listed };
   const beforeMs = groupsOf(index, owners).map((runs) => {
-    let [count, lastMs] = [0, 0];
+    let count = 0;
+    let lastMs = 0;
     for (let at = runs.length - 1; at >= 0; at--) {
       const number = runs[at] as number;
       if (!nonEmpty.some((vector) => vector.seqAt(index, number) > 0)) continue;

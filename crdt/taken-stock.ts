@@ -50,7 +50,8 @@ export function takenBy(before: Row, after: Row, entry: Entry | null): readonly 
   if (!hasKind(after, "tombstone")) return NOTHING;
   const tombstones = findCells(after, "tombstone").filter(isTombstone);
   if (!tombstones.some(({ content }) => content.stock)) return NOTHING;
-  const [old, stored] = [sharesOf(before), sharesOf(after)];
+  const old = sharesOf(before);
+  const stored = sharesOf(after);
   // A share that was removed before it arrived is never stored, but its amount counts too.
   const dropped = (entry ? addedCells(entry) : []).filter(isShare).filter(({ dot }) => !after.cells.has(dotKey(dot)));
   return tombstones.flatMap((tombstone): TakenStock[] => {
@@ -59,7 +60,8 @@ export function takenBy(before: Row, after: Row, entry: Entry | null): readonly 
     const isHidden = (share: Cell): boolean => hides(tombstone, share);
     const isNew = !before.cells.has(dotKey(tombstone.dot));
     const shares = [...dropped, ...old, ...stored].filter(isHidden);
-    const [was, is] = [newestStates(stock, isNew ? [] : old.filter(isHidden)), newestStates(stock, shares)];
+    const was = newestStates(stock, isNew ? [] : old.filter(isHidden));
+    const is = newestStates(stock, shares);
     const changed = [...is].flatMap(([name, { amount, cell }]) => {
       if (!cell) return [];
       const { version, amount: earlier } = was.get(name) ?? { version: 0, amount: 0n };

@@ -122,7 +122,8 @@ export function readTombstone(input: Reader): TombstoneContent {
     return [first, last];
   });
   const elements = Array.from({ length: input.count(1) }, () => input.uint());
-  const [ranges, isLasting] = [readRanges(input), (flags & LASTING) !== 0];
+  const ranges = readRanges(input);
+  const isLasting = (flags & LASTING) !== 0;
   return {
     kind: "tombstone",
     ids,

@@ -132,12 +132,15 @@ function classifyExpired({ values, untilMs }: Life, visible: Row, { nowMs, sure 
   const expired = [...values.cells].filter(([key]) => !visible.cells.has(key)).map(([, cell]) => cell);
   if (expired.length === 0) return NOTHING_EXPIRED;
   const { nowMs: sureMs, removableMs, owners = [] }: SureTimes = sure?.() ?? { nowMs, removableMs: nowMs };
-  const [gone, waiting]: [Dot[], Dot[]] = [[], []];
+  const gone: Dot[] = [];
+  const waiting: Dot[] = [];
   const ends = [...new Set(expired.map(({ dot }) => untilMs(dot)))]
     .filter((ms) => ms > removableMs)
     .sort((a, b) => a - b);
-  const [received, others] = [new Budget(RECEIVED_LIFETIMES_MAX), new Budget(WAITING_LIFETIMES_MAX - 1)];
-  let [isFull, lastEndMs] = [false, Number.NEGATIVE_INFINITY];
+  const received = new Budget(RECEIVED_LIFETIMES_MAX);
+  const others = new Budget(WAITING_LIFETIMES_MAX - 1);
+  let isFull = false;
+  let lastEndMs = Number.NEGATIVE_INFINITY;
   for (const endMs of ends) {
     const cells = expired.filter(({ dot }) => untilMs(dot) === endMs);
     const size = cells.reduce((sum, cell) => sum + roughSize(cell), 0);

@@ -79,7 +79,8 @@ function endsByItself({ path, content }: Cell): boolean {
 
 /** May the values of this row expire at different times? */
 function endsInParts(row: Row): boolean {
-  let [ends, registers] = [0, 0];
+  let ends = 0;
+  let registers = 0;
   for (const cell of row.cells.values()) {
     if (isEnd(cell) && cell.path.length > 0) return true;
     if (isEnd(cell)) ends++;

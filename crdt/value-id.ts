@@ -27,7 +27,8 @@ export function idOfBytes(bytes: Uint8Array): ValueId {
 const HIGH_VALUES = 2 ** 21;
 
 function hash(length: number, unitAt: (at: number) => number): ValueId {
-  let [low, high] = [0x243f6a88, 0x13198a2e];
+  let low = 0x243f6a88;
+  let high = 0x13198a2e;
   // Two more rounds spread the last unit over both halves.
   for (let at = 0; at < length + 2; at++) {
     low = Math.imul(low ^ (at < length ? unitAt(at) : length), 0x85ebca6b);

@@ -7,7 +7,8 @@ import type { ActorId } from "../src/core/kernel/ids.ts";
 export const VECTOR_DIGEST_BYTES = 8;
 
 export function hashOfActor(actor: ActorId): [number, number] {
-  let [low, high] = [0x811c9dc5, 0x2545f491];
+  let low = 0x811c9dc5;
+  let high = 0x2545f491;
   for (let i = 0; i < actor.length; i++) {
     low = Math.imul(low ^ actor.charCodeAt(i), 0x01000193);
     high = mixed(high, actor.charCodeAt(i));
@@ -23,7 +24,8 @@ export class VectorDigest {
   /** Adds an entry, given by the two halves of its actor's hash, or takes it out again. A seq of 0 is no entry. */
   add(actorLow: number, actorHigh: number, seq: number, sign: 1 | -1 = 1): void {
     if (seq === 0) return;
-    const [seqLow, seqHigh] = [seq >>> 0, Math.floor(seq / 2 ** 32)];
+    const seqLow = seq >>> 0;
+    const seqHigh = Math.floor(seq / 2 ** 32);
     const low = mixed(mixed(actorLow, seqHigh), seqLow);
     this.#low = (this.#low + sign * low) | 0;
     this.#high = (this.#high + sign * mixed(mixed(seqLow, actorHigh), low)) | 0;

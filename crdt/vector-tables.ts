@@ -41,7 +41,8 @@ export function encodeDifference(vector: VersionVector, base: VersionVector): Ui
 
 /** Throws InputError if the bytes are malformed. */
 export function decodeDifference(bytes: Uint8Array, base: VersionVector): VersionVector {
-  const [input, changes] = [new Reader(bytes), new Map<ActorId, number>()];
+  const input = new Reader(bytes);
+  const changes = new Map<ActorId, number>();
   for (let left = input.count(3); left > 0; left--) changes.set(parseActorId(input.text()), input.uint());
   input.end();
   return base.with(changes);

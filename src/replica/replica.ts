@@ -351,7 +351,8 @@ export class Replica implements ReplicaApi {
   }
 
   changes(...[wants, seen, more, withMarks]: Parameters<ReplicaApi["changes"]>): ChangedKeys {
-    const [{ store }, { env }] = [this.#parts, this.#options];
+    const { store } = this.#parts;
+    const { env } = this.#options;
     const options = { store, partitions: this.#partitions, owners: this.owners, clock: env.clock, ends: this.ends };
     const isWanted = (key: RowKey): boolean =>
       this.owners.isListed(key) && wants(key) && (withMarks || !isMarkKey(key.key));

@@ -228,7 +228,8 @@ export function makeParts(
 ): Parts {
   const { config, owners, policies, env } = options;
   const { limits, replication } = config;
-  const [{ salt }, { maxDriftMs }] = [config.cluster, config.clock];
+  const { salt } = config.cluster;
+  const { maxDriftMs } = config.clock;
   const ofNode = ofNodeIn(options);
   const { timestamper, wanCompression, dialer } = ofNode;
   const expiryFilter = new ExpiryFilter(() => timestamper.nowMs(), owners);

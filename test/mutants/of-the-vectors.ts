@@ -14,7 +14,12 @@ const DIFFERS = inShortForm(/differs in an earlier run/);
 
 export const ofTheVectors: readonly Mutant[] = [
   short("line-without-digest", DIFFERS, ["if (isExact(vector)) return vector;", "return vector;"]),
-  digest("digest-of-names-only", DIFFERS, ["[seq >>> 0, Math.floor(seq / 2 ** 32)]", "[1, 0]"]),
+  digest(
+    "digest-of-names-only",
+    DIFFERS,
+    ["const seqLow = seq >>> 0;", "const seqLow = 1;"],
+    ["Math.floor(seq / 2 ** 32)", "0"],
+  ),
   digest("digest-counts-entries", DIFFERS, [
     "const low = mixed(mixed(actorLow, seqHigh), seqLow);",
     "const low = seqLow;\n    if (actorLow >= 0) {\n      this.#low += sign * low;\n      return;\n    }",

@@ -89,7 +89,8 @@ export class ChunkHandoff {
     if (names.length === 0) return;
     const { neighbours, replica, handOverTo } = this.#parts;
     const results = await Promise.all(neighbours.live.map((node) => this.#pushTo(node, names)));
-    const [takers, others] = [results.filter(Boolean).length, replica.owners.others.length];
+    const takers = results.filter(Boolean).length;
+    const others = replica.owners.others.length;
     if (2 * takers <= others || (handOverTo === "all" && takers < others))
       throw new Unavailable("not-handed-over", "too few other nodes took this node's chunks");
   }

@@ -242,7 +242,9 @@ export class BucketKeys {
 
   /** Encrypts what was written before the bucket had a key. If interrupted, it continues after the next start. */
   async #encryptOld(bucket: string): Promise<void> {
-    const [replica, stores, key] = [this.#replica, this.#stores, this.#known.get(bucket)];
+    const replica = this.#replica;
+    const stores = this.#stores;
+    const key = this.#known.get(bucket);
     const work = `${bucket} ${key?.fingerprint} ${key?.revision}`;
     if (!replica || !stores || !key || this.#backfilling.has(work) || plainIsLeftIn(key, bucket) !== undefined) return;
     this.#backfilling.add(work);

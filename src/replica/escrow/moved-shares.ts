@@ -29,7 +29,8 @@ export async function withSeenCounts(log: Log, pipeline: Rows, request: ClientWr
   if (request.seen === "blind" || !mayMissShares(request)) return request;
   const row = await pipeline.rows.read(request);
   if (!row || !hasKind(row, "share")) return request;
-  const [isSeen, { partition }] = [hasSeen(request.seen), pipeline.place(request)];
+  const isSeen = hasSeen(request.seen);
+  const { partition } = pipeline.place(request);
   const seenCounts = new Map<string, number>();
   for (const share of [...row.cells.values()].filter(isShare))
     if (share.content.counted > 0 && (await sawLastCount(log, partition, share, isSeen)))

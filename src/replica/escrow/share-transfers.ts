@@ -132,7 +132,8 @@ export class EscrowTransfers {
     const { clock } = this.#options.env;
     const untilMs = clock.monotonicMs() + FIND_MS;
     const { runs } = this.#options.pipeline;
-    let [results, hadOwn] = [[...refused], wasLevel];
+    let results = [...refused];
+    let hadOwn = wasLevel;
     for (let short = shortageIn(results); short; short = shortageIn(results)) {
       const { bucket, key } = present(requests[short.at], "one of them was refused");
       const outcome = await this.#obtain({ bucket, key, path: short.refusal.path }, short.refusal, untilMs);
@@ -236,7 +237,8 @@ export class EscrowTransfers {
     if (!result || result instanceof Error) return;
     for (const op of ops) {
       if (!("slot" in op) || (op.slot.op !== "increment" && op.slot.op !== "bound")) continue;
-      const [counter, held] = [{ bucket, key, path: op.path }, heldAt(result.row, op.path)];
+      const counter = { bucket, key, path: op.path };
+      const held = heldAt(result.row, op.path);
       if (held.length > 0 && op.slot.op === "increment" && result.entry) this.#demand.counted(counter, op.slot.by);
       if (!this.handoff.isLeaving) this.#refill(counter, held);
       else for (const share of this.#toPass(counter, held)) this.#passSoon(share);
@@ -272,13 +274,12 @@ export class EscrowTransfers {
     for (const side of SIDES) {
       const has = sumOf(own, side);
       if (isNew && own.length > 0 && has >= 0n) continue;
-      const [unconfirmed, target] = [
-        this.exchange.unconfirmed(counter, held, side),
-        this.exchange.target(counter, held, side),
-      ];
+      const unconfirmed = this.exchange.unconfirmed(counter, held, side);
+      const target = this.exchange.target(counter, held, side);
       if (unconfirmed.length > 0 && 2n * (has - sumOf(unconfirmed, side)) < target)
         void this.#prefetch(counter, side, () => this.exchange.confirmRights(counter, unconfirmed));
-      const [owed, ofOthers] = [has < 0n ? -has : 0n, sumOf(this.exchange.givers(held, side), side)];
+      const owed = has < 0n ? -has : 0n;
+      const ofOthers = sumOf(this.exchange.givers(held, side), side);
       if (owed > 0n || this.exchange.wished(counter, held, side) > 0n)
         void this.#prefetch(counter, side, () =>
           this.exchange.find(counter, side, owed < ofOthers ? owed : ofOthers, held),

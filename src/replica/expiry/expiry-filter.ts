@@ -60,7 +60,8 @@ export class ExpiryFilter {
     const lifetime = this.#lifetimeOf(row);
     if (lifetime === null) return { row };
     const { row: shown, untilMs } = phaseAt(lifetime, nowMs ?? this.nowMs());
-    const [last, beforeLast] = [lifetime.phases.at(-1), lifetime.phases.at(-2)];
+    const last = lifetime.phases.at(-1);
+    const beforeLast = lifetime.phases.at(-2);
     const expires = Number.isFinite(untilMs) && last?.row.cells.size === 0 && beforeLast !== undefined;
     if (Number.isFinite(untilMs) && phaseAt(lifetime, untilMs).row.cells.size > 0) {
       const phases = lifetime.phases.filter((phase) => phase.untilMs >= untilMs && phase.row.cells.size > 0);

@@ -43,9 +43,11 @@ export function dueRow(record: RecordKey, atMs: number, isThere = true): DueRow 
 
 /** The index changes for a change of a record. There are none if the record has no expiry. */
 export function dueRows(record: RecordKey, before: Row, after: Row): DueRow[] {
-  const [were, are] = [endsOf(before), endsOf(after)];
+  const were = endsOf(before);
+  const are = endsOf(after);
   if (were.length + are.length === 0) return [];
-  const [[wasMs = null, ...had], [isMs = null, ...has]] = [were, are];
+  const [wasMs = null, ...had] = were;
+  const [isMs = null, ...has] = are;
   // The reaper finds the later expiry time through the earlier index row, unless the later time has its own row.
   const stays = wasMs === isMs || (wasMs !== null && isMs !== null && wasMs < isMs && !had.includes(isMs));
   const [old, wanted] = stays ? [had, has] : [were, are];

@@ -33,7 +33,8 @@ export function tombstoneRowOf(record: RecordKey, row: Row, node: NodeId): Index
 
 /** The index changes for a change of a record. */
 export function tombstoneRows(record: RecordKey, before: Row, after: Row, node: NodeId): readonly IndexRow[] {
-  const [old, wanted] = [tombstoneRowOf(record, before, node), tombstoneRowOf(record, after, node)];
+  const old = tombstoneRowOf(record, before, node);
+  const wanted = tombstoneRowOf(record, after, node);
   if (!old) return wanted ? [wanted] : NONE;
   if (old.key !== wanted?.key) return [{ ...old, body: null }, ...(wanted ? [wanted] : [])];
   return old.body?.[0] === wanted.body?.[0] ? NONE : [wanted];

@@ -114,14 +114,19 @@ export function readReceipt(body: Uint8Array): Receipt {
 }
 
 function readDuplicate(input: Reader): ReceiptDuplicate {
-  const [actor, first, last, atMs] = [parseActorId(input.text()), input.uint(), input.uint(), input.uint()];
+  const actor = parseActorId(input.text());
+  const first = input.uint();
+  const last = input.uint();
+  const atMs = input.uint();
   const removed = readDots(input);
   const kind = input.u8();
   const values = VALUES[kind >> 1];
   if (values === undefined) throw new InputError("bad-encoding", "malformed receipt");
   const counted = Array.from({ length: input.count(6) }, (): ReceiptCount => {
-    const [path, base] = [readPath(input), input.uint()];
-    const [plus, minus] = [input.bigUint(), input.bigUint()];
+    const path = readPath(input);
+    const base = input.uint();
+    const plus = input.bigUint();
+    const minus = input.bigUint();
     return { path, base, plus, minus, added: { plus: input.bigUint(), minus: input.bigUint() } };
   });
   const changed = readChanges(input).map((change) => ({ ...change, path: readPath(input) }));

@@ -61,7 +61,8 @@ export class BucketTransfer {
         if (record.parts.length > 0) writes.push(writeOf(at, attempt, plan));
         continue;
       }
-      const [from, parts] = [sourceOf(record, [], ended), await this.#partsFor(at, record)];
+      const from = sourceOf(record, [], ended);
+      const parts = await this.#partsFor(at, record);
       const plan: Plan = (row, next) =>
         planInstead(
           { row, parts, next },
@@ -86,10 +87,8 @@ export class BucketTransfer {
     const writes: MigrationWrite[] = [];
     for (const record of records) {
       const at = { bucket, key: record.key };
-      const [from, parts] = [
-        sourceOf(record, await this.#doubled(at, record), ended),
-        await this.#partsFor(at, record),
-      ];
+      const from = sourceOf(record, await this.#doubled(at, record), ended);
+      const parts = await this.#partsFor(at, record);
       const plan: Plan = (row, next) =>
         planBeside(
           { row, parts, next },

@@ -163,7 +163,8 @@ export class MigrationSource {
     const told = since.map((vector) => vector.copy());
     const now = this.#options.partitions.map(({ state }) => state.vector.copy());
     const changes = { records: [] as MigratedRecord[], holds: [] as HoldAt[], told };
-    let [entries, bytes] = [0, 0];
+    let entries = 0;
+    let bytes = 0;
     const gaps = told.flatMap((mine, partition) =>
       (now[partition]?.missingFrom(mine) ?? []).flatMap(({ actor, to }) =>
         actor === except ? [] : [{ partition, mine, actor, to }],

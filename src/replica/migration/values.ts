@@ -76,7 +76,8 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
   const groups = new Map<string, { readonly cells: Cell[]; readonly untilMs: number }>();
   for (const cell of cells.values()) {
     const { dot, path, content, stamp } = cell;
-    const [type, untilMs] = [slotTypeOf(content), lifetime?.untilMs(dot) ?? NEVER];
+    const type = slotTypeOf(content);
+    const untilMs = lifetime?.untilMs(dot) ?? NEVER;
     if (type === "counter" || content.kind === "document") {
       const name = JSON.stringify([path, "engine" in content ? content.engine : type, String(untilMs)]);
       const group = groups.get(name) ?? { cells: [], untilMs };

@@ -77,7 +77,8 @@ export async function takeBack(
     if (records.length === 0) return null;
     for (const { partition, actor, first, last } of records.reverse()) {
       const group = groupOf(actor);
-      const [more, dots] = [surplus.get(group) ?? 0, last - first + 1];
+      const more = surplus.get(group) ?? 0;
+      const dots = last - first + 1;
       if (more === 0) continue;
       if (more < dots || (lowered[partition]?.get(actor) ?? vectors[partition]?.seq(actor)) !== last) return null;
       lowered[partition]?.set(actor, first - 1);

@@ -131,7 +131,8 @@ export class VectorSummaries {
   /** Vectors of this replica that match the summary. It takes back the entries that the replica has in addition, the
    *  newest first. */
   async #find(summary: VectorSummary): Promise<{ readonly seen: readonly PartitionSeen[]; readonly cut: Cut } | null> {
-    const [index, now] = [this.#index, this.#now];
+    const index = this.#index;
+    const now = this.#now;
     const cut = cutOf(this.#runsOf(now), summary);
     const floors = seenOf(this.#options.partitions.map(({ state }) => state.floor));
     // Otherwise the whole log would be read in search of records that it has lost.
@@ -219,7 +220,8 @@ export class VectorSummaries {
     carried: PartitionSeen,
     listed: readonly ListedRun[],
   ): VersionVector | "behind" | "differs" {
-    const [index, summary] = [this.#index, summaryIn(carried)];
+    const index = this.#index;
+    const summary = summaryIn(carried);
     const { vector } = present(this.#options.partitions[partition], "the context is of this layout").state;
     const here = [{ partition, vector }];
     const cut = cutOf(this.#runsOf(here), summary);

@@ -74,7 +74,8 @@ function tallyOf(settled: Settled): Tally {
 
 export function writerSumsOf(seen: readonly PartitionSeen[]): WriterSums {
   const all = new Tally();
-  let [low, high] = [0, 0];
+  let low = 0;
+  let high = 0;
   for (const { partition, vector } of seen) {
     if (vector.size === 0) continue;
     const { settled, recent } = vector.parts;

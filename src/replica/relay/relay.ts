@@ -39,7 +39,8 @@ export class Relay {
 
   /** To be called a few times in each heartbeat, with the writers that this node can relay. */
   offer(writers: ReadonlySet<NodeId>): void {
-    const [owners, offers] = [this.#host.watermarks.ownersDigest, bitsOf(writers, this.#owners.all)];
+    const owners = this.#host.watermarks.ownersDigest;
+    const offers = bitsOf(writers, this.#owners.all);
     if (this.#offer?.owners !== owners || !equalBytes(this.#offer.offers, offers)) this.#offer = { owners, offers };
     for (const subscriber of this.#subscribers) {
       subscriber.offer(this.#offer);

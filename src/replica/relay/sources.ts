@@ -93,7 +93,8 @@ export class Sources {
 
   choose(): void {
     const { owners, clock, canRelay } = this.#options;
-    const [peers, nowMs] = [this.#options.peers(), clock.monotonicMs()];
+    const peers = this.#options.peers();
+    const nowMs = clock.monotonicMs();
     const neighbours = new Map(peers.map((peer) => [peer.node, this.#observe(peer, nowMs)]));
     const byNode = new Map<NodeId | null, OutboundPeer>(peers.map((peer) => [peer.node, peer]));
     const isOwner = owners.regions.has(owners.self);

@@ -17,7 +17,8 @@ export function isFullMesh(owners: Pick<ReplicaSet, "featureLevel" | "all">): bo
 /** True if these two owners push to each other only by subscription, so that each entry crosses to a region once. */
 export function isRelayed(owners: Pick<ReplicaSet, "featureLevel" | "all" | "regions">, a: NodeId, b: NodeId): boolean {
   if (isFullMesh(owners)) return false;
-  const [here, there] = [owners.regions.get(a), owners.regions.get(b)];
+  const here = owners.regions.get(a);
+  const there = owners.regions.get(b);
   return here !== undefined && there !== undefined && here !== there;
 }
 

@@ -25,7 +25,8 @@ export function nextUpstream(
   const offering = reachable.filter(({ offers }) => offers.size > 0);
   const candidates = (offering.length > 0 ? offering : reachable).map(({ node }) => node);
   const ranked = relayOrder(self, candidates).flatMap((node) => neighbours.get(node) ?? []);
-  const [best, present] = [nearestOf(ranked), ranked.find(({ node }) => node === previous?.node)];
+  const best = nearestOf(ranked);
+  const present = ranked.find(({ node }) => node === previous?.node);
   if (!best) return previous;
   if (!present) return { node: best.node, rival: null };
   const nearer = ranked.filter(({ rttMs }) => rttMs * NEARER_BY.factor + NEARER_BY.ms < present.rttMs);

@@ -40,7 +40,9 @@ export async function answerRows(
   scrub: (p: Partition, leaf: number) => Promise<unknown>,
 ): Promise<RowsResponse> {
   const p = options.pipeline.partition(partition);
-  const [sound, large, rows]: [number[], number[], WireRow[]] = [[], [], []];
+  const sound: number[] = [];
+  const large: number[] = [];
+  const rows: WireRow[] = [];
   const limit = Math.min(maxBytes, MAX_RESPONSE_BYTES);
   let bytes = 0;
   for (const leaf of leaves) {

@@ -20,7 +20,8 @@ export async function withSettledSeen(
 ): Promise<ClientWrite> {
   const { seen } = request;
   if (seen === "blind") return request;
-  const [isSeen, { partition }] = [hasSeen(seen), pipeline.place(request)];
+  const isSeen = hasSeen(seen);
+  const { partition } = pipeline.place(request);
   const row = await pipeline.rows.read(request);
   let entriesLeft = ENTRIES_MAX;
   const isCovered = async (dot: Dot): Promise<boolean> => {

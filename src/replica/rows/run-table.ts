@@ -83,7 +83,8 @@ export class RunTable {
   }
 
   #noteRise(actor: ActorId): NodeId {
-    const [node, number] = [nodeOfActor(actor), this.actors.add(actor)];
+    const node = nodeOfActor(actor);
+    const number = this.actors.add(actor);
     let sums = this.#sums.get(node);
     if (!sums) {
       sums = { digest: 0, dots: 0, changed: new Set() };
@@ -110,7 +111,8 @@ export class RunTable {
     for (const number of sums.changed) {
       if (number === but) continue;
       const seqs = this.seqsAt(number);
-      const [digest, dots] = [digestOfSeqs(this.actors.actorAt(number), seqs), seqs.reduce((sum, seq) => sum + seq, 0)];
+      const digest = digestOfSeqs(this.actors.actorAt(number), seqs);
+      const dots = seqs.reduce((sum, seq) => sum + seq, 0);
       this.#set(number, digest, dots);
       sums.digest = addDigests(sums.digest, digest);
       sums.dots += dots;

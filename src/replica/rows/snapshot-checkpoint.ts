@@ -37,7 +37,8 @@ export function readSnapshotCheckpoint(
   partition: number,
   actors: ActorIndex,
 ): Pick<PartitionState, "ahead"> {
-  const [checkpoint, beside] = [settings.get(nameOf(partition)), settings.get(nameOfVector(partition))];
+  const checkpoint = settings.get(nameOf(partition));
+  const beside = settings.get(nameOfVector(partition));
   if (!checkpoint) return {};
   const input = new Reader(fromBase64Url(checkpoint));
   const inside = VersionVector.read(input, actors);

@@ -37,7 +37,8 @@ export function loadVectors(
   const actors = saved.packed?.actors ? unpackActors(saved.packed.actors) : new ActorIndex();
   actors.addAll(new Set(saved.vectors.map(({ actor }) => actor)));
   const bodies = new Map(saved.packed?.partitions.map(({ partition, body }) => [partition, body]));
-  const [vectors, floors] = [byPartition(saved.vectors, partitions), byPartition(saved.floors, partitions)];
+  const vectors = byPartition(saved.vectors, partitions);
+  const floors = byPartition(saved.floors, partitions);
   const loaded = vectors.map((entries, partition) => {
     const body = bodies.get(partition);
     const [vector = VersionVector.of(actors), floor = vector] = body ? unpackVectors(actors, body) : [];
@@ -99,7 +100,8 @@ export class VectorPacker {
     state: VectorAndFloor,
   ): { readonly packed: PackedVectors; readonly onSaved: () => void } {
     const { id, actors } = partition;
-    const [vector, floor] = [state.vector.copy(), state.floor.copy()];
+    const vector = state.vector.copy();
+    const floor = state.floor.copy();
     const partitions = [{ partition: id, body: packVectors(actors, [vector, floor]) }];
     const { size } = actors;
     const onSaved = (): void => {

@@ -175,7 +175,8 @@ function compareLeaves(
 ): { differing: number[]; staged: number[] } {
   if (known && known.length !== sums.length && known.length !== 2 * sums.length)
     throw new InputError("bad-frame", "the requesting node has a different number of leaves");
-  const [differing, staged]: [number[], number[]] = [[], []];
+  const differing: number[] = [];
+  const staged: number[] = [];
   for (let leaf = 0; leaf < sums.length / SUM_BYTES; leaf++) {
     const localSum = sumAt(sums, leaf);
     if (known && equalBytes(localSum, sumAt(known, leaf)) && !lacksRequests.own(leaf)) continue;

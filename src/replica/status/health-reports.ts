@@ -125,7 +125,8 @@ export class HealthReports {
     const { peerListener, readiness, owners } = this.#replica;
     if (owners.others.length <= FRESH_PEERS_MAX) return this.#buildReport();
     // Peers use `ready` to decide whether their replicas are complete, so a change is reported at once.
-    const [nowMs, isReady] = [this.#env.clock.monotonicMs(), readiness.check().ready];
+    const nowMs = this.#env.clock.monotonicMs();
+    const isReady = readiness.check().ready;
     if (!this.#cached || nowMs >= this.#cached.untilMs || this.#cached.isReady !== isReady)
       this.#cached = { condition: this.#buildReport(), isReady, untilMs: nowMs + peerListener.heartbeatMs };
     return this.#cached.condition;

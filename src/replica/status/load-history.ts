@@ -71,7 +71,8 @@ const EMPTY_LOAD: Load = {
 
 function worse(a: Point, b: Point): Point {
   const of = (figure: LoadFigure): number | null => {
-    const [x, y] = [a[figure], b[figure]];
+    const x = a[figure];
+    const y = b[figure];
     return x === null || y === null ? (x ?? y) : WORSE[figure](x, y);
   };
   return Object.fromEntries(FIGURES.map((figure) => [figure, of(figure)])) as unknown as Point;

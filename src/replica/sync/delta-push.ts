@@ -284,7 +284,8 @@ export class DeltaPush {
   #onGap(frame: readonly LogRecord[], partition: number, actor: ActorId, from: number): void {
     const sent = this.#sent[partition];
     const records = frame.filter((record) => record.partition === partition && record.actor === actor);
-    const [first, last] = [records[0]?.first ?? 0, records.at(-1)?.last ?? 0];
+    const first = records[0]?.first ?? 0;
+    const last = records.at(-1)?.last ?? 0;
     // The peer has buffered all of them, or the response to an earlier frame has reported this gap.
     if (!sent || from > last || sent.seq(actor) < last) return;
     this.#sent[partition] = sent.with(new Map([[actor, Math.max(0, from - 1)]]));

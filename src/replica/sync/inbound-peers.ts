@@ -70,7 +70,8 @@ export class InboundPeers implements PeerService {
     if (partitions.some((partition) => partition >= host.partitions.length))
       throw new InputError("bad-frame", "there is no such partition");
     const states = partitions.map((partition) => host.partition(partition).state);
-    const [vectors, floors] = [states.map(({ vector }) => vector), states.map(({ floor }) => floor)];
+    const vectors = states.map(({ vector }) => vector);
+    const floors = states.map(({ floor }) => floor);
     const response = { vectors: host.vectors.encodeShort(vectors), levelled: host.countsIn(partitions) };
     return withFloors ? { ...response, floors: host.vectors.encodeShort(floors, vectors) } : response;
   }

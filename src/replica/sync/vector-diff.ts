@@ -59,7 +59,8 @@ export class VectorDiffRequest {
     for (const input of pages.map((page) => new Reader(page))) {
       for (const [node] of this.#offered) if (input.u8() !== 1) sharedBeforeMs.delete(node);
       while (input.left > 0) {
-        const [actor, seqs]: [ActorId, number[]] = [parseActorId(input.text()), []];
+        const actor: ActorId = parseActorId(input.text());
+        const seqs: number[] = [];
         if (listed.has(actor)) throw new InputError("bad-frame", "a peer's vectors name a run twice");
         while (seqs.length < partitions) seqs.push(input.uint());
         listed.set(actor, seqs);
@@ -113,7 +114,9 @@ function compareDigests(table: RunTable, request: Uint8Array, out: Writer, only?
   const sharedBeforeMs = new Map<NodeId, number>();
   for (let input = new Reader(request), digests = 1; input.left > 0; digests++) {
     if (digests > DIGESTS_MAX) throw new InputError("bad-frame", `a request has more than ${DIGESTS_MAX} digests`);
-    const [node, beforeMs, digest] = [byTag.get(input.uint()), input.uint(), input.uint()];
+    const node = byTag.get(input.uint());
+    const beforeMs = input.uint();
+    const digest = input.uint();
     const isShared = node !== undefined && table.digestBefore(node, beforeMs) === digest;
     if (isShared) sharedBeforeMs.set(node, beforeMs);
     out.u8(Number(isShared));

@@ -35,7 +35,9 @@ class Lanes {
 }
 
 export function actorDigestOf(vectors: readonly VersionVector[], node: string, beforeMs: number): ActorDigest {
-  let [a, b, entries] = [0, 0, 0];
+  let a = 0;
+  let b = 0;
+  let entries = 0;
   let indexed: IndexedRuns | undefined;
   for (const [partition, { parts }] of vectors.entries()) {
     const { settled, recent } = parts;

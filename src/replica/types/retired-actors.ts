@@ -124,7 +124,8 @@ export class RetiredActors {
     const { index } = settled;
     const unended: number[] = [];
     for (const node of index.nodes()) {
-      const [runs, beforeMs] = [index.runsOf(node), this.#held.get(node)?.beforeMs ?? 0];
+      const runs = index.runsOf(node);
+      const beforeMs = this.#held.get(node)?.beforeMs ?? 0;
       for (const run of runs.slice(runs.findLastIndex((number) => index.startAt(number) < beforeMs) + 1))
         if (settled.at(run) > 0) unended.push(run);
     }

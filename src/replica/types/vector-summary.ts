@@ -103,7 +103,8 @@ export function summarize(
   let othersBeforeMs = AFTER_ALL_MS;
   for (const [group, all] of detail === "total" ? [] : groupsOf(index, owners).entries()) {
     const last = lastPresent(index, all, seen);
-    const [cutoff, before] = [last.slice(0, LAST_RUNS).at(-1), last[LAST_RUNS]];
+    const cutoff = last.slice(0, LAST_RUNS).at(-1);
+    const before = last[LAST_RUNS];
     if (detail === "sums") for (const run of last.slice(0, LAST_RUNS)) name(run, dotsOfRun(index, seen, run));
     if (group === owners.length) othersBeforeMs = before === undefined ? 0 : index.startAt(cutoff as number);
     // A replica that is behind may not know the cutoff's run yet, but it needs the run before.
@@ -152,7 +153,9 @@ export function tally(
   seen: readonly PartitionSeen[],
   later: readonly number[],
 ): Pick<VectorSummary, "dots" | "digest"> {
-  let [dots, low, high] = [0, 0, 0];
+  let dots = 0;
+  let low = 0;
+  let high = 0;
   for (const { partition, vector } of seen) {
     const { settled, recent } = vector.parts;
     const digest = new VectorDigest();

@@ -57,7 +57,8 @@ export class Stability {
     this.#takeSnapshot(now);
     const all = this.#options.watermarks.ofAllOwners();
     if (!all) return;
-    let [completeAgeMs, everywhereAgeMs] = [0, 0];
+    let completeAgeMs = 0;
+    let everywhereAgeMs = 0;
     for (const { node, made, lagMs } of all) {
       if (lagMs === null || made.monotonicMs < (this.#sinceMs.get(node) ?? Number.NEGATIVE_INFINITY)) return;
       this.#sinceMs.delete(node);
@@ -74,7 +75,8 @@ export class Stability {
   }
 
   #takeSnapshot(now: Instant): void {
-    const [last, logPos] = [this.#snapshots.at(-1), this.#options.logPos()];
+    const last = this.#snapshots.at(-1);
+    const logPos = this.#options.logPos();
     // If the wall clock was set back, the last snapshot would look too recent by that amount.
     if (last?.logPos === logPos && last.taken.wallMs <= now.wallMs && this.#isSameAs(last)) return;
     this.#snapshots.push({

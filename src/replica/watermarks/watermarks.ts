@@ -121,7 +121,8 @@ export class Watermarks {
   /** This node's watermark, as of now. */
   own(): Watermark {
     const { owners, runs } = this.#options;
-    const [actor, pastDigest] = [this.#options.actor(), this.#pastDigest()];
+    const actor = this.#options.actor();
+    const pastDigest = this.#pastDigest();
     const lagMs = pastDigest === null ? null : this.stalenessMs();
     const ownDigest = this.#digests.own(owners.self, actor);
     return { actor, seqs: runs.seqsOf(actor), ownDigest, pastDigest: pastDigest ?? 0, lagMs };

@@ -65,7 +65,8 @@ export class ConflictTracker {
     const known = this.#tracked.get(id);
     if (entry && !known?.is.id && staysConflictFree(old, becomes, entry.adds)) return;
     if (!known?.is.id && mayHide(becomes) && !mayConflict(old) && !mayConflict(becomes)) return;
-    const [before, row] = [valuesOf(onceOf(old)), valuesOf(onceOf(becomes))];
+    const before = valuesOf(onceOf(old));
+    const row = valuesOf(onceOf(becomes));
     const was = known?.is ?? conflictState(this.#sha256, keyHash, before);
     const is = conflictState(this.#sha256, keyHash, row);
     // A writer that changes another field, or an undisputed value, didn't open or resolve the conflict.

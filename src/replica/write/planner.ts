@@ -183,7 +183,8 @@ export class Planner {
     if (!this.#hasQuarantined) return { kind: "entries", placed: all, gaps: [], done };
     const gaps = new Map<string, Received["gaps"][number]>();
     const placed = all.filter(({ entry, partition }) => {
-      const [{ actor }, from] = [entry, dropIfStopped(context.partitions, partition, entry)];
+      const { actor } = entry;
+      const from = dropIfStopped(context.partitions, partition, entry);
       if (from !== null) gaps.set(`${partition} ${actor}`, { partition, actor, from });
       return from === null;
     });
@@ -234,7 +235,8 @@ export class Planner {
     for (const [at, request] of requests.entries()) {
       while (turns.pause && hasValidator(request)) yield turns.pause;
       this.#renewEndedRun(batch, request);
-      const [start, nowMs] = [stepsCounted(), batch.context.expiryFilter.nowMs()];
+      const start = stepsCounted();
+      const nowMs = batch.context.expiryFilter.nowMs();
       const writeOne = (): Accepted =>
         this.#writeOne(batch, revised(batch, requests, at, nowMs), nowMs, budgetRefusal(steps, false));
       results.push(orRefusal(() => turns.run(writeOne)));
@@ -246,7 +248,8 @@ export class Planner {
   /** An increment begins a new run if a fold could ignore the sums of this one, now or later (gc/fold-schedule.ts). */
   #renewEndedRun(batch: Transaction, request: Write): void {
     if (!isClientWrite(request) || !request.ops.some(isIncrement)) return;
-    const [{ row }, { actor }] = [batch.rowOf(rowId(request)), this.#rows];
+    const { row } = batch.rowOf(rowId(request));
+    const { actor } = this.#rows;
     const cutoff = cutoffOf(row);
     const isBounded = ({ path }: { readonly path: readonly string[] }): boolean =>
       cellsMetBy({ path, removeAll: true }, row).some(({ content }) => content.kind === "share");
@@ -328,7 +331,8 @@ export class Planner {
     if (!this.#options.isReplaying) this.takeBackDoubled(batch);
     const waiting = new Map<string, Received["gaps"][number]>();
     for (const { entry, partition } of late) {
-      const [state, { actor }] = [batch.stateNow(partition), entry];
+      const state = batch.stateNow(partition);
+      const { actor } = entry;
       // The entry's dependency may have arrived later in this job. An entry that waits for another actor's entry, or
       // for other partitions, isn't requested again.
       if (!includes(state.vector, entry))
