@@ -211,5 +211,7 @@ function checkOf(requested: z.output<typeof checkSchema>, service: string, defau
 }
 
 function msOf(duration: string | number): number {
-  return typeof duration === "number" ? Math.ceil(duration / 1e6) : parseDurationMs(duration);
+  const ms = typeof duration === "number" ? Math.ceil(duration / 1e6) : parseDurationMs(duration);
+  if (ms > Number.MAX_SAFE_INTEGER) throw new InputError("bad-service", `the duration ${duration} is too long`);
+  return ms;
 }
