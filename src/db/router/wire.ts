@@ -26,7 +26,8 @@ export const requestHead = z.object({
   path: z.string(),
   search: z.string(),
   headers: z.record(z.string(), z.string()),
-  id: z.string(),
+  /** The holder repeats it in a header. */
+  id: z.string().regex(/^[\t -~\x80-\xff]*$/),
   from: z.string(),
   caller: z.string(),
   grants: z.string().nullable(),
