@@ -148,6 +148,9 @@ export class Life {
     const listings = new Set<string>();
     const attached = this.attachments ? await this.attachments.judge() : [];
     for (const client of this.clients) {
+      // A node that has restarted refuses to sweep until it knows that it has caught up.
+      const { readiness } = this.c.replica(client.node);
+      await this.c.until(() => readiness.check(true).ready, 60_000, `${client.node} is ready`);
       await client.chunks.sweep();
       const versions = await client.versions(BUCKET);
       listings.add(JSON.stringify(versions));

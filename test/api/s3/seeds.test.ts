@@ -4,7 +4,9 @@ import { fileTally } from "./attachments.ts";
 import { liveWithObjects } from "./life.ts";
 
 const REGRESSION_SEEDS = [1];
-const SEEDS = seedsFor("S3", { regression: REGRESSION_SEEDS, gate: 3, all: 10 });
+/** A node is not ready yet when this seed's steps end. */
+const ENDS_AFTER_RESTART = 357_871;
+const SEEDS = seedsFor("S3", { regression: [...REGRESSION_SEEDS, ENDS_AFTER_RESTART], gate: 3, all: 10 });
 
 it.each(SEEDS)(
   "no chunk is lost among uploads, copies, deletes, sweeps, cuts and lost disks: seed %i",
