@@ -31,7 +31,7 @@ it("a client that ends its side of the connection gets all replies", async () =>
 
 it("a pipeline of slow reads lets other clients have their turn", async () => {
   const [busy, other] = [await connectTo(node.port), await connectTo(node.port)];
-  const [first, rest] = [busy.send("SCARD set"), busy.pipeline(...times(100, "SCARD set"), "GET turn")];
+  const [first, rest] = [busy.send("SCARD set"), busy.pipeline(...times(400, "SCARD set"), "GET turn")];
   expect(await first).toBe(20_000);
   await other.send("SET turn taken");
   expect((await rest).at(-1)).toBe("taken");
