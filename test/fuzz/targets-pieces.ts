@@ -11,6 +11,7 @@ import type { Rng } from "../../src/core/kernel/rng.ts";
 import { TextTranscoder } from "../../src/core/kernel/text-encoding.ts";
 import { checkKey } from "../../src/db/keys.ts";
 import { mergePatchOps } from "../../src/db/records/merge-patch.ts";
+import type { ContextSummaries } from "../../src/db/tokens/context-summary.ts";
 import { parseTags } from "../../src/db/tokens/etag.ts";
 import { Tokens } from "../../src/db/tokens/tokens.ts";
 import { parseJson } from "../../src/db/values/json.ts";
@@ -23,7 +24,15 @@ import { mutated, toJsonText, treeOf } from "./tree.ts";
 
 const sha256 = (bytes: Uint8Array): Uint8Array => new Uint8Array(createHash("sha256").update(bytes).digest());
 const SALT = new Uint8Array(16).fill(7);
-const tokens = new Tokens({ sha256, salt: SALT, clusterId: "c-1" });
+/** Those of a replica whose vectors match no summary. It issues none either. */
+const summaries: ContextSummaries = {
+  areInUse: false,
+  ofPartition: () => {
+    throw new Error("summaries are not in use");
+  },
+  inPartition: () => "differs",
+};
+const tokens = new Tokens({ sha256, salt: SALT, clusterId: "c-1", summaries });
 const KEY = { bucket: "b", key: "k" };
 const PURPOSES = ["context", "session", "cursor"] as const;
 const SCOPES = { context: "b\0k", session: "", cursor: "kv b" };

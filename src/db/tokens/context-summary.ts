@@ -1,5 +1,5 @@
 import { lastDots, type Row, type VersionVector } from "../../../crdt/index.ts";
-import { InputError, present } from "../../core/kernel/assert.ts";
+import { InputError } from "../../core/kernel/assert.ts";
 import type { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { type ActorId, startOfActor } from "../../core/kernel/ids.ts";
 import {
@@ -35,7 +35,8 @@ export function writeContextSummary(out: Writer, summaries: ContextSummaries, ro
 /** Throws Unavailable if this node is missing entries of the summary, and InputError `bad-context` if it has others. */
 export function readContextSummary(input: Reader, summaries: ContextSummaries): VersionVector {
   const partition = input.uint();
-  const summary = present(readSeen(input)[0], "such a context has a line");
+  const [summary] = readSeen(input);
+  if (!summary) throw new InputError("bad-context", "this Starling-Context is malformed");
   const listed = Array.from({ length: input.count(3) }, () => {
     return { random: input.uint(), startBits: input.uint(), seq: input.uint() };
   });

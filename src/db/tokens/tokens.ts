@@ -204,7 +204,8 @@ export class Tokens {
     const kind = input.u8();
     if (!isOfHome && kind !== DOTS && kind !== NAMED) throw new InputError("bad-context", OTHER_HOME);
     if (kind === VECTOR) return { vector: VersionVector.read(input) };
-    if (kind === SUMMARY) return { vector: readContextSummary(input, present(this.#summaries, "a replica has lines")) };
+    if (kind === SUMMARY)
+      return { vector: readContextSummary(input, present(this.#summaries, "a replica has summaries")) };
     const dots = readDots(input);
     const named = kind === NAMED ? readNames(input, dots) : undefined;
     input.end();
