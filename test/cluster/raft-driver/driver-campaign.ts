@@ -74,6 +74,8 @@ class Campaign {
     await this.#group.elected(20_000);
     for (let i = 0; i === 0 || typeof this.#said.at(-1)?.outcome !== "number"; i++) {
       if (i === 20) throw new Error("nobody takes a word any more");
+      // During an election, a proposal is refused at once.
+      if (i > 0) await kernel.sleep(250);
       await this.#say(names[0] ?? "", `last.${i}`);
     }
     await this.#group.level();

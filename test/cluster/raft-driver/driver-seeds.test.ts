@@ -2,8 +2,9 @@ import { expect, it } from "vitest";
 import { forEachSeed, nameSeeds, seedsFor } from "../../seed.ts";
 import { driverCampaign } from "./driver-campaign.ts";
 
-/** Seeds 48, 50, 87 and 146 found a status that called a snapshot applied before the state machine had it. */
-const REGRESSION_SEEDS = [1, 2, 3, 4, 48, 50, 87, 146];
+/** Seeds 48, 50, 87 and 146 found a status that called a snapshot applied before the state machine had it.
+ *  Seed 59076 ends during an election. */
+const REGRESSION_SEEDS = [1, 2, 3, 4, 48, 50, 87, 146, 59_076];
 const SEEDS = seedsFor("Raft driver", {
   regression: REGRESSION_SEEDS,
   gate: 12,
