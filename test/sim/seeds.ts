@@ -7,6 +7,7 @@ import { simulate } from "./simulate.ts";
 
 /** Small seeds that have found a bug since the plan last changed. */
 const REGRESSION_SEEDS: readonly number[] = [
+  532_532, // the final check didn't wait until a table had noticed a corrected clock
   627_223, // the final check didn't wait for an entry of garbage collection
   627_250, // a snapshot left out a receipt whose log entry had been cut
 ];

@@ -302,6 +302,8 @@ class Run {
     }
     for (const replica of this.#replicas.living) await this.#checkLogs(replica);
     await kernel.sleep(this.#plan.moves ? 200 : 1_000);
+    // An idle SQL table checks only every five seconds whether its node's clock was set back.
+    if (this.#plan.faults.has("wrong-clock")) await kernel.sleep(5_000);
     this.#observe();
     // Last: what was asked of the control plane may be agreed long after its client gave up.
     await this.#oneConfiguration();
