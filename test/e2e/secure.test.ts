@@ -304,14 +304,18 @@ describe("a cluster with an authority of its own", () => {
     const [eu, ap] = [cluster.node("eu"), cluster.node("ap")];
     await securityAt(eu, "/rotate", '{"what":"authority"}');
     await securityAt(eu, "/finalize", "{}");
+    const before = ap.said.length;
     await start("ap", ["--node.data_dir", asleep]);
     const trusted = readFileSync(join(asleep, "security/authority.crt"));
     const why = "ap is no longer a member of birds: it was removed or replaced while it was down";
+    // Usually the rotation of certificates finds out. If the committed state arrives first, the wording differs.
+    const wordings = [why, "ap is no member of birds: stop it", "ap is no member of birds any more (removed, by "];
+    const hasWording = (text: string): boolean => wordings.some((wording) => text.includes(wording));
     const isSaid = async (): Promise<boolean> =>
-      (await ask(ap, "GET", "/cluster/health", undefined, trusted)).text.includes(why);
+      hasWording((await ask(ap, "GET", "/cluster/health", undefined, trusted)).text);
     await until("its health says so", isSaid, 30_000);
     await until("it has ended", async () => ap.process === null, 30_000);
-    expect(ap.said).toContain(why);
+    expect(ap.said.slice(before)).toSatisfy(hasWording);
   });
 });
 
