@@ -12,6 +12,10 @@ const REGRESSION_SEEDS: readonly number[] = [
   627_250, // a snapshot left out a receipt whose log entry had been cut
 ];
 
+// These small seeds fail, also in release ac4463c. Add each to the list above with its fix.
+// - 239103: with a wrong clock and a removed member, one node shows a set that is absent at another. The cause is unknown.
+// - 609744: a holder that was given up brings deleted counts back (docs/concepts/reliability.md, Known faults).
+
 /** More: SIM_SEEDS=2000 npx vitest run test/sim/seeds */
 const SMALL_SEEDS = seedsFor("simulator", {
   regression: REGRESSION_SEEDS,
