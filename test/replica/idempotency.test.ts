@@ -4,6 +4,7 @@ import { encodeElement, VersionVector } from "../../crdt/index.ts";
 import { levelWith } from "../../src/core/kernel/features.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import type { ClientWrite, PartitionSeen } from "../../src/replica/api.ts";
+import { DAY_MS } from "../../src/replica/idempotency/receipts.ts";
 import { seedsFor } from "../seed.ts";
 import { del, ReplicaCluster, valuesOf, write } from "./cluster.ts";
 
@@ -145,6 +146,32 @@ describe("a request that names itself", () => {
       for (const key of ["n0", "m0", "n1", "m1"]) expect(await counterAt(cluster, "ap", key)).toBe(5n);
     });
     expect(cluster.failures).toEqual([]);
+  });
+
+  it("stays removed at all nodes if two nodes accepted it on different days", async () => {
+    const cluster = new ReplicaCluster(9, NODES);
+    cluster.featureLevel = levelWith("duplicates");
+    const change = (op: "add" | "remove"): Op[] => [{ path: [], slot: { op, elements: [encodeElement("ada")] } }];
+    const addTwiceAndRemove = async (request: number, pauseMs: number): Promise<void> => {
+      for (const other of ["us", "ap"]) cluster.kernel.cut("eu", other);
+      await cluster.at("us").write(write("s", change("add"), { idempotencyKey: markOf(request) }));
+      await cluster.kernel.sleep(pauseMs);
+      await cluster.at("eu").write(write("s", change("add"), { idempotencyKey: markOf(request) }));
+      await cluster.at("eu").write(write("s", change("remove")));
+      cluster.kernel.heal();
+      await cluster.converged();
+    };
+    await cluster.kernel.run(async () => {
+      await cluster.startAll();
+      const toMidnightMs = DAY_MS - ((cluster.members.get("eu")?.node.clock.wallMs() ?? 0) % DAY_MS);
+      for (const { node } of cluster.members.values()) node.clock.jump(toMidnightMs - 5_000);
+      await addTwiceAndRemove(1, 10_000);
+      await addTwiceAndRemove(2, 0);
+      for (const name of NODES) {
+        const { row } = await cluster.at(name).read({ bucket: "test", key: "s" });
+        expect([name, valuesOf(row).elements]).toEqual([name, []]);
+      }
+    });
   });
 
   it("isn't done again where what it did was undone since", async () => {

@@ -7,14 +7,14 @@ import { simulate } from "./simulate.ts";
 
 /** Small seeds that have found a bug since the plan last changed. */
 const REGRESSION_SEEDS: readonly number[] = [
+  239_103, // a request had a receipt under each of two days, and the incomplete one was used
   532_532, // the final check didn't wait until a table had noticed a corrected clock
   627_223, // the final check didn't wait for an entry of garbage collection
   627_250, // a snapshot left out a receipt whose log entry had been cut
 ];
 
-// These small seeds fail, also in release ac4463c. Add each to the list above with its fix.
-// - 239103: with a wrong clock and a removed member, one node shows a set that is absent at another. The cause is unknown.
-// - 609744: a holder that was given up brings deleted counts back (docs/concepts/reliability.md, Known faults).
+// Small seed 609744 fails, also in release ac4463c: a holder that was given up brings deleted counts back
+// (docs/concepts/reliability.md, Known faults). Add it to the list above with its fix.
 
 /** More: SIM_SEEDS=2000 npx vitest run test/sim/seeds */
 const SMALL_SEEDS = seedsFor("simulator", {

@@ -258,11 +258,17 @@ export class Receipts {
     return receipt;
   }
 
-  /** All receipts of a record.
+  /** All receipts of a record, one for each request.
    *  @param record its rowId
-   *  @param stored the receipts that are on disk */
+   *  @param stored the receipts that are on disk. A request that nodes accepted on both sides of midnight may have one
+   *  under each day. */
   ofRecord(record: string, stored: readonly Receipt[]): Receipt[] {
-    const all = new Map(stored.map((receipt) => [toHex(receipt.idempotencyKey.id), receipt]));
+    const all = new Map<string, Receipt>();
+    for (const receipt of stored) {
+      const id = toHex(receipt.idempotencyKey.id);
+      const known = all.get(id);
+      all.set(id, known ? joinReceipts(known, receipt) : receipt);
+    }
     for (const { place, receipt } of [...(this.#under?.written() ?? []), ...this.written()])
       if (rowId(place) === record) all.set(toHex(receipt.idempotencyKey.id), receipt);
     return [...all.values()];
