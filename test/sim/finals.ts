@@ -40,8 +40,11 @@ export class Finals {
     const untilMs = kernel.nowMs + withinMs;
     const names = this.#replicas.servingIn(replica.shard.home);
     for (let triesLeft = TRIES; ; triesLeft--) {
+      const entriesBefore = replica.ledger.written.size;
       const finals = await Promise.all(names.map((name) => this.#at(replica, name)));
-      const isAtRest = finals.every(({ digest, queuedWrites }) => digest === finals[0]?.digest && queuedWrites === 0);
+      const isAtRest =
+        replica.ledger.written.size === entriesBefore &&
+        finals.every(({ digest, queuedWrites }) => digest === finals[0]?.digest && queuedWrites === 0);
       if (triesLeft === 0 || isAtRest) return finals;
       do await kernel.sleep(1_000);
       while (kernel.nowMs < untilMs && vectorsDiffer(replica));

@@ -11,6 +11,7 @@ const REGRESSION_SEEDS: readonly number[] = [
   532_532, // the final check didn't wait until a table had noticed a corrected clock
   627_223, // the final check didn't wait for an entry of garbage collection
   627_250, // a snapshot left out a receipt whose log entry had been cut
+  710_088, // garbage collection wrote an entry while the final check was reading
 ];
 
 // Small seed 609744 fails, also in release ac4463c: a holder that was given up brings deleted counts back
