@@ -158,6 +158,18 @@ export const FEATURES = {
   redisInHomes: 5,
   /** More than 32,767 shards over the life of a cluster. */
   longShardNumbers: 5,
+
+  /** [A TTL applies to concurrent operations](docs/build/ttl.md#concurrent-writes). Below this level, it applies only to
+   *  the values that its node had. */
+  lifetimes: 6,
+  /** A counter that one node resets and another deletes is absent. Below this level, it is 0. */
+  dependentResets: 6,
+  /** Bounded counters that are created concurrently have one initial stock. */
+  stockOpening: 6,
+  /** A merge patch that both sides of a network partition accepted is applied once, if both results are equal. */
+  valueDigests: 6,
+  /** Tombstones wait for a holder that was given up. */
+  formerHolders: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;
