@@ -135,3 +135,15 @@ export function readDots(input: Reader, maxDots: number = MAX_DOTS): Dot[] {
   }
   return dots;
 }
+
+/** Each dot once, in order. */
+export function distinctDots(dots: Dot[]): Dot[] {
+  if (dots.length < 2) return dots;
+  return [...new Map(dots.map((dot) => [dotKey(dot), dot])).values()].sort(compareDots);
+}
+
+export function withoutDots(dots: readonly Dot[], unwanted: readonly Dot[]): readonly Dot[] {
+  if (unwanted.length === 0) return dots;
+  const keys = new Set(unwanted.map(dotKey));
+  return dots.filter((dot) => !keys.has(dotKey(dot)));
+}

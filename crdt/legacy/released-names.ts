@@ -22,8 +22,8 @@ export { duplicatedRangesOf as copiedRangesOf } from "../live-counts.ts";
 export { withDuplicatesIn as withCopiesIn } from "../names.ts";
 export { snapshotHeals as copyHeals, wantsSnapshot as wantsCopy } from "../partition.ts";
 export type { DuplicatedChange as CopiedChange, DuplicatedValue as CopiedValue, Duplicates as Copies } from "../row.ts";
-export { expiredSetCells as markCells } from "../ttl.ts";
 export { SEQ_LIMIT as CLOSED } from "../version-vector.ts";
+export { expiredSetCells as markCells } from "./dot-expiry.ts";
 
 export const BOUNDS_LEVEL: number = levelWith("boundedCounters");
 export const COPIES_LEVEL: number = levelWith("duplicates");
