@@ -7,7 +7,7 @@ import { readContent, writeContent } from "./content.ts";
 import { compareDots, dotKey, readDots, writeDots } from "./dot.ts";
 import { readDuplicates, withoutDanglingDuplicates, writeDuplicates } from "./duplicates.ts";
 import type { Stamp } from "./hlc.ts";
-import { readStamp, sameIncarnations, writeStamp } from "./hlc.ts";
+import { readStamp, sameExpiries, sameIncarnations, writeStamp } from "./hlc.ts";
 import { readPath, writePath } from "./path.ts";
 import type { Cell, OpenRow, Row } from "./row.ts";
 import { closeRow, largeCells, putCell } from "./row.ts";
@@ -135,7 +135,8 @@ function sameStamp(a: Stamp, b: Stamp): boolean {
     a.suspect === b.suspect &&
     a.author === b.author &&
     a.reason === b.reason &&
-    sameIncarnations(a, b)
+    sameIncarnations(a, b) &&
+    sameExpiries(a, b)
   );
 }
 

@@ -205,7 +205,7 @@ export function inOrder(a: SeenSums, b: SeenSums): number {
 
 function planReset(
   { leavesDot }: ResetOp,
-  { seen, live, actor }: SlotView,
+  { seen, live, actor, featureLevel }: SlotView,
 ): { adds: ResetContent[]; removes: SeenCell[] } {
   const sums = new Map<string, SeenSums>();
   const note = ({ actor: run, base, plus, minus }: SeenSums): void => {
@@ -226,10 +226,15 @@ function planReset(
   }
   const fold = foldAmong(live);
   const sorted = [...sums.values()].filter((name) => !isBefore(name, fold)).sort(inOrder);
+  if (sorted.length > 0 && hasFeature({ featureLevel }, "dependentResets") && live.some(holdsSums))
+    return { adds: [{ kind: "reset", seen: sorted, needsSums: true }], removes };
   return {
     adds: sorted.length > 0 || leavesDot || seen.some(showsWithoutSums) ? [{ kind: "reset", seen: sorted }] : [],
     removes,
   };
 }
+
+const holdsSums = ({ dot, content }: SeenCell): boolean =>
+  dot !== null && (content.kind === "counter" || content.kind === "past");
 
 const showsWithoutSums = ({ content }: SeenCell): boolean => content.kind === "ranges" || content.kind === "reset";

@@ -9,8 +9,9 @@ import { countersIn, garbageIn, hidingIn, onceOf, rangesIn } from "./hidden-cell
 import { type DuplicatedRanges, duplicatedRangesOf, shownRangesOf } from "./live-counts.ts";
 import { cellsMetBy } from "./names.ts";
 import { samePath } from "./path.ts";
-import { type Cell, findCells, hasKind, isTombstone, type Row } from "./row.ts";
+import { type Cell, findCells, isTombstone, type Row } from "./row.ts";
 import { EMPTY_TOMBSTONE } from "./tombstone.ts";
+import { mayExpire } from "./ttl.ts";
 
 // Plans the two writes that fold a counter: the fold intent, and then the fold. fold.ts explains both steps.
 
@@ -75,10 +76,10 @@ export function mayFold(row: Row, path: Path, { lineMs, leastSums }: FoldTerms):
 }
 
 /** Plans a fold intent for each counter of a record that has enough sums before the cutoff. A record with a TTL doesn't
- *  fold, because an expiry covers dots. `isPending`: another counter can get its fold intent after another round. */
+ *  fold, because its sums may expire at different times. `isPending`: another counter can get its fold intent after another round. */
 export function planFoldIntents(row: Row, terms: FoldTerms, isStable: IsStable): { adds: Add[]; isPending: boolean } {
   const plan = { adds: [] as Add[], isPending: false };
-  if (hasKind(row, "expiry")) return plan;
+  if (mayExpire(row)) return plan;
   const shown = onceOf(row);
   const intents = foldIntentsIn(row);
   const { hidden } = hidingIn(row);
@@ -138,7 +139,7 @@ export function planFolds(row: Row, isStable: IsStable): FoldStep[] {
     const isUnchanged =
       holdExactly([fold], countsBefore(shown, path, fold)) &&
       !duplicatesOf(row, path, cells).some((duplicates) => separates(fold, duplicates));
-    const isDue = (!stored || isBefore(stored, fold)) && rest.replaced.some(holdsCounts) && !hasKind(row, "expiry");
+    const isDue = (!stored || isBefore(stored, fold)) && rest.replaced.some(holdsCounts) && !mayExpire(row);
     if (!isUnchanged || !isDue) return { adds: [], removes: intents, replaced: [] };
     const content: Content = { kind: "past", runs: [{ ...fold, cancelled: { plus: 0n, minus: 0n } }] };
     return { ...rest, adds: [{ path, content }, ...rest.adds], removes: [...intents, ...rest.removes] };

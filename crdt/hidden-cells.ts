@@ -13,13 +13,15 @@ import {
   liveSumsOf,
   sumsKeysOf,
 } from "./live-counts.ts";
+import { hasOrphanReset, orphanResetsAmong } from "./orphan-resets.ts";
 import { samePath, startsWith } from "./path.ts";
 import { type Cell, filterRow, findCells, hasKind, idOf, isTombstone, type Row, type TombstoneCell } from "./row.ts";
 import { LASTING_MS } from "./tombstone.ts";
+import { isTtlChange } from "./value-expiries.ts";
 import { idOfBytes, memberOf } from "./value-id.ts";
 
-// The one place that decides which stored cells are hidden, by the rules in tombstone.ts, duplicates.ts and fold.ts.
-// Readers get a row from `onceOf`, and writers from `withoutHidden`.
+// The one place that decides which stored cells are hidden, by the rules in tombstone.ts, duplicates.ts, fold.ts and
+// orphan-resets.ts. Readers get a row from `onceOf`, and writers from `withoutHidden`.
 
 /** Returns the row as readers see it: without hidden cells, and with each request applied once. */
 export function onceOf(row: Row): Row {
@@ -58,13 +60,20 @@ const isRemoval = (kind: Content["kind"]): boolean => kind === "tombstone" || ki
 
 function hasRemovals(row: Row): boolean {
   if (row.cells.size > FEW_CELLS)
-    return hasKind(row, "tombstone") || hasKind(row, "ranges") || (hasKind(row, "past") && ignoresSums(row));
+    return (
+      hasKind(row, "tombstone") ||
+      hasKind(row, "ranges") ||
+      (hasKind(row, "past") && ignoresSums(row)) ||
+      (hasKind(row, "reset") && hasOrphanReset(row))
+    );
   let hasFold = false;
+  let hasReset = false;
   for (const { content } of row.cells.values()) {
     if (isRemoval(content.kind)) return true;
     if (foldIn(content)) hasFold = true;
+    if (content.kind === "reset") hasReset = true;
   }
-  return hasFold && ignoresSums(row);
+  return (hasFold && ignoresSums(row)) || (hasReset && hasOrphanReset(row));
 }
 
 /** One scan of so few cells is faster than two calls of `hasKind`. */
@@ -73,10 +82,16 @@ const FEW_CELLS = 64;
 /** True if the row counts as a record. This depends on its cells only, so that all replicas count alike. An expired
  *  record counts until it is removed. */
 export function isPresent(row: Row): boolean {
-  if (!hasRemovals(row)) return row.cells.size > 0;
+  if (!hasRemovals(row)) return hasMoreThanTtlChanges(row);
   const { hidden } = hidingIn(row.copies ? { cells: row.cells, stubs: row.stubs } : row);
   for (const cell of row.cells.values())
     if (!isTombstone(cell) && cell.content.kind !== "expiry" && !hidden.has(cell.dot)) return true;
+  return false;
+}
+
+function hasMoreThanTtlChanges({ cells }: Row): boolean {
+  if (cells.size > FEW_CELLS && findCells({ cells }, "expiry").length < cells.size) return true;
+  for (const cell of cells.values()) if (!isTtlChange(cell)) return true;
   return false;
 }
 
@@ -109,7 +124,8 @@ export function hidingIn(row: Row): Hiding {
   const inUse = new Set<TombstoneCell>();
   hideValues(row, tombstones, hidden, inUse);
   const ignored: Cell[] = [];
-  const counters = countersIn(row).flatMap((cells): Counter[] => {
+  const all = countersIn(row);
+  const counters = all.flatMap((cells): Counter[] => {
     const { path } = cells[0] as Cell;
     const above = tombstones.filter((tombstone) => startsWith(path, tombstone.path));
     const removed = above.flatMap(({ content }) => content.ranges);
@@ -126,6 +142,8 @@ export function hidingIn(row: Row): Hiding {
     for (const cell of cells) if (isRemovedCounts(cell, sums)) hidden.add(cell.dot);
     return [{ cells, sums, duplicates }];
   });
+  for (const cells of all)
+    for (const { dot } of orphanResetsAmong(cells.filter((cell) => !hidden.has(cell.dot)))) hidden.add(dot);
   const hiding = { tombstones, hidden, counters, ignored, inUse };
   known.set(row, hiding);
   return hiding;

@@ -47,6 +47,12 @@ export interface Stamp {
   /** The incarnations of the record to which the write belongs, in ascending order (incarnation.ts). From feature level
    *  5 on. */
   readonly incarnations?: readonly number[];
+  /** The lifetimes of the write's values, in ascending order, unless they follow from the rest (lifetime.ts). This field
+   *  and the next need the feature `lifetimes`. */
+  readonly lifetimes?: readonly number[];
+  /** The expiry that the writer gave or saw (wall ms): one for all lifetimes, or one for each of `lifetimes`. Absent if
+   *  the values never expire. */
+  readonly expiries?: readonly number[];
 }
 
 export function isHlc({ ms, counter }: Hlc): boolean {
@@ -58,36 +64,61 @@ const WITH_REASON = 2;
 const WITH_INCARNATIONS = 4;
 /** The stamp has the incarnations of the stamp before it in a row's table, as nearly all stamps of one record do. */
 const SAME_INCARNATIONS = 8;
-/** The most incarnations in one stamp. */
+const WITH_LIFETIMES = 16;
+const WITH_EXPIRIES = 32;
+/** The most incarnations in one stamp, and the most lifetimes. */
 export const INCARNATIONS_MAX = 4;
 
-export function sameIncarnations({ incarnations: a }: Stamp, { incarnations: b }: Stamp): boolean {
+export function sameIncarnations(a: Stamp, b: Stamp): boolean {
+  return sameNumbers(a.incarnations, b.incarnations);
+}
+
+export function sameExpiries(a: Stamp, b: Stamp): boolean {
+  return sameNumbers(a.lifetimes, b.lifetimes) && sameNumbers(a.expiries, b.expiries);
+}
+
+function sameNumbers(a: readonly number[] | undefined, b: readonly number[] | undefined): boolean {
   return a === b || (a?.length === b?.length && a !== undefined && a.every((id, at) => id === b?.[at]));
 }
 
 /** @param previous the stamp before this one in a table */
 export function writeStamp(out: Writer, stamp: Stamp, previous?: Stamp): void {
-  const { hlc, suspect, reason, incarnations } = stamp;
+  const { hlc, suspect, reason, incarnations, lifetimes, expiries } = stamp;
   const isSame = previous !== undefined && sameIncarnations(stamp, previous);
   const lives = incarnations === undefined ? 0 : isSame ? SAME_INCARNATIONS : WITH_INCARNATIONS;
   out.uint(hlc.ms).uint(hlc.counter);
-  out.u8((suspect ? SUSPECT : 0) | (reason === undefined ? 0 : WITH_REASON) | lives).text(stamp.author);
+  const timed = (lifetimes ? WITH_LIFETIMES : 0) | (expiries ? WITH_EXPIRIES : 0);
+  out.u8((suspect ? SUSPECT : 0) | (reason === undefined ? 0 : WITH_REASON) | lives | timed).text(stamp.author);
   if (reason !== undefined) out.text(reason);
-  if (incarnations === undefined || isSame) return;
-  out.uint(incarnations.length);
-  for (const id of incarnations) out.uint(id);
+  if (incarnations && !isSame) writeIds(out, incarnations);
+  if (lifetimes) writeIds(out, lifetimes);
+  if (lifetimes && expiries) out.uint(expiries.length);
+  for (const ms of expiries ?? []) out.uint(Number.isFinite(ms) ? ms : 0);
+}
+
+export function writeIds(out: Writer, ids: readonly number[]): void {
+  out.uint(ids.length);
+  for (const id of ids) out.uint(id);
 }
 
 /** @param previous the stamp before this one in a table */
 export function readStamp(input: Reader, previous?: Stamp): Stamp {
   const hlc = { ms: input.uint(), counter: input.uint() };
   const flags = input.u8();
-  if (!isHlc(hlc) || flags >= SAME_INCARNATIONS + WITH_INCARNATIONS) throw malformed();
+  if (!isHlc(hlc) || flags >= 2 * WITH_EXPIRIES) throw malformed();
+  if (flags & SAME_INCARNATIONS && flags & WITH_INCARNATIONS) throw malformed();
   const author = input.text();
   const suspect = (flags & SUSPECT) !== 0;
   const stamp = (flags & WITH_REASON) === 0 ? { hlc, author, suspect } : { hlc, author, reason: input.text(), suspect };
   if (flags < WITH_INCARNATIONS) return stamp;
-  const incarnations = flags & SAME_INCARNATIONS ? previous?.incarnations : readIncarnations(input);
+  const inRecord =
+    flags & (SAME_INCARNATIONS | WITH_INCARNATIONS) ? readInRecord(input, stamp, flags, previous) : stamp;
+  const lifetimes = flags & WITH_LIFETIMES ? readIds(input, INCARNATIONS_MAX) : undefined;
+  return withExpiries(inRecord, lifetimes, flags & WITH_EXPIRIES ? readExpiries(input, lifetimes) : undefined);
+}
+
+function readInRecord(input: Reader, stamp: Stamp, flags: number, previous: Stamp | undefined): Stamp {
+  const incarnations = flags & SAME_INCARNATIONS ? previous?.incarnations : readIds(input, INCARNATIONS_MAX);
   if (!incarnations) throw malformed();
   const whole = withIncarnations(stamp, incarnations);
   if (flags & WITH_INCARNATIONS && previous && sameIncarnations(whole, previous)) throw malformed();
@@ -95,25 +126,51 @@ export function readStamp(input: Reader, previous?: Stamp): Stamp {
 }
 
 /** Uses literals, because V8 makes a new hidden class for each `{ ...stamp, more }`. */
-export function withIncarnations({ hlc, author, reason, suspect }: Stamp, incarnations: readonly number[]): Stamp {
-  return reason === undefined ? { hlc, author, suspect, incarnations } : { hlc, author, reason, suspect, incarnations };
+export function withIncarnations(stamp: Stamp, incarnations: readonly number[]): Stamp {
+  const { hlc, author, reason, suspect, lifetimes, expiries } = stamp;
+  const inRecord =
+    reason === undefined ? { hlc, author, suspect, incarnations } : { hlc, author, reason, suspect, incarnations };
+  return withExpiries(inRecord, lifetimes, expiries);
 }
 
-function readIncarnations(input: Reader): number[] {
+/** Returns the stamp with these lifetimes and expiries in place of its own. */
+export function withExpiries(stamp: Stamp, lifetimes: Stamp["lifetimes"], expiries: Stamp["expiries"]): Stamp {
+  if (lifetimes === stamp.lifetimes && expiries === stamp.expiries) return stamp;
+  const { hlc, author, reason, suspect, incarnations } = stamp;
+  const timed: { -readonly [Field in keyof Stamp]: Stamp[Field] } = { hlc, author, suspect };
+  if (reason !== undefined) timed.reason = reason;
+  if (incarnations) timed.incarnations = incarnations;
+  if (lifetimes) timed.lifetimes = lifetimes;
+  if (expiries) timed.expiries = expiries;
+  return timed;
+}
+
+function readExpiries(input: Reader, lifetimes: Stamp["lifetimes"]): number[] {
+  const length = lifetimes ? input.count(1) : 1;
+  const times = Array.from({ length }, () => input.uint());
+  const isShortest = length === 1 ? times[0] !== 0 : length === lifetimes?.length && new Set(times).size > 1;
+  if (!isShortest || times.some((ms) => ms > MAX_MS)) throw malformed();
+  return times.map((ms) => ms || Number.POSITIVE_INFINITY);
+}
+
+/** Reads 1 to `most` ids in ascending order. Throws InputError. */
+export function readIds(input: Reader, most: number): number[] {
   const ids = Array.from({ length: input.count(1) }, () => input.uint());
   const isInOrder = ids.every((id, at) => at === 0 || id > (ids[at - 1] as number));
-  if (ids.length === 0 || ids.length > INCARNATIONS_MAX || !isInOrder) throw malformed();
+  if (ids.length === 0 || ids.length > most || !isInOrder) throw malformed();
   return ids;
 }
 
-/** Passes over an encoded stamp without decoding it. */
-export function skipStamp(input: Reader): void {
+/** Passes over an encoded stamp without decoding it. Returns false, in the middle of the stamp, if it has an expiry. */
+export function skipStamp(input: Reader): boolean {
   input.uint();
   input.uint();
   const flags = input.u8();
   input.pass();
   if (flags & WITH_REASON) input.pass();
   if (flags & WITH_INCARNATIONS) for (let left = input.count(1); left > 0; left--) input.uint();
+  if (flags & WITH_LIFETIMES) for (let left = input.count(1); left > 0; left--) input.uint();
+  return (flags & WITH_EXPIRIES) === 0;
 }
 
 function malformed(): InputError {

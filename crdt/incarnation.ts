@@ -10,7 +10,7 @@ import type { ValueId } from "./value-id.ts";
 // one document stores none, so that a PUT costs nothing more.
 
 /** The incarnation of values whose stamp names none. */
-const UNNAMED: readonly ValueId[] = [0];
+export const UNNAMED: readonly ValueId[] = [0];
 
 const incarnationsIn: Summarizer<Cell, ReadonlySet<ValueId>> = (cells) => collect(cells);
 

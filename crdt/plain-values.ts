@@ -22,7 +22,7 @@ export function plainValues(row: Uint8Array): readonly PlainValue[] | null {
   if (version === WITH_DUPLICATES) return null;
   if (version !== 1) throw new InputError("bad-encoding", "unknown version of a row");
   for (let actors = input.count(2); actors > 0; actors--) input.pass();
-  for (let stamps = input.count(5); stamps > 0; stamps--) skipStamp(input);
+  for (let stamps = input.count(5); stamps > 0; stamps--) if (!skipStamp(input)) return null;
   const values: PlainValue[] = [];
   const fields = new Set<string | null>();
   for (let left = input.count(5); left > 0; left--) {

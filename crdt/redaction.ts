@@ -3,7 +3,7 @@ import type { Content } from "./content.ts";
 import type { Part } from "./document-part.ts";
 import type { Entry } from "./entry.ts";
 import { isPresent } from "./hidden-cells.ts";
-import type { Stamp } from "./hlc.ts";
+import { type Stamp, withExpiries, withIncarnations } from "./hlc.ts";
 import type { Cell, Row } from "./row.ts";
 import { EMPTY_TOMBSTONE } from "./tombstone.ts";
 
@@ -18,8 +18,9 @@ function withoutValue(content: Content): Content {
   return content.kind === "expiry" ? content : NOTHING;
 }
 
-function withoutWriter({ hlc, suspect }: Stamp): Stamp {
-  return { hlc, suspect, author: "" };
+function withoutWriter({ hlc, suspect, incarnations, lifetimes, expiries }: Stamp): Stamp {
+  const stamp = { hlc, suspect, author: "" };
+  return withExpiries(incarnations ? withIncarnations(stamp, incarnations) : stamp, lifetimes, expiries);
 }
 
 export function remainsOfRow(row: Row): Row {

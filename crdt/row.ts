@@ -139,6 +139,14 @@ export function filterRow(row: Row, stays: (cell: Cell) => boolean): Row {
   return kept.size === 0 && stubs.size === 0 ? EMPTY_ROW : { cells: kept, stubs };
 }
 
+/** Returns the row without these few cells of its own. In a large row, this costs only as much as their blocks. */
+export function withoutCells(row: Row, unwanted: readonly Cell[]): Row {
+  if (unwanted.length === 0) return row;
+  const cells = copyCells(row);
+  for (const { dot } of unwanted) cells.delete(dotKey(dot));
+  return { ...row, cells };
+}
+
 /** Copies a row to change it. `gone` names dots that will be removed. Most writes replace all values of a row: copying
  *  and then deleting them would take longer than all other work on the row. */
 export function openRow(row: Row, gone: readonly Dot[] = []): OpenRow {

@@ -16,8 +16,14 @@ export interface LifeWish {
   readonly firstEndMs?: number;
   /** True if the write repeats existing values, so it continues the record instead of creating it. */
   readonly goesOn?: boolean;
+  /** The write restores these values, or resolves a conflict in their favour. Its values get their lifetimes, and their
+   *  expiry unless there is an `endMs`. If the list is empty, they begin a lifetime. No other value's TTL changes. */
+  readonly repeats?: readonly Cell[] | undefined;
+  /** For a write with a context: true if this unseen value belongs to the record that the writer saw, and so gets the
+   *  write's TTL. By default, that is so unless one of the two writes replaces the whole record. */
+  readonly isOfSeenRecord?: ((value: Cell) => boolean) | undefined;
   /** True for a sum that has the writer's own increments besides unseen ones. A later expiry covers the sum, so that
-   *  they aren't lost. */
+   *  they aren't lost. Only for legacy/dot-expiry-write.ts. */
   readonly hasOwnCounts?: ((cell: Cell) => boolean) | undefined;
 }
 

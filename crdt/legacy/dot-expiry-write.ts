@@ -2,7 +2,7 @@ import type { ActorId } from "../../src/core/kernel/ids.ts";
 import { type Dot, distinctDots, dotKey, withoutDots } from "../dot.ts";
 import type { Add } from "../entry.ts";
 import { classifyExpired, NOTHING_EXPIRED, TooManyLives } from "../expired-values.ts";
-import { phaseAt } from "../phases.ts";
+import { NEVER, phaseAt } from "../phases.ts";
 import type { Cell, Row } from "../row.ts";
 import { type LifeWish, replacesRecord } from "../ttl-wish.ts";
 import type { BackOp, Op, Seen } from "../write.ts";
@@ -49,6 +49,16 @@ export function planByDots(
   const isEdit = adds.some(({ content }) => content.kind === "document");
   if (isEdit) return { adds, removes, apart: { adds: added, removes: distinctDots(gone) } };
   return { adds: [...adds, ...added], removes: distinctDots([...removes, ...gone]) };
+}
+
+/** What a write with the feature `lifetimes` does to these cells.
+ *  @param sureMs null if the write adds no values; else as in `Expired` */
+export function tidyDotExpiries(life: DotLife, after: Omit<After, "addsExpiredSet">, sureMs: number | null): Planned {
+  const addsExpiredSet = sureMs !== null && !areInExpiredSets(life, after.waiting);
+  return {
+    adds: addsExpiredSet ? expiredSetCells(after.waiting, after.left, sureMs) : [],
+    removes: endsToRemove(life, { ...after, addsExpiredSet }),
+  };
 }
 
 function areInExpiredSets({ marks: expiredSets }: DotLife, dots: readonly Dot[]): boolean {
@@ -108,8 +118,12 @@ interface Change {
 /** The expiry that a write adds, or null if it adds none. */
 function nextEnd(
   { life: lifetime, nowMs, left, adds, seen, begins }: Change,
-  { endMs, firstEndMs }: LifeWish,
+  { endMs, firstEndMs, repeats }: LifeWish,
 ): NextEnd | null {
+  if (repeats?.length && endMs === undefined) {
+    const lastMs = repeats.reduce((last, { dot }) => Math.max(last, lifetime?.untilMs(dot) ?? NEVER), 0);
+    return lastMs === NEVER || adds.length === 0 ? null : { atMs: lastMs, covers: [] };
+  }
   const atMs = endMs === undefined && begins ? firstEndMs : endMs;
   if (atMs === undefined) {
     const keptMs = begins || adds.length === 0 ? null : endOfAll(lifetime, nowMs);

@@ -13,13 +13,13 @@ import {
   type Row,
   takenBy,
 } from "../../crdt/index.ts";
+import { NEVER } from "../../crdt/phases.ts";
 import { EMPTY_TOMBSTONE } from "../../crdt/tombstone.ts";
 import { present } from "../../src/core/kernel/assert.ts";
 import { levelWith } from "../../src/core/kernel/features.ts";
 import { parseNodeId } from "../../src/core/kernel/ids.ts";
 import { seededRng } from "../../src/core/kernel/rng.ts";
 import { planBeside } from "../../src/replica/migration/plan.ts";
-import { NEVER } from "../../src/replica/migration/values.ts";
 import { forEachSeed, nameSeeds, seedsFor } from "../seed.ts";
 import { Disk, MergingShop, Run } from "./share-merge-model.ts";
 

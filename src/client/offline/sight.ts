@@ -102,13 +102,16 @@ function sawOf(store: LocalStore, part: Part, id: number): Saw {
   // A waiting edit may hide a received value. If that edit is refused, this one must still remove the value.
   const received = ops.some((op) => !/crement|take|give/.test(placeOf(op)[0].op)) ? [...itemsOf(synced), ...shown] : [];
   const names = ops.map((op) => namesOf([...received.filter(meets(op)), ...stocksAt(op, shown)]));
-  const all = ttl || (onlyIf && ops[0]?.op === "delete") ? shown.flatMap(shownNames) : undefined;
-  const fits = Math.max(names.flat().length, all?.length ?? 0) <= NAMES_MAX;
   const isNew = shown.length === 0;
   const incarnations = new Set([
     ...(synced?.incarnations ?? []),
     ...onTop.flatMap(({ saw }) => saw?.incarnations ?? []),
   ]);
+  const isClaim = onlyIf && ops[0]?.op === "delete";
+  // A TTL also applies to what others add to the record that showed, so it names that record.
+  const records = isNew || isClaim ? [] : [...incarnations].map(String);
+  const all = ttl || isClaim ? [...shown.flatMap(shownNames), ...records] : undefined;
+  const fits = Math.max(names.flat().length, all?.length ?? 0) <= NAMES_MAX;
   return {
     revision: synced?.type ? (synced.revision ?? "") : null,
     expires: store.hides(key) ? undefined : expiresOf(store, part),

@@ -32,10 +32,11 @@ export function staysConflictFree(before: Row, after: Row, adds: Entry["adds"]):
   let scanned = 0;
   for (const add of adds) {
     const { path, content } = add;
+    if (content.kind === "expiry") continue;
     if (last?.content.kind === content.kind && samePath(last.path, path) && content.kind !== "register") continue;
     last = add;
     scanned += cells.count;
-    if (scanned > LOOKS_EACH * cells.size || content.kind === "expiry" || content.kind === "document") return false;
+    if (scanned > LOOKS_EACH * cells.size || content.kind === "document") return false;
     const type = slotTypeOf(content);
     // `hasOnly` treats bounded counters as counters, but the two types clash when they are concurrent.
     if (!hasOnly(cells, path, type) || (type === "counter" && hasKind(after, "share"))) return false;

@@ -117,6 +117,8 @@ export interface Settling {
   readonly ops: readonly Op[];
   /** The dots that the write removes. */
   readonly dots: readonly Cell["dot"][];
+  /** The values whose expiry the written values keep: the chosen one, or all that a new value replaces. */
+  readonly repeats: readonly Cell[];
 }
 
 /** Plans the ordinary write that resolves a conflict. The write removes exactly the siblings that it saw, and writes the chosen value
@@ -140,6 +142,7 @@ export function planResolution(conflicts: readonly Conflict[], choice: Choice): 
   return {
     ops: parts.flatMap(({ settling }) => settling.ops),
     dots: parts.flatMap(({ settling }) => settling.dots).sort(compareDots),
+    repeats: parts.flatMap(({ settling }) => settling.repeats),
   };
 }
 
@@ -189,7 +192,9 @@ function choose(conflicts: readonly Conflict[], dots: readonly string[]): readon
     chosenAt.set(conflict, chosen);
     if (value) {
       const { contentType, bytes } = value;
-      return { conflict, settling: resolvePath(conflict, { op: "assign", contentType, bytes }, () => true) };
+      const settling = resolvePath(conflict, { op: "assign", contentType, bytes }, () => true);
+      const equal = conflict.siblings.find(({ cells }) => cells.includes(chosen))?.cells;
+      return { conflict, settling: { ...settling, repeats: conflict.cells.filter((cell) => equal?.includes(cell)) } };
     }
     return { conflict, settling: resolvePath(conflict, null, (cell) => !sameSlot(conflict, cell, chosen)) };
   });
@@ -209,5 +214,5 @@ function resolvePath(
 ): Settling {
   const ops: Op[] = [{ path, removeAll: true }];
   if (assign) ops.push({ path, slot: assign });
-  return { ops, dots: cells.filter(shouldRemove).map(({ dot }) => dot) };
+  return { ops, dots: cells.filter(shouldRemove).map(({ dot }) => dot), repeats: assign ? cells : [] };
 }

@@ -53,7 +53,7 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
     type: view ? view.shown.type : null,
     types: [...typesAt(read.row.cells.values(), [])].sort(),
     conflict: view?.conflict ?? null,
-    expires: view?.expires,
+    expires: view?.valueExpires,
     dots: dots.map(({ cell, isShown, why }, i) => ({
       ...dotView(local, cell.dot, cell.stamp),
       request: writes[i]?.requestId,

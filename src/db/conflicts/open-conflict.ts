@@ -58,7 +58,7 @@ export function settlingRequest(
   local: LocalShard,
   { caller, requestId }: Context,
   { row, id }: Pick<OpenConflict, "row" | "id">,
-  { ops, dots }: Settling,
+  { ops, dots, repeats }: Settling,
   reason: string | undefined,
 ): ClientWrite {
   const { bucket, key, keyHash } = row;
@@ -68,6 +68,7 @@ export function settlingRequest(
     ops,
     seen: { dots },
     settles: true,
+    repeats,
     author: caller.name,
     requestId,
     ...(reason !== undefined && { reason }),

@@ -199,7 +199,7 @@ function unexpired({ lost, endMs }: JournalEntry, nowMs: number): readonly Cell[
 interface RestoringWrite {
   readonly ops: ClientWrite["ops"];
   readonly dots: readonly Dot[];
-  readonly life: Pick<ClientWrite, "life">;
+  readonly life: Pick<ClientWrite, "life" | "repeats">;
 }
 
 /** Builds the writes that restore values with their expiry times. Documents come first, each in its own write that removes nothing:
@@ -225,7 +225,7 @@ async function restoringWrites(
       : undefined;
   const [documents, others]: [RestoringWrite[], RestoringWrite[]] = [[], []];
   for (const [untilMs, cells] of cellsByExpiry) {
-    const life = untilMs === undefined ? {} : { life: { untilMs } };
+    const life = { life: untilMs === undefined ? null : { untilMs }, repeats: cells };
     for (const engine of ENGINES) {
       const edits = cells.filter(({ content }) => content.kind === "document" && content.engine === engine);
       if (edits.length === 0) continue;

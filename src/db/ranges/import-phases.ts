@@ -1,8 +1,9 @@
 import type { Op } from "../../../crdt/index.ts";
-import { BRINGS_VALUES } from "../../../crdt/index.ts";
+import { BRINGS_VALUES, samePath } from "../../../crdt/index.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { toBase64 } from "../../core/kernel/bytes.ts";
+import { type AtLevel, hasFeature } from "../../core/kernel/features.ts";
 import { isObject, type JsonObject, member } from "../values/json.ts";
 import { type ImportedLifetime, type ImportedRecord, recordFrom } from "../values/record-line.ts";
 import { parseExpiresMs } from "../values/ttl.ts";
@@ -16,7 +17,12 @@ interface Phase {
 }
 
 /** Reads a line of an import, without the values that have expired. Throws InputError. */
-export function recordAt(line: unknown, policies: Pick<Policies, "of">, nowMs: number): ImportedRecord {
+export function recordAt(
+  line: unknown,
+  policies: Pick<Policies, "of">,
+  nowMs: number,
+  cluster: AtLevel,
+): ImportedRecord {
   if (!isObject(line) || !hasPhases(line)) return recordFrom(withValuesMarked(line), policies);
   const { bucket, key, ttl, expires } = line;
   const common = Object.fromEntries(
@@ -37,7 +43,7 @@ export function recordAt(line: unknown, policies: Pick<Policies, "of">, nowMs: n
     part = isObject(rest) ? rest : null;
   }
   const first = present(phases[0], "the last phase has no until");
-  return phases.length === 1 ? { ...first.record, life: first.life } : withLifetimes(first, phases);
+  return phases.length === 1 ? { ...first.record, life: first.life } : withLifetimes(first, phases, cluster);
 }
 
 function hasPhases(line: JsonObject): boolean {
@@ -45,28 +51,60 @@ function hasPhases(line: JsonObject): boolean {
 }
 
 /** The values that expire with the first value replace the stored record. The others are written as its siblings. */
-function withLifetimes({ record, life: firstLifetime }: Phase, phases: readonly Phase[]): ImportedRecord {
+function withLifetimes(
+  { record, life: firstLifetime }: Phase,
+  phases: readonly Phase[],
+  cluster: AtLevel,
+): ImportedRecord {
+  const canSplit = hasFeature(cluster, "lifetimes");
   const lifetimeByName = new Map<string, ImportedLifetime>();
   const countedAt = new Map<string, string>();
   for (const phase of phases)
     for (const op of [...phase.record.ops, ...phase.record.siblings].filter(bringsValues).flatMap(byElements)) {
       lifetimeByName.set(nameOf(op), phase.life);
-      if (!isCount(op)) continue;
+      if (!isCount(op) || (canSplit && incrementOf(op) !== null)) continue;
       const place = JSON.stringify(op.path);
       if ((countedAt.get(place) ?? nameOf(op)) !== nameOf(op)) throw inseparable("a part of a counter expires");
       countedAt.set(place, nameOf(op));
     }
-  const lifetimeOf = (op: Op): ImportedLifetime =>
-    lifetimeByName.has(nameOf(op)) ? (lifetimeByName.get(nameOf(op)) ?? null) : firstLifetime;
-  const values = record.ops.filter(bringsValues).flatMap(byElements);
+  const lifetimeByPart = new Map<Op, ImportedLifetime>();
+  const lifetimeOf = (op: Op): ImportedLifetime => {
+    const life = lifetimeByPart.has(op) ? lifetimeByPart.get(op) : lifetimeByName.get(nameOf(op));
+    return life === undefined ? firstLifetime : life;
+  };
+  const values = record.ops
+    .filter(bringsValues)
+    .flatMap(byElements)
+    .flatMap((op) => partsOfCount(op, phases, lifetimeByPart));
   const isRegister = values.every((op) => "slot" in op && op.slot.op === "assign" && op.path.length === 0);
-  // Within one map or set, the latest expiry time applies to all values.
-  if (!isRegister && phases.filter(({ life }) => life !== null).length > 1)
+  // Without lifetimes, the latest expiry time within one map or set applies to all values.
+  if (!canSplit && !isRegister && phases.filter(({ life }) => life !== null).length > 1)
     throw inseparable("its parts expire at several times");
   const life = values[0] ? lifetimeOf(values[0]) : firstLifetime;
   const siblings = [...values.filter((op) => lifetimeOf(op) !== life), ...record.siblings];
   const ops = [...record.ops.filter((op) => !bringsValues(op)), ...values.filter((op) => lifetimeOf(op) === life)];
   return { ...record, ops, life, siblings, lives: new Map(siblings.map((op) => [op, lifetimeOf(op)])) };
+}
+
+/** Splits a counter whose value changes from phase to phase into one increment for each change. Each has its own sum, which expires
+ *  with its phase. For example, 5 until noon and 2 afterwards are 3 until noon, and 2 for ever.
+ *  @param lifetimes gets the lifetime of each part */
+function partsOfCount(op: Op, phases: readonly Phase[], lifetimes: Map<Op, ImportedLifetime>): Op[] {
+  const countIn = ({ record }: Phase): bigint | null =>
+    record.ops.flatMap((other) => (samePath(other.path, op.path) ? (incrementOf(other) ?? []) : []))[0] ?? null;
+  const counts = incrementOf(op) === null ? [] : phases.map(countIn);
+  if (new Set(counts.filter((count) => count !== null)).size < 2) return [op];
+  return phases.flatMap(({ life }, at): Op[] => {
+    const [count = null, next = null] = counts.slice(at);
+    if (count === null || count === next) return [];
+    const part: Op = { path: op.path, slot: { op: "increment", by: count - (next ?? 0n), apart: "begin" } };
+    lifetimes.set(part, life);
+    return [part];
+  });
+}
+
+function incrementOf(op: Op): bigint | null {
+  return "slot" in op && op.slot.op === "increment" ? op.slot.by : null;
 }
 
 function inseparable(why: string): InputError {

@@ -196,10 +196,10 @@ function elementsOf(op: Op): number {
 function groupByLifetime(
   ops: readonly Op[],
   lives: ImportedRecord["lives"],
-): [Pick<ClientWrite, "life">, readonly Op[]][] {
+): [Pick<ClientWrite, "life" | "repeats">, readonly Op[]][] {
   if (!lives) return [[{}, ops]];
   return [...new Set(ops.map((op) => lives.get(op)))].map((life) => [
-    { life: life ?? null },
+    { life: life ?? null, repeats: [] },
     ops.filter((op) => lives.get(op) === life),
   ]);
 }

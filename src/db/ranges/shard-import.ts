@@ -126,7 +126,8 @@ export class ShardImport implements Importer {
     try {
       const line = parseLine(this.#local, this.#caller, bytes);
       if (isDocumentLine(line)) return await this.#takeDocument(number, line);
-      const record = recordAt(line, this.#local.policies, this.#local.replica.ends.nowMs());
+      const { policies, replica } = this.#local;
+      const record = recordAt(line, policies, replica.ends.nowMs(), replica.owners);
       if (record.lives) checkExpirySupported(this.#local);
       if (this.#skipsExpired(record)) return;
       this.#mustOfferLevel(record.bucket);

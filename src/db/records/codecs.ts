@@ -135,13 +135,14 @@ const KEY_FORM: JsonForm<RowKey> = {
  *  @param viewsOf builds views with the tokens of a shard */
 export function readCodec(viewsOf: (shard: Shard) => ViewOf): Codec<RowKey, Read> {
   return jsonCodec<RowKey, Read>(KEY_FORM, {
-    encode: ({ view, found: { row, keyHash, digest, expiresMs }, ...rest }) => ({
+    encode: ({ view, found: { row, keyHash, digest }, ...rest }) => ({
       ...rest,
       found: {
         row: toBase64Url(encodePartialRow(row)),
         keyHash: toBase64Url(keyHash),
         digest: digest && toBase64Url(digest),
-        expiresMs,
+        // The caller of a read reports only this expiry.
+        expiresMs: view?.valueExpires === undefined ? undefined : Date.parse(view.valueExpires),
       },
       documents: view?.documents && [...view.documents],
     }),

@@ -55,9 +55,10 @@ export async function walk<T>(local: LocalShard, partition: number, step: (write
 function writeView(local: LocalShard, entry: Entry): View {
   const added = addedCells(entry);
   const cells = added.filter(({ content }) => content.kind !== "expiry" && content.kind !== "tombstone");
-  const atMs = added.flatMap(({ path, content }) =>
+  const [changedMs] = added.flatMap(({ path, content }) =>
     content.kind === "expiry" && path.length === 0 ? content.atMs : [],
-  )[0];
+  );
+  const atMs = changedMs ?? Math.max(...(entry.stamp.expiries ?? []));
   const more = Math.max(0, cells.length - VALUES_MAX);
   return {
     ...dotView(local, { actor: entry.actor, seq: entry.first }, entry.stamp),
@@ -69,7 +70,7 @@ function writeView(local: LocalShard, entry: Entry): View {
       partial: PARTS_OF_COUNTERS.has(cell.content.kind) || undefined,
     })),
     more: more > 0 ? more : undefined,
-    expires: atMs ? rfc3339(atMs) : undefined,
+    expires: Number.isFinite(atMs) ? rfc3339(atMs) : undefined,
     replaced: entry.removes.slice(0, VALUES_MAX).map(dotKey),
   };
 }

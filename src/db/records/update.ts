@@ -1,5 +1,6 @@
 import type { Op, Row } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
+import { shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
 import { present } from "../../core/kernel/assert.ts";
 import { requireFeature } from "../../core/kernel/features.ts";
 import { type ClientWrite, type CurrentRecord, RefusedItem, type WriteResult } from "../../replica/api.ts";
@@ -26,7 +27,7 @@ import { mustBeNoHold } from "./write-terms.ts";
 export interface RecordState {
   /** Empty if the key is absent. */
   readonly row: Row;
-  /** When the record expires (wall ms). */
+  /** When the value that readers see expires (wall ms). */
   readonly expiresMs: number | undefined;
   readonly nowMs: number;
   readonly policy: Policy;
@@ -82,13 +83,12 @@ export async function readState(local: LocalShard, context: Context, key: RowKey
   context.caller.mustRecord("read", key.bucket, key.key);
   if (!isReadable(local)) await mustBeReadable(local);
   if (!isPlain(local, context, key.bucket)) await meetSession(local, context, placeOf(local, key));
-  const { row, expiresMs } = await loadsOf(local).run(() => local.replica.read(key));
-  return {
-    row,
-    expiresMs,
-    nowMs: Math.floor(local.env.clock.wallMs()),
-    policy: local.policies.of(key.bucket, key.key),
-  };
+  const read = await loadsOf(local).run(() => local.replica.read(key));
+  return stateOf(read, local.policies.of(key.bucket, key.key), Math.floor(local.env.clock.wallMs()));
+}
+
+function stateOf(found: Parameters<typeof shownExpiryOf>[0], policy: Policy, nowMs: number): RecordState {
+  return { row: found.row, expiresMs: shownExpiryOf(found, policy), nowMs, policy };
 }
 
 /** Applies the updates in their order, in one commit, and waits for the consistency level. Rejects, before it writes, if a read level is
@@ -123,10 +123,10 @@ export async function applyUpdates(
 function requestOf(local: LocalShard, { caller, requestId }: Context, bucket: string, update: Update): ClientWrite {
   const { key, ops } = update;
   caller.mustRecord(ops ? "write" : "read", bucket, key);
-  const revise = ({ row, expiresMs, nowMs }: CurrentRecord): Pick<ClientWrite, "ops" | "life"> | null => {
-    const change = update.decide({ row, expiresMs, nowMs, policy: local.policies.of(bucket, key) });
+  const revise = (current: CurrentRecord): Pick<ClientWrite, "ops" | "life"> | null => {
+    const change = update.decide(stateOf(current, local.policies.of(bucket, key), current.nowMs));
     if (!change) return null;
-    if (change.ops.length === 0) mustBeNoHold(row);
+    if (change.ops.length === 0) mustBeNoHold(current.row);
     const { ttlMs } = change;
     return { ops: change.ops, life: ttlMs === undefined || ttlMs === "kept" ? ttlMs : lifeOf(local, ttlMs) };
   };

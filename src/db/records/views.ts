@@ -94,7 +94,7 @@ export function recordView(local: LocalShard, key: RowKey, row: Row, view: Recor
     contentType: view.shown.type === "register" ? view.shown.contentType : undefined,
     ...boundsView(view.shown),
     policy: policyView(view),
-    expires: view.expires,
+    expires: view.valueExpires,
     conflict: view.conflict,
     siblings: recordSiblings(local, row, view),
     context: view.context,

@@ -165,7 +165,7 @@ export interface PhaseView {
 /** Empty unless the record's values expire at different times. */
 export function viewsOfPhases(viewOf: ViewOf, key: RowKey, found: Found, phases: readonly Phase[] = []): PhaseView[] {
   return phases.flatMap(({ untilMs, row }) => {
-    const view = viewOf(key, { ...found, row, digest: undefined });
+    const view = viewOf(key, { ...found, row, digest: undefined, phases: undefined });
     return view ? { untilMs, recordView: view } : [];
   });
 }

@@ -1,8 +1,9 @@
-import type { Digest, DocumentContent, Row, VersionVector } from "../../../crdt/index.ts";
+import type { Digest, DocumentContent, Phase, Row, VersionVector } from "../../../crdt/index.ts";
 import { hashKey, rowDigest } from "../../../crdt/index.ts";
 import { type Conflict, conflictId, conflictsOf } from "../../core/conflicts/conflict.ts";
 import type { Policies, Policy } from "../../core/conflicts/policy.ts";
 import { project, type Shown, typeShown } from "../../core/conflicts/projection.ts";
+import { shownExpiryOf } from "../../core/conflicts/shown-expiry.ts";
 import { present } from "../../core/kernel/assert.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -34,6 +35,8 @@ export interface Found {
   readonly digest: Digest | undefined;
   /** When the record expires, in wall ms. */
   readonly expiresMs?: number | undefined;
+  /** Present if some values expire before the others. */
+  readonly phases?: readonly Phase[] | undefined;
   /** With these two, a record with values of many runs has a context. The vector covers no write that the row is missing. */
   readonly partition?: number | undefined;
   readonly contextVector?: VersionVector | undefined;
@@ -67,12 +70,14 @@ export class RecordView {
 
   /** When the record expires; undefined if it never does. */
   readonly expires: string | undefined;
+  /** When the value that readers see expires. That is earlier than `expires` if a concurrent value outlasts it. */
+  readonly valueExpires: string | undefined;
   /** The documents among the record's values, if they were read (db/documents/document-loader.ts). */
   readonly documents: DocumentsJson | undefined;
 
   constructor(parts: RecordViewParts, key: RowKey, found: Found, projection: Projection, documents?: DocumentsJson) {
-    const { row, keyHash, digest, expiresMs, partition, contextVector } = found;
-    this.#found = { row, keyHash, digest, expiresMs, partition, contextVector };
+    const { row, keyHash, digest, expiresMs, phases, partition, contextVector } = found;
+    this.#found = { row, keyHash, digest, expiresMs, phases, partition, contextVector };
     this.documents = documents;
     this.policy = projection.policy;
     this.#shown = projection.shown && withJson(projection.shown, documents);
@@ -81,6 +86,8 @@ export class RecordView {
     this.#parts = parts;
     this.#key = { bucket: key.bucket, key: key.key };
     this.expires = expiresMs === undefined ? undefined : rfc3339(expiresMs);
+    const shownMs = shownExpiryOf(found, projection.policy);
+    this.valueExpires = shownMs === expiresMs || shownMs === undefined ? this.expires : rfc3339(shownMs);
   }
 
   /** The row as readers see it. */
@@ -221,6 +228,6 @@ export interface RecordSummary extends Pick<RecordView, "type" | "expires" | "co
 }
 
 export function summaryOf(view: RecordView): RecordSummary {
-  const { type, expires, conflict } = view;
+  const { type, valueExpires: expires, conflict } = view;
   return { type, bounds: type === "counter" ? boundsText(view.shown) : null, expires, conflict };
 }

@@ -3,7 +3,7 @@ import {
   boundedIn,
   compareDots,
   dotKey,
-  hasKind,
+  mayExpire,
   parseDotKey,
   REQUEST_BODY_BYTES,
   REQUEST_ID_BYTES,
@@ -75,7 +75,7 @@ export class HoldsPlaces extends InputError {
 /** Throws HoldsPlaces if any of these dots is a hold that the request doesn't end. */
 export function mustLeaveHolds(row: Row, removes: readonly Dot[], { endsHolds = [] }: ClientWrite): void {
   // Looking up the dots costs more, and nearly all records have no expiry.
-  if (removes.length === 0 || !hasKind(row, "expiry")) return; // every hold has an expiry
+  if (removes.length === 0 || !mayExpire(row)) return; // every hold has an expiry
   for (const dot of removes) {
     const at = dotKey(dot);
     const content = row.cells.get(at)?.content;

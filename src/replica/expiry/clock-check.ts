@@ -1,4 +1,4 @@
-import { hasKind, type Row } from "../../../crdt/index.ts";
+import { mayExpire, type Row } from "../../../crdt/index.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store } from "../../storage/store.ts";
@@ -61,7 +61,7 @@ export class ClockCheck {
       const { life, bucket } = request;
       const setsExpiry = typeof life === "object" ? life !== null : ttls.has(bucket);
       const row = setsExpiry ? null : await stored(request);
-      if (setsExpiry || (row && hasKind(row, "expiry"))) return this.#waitForComparison();
+      if (setsExpiry || (row && mayExpire(row))) return this.#waitForComparison();
     }
   }
 

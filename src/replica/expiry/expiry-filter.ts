@@ -1,5 +1,16 @@
 import type { Dot, Life, LifeWish, Phase, Row, SureTimes } from "../../../crdt/index.ts";
-import { compareDots, hasKind, lifeOf, mayHide, onceOf, phaseAt, rowsBeforeDuplicates } from "../../../crdt/index.ts";
+import {
+  compareDots,
+  dotKey,
+  findCells,
+  hasKind,
+  lifeOf,
+  mayHide,
+  onceOf,
+  phaseAt,
+  rowsBeforeDuplicates,
+} from "../../../crdt/index.ts";
+import { isKnownConflictFree, noteConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
 import type { Commit, RowKey } from "../../storage/store.ts";
 import type { KeyLocation } from "../rows/row-ids.ts";
 import type { ClientWrite } from "../types/records.ts";
@@ -87,6 +98,7 @@ export class ExpiryFilter {
     const cached = this.#lifetimes.get(row);
     if (cached !== undefined) return cached;
     const lifetime = lifeOf(row);
+    if (lifetime && isKnownConflictFree(row)) noteConflictFree(lifetime.values);
     if (lifetime !== null || row.cells.size > FEW_CELLS) this.#lifetimes.set(row, lifetime);
     return lifetime;
   }
@@ -101,21 +113,23 @@ export class ExpiryFilter {
 
   /** The expiry that a write proposes for its record: the requested one, or else the bucket's default. */
   proposalOf(request: ClientWrite, nowMs: number): LifeWish {
-    const { bucket, life, settles = false } = request;
+    const { bucket, life, repeats, settles = false } = request;
     const sure = (): SureTimes => this.horizonAt(request, nowMs);
     const ttlMs = this.#owners.ttls.get(bucket);
     if (life === undefined || life === "kept") {
       const goesOn = settles || life === "kept";
-      return ttlMs === undefined ? { nowMs, sure, goesOn } : { nowMs, sure, goesOn, firstEndMs: nowMs + ttlMs };
+      const wish = { nowMs, sure, goesOn, repeats };
+      return ttlMs === undefined ? wish : { nowMs, sure, goesOn, repeats, firstEndMs: nowMs + ttlMs };
     }
     const endMs = life && ("ttlMs" in life ? nowMs + life.ttlMs : life.untilMs);
-    return { nowMs, sure, endMs, hasOwnCounts: request.hasOwnCounts };
+    const { hasOwnCounts, isOfSeenRecord } = request;
+    return { nowMs, sure, endMs, repeats, hasOwnCounts, isOfSeenRecord };
   }
 }
 
 export function expiryDotsOf(row: Row): ReadonlySet<string> | undefined {
   if (!hasKind(row, "expiry")) return undefined;
-  return new Set([...row.cells].filter(([, { content }]) => content.kind === "expiry").map(([key]) => key));
+  return new Set(findCells(row, "expiry").map(({ dot }) => dotKey(dot)));
 }
 
 function lastDot(cells: readonly { readonly dot: Dot }[]): Dot {

@@ -1,4 +1,4 @@
-import { decodeRow, onceOf, valuesOf } from "../../../crdt/index.ts";
+import { coexistingValuesOf, decodeRow, onceOf } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
 import { conflictIndexEntryOf } from "../../core/conflicts/index-entry.ts";
 import type { Env } from "../../runtime/env/env.ts";
@@ -28,7 +28,7 @@ export async function rebuildConflictIndex({ store, owners, env }: RestoreOption
     if (!after) return;
     const openings = reads.map(({ bucket, key, body }) => {
       // A damaged row is repaired once it is read.
-      const conflicts = body ? conflictsOf(valuesOf(onceOf(decodeRow(body)))) : [];
+      const conflicts = body ? conflictsOf(coexistingValuesOf(onceOf(decodeRow(body)))) : [];
       return { bucket, key, opening: conflictIndexEntryOf(conflicts, (node) => owners.regions.get(node), nowMs) };
     });
     try {

@@ -206,8 +206,8 @@ export class ExpiryReaper {
   #turn(row: Row): number {
     const { owners } = this.#options;
     const writers = new Set<string>();
-    for (const { content, dot } of row.cells.values())
-      if (content.kind === "expiry") writers.add(nodeOfActor(dot.actor));
+    for (const { content, dot, stamp } of row.cells.values())
+      if (content.kind === "expiry" || stamp.expiries) writers.add(nodeOfActor(dot.actor));
     const isLocal = (id: string): boolean => !owners.others.some((other) => other.id === id);
     if ([...writers].some(isLocal)) return 0;
     const others = owners.all.filter(({ id }) => !writers.has(id));

@@ -1,15 +1,12 @@
 import {
   type Cell,
   compareDots,
-  dotKey,
-  EMPTY_ROW,
-  incarnationsAfter,
   planFoldIntents,
   planFolds,
   type Row,
   type Stamp,
+  stampForAll,
   type VersionVector,
-  withIncarnations,
 } from "../../../crdt/index.ts";
 import { latest } from "../../core/conflicts/orderings.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -43,10 +40,7 @@ export function foldOf(record: RowKey, stable: VersionVector): GcWrite {
 /** A fold is no change of the record. So it keeps the time, the author and the incarnations of what it replaces, as a
  *  move does. */
 function stampOf(replaced: readonly Cell[]): Stamp {
-  const stamp = { ...latest(replaced).stamp, reason: FOLDED.reason };
-  const cells = new Map(replaced.map((cell) => [dotKey(cell.dot), cell]));
-  const incarnations = incarnationsAfter({ ...EMPTY_ROW, cells }, () => 0);
-  return incarnations ? withIncarnations(stamp, incarnations) : stamp;
+  return stampForAll(replaced, { ...latest(replaced).stamp, reason: FOLDED.reason });
 }
 
 function writeOf({ bucket, key }: RowKey, plan: (stored: Row) => readonly PlannedEntry[]): GcWrite {

@@ -9,21 +9,23 @@ import {
   endCell,
   expiredSetCells,
   isMergedInto,
+  isTtlChange,
   lifeOf,
   MAX_REMOVES,
+  NEVER,
   samePath,
 } from "../../../crdt/index.ts";
 import { originOf } from "../../core/conflicts/orderings.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import type { PlannedEntry } from "../types/records.ts";
-import { NEVER, type Value } from "./values.ts";
+import type { Value } from "./values.ts";
 
 // Pure: plans the entries that write migrated values into a row. Each value keeps its stamp, so authors and times stay.
 
 /** An entry must fit into one frame to a peer. */
 const ADDS_MAX = 4_096;
 const ADDS_BYTES_MAX = 2 ** 22;
-/** Each stamp takes an entry. A record with more stamps than this gives all its elements the latest one. */
+/** Each stamp takes an entry. A record with more stamps than this gives its elements the latest one of their expiry. */
 const STAMPS_MAX = 256;
 
 /** The row that is written to, with the parts of its document, and the dot that its writer takes next. */
@@ -43,7 +45,7 @@ export function planInstead(target: Target, values: readonly Value[]): PlannedEn
   const { row } = target;
   const compared = compare(target, values);
   const cells = [...row.cells.values()];
-  const held = cells.filter(({ content }) => content.kind !== "expiry").length;
+  const held = cells.filter((cell) => cell.content.kind !== "expiry" || isTtlChange(cell)).length;
   if (compared.lacking.length === 0 && compared.kept.size === held && (held > 0 || cells.length === 0)) return [];
   // An expiry covers all earlier dots of an actor, so values with different expiry times are all rewritten, in order.
   const hasOneExpiry = values.every(({ untilMs }) => untilMs === values[0]?.untilMs);
@@ -131,7 +133,7 @@ function compare(
   for (const value of values) {
     const isSame = (cell: Cell): boolean =>
       !kept.has(cell) &&
-      (lifetime?.untilMs(cell.dot) ?? NEVER) === value.untilMs &&
+      (lifetime?.byDots?.untilMs(cell.dot) ?? NEVER) === value.untilMs &&
       compareContent(cell.content, value.content) === 0;
     const cell = byName.get(nameOf(value))?.find(isSame);
     const rest = cell && value.parts ? editsAfter(cell.dot, parts, value.parts) : [];
@@ -211,16 +213,23 @@ class Steps {
   }
 }
 
-function byStamp(values: readonly Value[], shared?: Stamp): { readonly stamp: Stamp; readonly adds: Add[] }[] {
+/** @param shared the stamps for elements, by `expiryClass` */
+function byStamp(
+  values: readonly Value[],
+  shared?: ReadonlyMap<Value["expiryClass"], Stamp>,
+): { readonly stamp: Stamp; readonly adds: Add[] }[] {
   const groups = new Map<Stamp, { readonly stamp: Stamp; readonly adds: Add[] }>();
-  for (const { path, content, stamp: own } of values) {
-    const stamp = shared && content.kind === "element" ? shared : own;
+  for (const { path, content, stamp: own, expiryClass } of values) {
+    const stamp = (content.kind === "element" && shared?.get(expiryClass)) || own;
     const group = groups.get(stamp) ?? { stamp, adds: [] };
     groups.set(stamp, group);
     group.adds.push({ path, content });
   }
   const inTime = [...groups.values()].sort((a, b) => compareHlc(a.stamp.hlc, b.stamp.hlc));
-  return shared || inTime.length <= STAMPS_MAX ? inTime : byStamp(values, inTime.at(-1)?.stamp);
+  if (shared || inTime.length <= STAMPS_MAX) return inTime;
+  const elements = values.filter(({ content }) => content.kind === "element");
+  elements.sort((a, b) => compareHlc(a.stamp.hlc, b.stamp.hlc));
+  return byStamp(values, new Map(elements.map(({ expiryClass, stamp }) => [expiryClass, stamp])));
 }
 
 function inBatches(adds: readonly Add[]): Add[][] {

@@ -245,7 +245,7 @@ function damaged(): Unavailable {
 
 function noteChange(bucket: string, body: Uint8Array, changes: { records: MigratedRecord[]; holds: HoldAt[] }): void {
   const entry = decodeEntry(body);
-  if (entry.adds.some(({ content }) => content.kind === "expiry")) {
+  if (entry.stamp.expiries || entry.adds.some(({ content }) => content.kind === "expiry")) {
     const cells = new Map(addedCells(entry).map((cell) => [dotKey(cell.dot), cell]));
     changes.holds.push(...holdsAbout(bucket, entry, { ...EMPTY_ROW, cells }));
   }

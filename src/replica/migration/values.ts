@@ -3,18 +3,18 @@ import {
   compareDots,
   countedAgain,
   documentValue,
-  dotKey,
   duplicatedRangesOf,
   findCells,
   foldAmong,
   foldIn,
   idOf,
-  incarnationsAfter,
   inOrder,
   isBefore,
   isOfCounter,
   isTombstone,
   lifeOf,
+  lifetimeIdsOf,
+  NEVER,
   namesSomething,
   onceOf,
   runOf,
@@ -23,10 +23,10 @@ import {
   samePath,
   slotTypeOf,
   splitAtDuplicates,
+  stampForAll,
   toKeep,
   valuesOf,
   versionPastDuplicates,
-  withIncarnations,
   withoutHidden,
 } from "../../../crdt/index.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
@@ -40,15 +40,16 @@ import { NOBODY } from "../types/share-owners.ts";
 // other replica's vector would cover dots that it never had, and later arrivals from the same replica would look
 // deleted. No clock is read: expired values move too, with their expiry time (I15).
 
-export const NEVER: number = Number.POSITIVE_INFINITY;
-
 /** A value without its dot. */
 export interface Value {
   readonly path: readonly string[];
   readonly content: Content;
   readonly stamp: Stamp;
-  /** When the value expires (wall ms). */
+  /** When the value expires by an expiry cell that covers its dot (wall ms). With the feature `lifetimes`, a value's
+   *  stamp and the changes of the TTL say when it expires, and these are migrated as they are. */
   readonly untilMs: number;
+  /** Values with the same name here may share a stamp without a change of their expiry. */
+  readonly expiryClass?: string | undefined;
   /** The edits of a document, each after those that it extends. */
   readonly parts?: readonly Part[];
 }
@@ -77,9 +78,10 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
   for (const cell of cells.values()) {
     const { dot, path, content, stamp } = cell;
     const type = slotTypeOf(content);
-    const untilMs = lifetime?.untilMs(dot) ?? NEVER;
+    const untilMs = lifetime?.byDots?.untilMs(dot) ?? NEVER;
+    const endMs = lifetime?.expiries.endOf(cell) ?? NEVER;
     if (type === "counter" || content.kind === "document") {
-      const name = JSON.stringify([path, "engine" in content ? content.engine : type, String(untilMs)]);
+      const name = JSON.stringify([path, "engine" in content ? content.engine : type, `${untilMs} ${endMs}`]);
       const group = groups.get(name) ?? { cells: [], untilMs };
       groups.set(name, group);
       group.cells.push(cell);
@@ -90,6 +92,7 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
         path,
         stamp,
         untilMs,
+        expiryClass: lifetime ? `${endMs} ${lifetimeIdsOf(cell)}` : undefined,
         content: content.kind === "register" ? registerOf(cell, row) : hasIds ? withOwnId(cell) : content,
       });
   }
@@ -98,7 +101,8 @@ export function valuesToCarry(source: SourceRow, heir: ActorId): Value[] {
     else
       for (const value of joined(ofGroup, untilMs, parts, twice))
         values.push({ ...value, content: splitAtDuplicates(value.content, value.path, stored.copies) });
-  return [...values, ...tombstonesOf(stored)];
+  const changes = lifetime?.changes.map(({ path, content, stamp }) => ({ path, content, stamp, untilMs: NEVER }));
+  return [...values, ...(changes ?? []), ...tombstonesOf(stored)];
 }
 
 /** A register needs no stored id, because its origin gives it the same id. */
@@ -117,12 +121,7 @@ function tombstonesOf(stored: Row): Value[] {
 /** The values that stand for a counter without bounds, with the feature `valueIds`. */
 function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: readonly ReceiptDuplicate[]): Value[] {
   const { path, stamp: last } = latest(cells);
-  // The sums may come from concurrent creations of the record.
-  const incarnations = incarnationsAfter(
-    { ...stored, cells: new Map(cells.map((cell) => [dotKey(cell.dot), cell])) },
-    () => 0,
-  );
-  const stamp = incarnations ? withIncarnations(last, incarnations) : last;
+  const stamp = stampForAll(cells, last);
   const isHere = (other: { readonly path: readonly string[] }): boolean => samePath(other.path, path);
   const resets = cells.filter(({ content }) => content.kind === "reset");
   const fold = foldAmong(findCells(stored, "past").filter(isHere));
@@ -133,7 +132,8 @@ function counterOf(cells: readonly Cell[], untilMs: number, stored: Row, twice: 
   const ranges = cells.flatMap(({ content }) => (content.kind === "ranges" ? content.ranges.filter(counts) : []));
   const copies = duplicatedRangesOf(cells, stored.copies?.counts.filter(isHere) ?? []);
   // A counter at zero is still a counter.
-  const runs = toKeep(all).length + resets.length + ranges.length + folds.length > 0 ? toKeep(all) : all.sort(inOrder);
+  const alone = resets.filter(({ content }) => content.kind === "reset" && !content.needsSums);
+  const runs = toKeep(all).length + alone.length + ranges.length + folds.length > 0 ? toKeep(all) : all.sort(inOrder);
   const contents: Content[] = [
     ...folds,
     ...(runs.length > 0 ? [withoutDuplicates({ kind: "past", runs }, path, twice)] : []),

@@ -221,6 +221,7 @@ export class ConflictResolver {
       ops: places.map((place) => assignWinner(place, policy, this.#options.replica.owners.featureLevel)),
       seen: { dots },
       settles: true,
+      repeats: places.flatMap(({ shown, cells }) => shown ?? cells),
       author: `${POLICY_AUTHOR}${policy.name}`,
       reason: `settled by version ${policy.version} of the policy`,
       guard: (now: Row) => {

@@ -92,7 +92,9 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
   readonly life?: { readonly ttlMs: number } | { readonly untilMs: number } | null | "kept" | undefined;
   /** The values were written earlier, on a device. */
   readonly offline?: OfflineWrite;
-  /** As in `LifeWish`. */
+  /** This field and the next two are as in `LifeWish`. */
+  readonly repeats?: readonly Cell[] | undefined;
+  readonly isOfSeenRecord?: (value: Cell) => boolean;
   readonly hasOwnCounts?: (cell: Cell) => boolean;
   /** The request is traced, and this is the span of its commit. */
   readonly span?: Span;
@@ -104,6 +106,7 @@ export interface ClientWrite extends IdempotentWrite, Authorship {
 /** A record inside a transaction, after the earlier requests. */
 export interface CurrentRecord extends Pick<ReadResult, "row"> {
   readonly expiresMs: number | undefined;
+  readonly phases: ReadResult["phases"];
   /** The row with its expired and hidden cells. */
   readonly stored: Row;
   /** The time that decides what has expired, and from which a TTL counts (wall ms). */
@@ -192,6 +195,8 @@ export interface WriteResult {
   readonly digest: Digest | undefined;
   /** When the record expires (wall ms). */
   readonly expiresMs?: number;
+  /** As in `ReadResult`. */
+  readonly phases?: readonly Phase[];
   readonly partition: number;
   /** The dots that the entry took (a pure removal takes one, too). If the request was already applied, the dots of all
    *  its duplicates, with those of the first application last. Empty if nothing changed. */

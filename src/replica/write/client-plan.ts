@@ -3,6 +3,7 @@ import {
   countingFor,
   type Dot,
   type Entry,
+  type Lifetime,
   type LifeWish,
   onlyRemoves,
   planRecord,
@@ -31,6 +32,7 @@ type Changes = Pick<Entry, "adds" | "removes">;
 export interface Plan extends Changes {
   /** The changes that need a second entry, right after the first (`planRecord`). */
   readonly apart?: Changes;
+  readonly lifetimes?: readonly Lifetime[];
 }
 
 export interface PlannedWrite {

@@ -9,6 +9,7 @@ import {
   type OpenEntry,
   observeHlc,
   type Stamp,
+  withLifetimes,
 } from "../../../crdt/index.ts";
 import { withDates } from "../../core/conflicts/offline-timestamps.ts";
 import { InputError } from "../../core/kernel/assert.ts";
@@ -19,6 +20,7 @@ import type { Receipt } from "../idempotency/receipts.ts";
 import type { ClientWrite } from "../types/records.ts";
 import { checkBucketRule } from "./bucket-rules.ts";
 import { type Plan, planWrite } from "./client-plan.ts";
+import { idOfWrite } from "./exact-plan.ts";
 import { judged } from "./judging.ts";
 import { type Author, applyInParts, mustBeWritable, nextSeq, stampInRecord } from "./local-write.ts";
 import { checkRecordLimits } from "./record-limits.ts";
@@ -110,14 +112,17 @@ function entryOf(batch: Transaction, working: WorkingRow, request: ClientWrite, 
 function stampFor(
   batch: Transaction,
   working: WorkingRow,
-  { adds }: Plan,
+  { adds, lifetimes }: Plan,
   author: Author,
   request: ClientWrite,
 ): Stamp {
   let floor = batch.hlc;
   for (const { stamp } of cellsAfter(working.row, floor))
     if (compareHlc(stamp.hlc, floor) > 0) floor = observeHlc(floor, stamp.hlc, batch.wallMs, batch.context.maxDriftMs);
-  return stampInRecord(batch, working, author.stampOf(floor), adds, author, request);
+  const stamp = stampInRecord(batch, working, author.stampOf(floor), adds, author, request);
+  if (!lifetimes) return stamp;
+  const next = { actor: author.actor, seq: nextSeq(batch, working, author.actor) };
+  return withLifetimes(stamp, adds, lifetimes, () => idOfWrite(request, next));
 }
 
 /** Adds what other nodes need to trace the request, to recognize its duplicates, and to apply it in order. */

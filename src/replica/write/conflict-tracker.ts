@@ -1,7 +1,7 @@
 import type { Entry, Row } from "../../../crdt/index.ts";
-import { lifeOf, mayHide, onceOf, takenBy, valuesOf, withoutHidden } from "../../../crdt/index.ts";
+import { coexistingValuesOf, findCells, lifeOf, mayHide, onceOf, takenBy, withoutHidden } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
-import { staysConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
+import { noteConflictFree, staysConflictFree } from "../../core/conflicts/conflict-free-cache.ts";
 import { conflictIndexEntryOf } from "../../core/conflicts/index-entry.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { type NodeId, nodeOfActor } from "../../core/kernel/ids.ts";
@@ -65,10 +65,12 @@ export class ConflictTracker {
     const known = this.#tracked.get(id);
     if (entry && !known?.is.id && staysConflictFree(old, becomes, entry.adds)) return;
     if (!known?.is.id && mayHide(becomes) && !mayConflict(old) && !mayConflict(becomes)) return;
-    const before = valuesOf(onceOf(old));
-    const row = valuesOf(onceOf(becomes));
+    const before = coexistingValuesOf(onceOf(old));
+    const row = coexistingValuesOf(onceOf(becomes));
     const was = known?.is ?? conflictState(this.#sha256, keyHash, before);
     const is = conflictState(this.#sha256, keyHash, row);
+    if (is.id === null && row.cells.size + findCells(becomes, "expiry").length === becomes.cells.size)
+      noteConflictFree(becomes);
     // A writer that changes another field, or an undisputed value, didn't open or resolve the conflict.
     if (known) Object.assign(known, was.id === is.id ? { is } : { is, writer: entry, isAsked: false });
     else this.#tracked.set(id, { key: { bucket, key }, was, is, writer: entry, isAsked: false });
@@ -123,7 +125,7 @@ export class ConflictTracker {
 /** Readers see a part of the cells that writers see. This check spares finding out which counts are live, which is slow
  *  for a counter that many runs have incremented. */
 function mayConflict(row: Row): boolean {
-  return conflictsOf(valuesOf(withoutHidden(row))).length > 0;
+  return conflictsOf(coexistingValuesOf(withoutHidden(row))).length > 0;
 }
 
 function byOf({ actor, stamp, requestId }: Writer): NonNullable<ConflictChange["by"]> {

@@ -107,7 +107,7 @@ function withCounterIds(ops: Ops, id: ValueId): Ops {
 }
 
 /** All nodes that accept the same request give its write the same id. */
-function idOfWrite({ named, idempotencyKey }: ClientWrite, next: Dot): ValueId {
+export function idOfWrite({ named, idempotencyKey }: ClientWrite, next: Dot): ValueId {
   return named?.id ?? (idempotencyKey ? idOfBytes(idempotencyKey.id) : idOfDot(next));
 }
 

@@ -6,6 +6,7 @@ import {
   FoldedCounts,
   foldIntentsIn,
   hasKind,
+  mayExpire,
   mustFollowCutoff,
   mustHaveSeenFolds,
   type Names,
@@ -45,7 +46,7 @@ export function opsAtFolds(stored: Row, ops: Ops): Ops {
 
 /** True if the write changes when the values that its writer saw expire. */
 function setsExpiry({ life }: ClientWrite, stored: Row): boolean {
-  return life === null ? hasKind(stored, "expiry") : typeof life === "object";
+  return life === null ? mayExpire(stored) : typeof life === "object";
 }
 
 /** Checks a write whose context has no names. Throws FoldedCounts. */

@@ -388,10 +388,10 @@ function revised(batch: Transaction, requests: readonly Write[], at: number, now
   const request = requests[at] as Write;
   if (!isClientWrite(request) || !request.revise) return request;
   const stored = batch.rowOf(rowId(request)).row;
-  const { row, expiresMs } = batch.context.expiryFilter.show(stored, nowMs);
+  const { row, expiresMs, phases } = batch.context.expiryFilter.show(stored, nowMs);
   const receipts = (): (Receipt | null)[] =>
     requests.slice(0, at).map((earlier) => (earlier.kind === "gc" ? null : batch.receipts.ofRequest(earlier)));
-  const revision = request.revise({ row, expiresMs, stored, nowMs, receipts });
+  const revision = request.revise({ row, expiresMs, phases, stored, nowMs, receipts });
   if (revision) return { ...request, ops: revision.ops, life: revision.life };
   return { bucket: request.bucket, key: request.key, ops: [], seen: "blind", author: request.author };
 }

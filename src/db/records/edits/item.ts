@@ -1,7 +1,9 @@
 import {
   type BackOp,
+  type Cell,
   type CountRange,
   encodeElement,
+  memberOf,
   type Names,
   type Naming,
   NO_NAMES,
@@ -82,9 +84,17 @@ export function requestOfItem(local: LocalShard, request: ClientWrite, state: It
     ops: withRepeatedCounts(withResetValues(withoutUndone(request.ops, seen), item.unseen), edit, names),
     seen,
     guard,
+    ...(all && { isOfSeenRecord: isOfShownRecord(all) }),
     named: { id: edit.id, namings: item.namings, all: request.life === undefined ? undefined : all },
     offline: { device, assigned: assignedBy(terms, arrivalMs), vector: state.vector },
   };
+}
+
+/** A device that sets a TTL names the incarnations that it showed, among its values. Older clients name only values, but an incarnation has
+ *  the id of the values that created the record. */
+function isOfShownRecord({ ids }: Names): (value: Cell) => boolean {
+  const isNamed = memberOf(ids);
+  return ({ stamp }) => stamp.incarnations?.some(isNamed) ?? false;
 }
 
 function checkSize({ ops }: ClientWrite, { names, shown = [], own = [] }: NamedEdit): void {

@@ -1,0 +1,36 @@
+import type { Summarizer } from "./blocks.ts";
+import { isOfCounter } from "./content.ts";
+import { type Cell, largeCells, type Row } from "./row.ts";
+
+// A reset and a delete of a counter leave nothing, in either order. If they are concurrent, the delete removes the sums,
+// but not the reset, which it hasn't seen. So a reset with `needsSums` is hidden while its counter has no sums (I16).
+
+function needsSums({ content }: Cell): boolean {
+  return content.kind === "reset" && content.needsSums === true;
+}
+
+/** The resets that need sums, and the paths that have sums, as JSON. */
+interface Counters {
+  readonly resets: readonly Cell[];
+  readonly withSums: ReadonlySet<string>;
+}
+
+const countersIn: Summarizer<Cell, Counters> = (cells) => {
+  const sums = cells.filter(({ content }) => isOfCounter(content) && content.kind !== "reset");
+  const withSums = new Set(sums.map(placeOf));
+  return { resets: cells.filter((cell) => needsSums(cell) && !withSums.has(placeOf(cell))), withSums };
+};
+
+function placeOf({ path }: Cell): string {
+  return JSON.stringify(path);
+}
+
+/** The resets among these cells that need sums, and have none. */
+export function orphanResetsAmong(cells: readonly Cell[]): readonly Cell[] {
+  return cells.some(needsSums) ? countersIn(cells).resets : [];
+}
+
+export function hasOrphanReset(row: Row): boolean {
+  const parts = largeCells(row)?.each(countersIn) ?? [countersIn([...row.cells.values()])];
+  return parts.some(({ resets }) => resets.map(placeOf).some((at) => !parts.some(({ withSums }) => withSums.has(at))));
+}
