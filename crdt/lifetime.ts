@@ -69,7 +69,7 @@ export function withLifetimes(
   const ends = lifetimes.map(({ endMs }) => endMs);
   if (ends.some((endMs) => endMs !== first.endMs)) return withExpiries(stamp, idsOf(lifetimes), ends);
   const expiries = first.endMs === NEVER ? undefined : [first.endMs];
-  // A new register or document needs no id.
+  // A new register needs no id. Documents all have the unnamed lifetime, which keeps their many edits small.
   if (first.id === NEW_LIFETIME && !needsIncarnations(adds)) return withExpiries(stamp, undefined, expiries);
   const ids = first.id === NEW_LIFETIME ? [idOfWrite()] : idsOf(lifetimes);
   const implied = stamp.incarnations ?? (adds.some(isWholeValue) ? [] : UNNAMED);

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { SimCluster } from "../cluster.ts";
+import { founded } from "../homes.ts";
 import { allReady, del, everywhere, get, json, ops, put } from "./kit.ts";
 
 const HOUR = 3_600_000;
@@ -116,8 +117,7 @@ describe("a record that one side of a cut keeps alive, while it ends on the othe
   it("is whole after the cut, with what the other side began there, and each part ends in its time", async () => {
     const cluster = new SimCluster({ seed: 4 });
     await cluster.kernel.run(async () => {
-      await cluster.startAll();
-      await cluster.converged();
+      await founded(cluster);
       for (const key of ["cart", "emptied"])
         for (const item of ["tea", "milk"]) await add(cluster, "us", key, item, "?ttl=20s");
       await cluster.converged();

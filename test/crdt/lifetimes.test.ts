@@ -1,0 +1,226 @@
+import { createHash } from "node:crypto";
+import { describe, expect, it } from "vitest";
+import {
+  closeRow,
+  coexistingValuesOf,
+  decodeEntry,
+  decodeRow,
+  encodeElement,
+  encodeEntry,
+  encodeRow,
+  endsOf,
+  garbageIn,
+  idOfDot,
+  incarnationsAfter,
+  isPresent,
+  type LifeWish,
+  largeCells,
+  lifeOf,
+  NEVER,
+  needsIncarnations,
+  type Op,
+  onceOf,
+  phaseAt,
+  plainValues,
+  planRecord,
+  type Row,
+  withIncarnations,
+  withLifetimes,
+  withoutHidden,
+} from "../../crdt/index.ts";
+import { Replica } from "../../crdt/replicas.test-kit.ts";
+import { project } from "../../src/core/conflicts/projection.ts";
+import { fromUtf8, utf8 } from "../../src/core/kernel/bytes.ts";
+import { LEVEL_KNOWN, levelWith } from "../../src/core/kernel/features.ts";
+import { makeActorId, parseNodeId } from "../../src/core/kernel/ids.ts";
+import { seededRng } from "../../src/core/kernel/rng.ts";
+import { seedsFor } from "../seed.ts";
+
+// The rules of crdt/ttl.ts on single rows. test/sim/serial-order judges the same rules through whole nodes.
+
+const sha256 = (bytes: Uint8Array): Uint8Array => createHash("sha256").update(bytes).digest();
+/** Another owner is unreachable, so nothing may be removed. */
+const unsure = () => ({ nowMs: -NEVER, removableMs: -NEVER });
+
+const add = (...names: string[]): Op[] => [{ path: [], slot: { op: "add", elements: names.map(encodeElement) } }];
+const increment = (by: number): Op[] => [{ path: [], slot: { op: "increment", by: BigInt(by) } }];
+const put = (text: string): Op[] => [
+  { path: [], slot: { op: "assign", contentType: "text/plain", bytes: utf8(text) } },
+];
+const RESET: Op[] = [{ path: [], slot: { op: "reset" } }];
+const DELETE: Op[] = [{ path: [], removeAll: true }];
+
+class Node {
+  readonly replica: Replica;
+  level = LEVEL_KNOWN;
+  /** How far this node's stamps are ahead of the time. */
+  aheadMs = 0;
+
+  constructor(name: string) {
+    this.replica = new Replica(makeActorId(parseNodeId(name), 1, 1), sha256);
+  }
+
+  get row(): Row {
+    return this.replica.row("k");
+  }
+
+  write(nowMs: number, ops: readonly Op[], wish: Partial<LifeWish> = {}): this {
+    const { actor, state } = this.replica;
+    const ttl = { nowMs, sure: unsure, ...wish };
+    const { adds, removes, lifetimes = [] } = planRecord(withoutHidden(this.row), ops, "blind", actor, this.level, ttl);
+    const first = state.vector.seq(actor) + 1;
+    const id = () => idOfDot({ actor, seq: first });
+    const bare = { hlc: { ms: nowMs + this.aheadMs, counter: first }, author: "", suspect: false };
+    const incarnations = needsIncarnations(adds) ? incarnationsAfter(this.#shown(nowMs), id) : undefined;
+    const stamp = withLifetimes(incarnations ? withIncarnations(bare, incarnations) : bare, adds, lifetimes, id);
+    const entry = { actor, first, bucket: "b", key: "k", adds, removes, stamp };
+    if (adds.length + removes.length > 0) this.replica.receive(decodeEntry(encodeEntry(entry)));
+    return this;
+  }
+
+  #shown(nowMs: number): Row {
+    const row = onceOf(decodeRow(encodeRow(this.row)));
+    const life = lifeOf(row);
+    return life ? phaseAt(life, nowMs).row : row;
+  }
+
+  /** What the record shows at each of these times. */
+  shows(...times: number[]): unknown[] {
+    return times.map((nowMs) => {
+      const shown = project(this.#shown(nowMs));
+      if (shown?.type === "register") return fromUtf8(shown.bytes);
+      if (shown?.type === "set") return shown.elements.toSorted().join(" ");
+      return shown?.type === "counter" ? Number(shown.value) : null;
+    });
+  }
+}
+
+function sync(...nodes: Node[]): void {
+  for (const to of nodes)
+    for (const from of nodes) for (const entry of [...from.replica.log]) to.replica.receive(entry);
+}
+
+/** Two nodes that both have what these operations write at the time 0. */
+function sharing(ops: readonly Op[], wish: Partial<LifeWish> = {}): [Node, Node] {
+  const nodes: [Node, Node] = [new Node("eu").write(0, ops, wish), new Node("us")];
+  sync(...nodes);
+  return nodes;
+}
+
+describe("a change of the TTL", () => {
+  it("applies to a concurrent increment", () => {
+    const [eu, us] = sharing(increment(5));
+    sync(eu.write(1, [], { endMs: 60 }), us.write(10, increment(1)));
+    expect(us.shows(59, 60)).toEqual([6, null]);
+  });
+
+  it("spares an increment that was accepted after its end", () => {
+    const [eu, us] = sharing(increment(5));
+    sync(eu.write(1, [], { endMs: 60 }), us.write(70, increment(1)));
+    expect(eu.shows(70, 1e9)).toEqual([1, 1]);
+  });
+
+  it("spares a concurrent PUT", () => {
+    const [eu, us] = sharing(put("old"));
+    sync(eu.write(1, [], { endMs: 60 }), us.write(10, put("new")));
+    expect(eu.shows(1e9)).toEqual(["new"]);
+  });
+
+  it("applies to the values that it saw, although their stamps are later than its end", () => {
+    const [eu, us] = [new Node("eu"), new Node("us")];
+    us.aheadMs = 1_000;
+    sync(eu, us.write(0, add("a")));
+    expect(eu.write(1, [], { endMs: 60 }).shows(59, 60)).toEqual(["a", null]);
+  });
+
+  it("doesn't bring back an expired value of its lifetime", () => {
+    const [eu, us] = sharing(add("old"));
+    sync(eu.write(1, [], { endMs: 60 }), us.write(70, add("late")));
+    expect(eu.write(80, [], { endMs: 200 }).shows(80, 200)).toEqual(["late", null]);
+  });
+
+  it("ends a value that has joined another lifetime with a TTL of its own", () => {
+    const [eu, us] = [new Node("eu").write(0, increment(1), { endMs: 50 }), new Node("us").write(0, increment(1))];
+    for (const entry of us.replica.log) eu.replica.receive(entry);
+    sync(eu.write(5, increment(1)), us.write(5, [], { endMs: 60 }));
+    expect(eu.shows(59, 60)).toEqual([3, null]);
+  });
+
+  it("leaves a bounded row while an owner is unreachable, and nothing afterwards", () => {
+    const eu = new Node("eu");
+    for (let ms = 0; ms < 5_000; ms += 10) eu.write(ms, increment(1)).write(ms, [], { endMs: ms + 5 });
+    expect(eu.row.cells.size).toBeLessThan(120);
+    expect(eu.write(5_000, [], { sure: () => ({ nowMs: 5_000, removableMs: 5_000 }) }).row.cells.size).toBe(0);
+  });
+
+  it("that a concurrent delete has left is no record, and is due for removal", () => {
+    const [eu, us] = sharing(add("a"), { endMs: 60 });
+    sync(eu.write(7, [], { endMs: null }), us.write(8, DELETE));
+    expect([isPresent(eu.row), endsOf(eu.row)]).toEqual([false, [7]]);
+  });
+});
+
+describe("a record whose expiry covers dots", () => {
+  const stored = (): [Node, Node] => {
+    const [eu, us] = [new Node("eu"), new Node("us")];
+    eu.level = levelWith("valueIds");
+    sync(eu.write(0, add("a"), { endMs: 60 }), us);
+    eu.level = LEVEL_KNOWN;
+    return [eu, us];
+  };
+
+  it("keeps that expiry through operations", () => {
+    const [eu] = stored();
+    expect(eu.write(10, add("b")).shows(59, 60)).toEqual(["a b", null]);
+  });
+
+  it("loses the old cell with its first change of the TTL", () => {
+    const [eu, us] = stored();
+    sync(eu.write(10, [], { endMs: 30 }), us.write(10, add("b")));
+    expect([eu.shows(29, 30), lifeOf(eu.row)?.byDots]).toEqual([["a b", null], null]);
+  });
+});
+
+describe("a PUT with a TTL", () => {
+  it("stores fewer bytes than with an expiry cell, and is never read as a plain value", () => {
+    const [before, now] = [levelWith("valueIds"), LEVEL_KNOWN].map((level) => {
+      const node = Object.assign(new Node("eu"), { level });
+      for (const text of ["a", "b"]) node.write(1.9e12, put(text), { endMs: 1.9e12 + 60_000 });
+      return encodeRow(node.row);
+    }) as [Uint8Array, Uint8Array];
+    expect(now.length).toBeLessThan(before.length);
+    expect(plainValues(now)).toBeNull();
+  });
+
+  it("is in no conflict with the PUT that follows its end", () => {
+    const eu = new Node("eu").write(0, put("old"), { endMs: 60 }).write(60, put("new"));
+    expect([eu.row.cells.size, coexistingValuesOf(eu.row).cells.size]).toEqual([2, 1]);
+  });
+});
+
+it.each(seedsFor("lifetimes", { gate: 4, all: 20 }))("a large row expires as a small row does (seed %i)", (seed) => {
+  const rng = seededRng(seed);
+  const nodes = sharing(add(...Array.from({ length: 200 }, (_, at) => `first ${at}`)));
+  for (let nowMs = 1; nowMs < 120; nowMs++) {
+    const node = nodes[rng.below(2)] as Node;
+    const ttl = [{}, {}, { endMs: nowMs + 1 + rng.below(40) }, { endMs: null }][rng.below(4)];
+    node.write(nowMs, rng.below(3) > 0 ? add(`at ${nowMs}`) : [], ttl);
+    if (rng.below(15) === 0) sync(...nodes);
+    const large = closeRow({ cells: new Map(node.row.cells), stubs: new Map() });
+    const phasesOf = (row: Row) => lifeOf(row)?.phases.map(({ untilMs, row: { cells } }) => [untilMs, cells.size]);
+    if (largeCells(large)) expect(phasesOf(large)).toEqual(phasesOf({ ...large, cells: new Map(large.cells) }));
+  }
+});
+
+describe("a reset", () => {
+  it("beside a delete leaves no record, and is garbage", () => {
+    const [eu, us] = sharing(increment(5));
+    sync(eu.write(1, DELETE), us.write(1, RESET));
+    expect([eu.shows(2), isPresent(eu.row), garbageIn(eu.row).hidden.length]).toEqual([[null], false, 1]);
+  });
+
+  it("alone leaves a counter of 0", () => {
+    const [eu] = sharing(increment(5));
+    expect(eu.write(1, RESET).write(2, RESET).shows(3)).toEqual([0]);
+  });
+});
