@@ -1,18 +1,7 @@
+import { integerIn, isInt64 } from "../../core/kernel/redis-fields.ts";
 import { ReplyError, textOf } from "./replies.ts";
 
 // Parses the arguments of commands. The errors have the texts of Redis, because some clients look at them.
-
-const [INT64_MIN, INT64_MAX] = [-(2n ** 63n), 2n ** 63n - 1n];
-
-export function isInt64(value: bigint): boolean {
-  return value >= INT64_MIN && value <= INT64_MAX;
-}
-
-/** Null unless the bytes are exactly the digits that Redis writes for an integer of 64 bits. */
-export function integerIn(binary: string): bigint | null {
-  const value = /^(?:0|-?[1-9]\d{0,18})$/.test(binary) ? BigInt(binary) : null;
-  return value !== null && isInt64(value) ? value : null;
-}
 
 export function integerOf(binary: string, problem = "value is not an integer or out of range"): bigint {
   return integerIn(binary) ?? fail(problem);

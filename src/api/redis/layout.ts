@@ -7,12 +7,12 @@ import {
   type Op,
 } from "../../../crdt/index.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
-import { placeOf, projectSlot, typeAt, typeShown } from "../../core/conflicts/projection.ts";
-import { leading, showRegister } from "../../core/conflicts/resolution-rules.ts";
+import { cellsOf, placeOf, projectSlot, typeAt, typeShown, winnerAt } from "../../core/conflicts/projection.ts";
+import { isApartFromHash } from "../../core/conflicts/redis-numbers.ts";
+import { showRegister } from "../../core/conflicts/resolution-rules.ts";
 import { isJsonType } from "../../core/kernel/content-types.ts";
-import { COUNT_FIELD, VALUE_FIELD } from "../../core/kernel/redis-fields.ts";
-import { BYTES_TYPE, forReaders, type RecordState, shownView, toJson } from "../../db/api.ts";
-import { integerIn } from "./arguments.ts";
+import { BINARY_TYPE, COUNT_FIELD, integerIn, TEXT_TYPE, VALUE_FIELD } from "../../core/kernel/redis-fields.ts";
+import { forReaders, type RecordState, shownView, toJson } from "../../db/api.ts";
 import { binaryOf, binaryOfText, bytesOf, ReplyError, textOf } from "./replies.ts";
 
 // How Redis' values are stored as records. A string is a register, a hash is a map, and a set is a set, as `starling import` writes them.
@@ -23,7 +23,8 @@ import { binaryOf, binaryOfText, bytesOf, ReplyError, textOf } from "./replies.t
 //   a string         {"$value": "5", "$count": 2}
 //   a hash's field   {"age": "5", "$count:age": 2}
 //
-// A number that was only ever incremented is a plain counter.
+// A number that was only ever incremented is a plain counter. src/core/conflicts/redis-numbers.ts says how all readers
+// see a key at which concurrent commands have left two of these layouts.
 
 export type Kind = "none" | "string" | "hash" | "set" | "document";
 
@@ -31,9 +32,13 @@ export type Kind = "none" | "string" | "hash" | "set" | "document";
 export function kindOf(record: RecordState): Kind {
   const { row, policy } = record;
   if (row.cells.size === 0) return "none";
-  const type = typeShown(row) ?? typeAt(leading([...row.cells.values()], policy), 0);
-  if (type === "map")
-    return cellsAt(record, VALUE_FIELD).length + cellsAt(record, COUNT_FIELD).length > 0 ? "string" : "hash";
+  const known = typeShown(row);
+  if (known === "register") return "string";
+  const hasNumber = (): boolean => cellsAt(record, VALUE_FIELD).length + cellsAt(record, COUNT_FIELD).length > 0;
+  if (known === "map" && !hasNumber()) return "hash";
+  const cells = known === null || known === "map" ? cellsOf(row) : [];
+  const type = cells.length > 0 ? typeAt(winnerAt(cells, 0, policy), 0) : known;
+  if (type === "map") return hasNumber() && !cells.some(isApartFromHash) ? "string" : "hash";
   if (type === "set") return type;
   return type === "document" || type === "yjs" || type === "automerge" ? "document" : "string";
 }
@@ -50,7 +55,7 @@ export function removal(...path: string[]): Op {
 }
 
 export function assignment(binary: string, ...path: string[]): Op {
-  const contentType = textOf(binary) === null ? BYTES_TYPE : "text/plain; charset=utf-8";
+  const contentType = textOf(binary) === null ? BINARY_TYPE : TEXT_TYPE;
   return { path, slot: { op: "assign", contentType, bytes: bytesOf(binary) } };
 }
 
@@ -72,8 +77,16 @@ export function cellsAtKey({ row }: RecordState): Cell[] {
   return [...row.cells.values()].filter(({ path }) => path.length === 0);
 }
 
+/** The value of a string or a field: its bytes, or a number if it has a counter. */
+export type Scalar = string | bigint;
+
 /** Null if the key is absent. Throws WRONGTYPE. */
 export function stringOf(record: RecordState): string | null {
+  return scalarOf(record)?.toString() ?? null;
+}
+
+/** Null if the key is absent. Throws WRONGTYPE. */
+export function scalarOf(record: RecordState): Scalar | null {
   if (!exists(record, "string")) return null;
   const atKey = cellsAtKey(record);
   const [only] = atKey;
@@ -83,14 +96,14 @@ export function stringOf(record: RecordState): string | null {
 }
 
 /** The value of a hash's field, from the cells of the field and of its counter. Null if there are none. */
-export function fieldValueOf(own: readonly Cell[], counted: readonly Cell[], policy: Policy): string | null {
+export function fieldValueOf(own: readonly Cell[], counted: readonly Cell[], policy: Policy): Scalar | null {
   return valueOfPlaces([placeOf(own, 1), placeOf(counted, 1)], policy, true);
 }
 
 /** The winning register plus all counters. If that register is no integer, a SET was concurrent with the increments, and wins. Values of
  *  other types, which only HTTP can write, read as their JSON.
  *  @param isField true if a JSON string reads without its quotes: that is how maps have their texts */
-function valueOfPlaces(places: readonly ReturnType<typeof placeOf>[], policy: Policy, isField: boolean): string | null {
+function valueOfPlaces(places: readonly ReturnType<typeof placeOf>[], policy: Policy, isField: boolean): Scalar | null {
   const registers: Cell[] = [];
   let [count, other]: [bigint | null, string | null] = [null, null];
   for (const { slots, depth } of places)
@@ -100,11 +113,11 @@ function valueOfPlaces(places: readonly ReturnType<typeof placeOf>[], policy: Po
       else if (shown.type === "counter") count = (count ?? 0n) + shown.value;
       else other = binaryOfText(toJson(shownView(shown)));
     }
-  if (registers.length === 0) return count?.toString() ?? other;
+  if (registers.length === 0) return count ?? other;
   const { contentType, bytes } = forReaders(showRegister(registers, policy));
   const value = isField && isJsonType(contentType) ? unquoted(binaryOf(bytes)) : binaryOf(bytes);
   const base = count === null ? null : integerIn(value);
-  return base === null ? value : String(base + (count ?? 0n));
+  return base === null ? value : base + (count ?? 0n);
 }
 
 function unquoted(json: string): string {

@@ -5,8 +5,9 @@ import { fromBase64Url, toBase64Url, Writer } from "../kernel/bytes.ts";
 import type { Sha256 } from "../kernel/hashing.ts";
 import { isKnownConflictFree, noteConflictFree } from "./conflict-free-cache.ts";
 import { LWW, type Policy } from "./policy.ts";
-import { fieldsOf, nameOfType, placeOf } from "./projection.ts";
-import { leading, showRegister } from "./resolution-rules.ts";
+import { cellsInFields, cellsOf, fieldsOf, nameOfType, placeOf, winnerAt } from "./projection.ts";
+import { isSetNumber } from "./redis-numbers.ts";
+import { showRegister } from "./resolution-rules.ts";
 
 // Conflict detection and manual resolution. Conflicts are derived from a row's siblings, so all replicas find the same ones.
 
@@ -29,29 +30,31 @@ export interface Conflict {
  *  only which value wins. */
 export function conflictsOf(row: Row, policy: Policy = LWW): Conflict[] {
   if (row.cells.size < 2 || isKnownConflictFree(row)) return [];
-  const conflicts = isPlainMap(row) ? [] : conflictsAt([...row.cells.values()], [], policy);
+  const conflicts = isPlainMap(row) ? [] : conflictsAt(cellsOf(row), [], policy);
   if (conflicts.length === 0) noteConflictFree(row);
   return conflicts;
 }
 
-/** True for a map with exactly one cell per field and nothing else: the most common map, and never in conflict. */
+/** True for a map with exactly one cell per field, and no Redis number: the most common map, and never in conflict. */
 function isPlainMap({ cells }: Row): boolean {
   const fields = new Set<string>();
-  for (const { path } of cells.values()) {
-    const [field] = path;
-    if (path.length !== 1 || field === undefined || fields.has(field)) return false;
+  for (const cell of cells.values()) {
+    const [field] = cell.path;
+    if (cell.path.length !== 1 || field === undefined || fields.has(field) || isSetNumber(cell)) return false;
     fields.add(field);
   }
   return true;
 }
 
 function conflictsAt(cells: readonly Cell[], path: readonly string[], policy: Policy): Conflict[] {
-  const { slots } = placeOf(cells, path.length);
+  const place = placeOf(cells, path.length);
+  const { slots } = place;
   const conflicts: Conflict[] = [];
   const registers = slots.get("register") ?? [];
   const siblings = registers.length > 0 ? register.show(registers) : [];
   const types = [...new Set([...slots.keys()].map(nameOfType))].sort();
-  if (slots.size > 1) conflicts.push({ path, kind: "clash", types, siblings, cells, shown: leading(cells, policy) });
+  if (slots.size > 1)
+    conflicts.push({ path, kind: "clash", types, siblings, cells, shown: winnerAt(cells, path.length, policy) });
   else if (siblings.length > 1) {
     const { cell: shown, contested } = showRegister(registers, policy);
     conflicts.push({
@@ -64,7 +67,7 @@ function conflictsAt(cells: readonly Cell[], path: readonly string[], policy: Po
       ...(contested && { contested }),
     });
   }
-  for (const [field, inside] of fieldsOf(slots.get("map") ?? [], path.length))
+  for (const [field, inside] of fieldsOf(cellsInFields(place), path.length))
     conflicts.push(...conflictsAt(inside, [...path, field], policy));
   return conflicts;
 }
@@ -203,11 +206,13 @@ function sameSlot(conflict: Conflict, a: Cell, b: Cell): boolean {
 type Assign = { op: "assign"; contentType: string; bytes: Uint8Array };
 
 function resolvePath(
-  { path, cells }: Conflict,
+  { path, kind, cells }: Conflict,
   assign: Assign | null,
   shouldRemove: (cell: Cell) => boolean,
 ): Settling {
-  const ops: Op[] = [{ path, removeAll: true }];
+  // An assignment replaces a field's siblings by itself. If they were removed first, it would find only the counter of a
+  // Redis number there, and be refused.
+  const ops: Op[] = assign && kind === "siblings" && path.length > 0 ? [] : [{ path, removeAll: true }];
   if (assign) ops.push({ path, slot: assign });
   return { ops, dots: cells.filter(shouldRemove).map(({ dot }) => dot) };
 }

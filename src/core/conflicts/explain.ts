@@ -1,8 +1,8 @@
 import type { Cell, Row, SlotType } from "../../../crdt/index.ts";
 import { register } from "../../../crdt/index.ts";
 import { LWW, type Policy } from "./policy.ts";
-import { fieldsOf, nameOfType, placeOf, typeAt } from "./projection.ts";
-import { leading, showRegister } from "./resolution-rules.ts";
+import { cellsOf, fieldsOf, nameOfType, placeOf, typeAt, winnerAt } from "./projection.ts";
+import { showRegister } from "./resolution-rules.ts";
 
 // Explains why each value of a row wins or loses, for users who inspect a conflict.
 
@@ -29,13 +29,13 @@ export interface ExplainedCell {
 
 /** Explains all live dots of a row, sorted by path. */
 export function explainRow(row: Row, policy: Policy = LWW): ExplainedCell[] {
-  const cells = [...row.cells.values()];
+  const cells = cellsOf(row);
   return cells.length === 0 ? [] : explainAt(cells, 0, true, policy);
 }
 
 function explainAt(cells: readonly Cell[], depth: number, isVisible: boolean, policy: Policy): ExplainedCell[] {
   const { slots } = placeOf(cells, depth);
-  const shownType = typeAt(leading(cells, policy), depth);
+  const shownType = typeAt(winnerAt(cells, depth, policy), depth);
   return [...slots].flatMap(([placeType, inside]) => {
     const isSlotVisible = isVisible && placeType === shownType;
     const type = nameOfType(placeType);

@@ -4,6 +4,7 @@ import { assert, present } from "../kernel/assert.ts";
 import { compareText } from "../kernel/bytes.ts";
 import { latest } from "./orderings.ts";
 import { LWW, type Policy } from "./policy.ts";
+import { cellsAsRead, isApartFromHash, isOfNumber } from "./redis-numbers.ts";
 import type { ShownRegister } from "./register-merge.ts";
 import { leading, showRegister } from "./resolution-rules.ts";
 
@@ -27,8 +28,12 @@ export type Shown =
 
 /** Returns null for a row without live dots: its key is absent. */
 export function project(row: Row, policy: Policy = LWW): Shown | null {
-  const cells = [...row.cells.values()];
-  return cells.length === 0 ? null : projectAt(cells, 0, policy);
+  return row.cells.size === 0 ? null : projectAt(cellsOf(row), 0, policy);
+}
+
+/** The cells of a row, at the paths where readers see them. Whatever shows a row's values or conflicts starts here. */
+export function cellsOf(row: Row): readonly Cell[] {
+  return cellsAsRead([...row.cells.values()]);
 }
 
 /** The type of a row's visible value. Returns null if the caller must use `project`: for rows with several concurrent types, and for small
@@ -42,8 +47,9 @@ export function typeShown(row: Row): Shown["type"] | null {
   return type === "bounded" ? "counter" : type;
 }
 
-/** A document's type is its library: Yjs and Automerge documents don't merge, so they clash like two types. */
-type PlaceType = Exclude<SlotType, "document"> | DocumentContent["engine"] | "map";
+/** A document's type is its library: Yjs and Automerge documents don't merge, so they clash like two types.
+ *  So do two maps, if one is a Redis `number` and the other a hash (redis-numbers.ts). */
+type PlaceType = Exclude<SlotType, "document"> | DocumentContent["engine"] | "map" | "number";
 
 /** One path of a row. `depth` is the length of the path. */
 export interface RowPosition {
@@ -52,8 +58,9 @@ export interface RowPosition {
   readonly slots: ReadonlyMap<PlaceType, readonly Cell[]>;
 }
 
-export function typeAt({ path, content }: Cell, depth: number): PlaceType {
-  if (path.length > depth) return "map";
+export function typeAt(cell: Cell, depth: number): PlaceType {
+  const { path, content } = cell;
+  if (path.length > depth) return depth === 0 && isApartFromHash(cell) ? "number" : "map";
   if (content.kind === "document") return content.engine;
   const type = slotTypeOf(content);
   assert(type !== "document", "it is none");
@@ -62,7 +69,14 @@ export function typeAt({ path, content }: Cell, depth: number): PlaceType {
 
 /** The type's name as users know it. */
 export function nameOfType(type: PlaceType): TypeName {
+  if (type === "number") return "map";
   return type === "yjs" || type === "automerge" ? "document" : type;
+}
+
+/** The cells in the fields of a place. */
+export function cellsInFields({ slots }: RowPosition): readonly Cell[] {
+  const [map = [], number] = [slots.get("map"), slots.get("number")];
+  return number ? [...number, ...map] : map;
 }
 
 export function placeOf(cells: readonly Cell[], depth: number): RowPosition {
@@ -88,10 +102,24 @@ export function fieldsOf(cells: readonly Cell[], depth: number): [string, Cell[]
   return [...fields].sort(([a], [b]) => compareText(a, b));
 }
 
-/** Where types clash, one cell's type wins: that of the latest cell, unless the policy prefers another writer. */
+/** Where types clash, one cell's type wins: that of the latest cell, unless the policy prefers another writer.
+ *  A Redis number competes with a register at its key as in GET: by its `$value`, however late its increments are. */
+export function winnerAt(cells: readonly Cell[], depth: number, policy: Policy): Cell {
+  const leader = leading(cells, policy);
+  if (depth > 0 || cells.length === 1) return leader;
+  const isAtKey = ({ path, content }: Cell): boolean => path.length === 0 && content.kind === "register";
+  if (!(isAtKey(leader) || isOfNumber(leader)) || !cells.some(isAtKey)) return leader;
+  const { slots } = placeOf(cells, 0);
+  const number = slots.get("number") ?? slots.get("map");
+  if (!number?.every(isOfNumber)) return leader;
+  const values = number.filter(({ path, content }) => path.length === 1 && content.kind === "register");
+  const registers = [...cells.filter(isAtKey), ...values];
+  return showRegister(registers, policy).cell ?? latest(registers);
+}
+
 function projectAt(cells: readonly Cell[], depth: number, policy: Policy): Shown {
   const { slots } = placeOf(cells, depth);
-  const type = typeAt(leading(cells, policy), depth);
+  const type = typeAt(winnerAt(cells, depth, policy), depth);
   return projectSlot(type, present(slots.get(type), "the winner's slot"), depth, policy);
 }
 
@@ -113,8 +141,9 @@ export function projectSlot(type: PlaceType, cells: readonly Cell[], depth: numb
     case "automerge":
       return { type: "document", engine: type, cells };
     case "map":
+    case "number":
       return {
-        type,
+        type: "map",
         fields: new Map(fieldsOf(cells, depth).map(([name, inside]) => [name, projectAt(inside, depth + 1, policy)])),
       };
   }

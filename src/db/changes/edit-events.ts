@@ -1,5 +1,5 @@
 import { type Cell, encodeElement, type Row } from "../../../crdt/index.ts";
-import { fieldsOf, placeOf, type Shown } from "../../core/conflicts/projection.ts";
+import { cellsInFields, fieldsOf, placeOf, type Shown } from "../../core/conflicts/projection.ts";
 import { equalBytes, toHex } from "../../core/kernel/bytes.ts";
 import { shardIndexOfMark } from "../../core/kernel/device-mark-keys.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
@@ -51,10 +51,11 @@ export function editsEvent(local: LocalShard, { bucket, key }: { bucket: string;
  *  names of equal values, separated by spaces. `&` joins the names of values that a policy has merged into one.
  *  @param cells the cells at the value's path and below, of any type */
 export function namesView(shown: Shown, cells: readonly Cell[], depth: number, names: RecordNames): View {
-  const { slots } = placeOf(cells, depth);
+  const place = placeOf(cells, depth);
+  const { slots } = place;
   switch (shown.type) {
     case "map": {
-      const fields = fieldsOf(slots.get("map") ?? [], depth);
+      const fields = fieldsOf(cellsInFields(place), depth).filter(([name]) => shown.fields.has(name));
       return new Map(
         fields.map(([name, inside]) => [name, namesView(shown.fields.get(name) as Shown, inside, depth + 1, names)]),
       );

@@ -2,7 +2,7 @@ import { type Cell, incarnationsOf } from "../../../crdt/index.ts";
 import type { Conflict } from "../../core/conflicts/conflict.ts";
 import { latest, originOf } from "../../core/conflicts/orderings.ts";
 import type { Policy } from "../../core/conflicts/policy.ts";
-import { placeOf, projectSlot, type Shown } from "../../core/conflicts/projection.ts";
+import { cellsOf, placeOf, projectSlot, type Shown } from "../../core/conflicts/projection.ts";
 import { UNDOES } from "../../core/conflicts/undo.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { RecordNames } from "../records/edits/names.ts";
@@ -49,7 +49,7 @@ function valuesOf(record: RecordView, names: RecordNames | undefined): Members {
   const values = { ...typedView(record.shown, forReaders), siblings: siblingsWithAuthors(record, names) };
   if (!names) return values;
   const { row, shown } = record;
-  return { ...values, names: namesView(shown, [...row.cells.values()], 0, names), incarnations: incarnationsOf(row) };
+  return { ...values, names: namesView(shown, cellsOf(row), 0, names), incarnations: incarnationsOf(row) };
 }
 
 /** Each sibling has its author and time, and those of the winner at its path. All of this is nested inside the siblings, because an import

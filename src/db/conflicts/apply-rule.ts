@@ -5,6 +5,7 @@ import { showRegister } from "../../core/conflicts/resolution-rules.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
 import { ProblemError } from "../../core/kernel/problem-error.ts";
 import type { LocalShard } from "../local-shard.ts";
+import { isHidden } from "../values/record-line.ts";
 import type { RecordView } from "../values/record-view.ts";
 import { lineageOf } from "./lineage.ts";
 import type { OpenConflict } from "./open-conflict.ts";
@@ -57,8 +58,10 @@ function choiceShown({ conflicts, policy, needsPerson }: RecordView): Choice {
       "needs-person",
       "this bucket's policy picks no winner among these values: choose a value yourself",
     );
-  const single = conflicts.flatMap(({ shown }) => (shown ? [dotKey(shown.dot)] : []));
-  const joined = conflicts.filter(({ shown }) => shown === null);
+  // A conflict inside a losing map is removed with that map.
+  const visible = conflicts.filter((conflict) => !isHidden(conflict, conflicts));
+  const single = visible.flatMap(({ shown }) => (shown ? [dotKey(shown.dot)] : []));
+  const joined = visible.filter(({ shown }) => shown === null);
   return {
     choose: single,
     values: joined.map(({ path, cells }) => ({ path, value: showRegister(cells, policy) })),

@@ -1,6 +1,7 @@
 import type { Cell, Row, VersionVector } from "../../../crdt/index.ts";
 import { boundedIn, dotKey, typesAt } from "../../../crdt/index.ts";
 import { explainRow } from "../../core/conflicts/explain.ts";
+import { cellsOf } from "../../core/conflicts/projection.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import { type ReadResult, readJournalRecord } from "../../replica/api.ts";
 import type { JournalRecord, RowKey } from "../../storage/store.ts";
@@ -51,7 +52,7 @@ export async function explainKey(local: LocalShard, context: Context, key: RowKe
     policy: policyView({ policy }),
     shown: view && shownView(view.shown),
     type: view ? view.shown.type : null,
-    types: [...typesAt(read.row.cells.values(), [])].sort(),
+    types: [...typesAt(cellsOf(read.row), [])].sort(),
     conflict: view?.conflict ?? null,
     expires: view?.expires,
     dots: dots.map(({ cell, isShown, why }, i) => ({

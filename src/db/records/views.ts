@@ -1,7 +1,8 @@
 import type { Cell, Dot, DotKey, Row, Stamp } from "../../../crdt/index.ts";
 import { dotKey, register } from "../../../crdt/index.ts";
 import type { Conflict } from "../../core/conflicts/conflict.ts";
-import { nameOfType, placeOf, project, type Shown } from "../../core/conflicts/projection.ts";
+import { LWW } from "../../core/conflicts/policy.ts";
+import { cellsOf, nameOfType, placeOf, projectSlot } from "../../core/conflicts/projection.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { LocalShard } from "../local-shard.ts";
@@ -48,9 +49,9 @@ export function siblingViews(
         contentType: sibling.contentType,
         dots: dotViews(local, sibling.cells, replaced),
       }));
-    const shown = projectPlace(cells, conflict.path.length);
-    const engine = shown?.type === "document" ? shown.engine : undefined;
-    const value = shown && shownView(withJson(shown, documents));
+    const shown = projectSlot(placeType, cells, conflict.path.length, LWW);
+    const engine = shown.type === "document" ? shown.engine : undefined;
+    const value = shownView(withJson(shown, documents));
     return [{ type, engine, value, dots: dotViews(local, cells, replaced) }];
   });
 }
@@ -60,12 +61,6 @@ function dotViews(local: LocalShard, cells: readonly Cell[], replaced: Replaced)
     const before = replaced.get(dotKey(dot));
     return { ...dotView(local, dot, stamp), replaced: before === null ? null : before?.map(dotKey) };
   });
-}
-
-/** The value of one slot's cells, as if the slot were a record. */
-function projectPlace(cells: readonly Cell[], depth: number): Shown | null {
-  const below = cells.map((cell): [Cell["dot"], Cell] => [cell.dot, { ...cell, path: cell.path.slice(depth) }]);
-  return project({ cells: new Map(below.map(([dot, cell]) => [dotKey(dot), cell])), stubs: new Map() });
 }
 
 /** A conflict as it appears in responses. `shown` is null if there is no single winner, because all values are shown or were merged. */
@@ -103,7 +98,7 @@ export function recordView(local: LocalShard, key: RowKey, row: Row, view: Recor
 
 /** The values of every place in conflict; without conflicts the record's only value. */
 export function recordSiblings(local: LocalShard, row: Row, view: RecordView): View {
-  if (view.conflicts.length === 0) return siblingViews(local, { path: [], cells: [...row.cells.values()] }, view);
+  if (view.conflicts.length === 0) return siblingViews(local, { path: [], cells: cellsOf(row) }, view);
   return view.conflicts.flatMap((conflict) =>
     siblingViews(local, conflict, view).map((sibling) => withPath(conflict, sibling)),
   );

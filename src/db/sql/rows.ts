@@ -6,6 +6,7 @@ import type { ShownRegister } from "../../core/conflicts/register-merge.ts";
 import { fromUtf8 } from "../../core/kernel/bytes.ts";
 import { isJsonType, isTextType } from "../../core/kernel/content-types.ts";
 import { isMarkKey } from "../../core/kernel/device-mark-keys.ts";
+import { VALUE_FIELD } from "../../core/kernel/redis-fields.ts";
 import type { Column, Declaration } from "../../core/metadata/tables.ts";
 import type { RowRead } from "../../storage/store.ts";
 import { forReaders } from "../values/file-values.ts";
@@ -45,9 +46,13 @@ export function storedRow(declaration: Declaration, { key, body, conflict }: Row
   if (isMarkKey(key)) return null;
   if (body === null || conflict) return "unclear";
   const plain = plainValues(body);
-  if (plain) return { key, values: cellsOf(declaration, shownOf(plain)), conflict: false, expiresMs: null };
+  // A Redis number clashes with other fields, though an earlier release may have stored the row without a conflict.
+  if (plain && (plain.length === 1 || plain.every(({ field }) => field !== VALUE_FIELD)))
+    return { key, values: cellsOf(declaration, shownOf(plain)), conflict: false, expiresMs: null };
   const row = decodeRow(body);
-  return lifeOf(row) === null && !mayHide(row) ? tableRow(declaration, key, { row }, LWW) : "unclear";
+  if (lifeOf(row) !== null || mayHide(row)) return "unclear";
+  const made = tableRow(declaration, key, { row }, LWW);
+  return made?.conflict ? "unclear" : made;
 }
 
 function shownOf(values: readonly PlainValue[]): Shown {

@@ -1,6 +1,7 @@
-import type { Op, Phase, Row } from "../../../crdt/index.ts";
+import type { Cell, Op, Phase, Row } from "../../../crdt/index.ts";
 import { type Conflict, conflictsOf } from "../../core/conflicts/conflict.ts";
 import type { Policies } from "../../core/conflicts/policy.ts";
+import { cellsOf, typeAt } from "../../core/conflicts/projection.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import type { ClientWrite } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
@@ -66,7 +67,7 @@ export function recordFrom(line: unknown, policies: Pick<Policies, "of">): Impor
     throw new InputError("bad-record", "a record must have a bucket and a key, both as strings");
   const ops: Op[] = [];
   writeTyped(line, [], ops);
-  const guard = typeOf(line) === "map" ? mustBeMap : mustBeOfOneType;
+  const guard = typeOf(line) === "map" ? mustBeMap : mustNotBeMap;
   const siblings = siblingsFrom(member(line, "siblings"));
   const values = policies.of(bucket, key).name === "fww" ? { ops, siblings } : winnersLast(ops, siblings);
   return { bucket: checkBucket(bucket), key, guard, ...lifeIn(line), ...values };
@@ -95,9 +96,17 @@ function mustBeOfOneType(row: Row): void {
  *  type. */
 function mustBeMap(row: Row): void {
   mustBeOfOneType(row);
-  for (const { path } of row.cells.values())
+  for (const { path } of cellsOf(row))
     if (path.length === 0)
       throw new InputError("wrong-type", "the key holds a record of another type, not a map: delete it first");
+}
+
+/** A Redis number can be a map whose count is stored at the key. A counter's line would replace only that part. */
+function mustNotBeMap(row: Row): void {
+  mustBeOfOneType(row);
+  const isAtKey = ({ path }: Cell): boolean => path.length === 0;
+  if ([...row.cells.values()].some(isAtKey) && !cellsOf(row).some(isAtKey))
+    throw new InputError("wrong-type", "the key holds a map, not a record of this type: delete it first");
 }
 
 /** Among concurrent values the latest wins, except under `fww`. So the first sibling at each path takes the position of the line's own
@@ -211,12 +220,14 @@ export function losingSiblings(
 }
 
 /** True if the conflict lies in a map that a value of another type hides. Hidden maps are not exported. */
-export function isHidden({ path }: Conflict, all: readonly Conflict[]): boolean {
+export function isHidden({ path, cells: [cell] }: Conflict, all: readonly Conflict[]): boolean {
   return all.some(
     (above) =>
       above.kind === "clash" &&
       above.path.length < path.length &&
-      above.shown?.path.length === above.path.length &&
+      above.shown &&
+      cell &&
+      typeAt(above.shown, above.path.length) !== typeAt(cell, above.path.length) &&
       above.path.every((field, i) => field === path[i]),
   );
 }

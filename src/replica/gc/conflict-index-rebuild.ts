@@ -1,12 +1,13 @@
-import { decodeRow, onceOf, valuesOf } from "../../../crdt/index.ts";
+import { decodeRow, onceOf, type Row, valuesOf } from "../../../crdt/index.ts";
 import { conflictsOf } from "../../core/conflicts/conflict.ts";
-import { conflictIndexEntryOf } from "../../core/conflicts/index-entry.ts";
+import { conflictIndexEntryOf, tagOf } from "../../core/conflicts/index-entry.ts";
+import { cellsAsRead } from "../../core/conflicts/redis-numbers.ts";
 import type { Env } from "../../runtime/env/env.ts";
-import type { RowKey, Store } from "../../storage/store.ts";
+import type { OpeningPlace, RowKey, RowRead, Store } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
 import type { ReplicaSet } from "../types/replica-set.ts";
 
-// A data migration at startup that builds the conflict index where it is missing.
+// Data migrations at startup, which build the conflict index where it is missing, and drop its outdated entries.
 
 const PAGE = { limit: 1_000, maxBytes: 4 * 2 ** 20 };
 
@@ -16,9 +17,19 @@ export interface RestoreOptions {
   readonly env: Env;
 }
 
+/** If the disk is full, the next start continues. */
+export async function rebuildConflictIndex(options: RestoreOptions): Promise<void> {
+  try {
+    await indexMarkedRows(options);
+    await dropJoinedNumbers(options.store);
+  } catch (error) {
+    if (!(error instanceof DiskFullError)) throw error;
+  }
+}
+
 /** Indexes the conflicts of a store that an older version wrote: that version marked their rows, but had no index by
- *  age. At other starts there is nothing to do, and no row is read. If the disk is full, the next start continues. */
-export async function rebuildConflictIndex({ store, owners, env }: RestoreOptions): Promise<void> {
+ *  age. At other starts there is nothing to do, and no row is read. */
+async function indexMarkedRows({ store, owners, env }: RestoreOptions): Promise<void> {
   const listed = (await store.countOpenings()).reduce((sum, { open }) => sum + open, 0);
   if (listed === (await store.countConflicts())) return;
   const nowMs = env.clock.wallMs();
@@ -26,16 +37,47 @@ export async function rebuildConflictIndex({ store, owners, env }: RestoreOption
     const reads = await store.scanConflicts(after ? { ...PAGE, after } : PAGE);
     after = reads.at(-1);
     if (!after) return;
-    const openings = reads.map(({ bucket, key, body }) => {
+    const openings = reads.map((read) => {
       // A damaged row is repaired once it is read.
-      const conflicts = body ? conflictsOf(valuesOf(onceOf(decodeRow(body)))) : [];
-      return { bucket, key, opening: conflictIndexEntryOf(conflicts, (node) => owners.regions.get(node), nowMs) };
+      const conflicts = read.body ? conflictsOf(valuesIn(read.body)) : [];
+      const opening = conflictIndexEntryOf(conflicts, (node) => owners.regions.get(node), nowMs);
+      // `dropJoinedNumbers` finds its rows by this tag.
+      const tags = isJoinedNumber(read) ? [COUNTER_TAG] : opening.tags;
+      return { bucket: read.bucket, key: read.key, opening: { ...opening, tags } };
     });
-    try {
-      await store.commit(commitOf({ openings }));
-    } catch (error) {
-      if (error instanceof DiskFullError) return;
-      throw error;
-    }
+    await store.commit(commitOf({ openings }));
   }
+}
+
+const COUNTER_TAG = tagOf("type", "counter");
+
+/** Earlier releases saw a clash in a Redis number that is stored as two types (core/conflicts/redis-numbers.ts). No
+ *  write would remove such an entry, because the row has no conflict before or after the write. This reads only the
+ *  rows whose conflict has a counter. */
+async function dropJoinedNumbers(store: Store): Promise<void> {
+  const range = { order: "key", tags: [COUNTER_TAG], ...PAGE } as const;
+  for (let after: OpeningPlace | undefined; ; ) {
+    const listed = await store.scanOpenings(after ? { ...range, after } : range);
+    after = listed.at(-1);
+    if (!after) return;
+    // The index returns a large row without its latest changes, so each row is read again before it is written.
+    const reads = await store.readRows(listed.filter(isJoinedNumber));
+    const rows = reads
+      .flatMap((read) => (read && isJoinedNumber(read) ? read : []))
+      .map(({ bucket, key, slot, body }) => ({ bucket, key, slot, body, conflict: false }));
+    const openings = rows.map(({ bucket, key }) => ({ bucket, key, opening: null }));
+    if (rows.length > 0) await store.commit(commitOf({ rows, openings }));
+  }
+}
+
+/** True for a row that has no conflict only because its two types read as one number. */
+function isJoinedNumber({ body }: RowRead): boolean {
+  if (!body) return false;
+  const row = valuesIn(body);
+  const cells = [...row.cells.values()];
+  return cellsAsRead(cells) !== cells && conflictsOf(row).length === 0;
+}
+
+function valuesIn(body: Uint8Array): Row {
+  return valuesOf(onceOf(decodeRow(body)));
 }

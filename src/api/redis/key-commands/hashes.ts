@@ -1,10 +1,11 @@
 import type { Op } from "../../../../crdt/index.ts";
 import { fieldsOf } from "../../../core/conflicts/projection.ts";
+import { isOfNumber } from "../../../core/conflicts/redis-numbers.ts";
 import { COUNT_PREFIX, isReservedField, RESERVED_FIELDS } from "../../../core/kernel/redis-fields.ts";
 import type { RecordState } from "../../../db/api.ts";
 import { fail, integerOf, nameOf, wrongArity } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
-import { assignment, cellsAt, exists, fieldValueOf, increment, isRegister, removal } from "../layout.ts";
+import { assignment, cellsAt, exists, fieldValueOf, increment, isRegister, removal, type Scalar } from "../layout.ts";
 import { binaryOfText, OK, REPLY_BYTES_MAX, type Reply, sizeOf } from "../replies.ts";
 import { cursorOf, scanOptionsOf } from "../scan-options.ts";
 import { type KeyCommands, reading, type Step, writing } from "./step.ts";
@@ -45,7 +46,7 @@ export const HASH_COMMANDS: KeyCommands = {
     return {
       ops: [besideRegister],
       decide(record) {
-        const reply = sumOf(integerOf(valueAt(record, field) ?? "0", "hash value is not an integer"), by);
+        const reply = sumOf(scalarAt(record, field), by, "hash value is not an integer");
         const op = cellsAt(record, field).some(isRegister) ? besideRegister : increment(by, field);
         return { reply, change: { ops: [op] } };
       },
@@ -60,6 +61,11 @@ function fieldOf(binary: string): string {
 
 /** Throws WRONGTYPE. */
 function valueAt(record: RecordState, field: string): string | null {
+  return scalarAt(record, field)?.toString() ?? null;
+}
+
+/** Throws WRONGTYPE. */
+function scalarAt(record: RecordState, field: string): Scalar | null {
   if (!exists(record, "hash")) return null;
   return fieldValueOf(cellsAt(record, field), cellsAt(record, COUNT_PREFIX + field), record.policy);
 }
@@ -77,9 +83,11 @@ function valuesAt(record: RecordState, fields: Words): Reply {
 /** Throws WRONGTYPE. */
 function fieldsIn(record: RecordState): Set<string> {
   const fields = new Set<string>();
-  for (const { path } of exists(record, "hash") ? record.row.cells.values() : []) {
-    const [name] = path;
-    if (name !== undefined) fields.add(name.startsWith(COUNT_PREFIX) ? name.slice(COUNT_PREFIX.length) : name);
+  for (const cell of exists(record, "hash") ? record.row.cells.values() : []) {
+    const [name] = cell.path;
+    // A number that was SET concurrently has lost against the hash.
+    if (name !== undefined && !isOfNumber(cell))
+      fields.add(name.startsWith(COUNT_PREFIX) ? name.slice(COUNT_PREFIX.length) : name);
   }
   return fields;
 }
@@ -90,7 +98,7 @@ function entriesOf(record: RecordState): [field: string, value: string][] {
   const cells = new Map(fieldsOf(inFields, 0));
   return [...fields].sort().map((field) => {
     const value = fieldValueOf(cells.get(field) ?? [], cells.get(COUNT_PREFIX + field) ?? [], record.policy);
-    return [binaryOfText(field), value ?? ""];
+    return [binaryOfText(field), String(value ?? "")];
   });
 }
 

@@ -1,21 +1,19 @@
 import type { Op } from "../../../../crdt/index.ts";
-import { COUNT_FIELD, VALUE_FIELD } from "../../../core/kernel/redis-fields.ts";
+import { COUNT_FIELD, integerIn, isInt64, VALUE_FIELD } from "../../../core/kernel/redis-fields.ts";
 import type { RecordChange, RecordState } from "../../../db/api.ts";
 import {
   type Expiry,
   type ExpiryUnit,
   expiryOf,
   fail,
-  integerIn,
   integerOf,
   invalidExpiry,
-  isInt64,
   keywordOf,
   syntaxError,
   ttlMsOf,
 } from "../arguments.ts";
 import type { Words } from "../command-reader.ts";
-import { assignment, cellsAtKey, increment, isRegister, removal, stringOf } from "../layout.ts";
+import { assignment, cellsAtKey, increment, isRegister, removal, type Scalar, scalarOf, stringOf } from "../layout.ts";
 import { OK, type Reply } from "../replies.ts";
 import { expiring } from "./keys.ts";
 import { type KeyCommands, reading, type Step, writing } from "./step.ts";
@@ -107,21 +105,26 @@ function add(by: bigint): Step {
   return {
     ops: [increment(by)],
     decide(record) {
-      const value = stringOf(record);
-      return { reply: sumOf(integerOf(value ?? "0"), by), change: addTo(record, value, by) };
+      const value = scalarOf(record);
+      return { reply: sumOf(value, by), change: addTo(record, value, by) };
     },
   };
 }
 
-export function sumOf(value: bigint, by: bigint): Reply {
-  return isInt64(value + by) ? { integer: String(value + by) } : fail("increment or decrement would overflow");
+/** The reply to an increment. Concurrent increments can take a sum beyond 64 bits, so only the result must be in range.
+ *  A text with so many digits is no integer, as in Redis. */
+export function sumOf(value: Scalar | null, by: bigint, problem?: string): Reply {
+  const sum = (typeof value === "bigint" ? value : integerOf(value ?? "0", problem)) + by;
+  return isInt64(sum) ? { integer: String(sum) } : fail("increment or decrement would overflow");
 }
 
-function addTo(record: RecordState, value: string | null, by: bigint): RecordChange {
+function addTo(record: RecordState, value: Scalar | null, by: bigint): RecordChange {
   const atKey = cellsAtKey(record);
   if (value !== null && atKey.some(isRegister)) {
     // An import or a PUT has written the number. Nodes that do this at the same time write the same value, which counts once.
-    const ops: Op[] = [removal(), assignment(value, VALUE_FIELD), increment(by, COUNT_FIELD)];
+    // `$value` has only 64 bits, so a sum beyond them is stored with the increment that brings it back.
+    const [base, count] = typeof value === "bigint" && !isInt64(value) ? [value + by, 0n] : [value, by];
+    const ops: Op[] = [removal(), assignment(String(base), VALUE_FIELD), increment(count, COUNT_FIELD)];
     return { ops, ttlMs: "kept" };
   }
   return { ops: [atKey.length === record.row.cells.size ? increment(by) : increment(by, COUNT_FIELD)] };
