@@ -1,4 +1,6 @@
-import { type Cell, isOfCounter } from "../../../crdt/index.ts";
+import type { BackOp, Cell, Op, Row } from "../../../crdt/index.ts";
+import { cellsMetBy, isOfCounter, onlyRemoves, samePath, startsWith } from "../../../crdt/index.ts";
+import { InputError } from "../kernel/assert.ts";
 import { BINARY_TYPE, COUNT_FIELD, COUNT_PREFIX, integerIn, TEXT_TYPE, VALUE_FIELD } from "../kernel/redis-fields.ts";
 
 // How all readers see the numbers of the Redis protocol (src/api/redis/layout.ts). A writer chooses a number's layout
@@ -97,4 +99,24 @@ function isString({ content }: Cell): boolean {
 
 function isCounter({ content }: Cell): boolean {
   return isOfCounter(content);
+}
+
+/** Refuses to remove or reset a count that is read in another field than it is stored in, because the operation would
+ *  not reach it. Throws InputError `wrong-type`. */
+export function mustReachCounts(shown: () => Row, ops: readonly (Op | BackOp)[]): void {
+  for (const op of ops) {
+    const [field = ""] = op.path;
+    const isCount = op.path.length === 1 && (field === COUNT_FIELD || field.startsWith(COUNT_PREFIX));
+    if (!isCount || !onlyRemoves(op)) continue;
+    const row = shown();
+    const stored = field === COUNT_FIELD ? [] : [field.slice(COUNT_PREFIX.length)];
+    const isLeft = (cell: Cell): boolean => samePath(cell.path, stored) && isCounter(cell);
+    const left = cellsMetBy({ path: stored, removeAll: true }, row).find(isLeft);
+    if (!left || ops.some((other) => onlyRemoves(other) && startsWith(stored, other.path))) continue;
+    if (!cellsAsRead([...row.cells.values()]).includes(left))
+      throw new InputError(
+        "wrong-type",
+        `field ${JSON.stringify(field)} has increments from before its number was set: increment it, or replace the whole number`,
+      );
+  }
 }

@@ -12,6 +12,7 @@ import {
   withLifetimes,
 } from "../../../crdt/index.ts";
 import { withDates } from "../../core/conflicts/offline-timestamps.ts";
+import { mustReachCounts } from "../../core/conflicts/redis-numbers.ts";
 import { InputError } from "../../core/kernel/assert.ts";
 import { hasFeature } from "../../core/kernel/features.ts";
 import { mustLeaveHolds } from "../escrow/hold.ts";
@@ -80,6 +81,7 @@ function checkPreconditions(batch: Transaction, working: WorkingRow, request: Cl
     const alike = expiryFilter.showBeforeDuplicates(working.row, wish.nowMs);
     request.guard(shown.row, alike, shown, request.seenCounts, working.row);
   }
+  mustReachCounts(() => expiryFilter.show(working.row, wish.nowMs).row, request.ops);
   const { bucket } = working.place;
   const rule = owners.rules.byBucket?.get(bucket);
   if (rule) checkBucketRule(request, rule, owners.rules.usedBytes(bucket));

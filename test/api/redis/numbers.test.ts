@@ -64,6 +64,12 @@ it("a new counter and a concurrent SET are one number for every reader", () =>
     }
     expect(await keysInConflict(c)).toEqual([]);
 
+    // These would not reach the counter, which is stored in another place.
+    const reset = { op: "update", field: "$count", ops: [{ op: "reset" }] };
+    expect((await http("POST /v1/ops/redis/a", { ops: [reset] })).json.type).toBe("wrong-type");
+    const removal = { op: "removeField", field: "$count:n" };
+    expect((await http("POST /v1/ops/redis/h", { ops: [removal] })).json.type).toBe("wrong-type");
+
     // An import replaces the whole number or nothing.
     const line = { bucket: "redis", key: "a", type: "counter", value: 1 };
     expect((await http("POST /v1/import", JSON.stringify(line))).text).toContain("wrong-type");
@@ -75,6 +81,7 @@ it("a new counter and a concurrent SET are one number for every reader", () =>
       ["HGETALL h", ["n", "107"]],
       ["HGETALL i", ["n", "107"]],
     ]);
+    await expectReplies(await connect(c, "eu"), [["HINCRBY h n 1; HSET h n 3; HGETALL h", ["n", "3"]]]);
   }));
 
 it("resolving two SETs keeps the increments of a new counter, and a text wins as in GET", () =>
