@@ -1,4 +1,4 @@
-import { decodeRow, type Row } from "../../../crdt/index.ts";
+import { decodeRow, EMPTY_ROW, encodeRow, isPresent, mayHide, type Row, withoutHidden } from "../../../crdt/index.ts";
 import { utf8Length } from "../../core/kernel/bytes.ts";
 import { nextTurn } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
@@ -17,6 +17,8 @@ const STEP = { limit: 500, maxBytes: 2 ** 20 };
  *  the time. */
 const REST_FACTOR = 50;
 const REST_MS_MIN = 5_000;
+/** A commit doesn't encode a larger row to measure it. The next count corrects the estimate. */
+const EXACT_BYTES_MAX = 16_384;
 
 export interface BucketBytesOptions {
   readonly store: Store;
@@ -48,6 +50,24 @@ function addedTo(before: ReadonlySet<string>, after: ReadonlySet<string>): reado
  *  what clients see. */
 function fileBytesOf(row: Row): number {
   return mayHaveBodies(row) ? bodiesIn(row).reduce((sum, { size }) => sum + size, 0) : 0;
+}
+
+/** The row without its tombstones and hidden cells. It is empty if the record is deleted. These cells stay while an
+ *  owner is away, and no user can remove them, so they must not fill a quota. */
+function countedPartOf(row: Row): Row {
+  if (!isPresent(row)) return EMPTY_ROW;
+  if (!mayHide(row)) return row;
+  const visible = withoutHidden(row).cells;
+  return { cells: new Map([...row.cells].filter(([key]) => visible.has(key))), stubs: EMPTY_ROW.stubs };
+}
+
+/** What a record adds to its bucket's bytes, apart from the edits of a document.
+ *  @param isExact if false, the hidden cells of a record that exists are counted too, which saves encoding the row */
+function bytesOfRecord(key: string, row: Row, storedBytes: number, isExact = true): number {
+  const counted = countedPartOf(row);
+  if (counted.cells.size === 0) return 0;
+  const rowBytes = counted === row || !isExact ? storedBytes : encodeRow(counted).length;
+  return utf8Length(key) + rowBytes + fileBytesOf(counted);
 }
 
 /** Knows the bytes of each bucket with a quota in one replica: keys, rows, the files of objects, and the edits of
@@ -83,9 +103,9 @@ export class BucketBytes {
     if (withQuota.size === 0) return;
     for (const { place, before, row, beforeBytes, committedBytes } of rows) {
       if (!withQuota.has(place.bucket)) continue;
-      const keys = Number(committedBytes > 0) - Number(beforeBytes > 0);
-      const files = fileBytesOf(row) - fileBytesOf(before);
-      this.#add(place.bucket, committedBytes - beforeBytes + files + keys * utf8Length(place.key));
+      const isExact = Math.max(beforeBytes, committedBytes) <= EXACT_BYTES_MAX;
+      const bytes = bytesOfRecord(place.key, row, committedBytes, isExact);
+      this.#add(place.bucket, bytes - bytesOfRecord(place.key, before, beforeBytes, isExact));
     }
     for (const { place, part } of edits) if (withQuota.has(place.bucket)) this.#add(place.bucket, part.update.length);
   }
@@ -121,8 +141,7 @@ export class BucketBytes {
     const { store } = this.#options;
     let bytes = 0;
     for await (const rows of pagesOf(store, { bucket, prefix: "", ...STEP })) {
-      for (const { key, body } of rows)
-        bytes += utf8Length(key) + (body ? body.length + fileBytesOf(decodeRow(body)) : 0);
+      for (const { key, body } of rows) if (body) bytes += bytesOfRecord(key, decodeRow(body), body.length);
       await nextTurn(this.#options.env.timers);
     }
     for await (const parts of pagesOf(store, { bucket: partsBucket, prefix: `${bucket}/`, ...STEP })) {
@@ -140,7 +159,10 @@ export class BucketBytes {
       byKey.set(key, (byKey.get(key) ?? 0) + (part.body?.length ?? 0));
     }
     const rows = await this.#options.store.readRows([...byKey.keys()].map((key) => ({ bucket, key })));
-    return rows.reduce((sum, row) => sum + (row ? (byKey.get(row.key) ?? 0) : 0), 0);
+    return rows.reduce(
+      (sum, row) => sum + (row?.body && isPresent(decodeRow(row.body)) ? (byKey.get(row.key) ?? 0) : 0),
+      0,
+    );
   }
 
   async #recount(bucket: string, tally: Tally): Promise<void> {

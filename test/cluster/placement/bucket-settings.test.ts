@@ -130,6 +130,25 @@ describe.each(["everywhere", "eu"])("a bucket that lives in %s", (home) => {
       for (const [i, node] of c.names.entries()) expect(await status(put(c, node, `k${i}`, 1))).toBe("204 ");
     }));
 
+  it("frees the quota of deleted counters at once, although their tombstones wait for a member", () =>
+    inBucket(2, async (c) => {
+      const keys = Array.from({ length: 20 }, (_, n) => `one/k${n}`);
+      const field = (name: string) => ({ op: "update", field: name, ops: increment });
+      await ops(c, "eu2", "one/map", [field("kept")], "?w=all");
+      await set(c, { quota: "1KiB" });
+      const [{ bytes }] = await listed(c, "?bytes");
+      await ops(c, "eu2", "one/map", [field("removed")], "?w=all");
+      for (const key of keys) await ops(c, "eu2", key, increment, "?w=all");
+      expect(await status(put(c, "eu1", "one/new", 1))).toBe("507 quota-exceeded");
+      c.crash("eu2");
+      for (const key of keys) await del(c, "eu1", key);
+      await ops(c, "eu1", "one/map", [{ op: "removeField", field: "removed" }]);
+      expect(await status(put(c, "eu1", "one/new", 1))).toBe("204 ");
+      await del(c, "eu1", "one/new");
+      await c.kernel.sleep(20_000);
+      expect(await listed(c, "?bytes")).toMatchObject([{ records: 1, bytes }]);
+    }));
+
   it("sends and sums its bytes again only after they have changed", () =>
     inBucket(2, async (c) => {
       await set(c, { quota: "100KiB" });

@@ -125,6 +125,17 @@ it("a hold moves with its counter, and the move waits while it would part the tw
     { shards: 1 },
   ));
 
+it("leaves deleted records out of the progress", () =>
+  withHome(4, async (c) => {
+    for (const key of ["kept", "gone", "gone-too"]) await ops(c, "us1", key, increment(1), "?w=all");
+    c.crash("us1");
+    for (const key of ["gone", "gone-too"]) await del(c, "eu1", key);
+    await c.kernel.sleep(1_000);
+    await beginMove(c, "eu1", "eu");
+    await c.kernel.sleep(10_000);
+    expect(await shownMove(c, "eu2")).toMatchObject({ progress: { done: 1, total: 1 } });
+  }));
+
 it("hides the unfinished copy, copies nothing while paused, and removes the copy when cancelled", () =>
   withHome(4, async (c) => {
     setApart(c, "us1");

@@ -1,4 +1,6 @@
+import { decodeRow, isPresent } from "../../../../crdt/index.ts";
 import { present } from "../../../core/kernel/assert.ts";
+import { isMarkKey } from "../../../core/kernel/device-mark-keys.ts";
 import { type ActorId, type NodeId, nodeOfActor } from "../../../core/kernel/ids.ts";
 import type { HomeMap } from "../../../core/metadata/homes.ts";
 import { Unavailable } from "../../../replica/api.ts";
@@ -41,6 +43,11 @@ interface Range {
 
 interface Changes extends Omit<NonNullable<MigrationResponse<"changes">>, "told"> {
   readonly told: Vectors;
+}
+
+/** The rows of deleted records and the marks of devices move too, but the total of a move doesn't include them. */
+function isRecord([key, body]: Packed): boolean {
+  return body !== null && body.length > 0 && !isMarkKey(key) && isPresent(decodeRow(body));
 }
 
 /** Makes a bucket's records in the new home equal to those in the old home, and keeps them so. A step that fails has
@@ -108,7 +115,7 @@ export class RecordTransfer {
       : this.#attempt.callAnyHolder(at.shard, "page", request));
     if ("node" in at) await this.#migrateRecords(records.map(([key]) => key));
     else await this.#write(records);
-    if (!("node" in at) && among === null) this.#attempt.progress.done += records.length;
+    if (!("node" in at) && among === null) this.#attempt.progress.done += records.filter(isRecord).length;
     range.after = next;
     if (next === null) this.#remainingRanges.shift();
   }

@@ -86,7 +86,7 @@ export type Kind = keyof typeof CALLS;
 export type MigrationRequest<K extends Kind> = RequestOf<(typeof CALLS)[K]>;
 export type MigrationResponse<K extends Kind> = ResponseOf<(typeof CALLS)[K]>;
 export type MigrationProgress = MigrationResponse<"progress">;
-/** A record in transit. The coordinator reads only its first member, the key. */
+/** A record in transit. Its first members are the key and the encoded row. */
 export type Packed = z.infer<typeof record>;
 export type EncodedVectors = z.infer<typeof vectors>;
 /** One vector for each partition. */
