@@ -42,6 +42,7 @@ import { StoredRecords } from "./read/stored-records.ts";
 import { VectorSummaries } from "./read/vector-summaries.ts";
 import type { WriterSums } from "./read/writer-sums.ts";
 import { Repairs } from "./repair/repair-pass.ts";
+import { readIntactJournal } from "./rows/intact-journal.ts";
 import type { Partition } from "./rows/partitions.ts";
 import { RawData, type StoredOptions } from "./snapshot/raw-data.ts";
 import { peerViews, sizesOf, statusOf } from "./status.ts";
@@ -317,7 +318,7 @@ export class Replica implements ReplicaApi {
   }
 
   journal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]> {
-    return this.#options.store.readJournal(filter);
+    return readIntactJournal(this.#options.store, this.#options.env.log, filter);
   }
 
   writes(partition: number, dots: readonly Dot[]): Promise<(Entry | null)[]> {

@@ -47,7 +47,7 @@ export interface Store {
 
   readDeletion(key: RowKey): Promise<Uint8Array | undefined>;
   /** Returns journal records, the newest first: those of one key or of all keys, with seq < beforeSeq. */
-  readJournal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRecord[]>;
+  readJournal(filter: { key?: RowKey; beforeSeq?: number; limit: number }): Promise<JournalRead[]>;
   /** Sums up the journal's records with seq > afterSeq. If there are none, `lastSeq` is 0 and `oldestAtMs` is null. */
   journalSize(afterSeq: number): Promise<{ bytes: number; lastSeq: number; oldestAtMs: number | null }>;
 
@@ -251,6 +251,11 @@ export interface JournalRecord extends RowKey {
   readonly seq: number;
   readonly atMs: number;
   readonly body: Uint8Array;
+}
+
+/** A record of the journal as it was read. Its body is null if it is damaged. */
+export interface JournalRead extends Omit<JournalRecord, "body"> {
+  readonly body: Uint8Array | null;
 }
 
 /** One transaction. The rows are applied first, then the log, then everything else. Each list may be empty. */

@@ -241,7 +241,7 @@ describe("damage in a SQLite file", () => {
     await rawSql(dataDir, "UPDATE deletions SET at = 2; UPDATE journal SET at = 2");
     const store = await open(dataDir);
     await expect(store.readDeletion({ bucket: "b", key: "d" })).rejects.toThrow("damaged");
-    await expect(store.readJournal({ limit: 9 })).rejects.toThrow("journal record 1 is damaged");
+    expect(await store.readJournal({ limit: 9 })).toMatchObject([{ seq: 1, body: null }]);
     await store.close();
   });
 });

@@ -1,8 +1,10 @@
 import { bucketOfEntry } from "../../../crdt/index.ts";
+import type { Env } from "../../runtime/env/env.ts";
 import type { RowRead, Store } from "../../storage/store.ts";
 import { commitOf, DiskFullError } from "../../storage/store.ts";
 import { pagesOf, scopesOf } from "../gc/bucket-scopes.ts";
 import { isAuxRow } from "../rows/aux-rows.ts";
+import { readIntactJournal } from "../rows/intact-journal.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { isEncrypted } from "./envelope.ts";
 
@@ -16,6 +18,7 @@ export interface OldValues {
   readonly inner: Store;
   /** The store that encrypts what is written to it. */
   readonly store: Store;
+  readonly log: Env["log"];
   readonly alone: <T>(run: () => Promise<T>) => Promise<T>;
   /** Gives other work a turn. */
   readonly pause: () => Promise<void>;
@@ -50,7 +53,7 @@ function isPlain({ body }: Pick<RowRead, "body">): boolean {
 
 /** The buckets with plaintext values in the log or the journal, where they can't be encrypted. A bucket may be listed
  *  many times. */
-async function* plainInLogs({ inner, pause }: OldValues): AsyncGenerator<readonly string[]> {
+async function* plainInLogs({ inner, log, pause }: OldValues): AsyncGenerator<readonly string[]> {
   for (let pos = 0; ; await pause()) {
     const records = await inner.readLog(pos, LOG_STEP.records, LOG_STEP.bytes);
     const last = records.at(-1);
@@ -59,7 +62,7 @@ async function* plainInLogs({ inner, pause }: OldValues): AsyncGenerator<readonl
     pos = last.pos;
   }
   for (let beforeSeq = Number.MAX_SAFE_INTEGER; ; await pause()) {
-    const records = await inner.readJournal({ beforeSeq, limit: JOURNAL_STEP });
+    const records = await readIntactJournal(inner, log, { beforeSeq, limit: JOURNAL_STEP });
     const last = records.at(-1);
     if (!last) return;
     yield records.filter(isPlain).map(({ bucket }) => bucket);

@@ -2,7 +2,7 @@ import type { ActorId } from "../../core/kernel/ids.ts";
 import type {
   Commit,
   ConflictRange,
-  JournalRecord,
+  JournalRead,
   KeyRange,
   LogRecord,
   OpeningRange,
@@ -136,13 +136,13 @@ export class EncryptedStore implements Store {
     return this.#inner.journalSize(afterSeq);
   }
 
-  async readJournal(filter: Parameters<Store["readJournal"]>[0]): Promise<JournalRecord[]> {
+  async readJournal(filter: Parameters<Store["readJournal"]>[0]): Promise<JournalRead[]> {
     const records = await this.#inner.readJournal(filter);
-    return records.flatMap((record) => {
-      if (!isEncrypted(record.body)) return [record];
-      const body = open(this.#keyring, kindOfJournal(record), record.body);
-      return body ? [{ ...record, body }] : [];
-    });
+    return records.map((record) =>
+      record.body && isEncrypted(record.body)
+        ? { ...record, body: open(this.#keyring, kindOfJournal(record), record.body) }
+        : record,
+    );
   }
 
   async openSnapshot(slots: readonly SlotRange[], maxBytes?: number): Promise<StoreSnapshot> {
