@@ -15,8 +15,13 @@ export interface Wire {
   /** Returns the first edits that can travel together. */
   firstBatch(edits: readonly Edit[], charsMax: number): readonly Edit[];
   /** May throw a StarlingError, which counts as the node's refusal.
-   *  @param isLate the queue has waited long enough for writes that nodes are missing */
-  requestOf(edits: readonly Edit[], isLate: boolean): { readonly headers?: object; readonly body: object };
+   *  @param isLate the queue has waited long enough for writes that nodes are missing
+   *  @param retryAgeMs the age of the first attempt, if the node has to decide whether that attempt is in doubt */
+  requestOf(
+    edits: readonly Edit[],
+    isLate: boolean,
+    retryAgeMs?: number,
+  ): { readonly headers?: object; readonly body: object };
   /** Returns what else changes when a batch ends.
    *  @param response absent if the response is lost for good
    *  @param isInDoubt the next node may be missing the batch */

@@ -130,6 +130,7 @@ export interface Sending extends LegacySending {
   readonly sent?:
     | {
         readonly to: number;
+        /** The time of the first attempt. */
         readonly atMs: number;
         readonly nodes: readonly string[];
         /** The version of the application that first sent them, and that upgraded them. */

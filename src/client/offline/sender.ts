@@ -45,6 +45,8 @@ export class Sender {
   #charsMax = CHARS_MAX;
   /** The response headers of the latest feed. */
   #headers?: Headers;
+  /** True if a node of an earlier release has refused `retryAgeMs` since the latest feed began. */
+  #refusesAge = false;
   /** When each kind of wait began. `missing`: nodes are missing writes that the device saw. `doubt`: only an unreachable node knows whether
    *  a batch was applied. `taken`: the feed hasn't confirmed a batch that a node has accepted. */
   #sinceMs: { missing?: number | undefined; doubt?: number; taken?: number } = {};
@@ -72,6 +74,7 @@ export class Sender {
   /** Notes a node's response headers when its feed begins. */
   async begin(headers: Headers): Promise<void> {
     this.#headers = headers;
+    this.#refusesAge = false;
     const nodeMs = Number(headers.get("starling-clock"));
     const { sending, device } = this.#store;
     const { caller = this.#caller } = sending;
@@ -164,19 +167,22 @@ export class Sender {
     const edits = before && wire.isFixed ? waiting : wire.firstBatch(waiting.slice(0, this.#editsMax), this.#charsMax);
     const others = before?.nodes.filter((other) => other !== node) ?? [];
     const attempt = { edits, wire, before, others };
-    const isOld = before && Math.abs(store.device.nowMs() - before.atMs) > RECEIPT_MS;
+    const ageMs = before ? Math.round(Math.abs(store.device.nowMs() - before.atMs)) : 0;
+    const isOld = ageMs > RECEIPT_MS;
     // A response says whether a level was met, and has contexts for later edits without names.
     if (this.#isConfirmed(edits) && (isOld || !(wire.isFixed || store.place.needsAnswer)))
       return this.#endConfirmed(attempt);
-    // Nodes have forgotten their receipts, and this one has no such mark. Only the nodes that got the batch know whether it was applied.
-    if (isOld && others.length > 0) return this.#doubt(attempt);
+    // Receipts no longer match an old batch, so the node decides whether another one may have it. If the node can't decide that, only
+    // addresses tell.
+    const nodeDecides = isOld && !wire.isFixed && !this.#refusesAge;
+    if (isOld && !nodeDecides && others.length > 0) return this.#doubt(attempt);
     // A batch that may have been applied needs no upload, unless a node says so.
     if (first.files && (!before || this.#timesIncomplete) && this.#uploaded !== node + first.name)
       return this.#upload(node, end, attempt);
-    return this.#send(node, end, attempt, isOld ? undefined : before?.atMs);
+    return this.#send(node, end, attempt, nodeDecides ? ageMs : undefined);
   }
 
-  async #send(node: string, end: AbortController, attempt: Attempt, firstSentMs?: number): Promise<boolean> {
+  async #send(node: string, end: AbortController, attempt: Attempt, retryAgeMs?: number): Promise<boolean> {
     const store = this.#store;
     const { wire, before, others } = attempt;
     let { edits } = attempt;
@@ -185,7 +191,7 @@ export class Sender {
     const begin = (): Promise<boolean> => {
       const { answered } = store.sending;
       const first = { to: lastOf(edits), version: store.options.version, isNamed: !wire.isFixed };
-      const sent = { ...(before ?? first), atMs: firstSentMs ?? store.device.nowMs(), nodes: [...others, node] };
+      const sent = { atMs: store.device.nowMs(), ...(before ?? first), nodes: [...others, node] };
       const change = { taken: undefined, answered: before ? answered : Math.max(answered, store.place.counted), sent };
       return this.#save(() => ({ sending: { ...store.sending, ...change } }));
     };
@@ -197,7 +203,7 @@ export class Sender {
     // The next tab knows nothing of this batch, and an application's `fetch` may send it despite its aborted signal.
     if (store.isClosed) return false;
     try {
-      const { headers, body } = wire.requestOf(edits, this.#isOver("missing"));
+      const { headers, body } = wire.requestOf(edits, this.#isOver("missing"), retryAgeMs);
       const init = {
         method: "POST",
         headers: { "content-type": "application/json", ...headers },
@@ -207,7 +213,12 @@ export class Sender {
       return await this.#taken({ ...attempt, edits }, await this.#link.within(end, result, RESPONSE_MS));
     } catch (error) {
       // Nothing was written, so this attempt must not put the refusal of a later one in doubt.
-      const { slug, status } = Object(error) as Partial<StarlingError>;
+      const { slug, status, message, problem } = Object(error) as Partial<StarlingError>;
+      if (before && problem?.unheard) return this.#doubt({ ...attempt, others: before.nodes });
+      if (retryAgeMs && status === 400 && message?.includes("retryAgeMs")) {
+        this.#refusesAge = true;
+        return this.#note({ sent: before });
+      }
       if (!before && (slug === "session-not-met" || status === 401)) await this.#note({ sent: undefined });
       // In a home, this node may have passed an earlier attempt to a holder that is unreachable now.
       if (error instanceof StarlingError)

@@ -15,10 +15,14 @@ import { meets, ownCounts, withPart } from "./values.ts";
 export function namedWire(store: LocalStore, bucket: string): Wire {
   return {
     firstBatch,
-    requestOf(edits, isLate) {
+    requestOf(edits, isLate, retryAgeMs) {
       const { device, inDoubt } = store.sending;
       const items = edits.flatMap(partsOf).map((part) => ({ ...itemOf(bucket, part), ...editMembersOf(store, part) }));
-      const body = { seen: edits[0]?.seen, edits: { device, marks: store.place.marks ?? {}, inDoubt }, items };
+      const body = {
+        seen: edits[0]?.seen,
+        edits: { device, marks: store.place.marks ?? {}, inDoubt, retryAgeMs },
+        items,
+      };
       return { body: { ...body, late: isLate || undefined } };
     },
   };

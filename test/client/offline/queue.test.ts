@@ -8,6 +8,13 @@ const DAY_MS = 86_400_000;
 const BOTH = { nodes: ["http://eu", "http://us"] };
 const count = (copy: Copy, by = 1): Promise<void> => copy.at("count/a").edit((it) => it.increment(by));
 
+/** eu is down, and us is of a release that can't decide about old batches. */
+function withReleasedNode({ node, body }: Request): Response | "down" | undefined {
+  if (node === "eu") return "down";
+  const refusal = { type: "bad-item", detail: 'edits: Unrecognized key: "retryAgeMs"' };
+  return JSON.stringify(body ?? {}).includes("retryAgeMs") ? Response.json(refusal, { status: 400 }) : undefined;
+}
+
 /** A feed that is live, and tells nothing. @param ends gets a function that ends it */
 function silentFeed(ends: (() => void)[] = []): Response {
   const start = (out: ReadableStreamDefaultController): void => {
@@ -212,7 +219,7 @@ test("a copy of an earlier release, whose last batch was taken and not told, ope
   expect(await kit.shop.at("count/a").get()).toBe(1);
 });
 
-test("a node that may have taken an edit is asked first after a day; if it stays away, the person is", async () => {
+test("with released nodes, an old edit waits for the node that may have it, and is then listed", async () => {
   const kit = await deviceKit(BOTH);
   await kit.shop.at("count/a").edit((it) => it.increment(100));
   const copy = await kit.opened();
@@ -225,14 +232,32 @@ test("a node that may have taken an edit is asked first after a day; if it stays
   await kit.until(copy, () => copy.status === "offline");
   await count(copy, 10);
   kit.time.advance(2 * DAY_MS);
-  kit.fate = ({ node }) => (node === "eu" ? "down" : undefined);
+  kit.fate = withReleasedNode;
   kit.asked = [];
   await kit.until(copy, () => kit.asked.length > 10);
-  expect(kit.batches()).toEqual([]);
+  expect([copy.refused, await kit.shop.at("count/a").get()]).toEqual([[], 100]);
   kit.time.advance(30_000);
   await kit.settled(copy);
   expect(copy.refused).toMatchObject([{ slug: "outcome-unknown", ops: [{ by: 1 }] }]);
   expect(await kit.shop.at("count/a").get()).toBe(110);
+});
+
+test("an old edit goes to the released node that may have it, without its age", async () => {
+  const kit = await deviceKit({ nodes: ["http://us"] });
+  const copy = await kit.opened();
+  kit.fate = () => "down";
+  await count(copy);
+  await kit.until(copy, () => copy.status === "offline");
+  kit.time.advance(2 * DAY_MS);
+  kit.fate = withReleasedNode;
+  await kit.settled(copy);
+  expect([copy.refused, await kit.shop.at("count/a").get()]).toEqual([[], 1]);
+  // The client relies on this: a node refuses an unknown member with 400, and names it.
+  const edits = { device: "phone", marks: {}, unknownMember: 1 };
+  const body = JSON.stringify({ ...kit.batches()[0]?.body, edits });
+  const headers = { "content-type": "application/json" };
+  const response = await kit.node.call("POST", "/v1/batch?atomic", { body, headers });
+  expect([response.status, await response.text()]).toEqual([400, expect.stringContaining("unknownMember")]);
 });
 
 test("a refusal is not final while another node may have taken the edit; its mark ends the doubt", async () => {
@@ -275,7 +300,7 @@ test("a removal of a count whose outcome is unknown is refused with it", async (
   await copy.at("count/a").edit((it) => it.reset());
   await kit.until(copy, () => copy.status === "offline");
   kit.time.advance(2 * DAY_MS);
-  kit.fate = ({ node }) => (node === "eu" ? "down" : undefined);
+  kit.fate = withReleasedNode;
   await kit.until(copy, () => {
     kit.time.advance(5_000);
     return copy.unsent.length === 0;

@@ -25,6 +25,7 @@ import {
 import { MARK_TTL_MS, marksOf } from "../device-marks.ts";
 import { meetClaim, notHere } from "../seen.ts";
 import { type ItemState, requestOfItem } from "./item.ts";
+import { outcomeUnknown, ownersInDoubt } from "./late-batch.ts";
 import { editMarksOf, hasNumber, type Mark, markOps, reaches, readMark, type TakenEdit } from "./marks.ts";
 import { RecordNames } from "./names.ts";
 import { refusalFor } from "./refusals.ts";
@@ -156,9 +157,12 @@ class BatchWriter {
 
   async #attempt(received: readonly Received[], isComplete: boolean): Promise<WriteResult[] | RefusedItem> {
     const [local, context] = [this.#local, this.#context];
+    const { edits, isLate } = this.#terms;
+    // The mark is read afterwards, so that it has what the other owners have accepted.
+    const unheard = await ownersInDoubt(local, edits);
     const mark = readMark((await local.replica.read(this.#markKey)).row);
     const open = this.#notTaken(mark);
-    const { edits, isLate } = this.#terms;
+    if (open.length > 0 && unheard.length > 0) throw outcomeUnknown(unheard);
     const isMarkBehind = !reaches(mark, edits.marks[local.shard.index]);
     const common = { isMarkBehind, isComplete, isLate, arrivalMs: this.#arrivalMs, device: fnv1a(utf8(this.#marks)) };
     const requests = open.map((at) => {

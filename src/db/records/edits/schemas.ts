@@ -41,4 +41,5 @@ export const editsSchema: z.ZodType<EditsOfDevice> = z.strictObject({
   device: z.string().regex(DEVICE, { error: "must be 1 to 64 of A-Z a-z 0-9 _ -" }),
   marks: z.record(z.string().regex(/^\d{1,5}$/), knownMark),
   inDoubt: whole.optional(),
+  retryAgeMs: whole.optional(),
 } satisfies Record<keyof EditsOfDevice, z.ZodType>);

@@ -57,4 +57,6 @@ export interface EditsOfDevice {
   readonly marks: Readonly<Record<string, KnownMark>>;
   /** The highest number of an edit whose outcome the device doesn't know. */
   readonly inDoubt?: number | undefined;
+  /** How long ago the device first sent these edits, in an attempt that got no response. */
+  readonly retryAgeMs?: number | undefined;
 }
