@@ -46,8 +46,9 @@ import type {
 //    nobody removed both. So both stay visible, as a conflict, until a later write replaces or removes them.
 //
 // The rules never affect what another request wrote, even if it is an equal value. Writes are not duplicates if they
-// have no idempotency key, different keys, or one key with different bodies. Nor are writes whose values depend on what
-// the node has, such as merge patches. Such writes merge like any concurrent writes.
+// have no idempotency key, different keys, or one key with different bodies. A write whose values depend on what the
+// node has, such as a merge patch of a register, is a duplicate only of those with an equal digest of their values.
+// Writes that aren't duplicates merge like any concurrent writes.
 //
 // For example, A and B can't reach each other, and both accept the request k1, which sets a register to "red":
 //

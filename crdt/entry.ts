@@ -53,6 +53,9 @@ export interface Alike {
   /** True if every node writes the same values for the request. A merge patch can write other values, because they
    *  depend on what its node has. */
   readonly hasSameValues: boolean;
+  /** Only without `hasSameValues`, and from feature level 6 on: a hash of the entry's values. Entries of one request
+   *  with equal digests are duplicates. */
+  readonly digest?: Uint8Array;
   /** What the request added to each counter among the entry's adds, in their order. */
   readonly counted: readonly Sums[];
   /** What the request added to each share of a counter with bounds. Absent if there are none. */
@@ -61,6 +64,7 @@ export interface Alike {
 
 export const REQUEST_ID_BYTES = 16;
 export const REQUEST_BODY_BYTES = 8;
+export const VALUE_DIGEST_BYTES = 16;
 
 export interface Add {
   readonly path: readonly string[];
@@ -118,8 +122,15 @@ export function encodeEntry(entry: Entry): Uint8Array {
   return out.finish();
 }
 
-function writeAlike(out: Writer, { hasSameValues, counted, shared = [] }: Alike): void {
-  out.u8(hasSameValues ? 1 : 0).uint(counted.length);
+// The first byte of `Alike`.
+const OWN_VALUES = 0;
+const SAME_VALUES = 1;
+const DIGESTED_VALUES = 2;
+
+function writeAlike(out: Writer, { hasSameValues, digest, counted, shared = [] }: Alike): void {
+  if (digest) out.u8(DIGESTED_VALUES).raw(digest);
+  else out.u8(hasSameValues ? SAME_VALUES : OWN_VALUES);
+  out.uint(counted.length);
   for (const { plus, minus } of counted) out.bigUint(plus).bigUint(minus);
   out.uint(shared.length);
   for (const amounts of shared) writeAmounts(out, amounts);
@@ -127,10 +138,16 @@ function writeAlike(out: Writer, { hasSameValues, counted, shared = [] }: Alike)
 
 function readAlike(input: Reader): Alike {
   const flag = input.u8();
-  if (flag > 1) throw new InputError("bad-encoding", "malformed request of an entry");
+  if (flag > DIGESTED_VALUES) throw new InputError("bad-encoding", "malformed request of an entry");
+  const digest = flag === DIGESTED_VALUES ? input.raw(VALUE_DIGEST_BYTES) : undefined;
   const counted = Array.from({ length: input.count(2) }, () => ({ plus: input.bigUint(), minus: input.bigUint() }));
   const shared = Array.from({ length: input.count(6) }, () => readAmounts(input));
-  return { hasSameValues: flag === 1, counted, ...(shared.length > 0 && { shared }) };
+  return {
+    hasSameValues: flag === SAME_VALUES,
+    ...(digest && { digest }),
+    counted,
+    ...(shared.length > 0 && { shared }),
+  };
 }
 
 /** An entry under construction. Its fields are set one by one, because V8 makes a new hidden class for each

@@ -23,6 +23,7 @@ import {
   encodeElement,
   REQUEST_BODY_BYTES,
   REQUEST_ID_BYTES,
+  VALUE_DIGEST_BYTES,
   VersionVector,
 } from "../../crdt/index.ts";
 import { InputError } from "../../src/core/kernel/assert.ts";
@@ -125,10 +126,13 @@ export const entry: fc.Arbitrary<Entry> = fc
     stamp,
     mark: fc.option(fc.record({ id: bytesOf(REQUEST_ID_BYTES), body: bytesOf(REQUEST_BODY_BYTES) })),
     alike: fc.option(
-      fc.record({
-        hasSameValues: fc.boolean(),
-        counted: fc.array(fc.record({ plus: big, minus: big }), { maxLength: 2 }),
-      }),
+      fc.oneof(
+        fc.record({
+          hasSameValues: fc.boolean(),
+          counted: fc.array(fc.record({ plus: big, minus: big }), { maxLength: 2 }),
+        }),
+        bytesOf(VALUE_DIGEST_BYTES).map((digest) => ({ hasSameValues: false, digest, counted: [] })),
+      ),
     ),
     elsewhere: fc.option(fc.uniqueArray(run, { maxLength: 3, selector: ({ partition }) => partition })),
   })

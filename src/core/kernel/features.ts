@@ -166,7 +166,8 @@ export const FEATURES = {
   dependentResets: 6,
   /** Bounded counters that are created concurrently have one initial stock. */
   stockOpening: 6,
-  /** A merge patch that both sides of a network partition accepted is applied once, if both results are equal. */
+  /** A merge patch that both sides of a network partition accepted is applied once, if both results are equal. Below this
+   *  level, that holds only for a patch of a map that has no nested objects. */
   valueDigests: 6,
   /** Tombstones wait for a holder that was given up. */
   formerHolders: 6,

@@ -6,8 +6,8 @@ import type { LocalShard } from "../local-shard.ts";
 import type { Outcome, ResultKind } from "../shard/idempotency.ts";
 import { outcomeOf } from "./ack.ts";
 
-// Read-modify-write under an idempotency key. Another node that receives the same request may derive other values, so deduplication
-// goes by the request, not by the values.
+// Read-modify-write under an idempotency key. Another node that receives the same request may derive other values, so a retry
+// is recognized by the request, not by the values.
 
 /** A write whose values are made from this node's data, such as a merge patch. */
 export interface DerivedWrite<A> {

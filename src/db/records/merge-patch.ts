@@ -17,9 +17,11 @@ import { type Content, contentFrom, JSON_TYPE } from "../values/values.ts";
  *  are refused with 415. */
 export function mergePatchOps(row: Row, patch: unknown, policy: Policy): Patched {
   const merges: (readonly string[])[] = [];
-  const ops = opsOf(project(row, policy), patch, merges);
+  const shown = project(row, policy);
+  const ops = opsOf(shown, patch, merges);
   return {
     ops,
+    hasOwnValues: (shown !== null && shown.type !== "map") || !isFlat(patch),
     unseen: new Set(
       conflictsOf(row, policy)
         .filter(({ path }) => merges.some((at) => samePath(at, path)))
@@ -30,8 +32,15 @@ export function mergePatchOps(row: Row, patch: unknown, policy: Policy): Patched
 
 export interface Patched {
   readonly ops: Op[];
+  /** False if the operations follow from the patch alone, so that every node that has a map there makes the same ones. */
+  readonly hasOwnValues: boolean;
   /** The dots of the siblings of the values that the patch was merged into. The patch doesn't apply to these siblings, so they stay. */
   readonly unseen: ReadonlySet<DotKey>;
+}
+
+/** A nested object is merged into what the node has. All other members replace or remove their field. */
+function isFlat(patch: unknown): boolean {
+  return isObject(patch) && !Object.values(patch).some(isObject);
 }
 
 function hiddenDots({ cells, siblings, shown, contested }: Conflict): DotKey[] {

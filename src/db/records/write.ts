@@ -139,12 +139,12 @@ async function patchOnce(
   context: Context,
   key: RowKey,
   patch: unknown,
-  terms: WriteTerms & Pick<ClientWrite, "idempotencyKey" | "hasOwnValues">,
+  terms: WriteTerms & Pick<ClientWrite, "idempotencyKey">,
 ): Promise<WriteResult> {
-  const { idempotencyKey, hasOwnValues } = terms;
+  const { idempotencyKey } = terms;
   for (let attempt = 0; attempt < PATCH_TRIES; attempt++) {
     const { row } = await local.replica.read(key);
-    const { ops, unseen } = mergePatchOps(row, patch, local.policies.of(key.bucket, key.key));
+    const { ops, unseen, hasOwnValues } = mergePatchOps(row, patch, local.policies.of(key.bucket, key.key));
     if (ops.length > local.config.limits.opsPerRequest)
       throw new InputError("too-many-ops", `a patch changes at most ${local.config.limits.opsPerRequest} fields`);
     const guard = (now: Row, alike?: Iterable<Row>): void => {

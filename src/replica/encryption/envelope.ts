@@ -14,6 +14,7 @@ import {
 import { concatBytes, fromUtf8, Reader, utf8, Writer } from "../../core/kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import { isDue } from "../expiry/expiry-index.ts";
+import { withOwnValues } from "../idempotency/receipt-fields.ts";
 import { encodeReceipt, readReceipt } from "../idempotency/receipts.ts";
 import { isAuxRow, recordOfAuxRow } from "../rows/aux-rows.ts";
 import { documentOf, isPart } from "../rows/document-parts.ts";
@@ -76,13 +77,17 @@ export function kindOfRow(row: RowKey): Kind | null {
   return { bucket: recordOfAuxRow(row).record.bucket, about, remains };
 }
 
-/** Leaves out the hash of the request's body and what the request added to counters, because both leak information
- *  about values. */
+/** Leaves out the hash of the request's body, the digest of its values and what it added to counters, because they leak
+ *  information about values. */
 function remainsOfReceipt(plain: Uint8Array): Uint8Array {
   const { idempotencyKey, duplicates } = readReceipt(plain);
   return encodeReceipt({
     idempotencyKey: { ...idempotencyKey, body: new Uint8Array(idempotencyKey.body.length) },
-    duplicates: duplicates.map((duplicate) => ({ ...duplicate, counted: [], changed: [] })),
+    duplicates: duplicates.map((duplicate) => ({
+      ...(duplicate.digest ? withOwnValues(duplicate) : duplicate),
+      counted: [],
+      changed: [],
+    })),
   });
 }
 

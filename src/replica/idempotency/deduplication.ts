@@ -25,7 +25,14 @@ import type { RowKey, StoredRow } from "../../storage/store.ts";
 import { addedSince, owedIn } from "../legacy/old-entries.ts";
 import { type KeyLocation, rowId } from "../rows/row-ids.ts";
 import type { ClientWrite, IdempotentWrite } from "../types/records.ts";
-import type { Receipt, ReceiptCount, ReceiptDuplicate, ReceiptShareChange } from "./receipt-fields.ts";
+import {
+  groupsOf,
+  type Receipt,
+  type ReceiptCount,
+  type ReceiptDuplicate,
+  type ReceiptShareChange,
+  withOwnValues,
+} from "./receipt-fields.ts";
 import { receiptRow } from "./receipts.ts";
 
 // Deduplication by idempotency key: a request with an `Idempotency-Key` is applied once, wherever it is retried. Its
@@ -80,7 +87,8 @@ export function receiptOf(entry: Entry, before: Row, ops: ClientWrite["ops"]): R
     atMs: stamp.hlc.ms,
     removed,
     adds: entry.adds.length > 0,
-    values: isOwed ? "owed" : alike?.hasSameValues === false ? "own" : "alike",
+    values: isOwed ? "owed" : alike?.hasSameValues === false && !alike.digest ? "own" : "alike",
+    ...(alike?.digest && { digest: alike.digest }),
     counted: isOwed ? owedIn(ops) : countedBy(entry, before),
     changed: changedBy(entry),
   };
@@ -121,42 +129,39 @@ export function otherBody(): InputError {
   );
 }
 
-/** Joins two receipts of one request: the result has what either of them knows. */
+/** Joins two receipts of one request: the result has what either of them knows. If one entry can't be matched, none
+ *  is, because a receipt doesn't say whether that entry belongs to a different request with the same key. */
 export function joinReceipts(a: Receipt, b: Receipt): Receipt {
   const byDot = new Map(
     [...a.duplicates, ...b.duplicates].map((duplicate) => [`${duplicate.actor}:${duplicate.first}`, duplicate]),
   );
   const all = [...byDot.values()].sort((left, right) => compareDots(dotOf(left), dotOf(right)));
-  return {
-    idempotencyKey: a.idempotencyKey,
-    duplicates: areOtherRequests(a.idempotencyKey, b.idempotencyKey) ? all.map(withOwnValues) : all,
-  };
+  const isUnmatched = areOtherRequests(a.idempotencyKey, b.idempotencyKey) || all.some(hasOwnValues);
+  return { idempotencyKey: a.idempotencyKey, duplicates: isUnmatched ? all.map(withOwnValues) : all };
 }
 
-/** True if a client has used one key for two requests. A node that is missing the bucket's encryption key has only
- *  zeros as the body. */
+/** True if a client has used one key for two requests. If they were treated as duplicates, each value that is missing
+ *  from the other request would count as removed. A node that is missing the bucket's encryption key has only zeros as
+ *  the body. */
 function areOtherRequests({ body: a }: IdempotencyKey, { body: b }: IdempotencyKey): boolean {
   return !equalBytes(a, b) && a.some(Boolean) && b.some(Boolean);
 }
 
-/** If two different requests were treated as duplicates, each value that is missing from the other request would count
- *  as removed. */
-function withOwnValues(duplicate: ReceiptDuplicate): ReceiptDuplicate {
-  return duplicate.values === "alike" ? { ...duplicate, values: "own" } : duplicate;
-}
+const hasOwnValues = ({ values }: ReceiptDuplicate): boolean => values === "own";
 
 function dotOf({ actor, first }: Taken): Dot {
   return { actor, seq: first };
 }
 
 /** Notes in a row the values that several nodes wrote for one request, considering only duplicates whose entries have
- *  arrived. Returns whether there are any. */
+ *  arrived. Returns whether the row's duplicates may have changed. */
 export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector): boolean {
   const all = receipt.duplicates;
   const here = all.filter(({ actor, last }) => vector.covers({ actor, seq: last }));
-  // Two duplicates may have been matched before a different request with the same key arrived. Nodes must converge in
-  // any order of arrival.
-  if (all.length > 2 && all.every(({ values }) => values === "own")) {
+  // Two duplicates may have been matched before an entry arrived that can't be matched. Nodes must converge in any order
+  // of arrival.
+  if (all.some(hasOwnValues)) {
+    if (all.length <= 2 || !row.copies) return false;
     const stretches = all.flatMap(({ actor, counted }) => counted.map((sums) => ({ ...sums, actor })));
     forgetDuplicates(
       row,
@@ -164,8 +169,16 @@ export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector)
       stretches,
       all.flatMap(({ changed }) => changed),
     );
+    return true;
   }
-  if (here.length < 2 || here.some(({ values }) => values !== "alike")) return false;
+  if (here.some(({ values }) => values === "owed")) return false;
+  const groups = groupsOf(here).filter((group) => group.length > 1);
+  for (const group of groups) noteGroup(row, group);
+  return groups.length > 0;
+}
+
+/** @param here entries of one request that have written the same values */
+function noteGroup(row: OpenRow, here: readonly ReceiptDuplicate[]): void {
   noteDuplicates(row, here);
   for (const { path, added } of here[0]?.counted ?? []) {
     const at = JSON.stringify(path);
@@ -183,7 +196,6 @@ export function noteTaken(row: OpenRow, receipt: Receipt, vector: VersionVector)
     const change = ofEach.filter((changes) => changes.length > 0);
     if (change.length > 1) noteChanges(row, change);
   }
-  return true;
 }
 
 /** A request that was applied twice, so that one duplicate must be undone. */

@@ -1,6 +1,6 @@
 import type { Dot, DotKey, DuplicatedValue, OpenRow } from "../../../crdt/index.ts";
 import { dotKey, letStand, tanglesIn } from "../../../crdt/index.ts";
-import type { Receipt, ReceiptDuplicate } from "./receipt-fields.ts";
+import { groupsOf, type Receipt, type ReceiptDuplicate } from "./receipt-fields.ts";
 
 // Cycle detection among duplicate requests that replaced each other at different nodes, so that not all of their values
 // vanish.
@@ -9,8 +9,11 @@ import type { Receipt, ReceiptDuplicate } from "./receipt-fields.ts";
  *  reappears as a sibling less often; but writers wait while the receipts are read. */
 export const RECEIPTS_MAX = 5_000;
 
+/** The entries of one request that have the same digest. */
+type Group = readonly ReceiptDuplicate[];
+
 interface Request {
-  readonly receipt: Receipt;
+  readonly group: Group;
   readonly duplicate: ReceiptDuplicate;
 }
 
@@ -28,7 +31,9 @@ export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[
     return;
   }
   const removers = new Map<DotKey, Request[]>();
-  const all = receipts.flatMap((receipt) => receipt.duplicates.map((duplicate): Request => ({ receipt, duplicate })));
+  const all = receipts
+    .flatMap(({ duplicates }) => groupsOf(duplicates))
+    .flatMap((group) => group.map((duplicate): Request => ({ group, duplicate })));
   for (const request of all)
     for (const dot of request.duplicate.removed) {
       const known = removers.get(dotKey(dot));
@@ -43,24 +48,22 @@ export function resolveDuplicateCycles(row: OpenRow, receipts: readonly Receipt[
     }
     return false;
   };
-  const isSuperseded = (receipt: Receipt, seen: Set<Receipt>): boolean => {
-    seen.add(receipt);
-    const removed = receipt.duplicates.flatMap((duplicate) =>
-      dotsOf(duplicate).filter((dot) => !row.cells.has(dotKey(dot))),
-    );
+  const isSuperseded = (group: Group, seen: Set<Group>): boolean => {
+    seen.add(group);
+    const removed = group.flatMap((duplicate) => dotsOf(duplicate).filter((dot) => !row.cells.has(dotKey(dot))));
     return removed.some((dot) => {
       const by = removers.get(dotKey(dot));
       // A write without an idempotency key is in no cycle: its value is live, or was removed.
       if (!by) return true;
       return by.some(
-        ({ receipt: next, duplicate }) =>
+        ({ group: next, duplicate }) =>
           !duplicate.adds || isLive(duplicate) || (!seen.has(next) && isSuperseded(next, seen)),
       );
     });
   };
   letStand(row, (value) => {
     const request = all.find(({ duplicate }) => isOf(value, duplicate));
-    return inCycles.has(value) && (!request || !isSuperseded(request.receipt, new Set()));
+    return inCycles.has(value) && (!request || !isSuperseded(request.group, new Set()));
   });
 }
 

@@ -10,7 +10,7 @@ import {
   startsWith,
 } from "../../../crdt/index.ts";
 import { nodeOfActor } from "../../core/kernel/ids.ts";
-import type { Receipt, ReceiptDuplicate } from "./receipt-fields.ts";
+import { haveSameDigest, type Receipt, type ReceiptDuplicate } from "./receipt-fields.ts";
 
 // Completes the delete or the expiry of a counter that a duplicate request has outlived (I14). A run's dot holds all
 // its sums, and a share's dot holds all its stock, so one count that a delete had not seen brings them all back. But a
@@ -154,7 +154,10 @@ function duplicatesOf(
     if (duplicate)
       return {
         duplicate,
-        others: receipt.duplicates.filter((candidate) => candidate !== duplicate && candidate.values === "alike"),
+        others: receipt.duplicates.filter(
+          (candidate) =>
+            candidate !== duplicate && candidate.values === "alike" && haveSameDigest(candidate, duplicate),
+        ),
       };
   }
   return null;

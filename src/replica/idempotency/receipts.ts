@@ -1,4 +1,4 @@
-import { type Entry, readChanges, readDots, writeChanges, writeDots } from "../../../crdt/index.ts";
+import { type Entry, readChanges, readDots, VALUE_DIGEST_BYTES, writeChanges, writeDots } from "../../../crdt/index.ts";
 import { assert, InputError } from "../../core/kernel/assert.ts";
 import { Reader, toHex, Writer } from "../../core/kernel/bytes.ts";
 import { parseActorId } from "../../core/kernel/ids.ts";
@@ -82,14 +82,18 @@ export function receiptRow(place: KeyLocation, receipt: Receipt, nowMs: number, 
 const VERSION = 2;
 
 const VALUES = ["own", "alike", "owed"] as const;
+/** A flag in the byte that has the index of `values`. From feature level 6 on. */
+const WITH_DIGEST = 8;
 
 export function encodeReceipt(receipt: Receipt): Uint8Array {
   const { id, body } = receipt.idempotencyKey;
   const out = new Writer().u8(VERSION).bytes(id).bytes(body).uint(receipt.duplicates.length);
-  for (const { actor, first, last, atMs, values, counted, changed, removed, adds } of receipt.duplicates) {
+  for (const { actor, first, last, atMs, values, digest, counted, changed, removed, adds } of receipt.duplicates) {
     out.text(actor).uint(first).uint(last).uint(atMs);
     writeDots(out, removed);
-    out.u8(VALUES.indexOf(values) * 2 + (adds ? 1 : 0)).uint(counted.length);
+    out.u8(VALUES.indexOf(values) * 2 + (adds ? 1 : 0) + (digest ? WITH_DIGEST : 0));
+    if (digest) out.raw(digest);
+    out.uint(counted.length);
     for (const { path, base, plus, minus, added } of counted) {
       writePath(out, path).uint(base);
       out.bigUint(plus).bigUint(minus).bigUint(added.plus).bigUint(added.minus);
@@ -120,8 +124,9 @@ function readDuplicate(input: Reader): ReceiptDuplicate {
   const atMs = input.uint();
   const removed = readDots(input);
   const kind = input.u8();
-  const values = VALUES[kind >> 1];
-  if (values === undefined) throw new InputError("bad-encoding", "malformed receipt");
+  const values = VALUES[(kind & ~WITH_DIGEST) >> 1];
+  const digest = kind & WITH_DIGEST ? input.raw(VALUE_DIGEST_BYTES) : undefined;
+  if (values === undefined || (digest && values !== "alike")) throw new InputError("bad-encoding", "malformed receipt");
   const counted = Array.from({ length: input.count(6) }, (): ReceiptCount => {
     const path = readPath(input);
     const base = input.uint();
@@ -130,5 +135,16 @@ function readDuplicate(input: Reader): ReceiptDuplicate {
     return { path, base, plus, minus, added: { plus: input.bigUint(), minus: input.bigUint() } };
   });
   const changed = readChanges(input).map((change) => ({ ...change, path: readPath(input) }));
-  return { actor, first, last, atMs, values, counted, changed, removed, adds: kind % 2 === 1 };
+  return {
+    actor,
+    first,
+    last,
+    atMs,
+    values,
+    ...(digest && { digest }),
+    counted,
+    changed,
+    removed,
+    adds: kind % 2 === 1,
+  };
 }

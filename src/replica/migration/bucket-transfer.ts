@@ -3,6 +3,7 @@ import { decodeRow, dotKey, EMPTY_ROW, isDocument } from "../../../crdt/index.ts
 import { toHex } from "../../core/kernel/bytes.ts";
 import type { RowKey } from "../../storage/store.ts";
 import type { ExpiryFilter } from "../expiry/expiry-filter.ts";
+import { haveDifferentValues } from "../idempotency/receipt-fields.ts";
 import { keysOfRequest, type Receipt, readReceipt } from "../idempotency/receipts.ts";
 import { type DiskSpaceMonitor, diskFull } from "../limits/disk-space.ts";
 import type { MigrationWrite } from "../types/records.ts";
@@ -138,7 +139,8 @@ export class BucketTransfer {
     return this.#options.documents.all(at);
   }
 
-  /** The record's requests that also wrote something here. A receipt that was only imported has written nothing. */
+  /** The record's requests that also wrote something here, without the entries that had a different result. A
+   *  receipt that was only imported has written nothing. */
   async #doubled(at: RowKey, { receipts }: MigratedRecord): Promise<Receipt[]> {
     const doubled: Receipt[] = [];
     for (const receipt of receipts) {
@@ -151,7 +153,11 @@ export class BucketTransfer {
       const known = (await this.#options.store.readRows(keys)).flatMap((read) =>
         read?.body ? readReceipt(read.body) : [],
       );
-      if (known.some((here) => here.duplicates.some(({ adds }) => adds))) doubled.push(receipt);
+      const written = known.flatMap(({ duplicates }) => duplicates.filter(({ adds }) => adds));
+      const duplicates = receipt.duplicates.filter((there) =>
+        written.some((here) => !haveDifferentValues(here, there)),
+      );
+      if (duplicates.length > 0) doubled.push({ ...receipt, duplicates });
     }
     return doubled;
   }
@@ -188,7 +194,8 @@ function writeOf({ bucket, key }: RowKey, attempt: number | null, plan: Plan): M
 
 /** Changes no value, and only makes the receipt's request count as applied here. */
 function receiptWriteOf(at: RowKey, attempt: number | null, receipt: Receipt): MigrationWrite {
-  return { ...writeOf(at, attempt, () => []), idempotencyKey: receipt.idempotencyKey };
+  const { idempotencyKey, duplicates } = receipt;
+  return { ...writeOf(at, attempt, () => []), idempotencyKey, digest: duplicates[0]?.digest };
 }
 
 function removalOf(at: RowKey, attempt: number | null, isRemoved: (dot: Dot) => boolean): MigrationWrite {

@@ -157,6 +157,9 @@ export interface WriteEffect {
 
 /** Brings a record's values from another replica, or removes the values that went there (replica/migration/). */
 export interface MigrationWrite extends IdempotentWrite, Authorship {
+  /** With an idempotency key: the digest of the values that the request wrote in the other replica. A retry that another
+   *  node accepts meanwhile is a duplicate only if it has the same digest. */
+  readonly digest?: Uint8Array | undefined;
   readonly kind: "migration";
   /** The attempt of the move that writes; null for stray records. */
   readonly attempt: number | null;

@@ -17,6 +17,7 @@ import { hasFeature } from "../../core/kernel/features.ts";
 import { dotsOfSeenShares } from "../escrow/moved-shares.ts";
 import { alikeOf } from "../idempotency/deduplication.ts";
 import { sparingNewer } from "../idempotency/late-retry.ts";
+import { digestOfValues } from "../idempotency/value-digest.ts";
 import type { ClientWrite } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
 import { Lacking } from "./causal-wait.ts";
@@ -70,10 +71,14 @@ function sharedWith(
   batch: Transaction,
   row: Row,
   plan: Plan,
-  { ops, hasOwnValues = false }: ClientWrite,
+  { ops, idempotencyKey, hasOwnValues = false }: ClientWrite,
 ): PlannedWrite {
-  if (!hasFeature(batch.context.owners, "duplicates")) return { plan };
+  const { owners, sha256 } = batch.context;
+  if (!hasFeature(owners, "duplicates")) return { plan };
   const alike = alikeOf(row, plan.adds, ops, !hasOwnValues);
+  const needsDigest = hasOwnValues && idempotencyKey && hasFeature(owners, "valueDigests");
+  const digest = needsDigest && digestOfValues(sha256, idempotencyKey, plan.adds);
+  if (digest) return { plan, alike: { ...alike, digest } };
   return { plan: alike.shared ? { ...plan, adds: withWaiting(plan.adds, alike.shared) } : plan, alike };
 }
 

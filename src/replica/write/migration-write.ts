@@ -33,6 +33,7 @@ export function writeForMigration(
   for (const edit of batch.edits.slice(editsBefore)) edit.isCarried = true;
   if (write.idempotencyKey) {
     last = { actor, first: next(), bucket, key, adds: [], removes: [], stamp: now(), request: write.idempotencyKey };
+    if (write.digest) last = { ...last, alike: { hasSameValues: false, digest: write.digest, counted: [] } };
     batch.apply(working, last);
   }
   return last;
