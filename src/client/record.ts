@@ -95,13 +95,18 @@ export class Record {
     const exists = response.status !== 404;
     const view = exists ? ((await response.json()) as Partial<RecordView>) : {};
     const context = view.context ?? response.headers.get("starling-context") ?? undefined;
+    // A write without a context would replace values that this read hasn't seen. A condition refuses the write instead.
+    const guarded = (more?: WriteOptions): WriteOptions | undefined =>
+      context === undefined && response.headers.has("starling-context-omitted")
+        ? { ...more, onlyIf: more?.onlyIf === "absent" ? "absent" : snapshot }
+        : more;
     const snapshot: Snapshot<unknown> = {
       value: view.shown,
       siblings: (view.siblings ?? []).map(({ value }) => value),
       conflict: view.conflict ?? null,
       // A compressing proxy makes the ETag weak, and a weak ETag never matches.
       tag: exists ? (response.headers.get("etag")?.replace(/^W\//, "") ?? null) : null,
-      set: (value, more) => this.set(value, more, context, first),
+      set: (value, more) => this.set(value, guarded(more), context, first),
     };
     placeOfRead.set(snapshot.set, this.#place);
     return snapshot;

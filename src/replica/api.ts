@@ -159,4 +159,5 @@ export interface ReplicaApi {
 export { hasUnseenCount } from "./escrow/moved-shares.ts";
 export type { Receipt } from "./idempotency/receipts.ts";
 export { type JournalEntry, readJournalRecord } from "./write/conflict-journal.ts";
+export { digestOfEarlier, latestSums, type SeenSums, sumsIn } from "./write/earlier-sums.ts";
 export type { Cell };

@@ -1,9 +1,10 @@
-import { expect, test } from "vitest";
+import { expect, test, vi } from "vitest";
 import { type Change, type Counter, connect, type MapOf, type Options, type Register } from "../../src/client/index.ts";
 import { connect as connectOffline, openOffline } from "../../src/client/offline/index.ts";
 import { preload } from "../../src/client/preload.ts";
 import { live } from "../../src/client/query.ts";
 import { useQuery, useRecords } from "../../src/client/react.ts";
+import { Tokens } from "../../src/db/tokens/tokens.ts";
 import { deviceKit } from "./offline/kit.ts";
 import { served } from "./served.ts";
 
@@ -360,3 +361,14 @@ test.each<object>([{ dryRun: true }, { query: { dryRun: true } }, { idempotencyK
     expect(asked).toEqual([]);
   },
 );
+
+test("a read whose context was too large doesn't replace values that it hasn't seen", async () => {
+  const { starling } = await served();
+  const notice = starling.bucket<Shop>("shop").at("notice");
+  await notice.set("open");
+  const omitted = vi.spyOn(Tokens.prototype, "context").mockReturnValue(null);
+  const before = await notice.read().finally(() => omitted.mockRestore());
+  await before.set("busy");
+  await expect(before.set("closed")).rejects.toMatchObject({ slug: "precondition-failed" });
+  expect(await notice.get()).toBe("busy");
+});

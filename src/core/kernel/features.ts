@@ -168,8 +168,12 @@ export const FEATURES = {
   stockOpening: 6,
   /** A merge patch that both sides of a network partition accepted is applied once, if both results are equal. */
   valueDigests: 6,
-  /** Tombstones wait for a holder that was given up. */
+  /** A shard keeps its tombstones, and doesn't fold counters, until a holder that has left or was replaced has handed
+   *  over its last writes. Below this level, such a holder can bring deleted counts back. */
   formerHolders: 6,
+  /** A `Starling-Context` names the counts of a counter however often nodes have restarted. Below this level, a delete
+   *  or reset gets 400 `bad-context` if its context had no room for the counts, and the counter has changed since. */
+  compactNames: 6,
 } as const;
 
 export type Feature = keyof typeof FEATURES;

@@ -1,6 +1,5 @@
 import {
   type Cell,
-  countersAmong,
   type Dot,
   findCells,
   hasId,
@@ -13,10 +12,10 @@ import {
   namesOf,
   type Row,
   rangesOfSums,
-  runsOf,
 } from "../../../crdt/index.ts";
 import type { Reader, Writer } from "../../core/kernel/bytes.ts";
 import { parseActorId } from "../../core/kernel/ids.ts";
+import { digestOfEarlier, latestSums, type SeenSums, sumsIn } from "../../replica/api.ts";
 
 // The names in a `Starling-Context`, from feature level 5 on. Most contexts need none, because the id of a value follows from its dot. A
 // context adds the ids of the other values, so that it survives a move. It also adds the state of each counter, so that a removal takes
@@ -38,6 +37,18 @@ export function needsNames(row: Row): boolean {
 
 /** @param dots the dots that the context lists. Their actors are not repeated */
 export function writeNames(out: Writer, row: Row, dots: readonly Dot[]): void {
+  writeWithSums(out, row, dots, sumsIn(row));
+}
+
+/** Like `writeNames`, but lists only the sums of each node's latest run, and ends with a digest of the others
+ *  (replica/write/earlier-sums.ts). Needs the feature `compactNames`. */
+export function writeCompactNames(out: Writer, row: Row, dots: readonly Dot[]): void {
+  const sums = sumsIn(row);
+  writeWithSums(out, row, dots, latestSums(sums));
+  out.uint(digestOfEarlier(sums));
+}
+
+function writeWithSums(out: Writer, row: Row, dots: readonly Dot[], sums: readonly SeenSums[]): void {
   const cells = [...row.cells.values()];
   const { stocks } = namesOf(findCells(row, "share"));
   const ids = new Set(cells.filter((cell) => hasId(cell) && idOf(cell) !== idOfDot(cell.dot)).map(idOf));
@@ -46,7 +57,7 @@ export function writeNames(out: Writer, row: Row, dots: readonly Dot[]): void {
   for (const id of values) out.uint(id);
   out.uint(stocks.length);
   for (const { id, place = 0, value } of stocks) out.uint(id).uint(place).text(String(value));
-  const [actors, sums] = [actorsOf(dots), countersAmong(cells).flatMap((counter) => runsOf(counter, null))];
+  const actors = actorsOf(dots);
   out.uint(sums.length);
   for (const { actor, base, plus, minus } of sums) {
     out.uint(actors.indexOf(actor) + 1);

@@ -16,9 +16,9 @@ import { EMPTY_BYTES, fromBase64Url, Reader, utf8, Writer } from "../../core/ker
 import { hasFeature } from "../../core/kernel/features.ts";
 import type { Sha256 } from "../../core/kernel/hashing.ts";
 import { equalMacs, MAC_BYTES, Mac } from "../../core/kernel/mac.ts";
-import { type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
+import { type Abridged, type PartitionSeen, RetiredActors, type RunsBefore } from "../../replica/api.ts";
 import type { RowKey } from "../../storage/store.ts";
-import { needsNames, readNames, writeNames } from "./context-names.ts";
+import { needsNames, readNames, writeCompactNames, writeNames } from "./context-names.ts";
 import { type ContextSummaries, readContextSummary, writeContextSummary } from "./context-summary.ts";
 import { rowFingerprint } from "./etag.ts";
 import { withoutStamp } from "./follower-sessions.ts";
@@ -66,8 +66,13 @@ const VERSION_ABBREVIATED = 3;
 
 /** What the writer had seen when it wrote with `Starling-Context` (ClientWrite.seen). */
 export type CausalContext =
-  | { readonly dots: readonly Dot[]; readonly names?: Names; readonly ids?: readonly number[] }
-  | { readonly vector: VersionVector };
+  | {
+      readonly dots: readonly Dot[];
+      readonly names?: Names;
+      readonly ids?: readonly number[];
+      readonly abridged?: Abridged;
+    }
+  | { readonly vector: VersionVector; readonly abridged?: Abridged };
 
 export interface TokensParts {
   readonly sha256: Sha256;
@@ -99,9 +104,11 @@ export class Tokens {
   /** The prefix of each context of a home, because a context's dots mean nothing in another home. Only its ids do. */
   readonly #home: string;
   readonly #hasValueIds: () => boolean;
+  readonly #hasCompactNames: () => boolean;
 
   constructor(parts: TokensParts) {
     this.#hasValueIds = () => hasFeature({ featureLevel: parts.featureLevel?.() ?? 0 }, "valueIds");
+    this.#hasCompactNames = () => hasFeature({ featureLevel: parts.featureLevel?.() ?? 0 }, "compactNames");
     const { number = 0, index = 0 } = parts.shard ?? {};
     this.#base = number * SHARD_PARTITIONS;
     this.#home = number === 0 ? "" : `${number - index}${HOME_SEPARATOR}`;
@@ -123,7 +130,7 @@ export class Tokens {
   /** A token for what a reader of this row has seen: the row's dots. If there are too many, it holds the greatest
    *  sequence number of each actor instead: entries of one actor arrive in order, so a lower dot that isn't live was
    *  removed before the row was read. If there are too many actors, a vector summary stands for the earlier ones. Null
-   *  if even that is too long.
+   *  if even that is too long. A write with a shortened context is exact or refused (replica/write/abridged-context.ts).
    *  @param fingerprint the row's fingerprint (etag.ts), if the row has a live value: it serves as the MAC, and the
    *  response needs it anyway
    *  @param read see `writeContextSummary` */
@@ -159,13 +166,20 @@ export class Tokens {
   }
 
   #ofCells(key: RowKey, row: Row, isPlain: boolean): string | null {
-    const named = (out: Writer): void => {
-      const dots = [...row.cells.values()].map(({ dot }) => dot);
-      writeDots(out, dots);
-      writeNames(out, row, dots);
-    };
-    const token = isPlain || row.cells.size > NAMED_CELLS_MAX ? null : this.#listed(key, named, NAMED);
+    const token = isPlain || row.cells.size > NAMED_CELLS_MAX ? null : this.#named(key, row);
     return token ?? this.#listed(key, (out) => writeLiveDots(out, row), isPlain ? DOTS : DOTS_OF_HOME);
+  }
+
+  #named(key: RowKey, row: Row): string | null {
+    const dots = [...row.cells.values()].map(({ dot }) => dot);
+    const withNames =
+      (write: typeof writeNames) =>
+      (out: Writer): void => {
+        writeDots(out, dots);
+        write(out, row, dots);
+      };
+    const token = this.#listed(key, withNames(writeNames), NAMED);
+    return token ?? (this.#hasCompactNames() ? this.#listed(key, withNames(writeCompactNames), COMPACT_NAMES) : null);
   }
 
   /** A token for a client that knows only these cells of a row. Null if there are too many. */
@@ -203,12 +217,16 @@ export class Tokens {
     const input = this.#open("context", contextScope(key), text, MAX_TOKEN_CHARS);
     const kind = input.u8();
     if (!isOfHome && kind !== DOTS && kind !== NAMED) throw new InputError("bad-context", OTHER_HOME);
-    if (kind === VECTOR) return { vector: VersionVector.read(input) };
+    if (kind === VECTOR) return { vector: VersionVector.read(input), abridged: {} };
     if (kind === SUMMARY)
-      return { vector: readContextSummary(input, present(this.#summaries, "a replica has summaries")) };
+      return { vector: readContextSummary(input, present(this.#summaries, "a replica has summaries")), abridged: {} };
     const dots = readDots(input);
-    const named = kind === NAMED ? readNames(input, dots) : undefined;
+    const named = kind === NAMED || kind === COMPACT_NAMES ? readNames(input, dots) : undefined;
+    const digest = kind === COMPACT_NAMES ? input.uint() : undefined;
     input.end();
+    if (named && digest !== undefined)
+      return { dots, ids: named.ids, abridged: { compact: { latest: named.counters, digest } } };
+    if (kind === DOTS_OF_HOME) return { ...this.#byDots(dots), abridged: {} };
     return isOfHome ? this.#byDots(dots, named) : byIds(dots, named);
   }
 
@@ -453,6 +471,8 @@ const NAMED = 3;
 const DOTS_OF_HOME = 4;
 /** context-summary.ts */
 const SUMMARY = 5;
+/** Like NAMED, with a digest in place of the sums of earlier runs. */
+const COMPACT_NAMES = 6;
 
 /** The context for the time after a move, which has given all values new dots. */
 const NO_IDS: readonly number[] = [];

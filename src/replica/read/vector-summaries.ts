@@ -232,6 +232,8 @@ export class VectorSummaries {
       const isKnown = run !== undefined && index.startAt(run) % START_BITS_MODULUS === startBits;
       return isKnown ? [[index.actorAt(run), seq] as const] : [];
     });
+    // The reader has seen values of a run that this node doesn't know yet.
+    if (entries.length < listed.length) return "behind";
     return filledIn(index, vector, cut, entries);
   }
 }

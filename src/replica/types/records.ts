@@ -117,6 +117,13 @@ export interface SeenNames {
   readonly names?: Names;
   /** Set for a context of this home: the ids of its values that don't follow from its dots. */
   readonly ids?: readonly ValueId[];
+  readonly abridged?: Abridged;
+}
+
+/** Marks a context that had no room for all its dots or names (write/abridged-context.ts). */
+export interface Abridged {
+  /** The names that it lists, and the digest of the counts that it leaves out (write/earlier-sums.ts). */
+  readonly compact?: { readonly latest: Names; readonly digest: number };
 }
 
 export interface NamedWrite {

@@ -19,6 +19,7 @@ import { alikeOf } from "../idempotency/deduplication.ts";
 import { sparingNewer } from "../idempotency/late-retry.ts";
 import type { ClientWrite } from "../types/records.ts";
 import { Unavailable } from "../types/unavailable.ts";
+import { completed } from "./abridged-context.ts";
 import { Lacking } from "./causal-wait.ts";
 import { planExactly } from "./exact-plan.ts";
 import type { Author } from "./local-write.ts";
@@ -91,10 +92,16 @@ function planOf(
     seen.push(...dotsOfSeenShares(expiryFilter.show(row, wish.nowMs).row, request.seenCounts));
   const planWith = (exactOps: typeof ops, known: Seen): ReturnType<typeof planRecord> =>
     refusingTooManyLifetimes(() => planRecord(withoutHidden(row), exactOps, known, actor, owners.featureLevel, wish));
-  const next = { actor, seq: batch.stateNow(place.partition).vector.seq(actor) + 1 };
+  const here = batch.stateNow(place.partition).vector;
+  const next = { actor, seq: here.seq(actor) + 1 };
   const shown = (): Row => expiryFilter.show(row, wish.nowMs).row;
   const plan = hasFeature(owners, "valueIds")
-    ? planExactly({ request, stored: row, shown, next }, ops, seen, planWith)
+    ? planExactly(
+        { request: completed(request, { shown, partition: place.partition, here }), stored: row, shown, next },
+        ops,
+        seen,
+        planWith,
+      )
     : planWith(ops, seen);
   const isMerged =
     hasFeature(owners, "mergeAncestors") && policies.of(request.bucket, request.key).name === "json-merge";

@@ -185,7 +185,10 @@ describe("tokens", () => {
       const many = Array.from({ length: 2_000 }, (_, n): Dot => ({ actor: actor(1), seq: 3 * n + 1 }));
       const context = contextOf(many);
       expect(context.length).toBeLessThanOrEqual(MAX_TOKEN_CHARS);
-      expect(tokens.openContext(key, context)).toEqual({ vector: new VersionVector([[actor(1), 5_998]]) });
+      expect(tokens.openContext(key, context)).toEqual({
+        vector: new VersionVector([[actor(1), 5_998]]),
+        abridged: {},
+      });
     });
   });
 

@@ -145,7 +145,8 @@ interface EditorProps {
 interface Draft {
   readonly text: string;
   readonly read: Json;
-  readonly context: string | null;
+  /** The header that keeps a save from replacing unseen values. */
+  readonly guard: Readonly<Record<string, string>>;
   readonly contentType: string;
 }
 
@@ -165,13 +166,16 @@ function Editor({ bucket, recordKey, value, type, isFixed, again }: EditorProps)
   const begin = async (): Promise<void> => {
     const { data, headers } = await request(path);
     const contentType = headers.get("content-type") ?? "application/json";
-    setDraft({ text: editable(data, contentType), read: data, context: headers.get("starling-context"), contentType });
+    const context = headers.get("starling-context");
+    // If the context is too large for a header, a save succeeds only while the record is unchanged.
+    const tag = headers.get("etag")?.replace(/^W\//, "") ?? "";
+    const guard = context === null ? { "if-match": tag } : { "starling-context": context };
+    setDraft({ text: editable(data, contentType), read: data, guard, contentType });
   };
   const save = async (edited: Draft): Promise<void> => {
     try {
       const { method, type: contentType, body } = requestOf(edited, type);
-      const { context } = edited;
-      const headers = { "content-type": contentType, ...(context !== null && { "starling-context": context }) };
+      const headers = { "content-type": contentType, ...edited.guard };
       await request(path, { method, headers, body });
       setDraft(undefined);
       setProblem("");
