@@ -2,6 +2,7 @@ import { InputError, present } from "../../core/kernel/assert.ts";
 import { toHex } from "../../core/kernel/bytes.ts";
 import { encodeCommand, encodeControl, encodeState } from "../../core/metadata/codec.ts";
 import { COMMAND_LEVEL } from "../../core/metadata/commands.ts";
+import { releasesAfterRecovery } from "../../core/metadata/dropped-keys.ts";
 import type { ControlState } from "../../core/metadata/state.ts";
 import { ControlMachine } from "../../core/metadata/state-machine.ts";
 import { encodeStateTransfer } from "../../core/metadata/state-transfer.ts";
@@ -79,7 +80,10 @@ async function recoverFrom(
   const placed = inOwnRegion(before, config);
   const drift = configDriftOf(placed, config, env.sha256);
   if (drift !== null) throw new InputError("settings-differ", drift);
-  if (placed !== before) machine.restore(snapshotOf(placed));
+  const incarnation = before.cluster.incarnation + 1;
+  const keyReleases = releasesAfterRecovery(placed, incarnation);
+  const prepared = keyReleases ? { ...placed, keyReleases } : placed;
+  if (prepared !== before) machine.restore(snapshotOf(prepared));
   const instance = toHex(env.secretBytes(16));
   const last = lastOf(load, before);
   const index = last.index + 1;
@@ -93,7 +97,7 @@ async function recoverFrom(
     atMs,
     reason: "the quorum was lost",
     ifVersion: null,
-    incarnation: before.cluster.incarnation + 1,
+    incarnation,
     voters: [...voters],
     member: self,
     instance,

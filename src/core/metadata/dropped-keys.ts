@@ -28,6 +28,29 @@ interface Keys {
   readonly keyReleases?: Readonly<KeyReleases>;
 }
 
+/** `starling recover` may start from a state that lacks later keys and releases. It moves the revision into a new *era*,
+ *  above all that the lost state can have reached. So replicas accept the recovered keys as the newer ones. They can
+ *  also tell that a key which is missing from that state may never have been released. */
+const REVISIONS_OF_ERA = 2 ** 32;
+
+export function eraOf(revision: number): number {
+  return Math.floor(revision / REVISIONS_OF_ERA);
+}
+
+/** The lowest revision of the same era. */
+export function firstOfEra(revision: number): number {
+  return Math.max(1, eraOf(revision) * REVISIONS_OF_ERA);
+}
+
+/** The releases of a recovered state. Undefined if it has no dropped key. Each drop waits for all members, so the lost
+ *  state has no releases either then. */
+export function releasesAfterRecovery({ bucketKeys, keyReleases }: Keys, incarnation: number): KeyReleases | undefined {
+  if (droppedNames({ bucketKeys }).length === 0 && !keyReleases) return undefined;
+  const { revision = 0, closed = [] } = keyReleases ?? {};
+  // A restored replica starts at `firstOfEra`, which must be lower.
+  return { revision: Math.max(incarnation, eraOf(revision) + 1) * REVISIONS_OF_ERA + 1, closed };
+}
+
 /** The names that take no writes, because they belonged to an encrypted bucket that was dropped. */
 export function droppedNames({ bucketKeys, keyReleases }: Keys): string[] {
   const keys = [...bucketKeys.values()].filter(({ dropped }) => dropped !== undefined);

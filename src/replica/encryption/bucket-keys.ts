@@ -1,5 +1,6 @@
 import { InputError, present } from "../../core/kernel/assert.ts";
 import { DEFAULT_KEY } from "../../core/metadata/default-key.ts";
+import { eraOf } from "../../core/metadata/dropped-keys.ts";
 import { sleep } from "../../runtime/async/sleep.ts";
 import type { Env } from "../../runtime/env/env.ts";
 import type { Store, StoredRow } from "../../storage/store.ts";
@@ -25,6 +26,10 @@ export const SAVED_RELEASES = "bucket.key-releases";
 const RETRY_MS = 1_000;
 /** The pause between two backfill steps, because client requests have priority. */
 const PAUSE_MS = 5;
+const UNLISTED =
+  "the cluster's configuration lacks this bucket's key, so other nodes may store its values in plain text: run `starling bucket encrypt`, which lists the key again";
+const REPLACED =
+  "has another key in the cluster's configuration than the one that encrypts its values here: keep a copy of the data directory, and start the node with an empty one";
 const STEPS: readonly KeyState["state"][] = ["plain", "encrypting", "encrypted", "destroyed"];
 
 /** The keys that the control plane has committed, including the default key. */
@@ -56,6 +61,8 @@ export class BucketKeys {
   readonly #destroyed = new Map<string, string | null>();
   /** Buckets whose key was destroyed, and whose wrapping keys this node has tried to destroy. */
   readonly #cleanedUp = new Set<string>();
+  /** Buckets whose unlisted key this run has reported. */
+  readonly #reported = new Set<string>();
   readonly #backfilling = new Set<string>();
   #stores: Pick<OldValues, "inner" | "store"> | null = null;
   #replica: Host | null = null;
@@ -107,12 +114,17 @@ export class BucketKeys {
     this.#replica = replica;
     this.#agreement = plane;
     replica.owners.destroyed = new Set(this.#destroyed.keys());
-    replica.owners.keys.here = countKeys(this.#known.values(), this.#releases);
+    replica.owners.keys.here = this.#count();
     replica.peerListener.agreedKeys = () => countKeys(plane.state?.bucketKeys.values() ?? [], plane.state?.releases);
     // The first holders of a new shard have no peer yet to learn of keys from, and must not store plaintext in the
     // meantime.
     replica.owners.keys.recordReport(replica.peerListener.ownHello.node, replica.peerListener.agreedKeys());
-    this.#keyRpc = new KeyRpc(replica, this.#wrapping, (bucket) => this.#stateAtNode(bucket));
+    this.#keyRpc = new KeyRpc(
+      replica,
+      this.#wrapping,
+      (bucket) => this.#stateAtNode(bucket),
+      (bucket) => this.#unlistedKey(bucket),
+    );
     for (const bucket of this.#known.keys()) void this.#encryptOld(bucket);
     const follow = (): void => {
       if (plane.state) this.#follow(plane.state);
@@ -166,9 +178,10 @@ export class BucketKeys {
       this.#next = null;
       // A state that is older than this replica's disk has keys that are gone.
       if (releases < this.#releases) return;
+      await this.#noteUnlisted(bucketKeys, releases);
       if (releases > this.#releases) await this.#release(bucketKeys, releases);
       for (const key of bucketKeys.values()) await this.#applyKey(key);
-      if (this.#replica) this.#replica.owners.keys.here = countKeys(this.#known.values(), releases);
+      if (this.#replica) this.#replica.owners.keys.here = this.#count();
     });
     this.#following.catch((error: unknown) => {
       if (this.#isStopped) return;
@@ -178,14 +191,41 @@ export class BucketKeys {
     });
   }
 
+  /** An unlisted key doesn't count, or it could make up for a committed key that this replica is missing. */
+  #count(): number {
+    const listed = [...this.#known.values()].filter(({ isUnlisted }) => !isUnlisted);
+    return countKeys(listed, this.#releases);
+  }
+
+  /** Marks the keys that the state lacks although no release explains that, and reports them once in each run. */
+  async #noteUnlisted(agreed: AgreedKeys["bucketKeys"], releases: number): Promise<void> {
+    const mayBeReleased = releases > this.#releases && eraOf(releases) === eraOf(this.#releases);
+    for (const { isUnlisted: wasUnlisted = false, ...key } of [...this.#known.values()]) {
+      const { bucket, fingerprint, wrapped } = key;
+      const isMissing = bucket !== DEFAULT_KEY && agreed.get(bucket)?.fingerprint !== fingerprint;
+      const isUnlisted = isMissing && wrapped !== null && (wasUnlisted || !mayBeReleased);
+      if (isUnlisted && agreed.has(bucket)) throw new InputError("no-bucket-key", `bucket ${bucket} ${REPLACED}`);
+      if (isUnlisted !== wasUnlisted) await this.#save(isUnlisted ? { ...key, isUnlisted } : key);
+      if (!isUnlisted || this.#reported.has(bucket)) continue;
+      this.#reported.add(bucket);
+      this.#env.log.warn("bucket.key-unlisted", { bucket, reason: UNLISTED });
+    }
+  }
+
+  /** The bucket's key, if only replicas of this node still have it. */
+  #unlistedKey(bucket: string): AgreedKey | undefined {
+    const key = [this, ...this.ofShards()].map((keys) => keys.#known.get(bucket)).find((kept) => kept?.isUnlisted);
+    return key && { bucket, fingerprint: key.fingerprint, wrapped: key.wrapped };
+  }
+
   /** Forgets the keys that have left the state. After a long absence, their names may have other keys by now. */
   async #release(agreed: AgreedKeys["bucketKeys"], releases: number): Promise<void> {
     await this.#keepState();
     // Saved first, because without it the next start would take the bodies of a released key for damaged.
     if (this.#releases === 0) await this.#remember(SAVED_RELEASES, () => "1");
     this.#keyring.hasReleased = true;
-    for (const { bucket, fingerprint } of this.#known.values()) {
-      if (bucket === DEFAULT_KEY || agreed.get(bucket)?.fingerprint === fingerprint) continue;
+    for (const { bucket, fingerprint, isUnlisted } of this.#known.values()) {
+      if (bucket === DEFAULT_KEY || isUnlisted || agreed.get(bucket)?.fingerprint === fingerprint) continue;
       this.#keyring.release(bucket);
       for (const names of [this.#known, this.#destroyed, this.#cleanedUp]) names.delete(bucket);
     }

@@ -17,7 +17,11 @@ interface Progress {
 }
 
 /** A key as a replica saves it. */
-export interface KeptKey extends AgreedKey, Progress {}
+export interface KeptKey extends AgreedKey, Progress {
+  /** The committed state lacks this key although it wasn't released, as after `starling recover` from an outdated
+   *  member. The replica keeps the key, because its rows need it. */
+  readonly isUnlisted?: true;
+}
 
 /** What to save when the committed key has changed. */
 export function updated(kept: KeptKey | undefined, agreed: AgreedKey): KeptKey {

@@ -46,9 +46,16 @@ type Host = Pick<Replica, "peerListener" | "owners" | "readiness" | "followerRpc
 export class KeyRpc {
   readonly #host: Host;
   readonly #wrapping: KeyWrapping;
+  readonly #unlistedKey: (bucket: string) => AgreedKey | undefined;
   readonly #stateOf: (bucket: string) => Promise<KeyState>;
 
-  constructor(host: Host, wrapping: KeyWrapping, stateOf: (bucket: string) => Promise<KeyState>) {
+  constructor(
+    host: Host,
+    wrapping: KeyWrapping,
+    stateOf: (bucket: string) => Promise<KeyState>,
+    unlistedKey: (bucket: string) => AgreedKey | undefined,
+  ) {
+    this.#unlistedKey = unlistedKey;
     this.#host = host;
     this.#wrapping = wrapping;
     this.#stateOf = stateOf;
@@ -74,6 +81,9 @@ export class KeyRpc {
         : await this.#call(first, WRAP, { bucket, agreed: agreed ?? null });
     if (made === null) throw missingKeyError([first], bucket, among);
     const responses = await this.#callOthers(bucket, among);
+    // A new key would make the values unreadable that a replica has encrypted with a key which the state has lost.
+    const unlisted = this.#unlistedKey(bucket) ?? [...responses.values()].find((one) => one?.unlisted)?.unlisted;
+    if (!agreed && unlisted) return this.wrap(bucket, { ...unlisted, bucket }, among);
     const without = [...responses]
       .filter(([node, response]) => (response ? !response.wrapping.includes(made.wrapping) : this.#isWaitedFor(node)))
       .map(([node]) => node);
@@ -98,7 +108,7 @@ export class KeyRpc {
     const own = among?.includes(this.#self) === false ? [] : [{ node: this.#self, ...(await this.#stateOf(bucket)) }];
     const others = [...(await this.#callOthers(bucket, among))].map(([node, response]): KeyStateOf => {
       if (!response) return { node, state: "unknown", keyIsLeft: null, plainIsLeft: false };
-      const { wrapping: _, ...state } = response;
+      const { wrapping: _, unlisted: __, ...state } = response;
       return { node, ...state };
     });
     return [...own, ...others];
@@ -115,7 +125,8 @@ export class KeyRpc {
 
   async #report(bucket: string): Promise<KeyResponse> {
     const wrapping = await this.#wrapping.fingerprints(bucket);
-    return { ...(await this.#stateOf(bucket)), wrapping };
+    const unlisted = this.#unlistedKey(bucket);
+    return { ...(await this.#stateOf(bucket)), wrapping, ...(unlisted && { unlisted }) };
   }
 
   async #callOthers(bucket: string, among: Among): Promise<Map<string, KeyResponse | null>> {

@@ -173,6 +173,8 @@ const bucketKeyReply = z.object({
   plainIsLeft: z.boolean(),
   /** Only for the default key: the wrapped form that all replicas of the node have on disk. */
   saved: z.string().max(256).exactOptional(),
+  /** The bucket's key, if the node has kept it although the committed state lacks it. */
+  unlisted: z.object({ fingerprint: z.string().max(64), wrapped: z.string().max(256).nullable() }).exactOptional(),
   /** Fingerprints of the keys with which the node could wrap the bucket's key. */
   wrapping: z.array(z.string().max(64)).max(64),
 });

@@ -1,14 +1,15 @@
 import { expect, it } from "vitest";
 import { startPrivately } from "../../../src/cluster/backup/restore/private-node.ts";
 import { configFor } from "../../../src/cluster/backup/restore/restorer.ts";
+import { recover } from "../../../src/cluster/control-plane/quorum-recovery.ts";
 import { parseRegion } from "../../../src/core/kernel/ids.ts";
 import { DROPPED_KEYS_MAX } from "../../../src/core/metadata/dropped-keys.ts";
 import { startNode } from "../../../src/node/node.ts";
 import type { WrappingKeys } from "../../../src/runtime/env/env.ts";
 import type { SimCluster } from "../../sim/cluster.ts";
-import { newestState, sendJson, setHome, settled } from "../../sim/homes.ts";
+import { newestState, runningAt, sendJson, setHome, settled } from "../../sim/homes.ts";
 import { everywhere, put, said } from "../../sim/scenarios/kit.ts";
-import { alike, startOne } from "../control-plane/clusters.ts";
+import { alike, startOne, voters } from "../control-plane/clusters.ts";
 import { foundedWith } from "./aged-kit.ts";
 import { archiveIn, backUpNow, Restorer, withBackups } from "./backups-kit.ts";
 import { placesWith } from "./plain-text.ts";
@@ -156,4 +157,45 @@ it("a destroyed key leaves only after all nodes have destroyed it, and its name 
     expect(newestState(c).bucketKeys.get("x2")?.expired).toBe(true);
     await send(c, "DELETE", "buckets/x2/key");
     await c.until(() => c.names.every((node) => files.destroyed.has(`${node} x2`)), 5_000, "it is destroyed");
+  }));
+
+it("after `recover` from an outdated member, replicas load new keys, and keep a key that the member never knew", () =>
+  inOldCluster(async (c) => {
+    await dropOthers(c, "x1");
+    const outdated = c.wholeImage("eu1");
+    await dropOthers(c, "x2");
+    await encrypt(c, "b");
+    const { fingerprint } = newestState(c).bucketKeys.get("b") ?? {};
+    expect(await write(c, "k")).toBe("204 ");
+
+    for (const node of c.names) await c.stop(node);
+    c.restoreWhole("eu1", outdated);
+    const offline = c.kernel.makeEnv({ ...c.member("eu1").spec, host: c.member("eu1").host });
+    await recover({ config: c.config("eu1"), env: offline.env, voters: ["eu1"], cluster: "test" });
+    offline.crash();
+    for (const node of c.names) await startOne(c, node);
+    await c.until(
+      () => c.names.every((node) => runningAt(c, node).plane.state?.cluster.incarnation === 2),
+      60_000,
+      "all follow",
+    );
+    await voters(c, 3, 120_000);
+    expect(newestState(c).bucketKeys.has("b")).toBe(false);
+
+    await encrypt(c, "new");
+    const path = "/v1/kv/new/k?w=all";
+    expect(await said(await sendJson(c, "eu2", "PUT", path, "another secret"))).toBe("204 ");
+    expect(placesWith(c, "another secret")).toEqual([]);
+
+    // Later releases don't take the key either.
+    await dropOthers(c, "x3", "x4");
+    await c.stop("eu2");
+    await startOne(c, "eu2");
+    await c.converged();
+    await voters(c, 3, 120_000);
+    expect(await everywhere(c, "k")).toEqual(Array(3).fill(SECRET));
+
+    await encrypt(c, "b");
+    expect(newestState(c).bucketKeys.get("b")?.fingerprint).toBe(fingerprint);
+    expect(await everywhere(c, "k")).toEqual(Array(3).fill(SECRET));
   }));

@@ -3,6 +3,7 @@ import { Policies } from "../../../core/conflicts/policy.ts";
 import { present } from "../../../core/kernel/assert.ts";
 import { equalBytes } from "../../../core/kernel/bytes.ts";
 import type { NodeId, Region } from "../../../core/kernel/ids.ts";
+import { firstOfEra } from "../../../core/metadata/dropped-keys.ts";
 import { BucketKeys, SAVED_RELEASES } from "../../../replica/encryption/bucket-keys.ts";
 import { forRestoredRows, type KeptKey } from "../../../replica/encryption/kept-keys.ts";
 import { Replica } from "../../../replica/replica.ts";
@@ -191,8 +192,9 @@ function startAfterAll({ actors }: Chain, { clock }: Env): number {
  *  ends all runs from before the restore. */
 function settingsOf({ bucketKeys, newest }: Plan, sinceMs: number, withoutSecrets: boolean): Commit["settings"] {
   const settings = [{ name: "countsSince", value: String(sinceMs) }];
-  // The first revision, so that the replica compares its keys with the cluster's when it starts.
-  if (newest.keyReleases) settings.push({ name: SAVED_RELEASES, value: "1" });
+  // The first revision of its era, so that the replica compares its keys with the cluster's when it starts.
+  if (newest.keyReleases)
+    settings.push({ name: SAVED_RELEASES, value: String(firstOfEra(newest.keyReleases.revision)) });
   if (bucketKeys === null) return settings;
   const keys = (JSON.parse(bucketKeys) as readonly KeptKey[]).map(forRestoredRows);
   const kept = withoutSecrets ? keys.map((key) => ({ ...key, wrapped: null })) : keys;

@@ -37,7 +37,11 @@ export function keysOf(
     get state() {
       const all = plane.state;
       if (!all) return null;
-      if (cached?.all.bucketKeys !== all.bucketKeys || cached.all.defaultKey !== all.defaultKey) {
+      if (
+        cached?.all.bucketKeys !== all.bucketKeys ||
+        cached.all.defaultKey !== all.defaultKey ||
+        cached.all.keyReleases !== all.keyReleases
+      ) {
         const bucketKeys = new Map(keysNeededIn(all, home).map((key) => [key.bucket, key]));
         cached = { all, bucketKeys, releases: all.keyReleases?.revision ?? 0 };
       }
