@@ -387,6 +387,15 @@ export class Replica implements ReplicaApi {
     return this.#partitions.map(({ stable }) => stable);
   }
 
+  /** Another owner's last vectors. Null unless this node has asked for all of them after this time (monotonic ms). */
+  shownBy(node: NodeId, afterMs: number): VersionVector[] | null {
+    const vectors = this.#partitions.flatMap(({ shown }) => {
+      const last = shown.get(node);
+      return last && last.askedMs > afterMs ? [last.vector] : [];
+    });
+    return vectors.length === this.#partitions.length ? vectors : null;
+  }
+
   badEntries(): BadEntry[] {
     return badEntriesOf(this.#partitions);
   }

@@ -9,13 +9,11 @@ import { simulate } from "./simulate.ts";
 const REGRESSION_SEEDS: readonly number[] = [
   239_103, // a request had a receipt under each of two days, and the incomplete one was used
   532_532, // the final check didn't wait until a table had noticed a corrected clock
+  609_744, // a tombstone was collected while a holder that was given up still continued a sum
   627_223, // the final check didn't wait for an entry of garbage collection
   627_250, // a snapshot left out a receipt whose log entry had been cut
   710_088, // garbage collection wrote an entry while the final check was reading
 ];
-
-// Small seed 609744 fails, also in release ac4463c: a holder that was given up brings deleted counts back
-// (docs/concepts/reliability.md, Known faults). Add it to the list above with its fix.
 
 /** More: SIM_SEEDS=2000 npx vitest run test/sim/seeds */
 const SMALL_SEEDS = seedsFor("simulator", {

@@ -17,6 +17,7 @@ export interface AutopilotHost {
   readonly state: () => ControlState | null;
   /** Returns a lookup of each member's current status in gossip. */
   readonly hearsay: () => (node: string) => GossipStatus | null;
+  readonly syncedAmong: NonNullable<Situation["syncedAmong"]>;
   readonly propose: (proposal: CommandRequest) => Promise<Pick<Result, "ok">>;
   readonly changeGroup: (change: GroupChange) => Promise<unknown>;
   readonly transfer: (to: string) => void;
@@ -118,7 +119,13 @@ export class AutopilotRunner {
       const gossiped = gossipOf(id);
       if (gossiped) hearsay.set(id, gossiped);
     }
-    return { state, group: this.#group(status, leaderSinceMs), gossipStatus: hearsay, nowMs };
+    return {
+      state,
+      group: this.#group(status, leaderSinceMs),
+      gossipStatus: hearsay,
+      syncedAmong: this.#host.syncedAmong,
+      nowMs,
+    };
   }
 
   async #act(decision: Decision): Promise<boolean> {

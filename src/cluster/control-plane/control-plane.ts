@@ -3,6 +3,7 @@ import { EMPTY_BYTES, toHex } from "../../core/kernel/bytes.ts";
 import type { Result } from "../../core/metadata/apply.ts";
 import { encodeCommand } from "../../core/metadata/codec.ts";
 import { type Command, commandSchema, levelNeeded } from "../../core/metadata/commands.ts";
+import type { SyncedAmong } from "../../core/metadata/quorum-overlap.ts";
 import { type Departure, type Obstacle, obstaclesTo } from "../../core/metadata/removal-checks.ts";
 import type { Removed } from "../../core/metadata/schemas.ts";
 import { type ControlState, nodeIn } from "../../core/metadata/state.ts";
@@ -72,6 +73,8 @@ export class ControlPlane implements PlaneApi {
   readonly #openedMs: number;
   #joins = 0;
   #isStopped = false;
+  /** What a holder has last reported about a shard, for automatic removals. Set once the shards are open. */
+  syncedAmong: (node: string, shard: number) => SyncedAmong = () => null;
 
   /** Rejects with InputError if the data directory belongs to another node, or if the settings contradict the committed state. */
   static async open(options: PlaneOptions): Promise<ControlPlane> {
@@ -117,6 +120,7 @@ export class ControlPlane implements PlaneApi {
       status: () => this.#raft.status(),
       state: () => this.#machine.appliedState,
       hearsay: () => this.#rpcClient.hearsay(),
+      syncedAmong: (node, shard) => this.syncedAmong(node, shard),
       propose: (proposal) => this.propose(proposal, AUTOPILOT_TIMEOUT_MS),
       changeGroup: (change) => this.#raft.changeGroup(change, AUTOPILOT_TIMEOUT_MS),
       transfer: (to) => this.#raft.transfer(to),

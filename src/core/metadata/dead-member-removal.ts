@@ -1,5 +1,5 @@
 import { nameOfHome } from "./generations.ts";
-import { mayLoseQuorumWrites } from "./quorum-overlap.ts";
+import { mayLoseQuorumWrites, type SyncedAmong } from "./quorum-overlap.ts";
 import { type Decision, isResponsive, type Situation, silentMs } from "./raft-roles.ts";
 import type { Member } from "./schemas.ts";
 import { ownersOf, sorted } from "./state.ts";
@@ -49,10 +49,13 @@ function whyNotToRemove(situation: Situation, { id, role }: Readonly<Member>): s
   );
   if (silent) return `no member in region ${silent.region} is reachable, which may be a network partition`;
   if (role === "voter" || group.configuration.incoming.has(id)) return "it still votes, and nobody can take its place";
-  const answering = (holds: readonly string[]): number =>
-    reachable.filter((member) => holds.includes(member.id)).length;
+  const answering = (holds: readonly string[], shard: number): SyncedAmong[] =>
+    reachable.filter((member) => holds.includes(member.id)).map((member) => situation.syncedAmong?.(member.id, shard));
   const atRisk = sorted(state.homes).find((home) =>
-    home.holders.some(({ holds }) => holds.includes(id) && mayLoseQuorumWrites(home, holds.length, answering(holds))),
+    home.holders.some(
+      ({ holds }, index) =>
+        holds.includes(id) && mayLoseQuorumWrites(home, holds, answering(holds, home.first + index)),
+    ),
   );
   if (atRisk)
     return `the other holders of home ${nameOfHome(atRisk.home)} may be missing writes that were confirmed at w=quorum`;

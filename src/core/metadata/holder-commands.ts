@@ -1,7 +1,17 @@
 import { compareText } from "../kernel/bytes.ts";
+import { hasFeature } from "../kernel/features.ts";
 import type { CommandOf } from "./commands.ts";
 import { nameOfHome } from "./generations.ts";
-import { type Holders, type Home, isInside, nodesOf, SHARDS_OF_NODE_MAX, shardsByNode } from "./homes.ts";
+import {
+  FORMER_HOLDERS_MAX,
+  formerSince,
+  type Holders,
+  type Home,
+  isInside,
+  nodesOf,
+  SHARDS_OF_NODE_MAX,
+  shardsByNode,
+} from "./homes.ts";
 import { withNewcomer, withoutAsked, withoutNewcomers } from "./rebalance-commands.ts";
 import { isPlacing } from "./rebalancing.ts";
 import { refuse } from "./refusals.ts";
@@ -60,7 +70,7 @@ function applyStep(
   } else if (!holders.holds.includes(node)) refuse("wrong-state", `${node} doesn't hold shard ${shard}`);
   else if (holders.holds.length === 1)
     refuse("too-few-copies", `${node} has the last copy of shard ${shard}: add another holder first`);
-  if (step.step === "give-up") return withoutHolder(holders, node);
+  if (step.step === "give-up") return asFormer(state, holders, node, begun.since);
   if (change) refuse("wrong-state", `${change.node} is still ${change.kind} at shard ${shard}: one change at a time`);
   const cause = step.cause && { cause: step.cause };
   if (step.step !== "come") return { ...unchanged, change: { kind: "going", node, since: begun.since, ...cause } };
@@ -76,7 +86,7 @@ export function reportHolder(state: ControlState, command: CommandOf<"holder-rep
     holders.awaitsRestore && isInside(home, region) ? { holds: [member] } : markOpened(holders, member);
   for (const shard of command.opened) homes = withHolders(homes, shard, withFolder) ?? homes;
   for (const { shard, since } of command.done)
-    homes = withHolders(homes, shard, (holders) => completeChange(holders, member, since, version)) ?? homes;
+    homes = withHolders(homes, shard, (holders) => completeChange(state, holders, member, since, version)) ?? homes;
   return homes === state.homes ? state : withHomes(state, homes, version);
 }
 
@@ -87,14 +97,20 @@ function markOpened(holders: Holders, node: string): Holders {
   return left.length > 0 ? { ...rest, unopened: left } : rest;
 }
 
-function completeChange(holders: Holders, node: string, since: number, version: number): Holders {
+function completeChange(state: ControlState, holders: Holders, node: string, since: number, version: number): Holders {
   const { change, ...unchanged } = holders;
-  if (change?.node !== node || change.since !== since) return holders;
+  if (change?.node !== node || change.since !== since)
+    return formerSince(holders, node) === since ? withoutFormer(holders, node) : holders;
   // The others may have been removed by force meanwhile.
-  if (change.kind === "going") return unchanged.holds.length === 1 ? unchanged : withoutHolder(holders, node);
+  if (change.kind === "going")
+    return unchanged.holds.length === 1 ? unchanged : asFormer(state, holders, node, version);
   const holds = [...unchanged.holds, node].sort(compareText);
   const { instead, cause, atMs } = change;
-  const joined = { ...unchanged, holds, ...(isPlacing(cause) && { placed: { node, cause, atMs } }) };
+  const joined = {
+    ...withoutFormer(unchanged, node),
+    holds,
+    ...(isPlacing(cause) && { placed: { node, cause, atMs } }),
+  };
   if (instead === null || !unchanged.holds.includes(instead)) return joined;
   return { ...joined, change: { kind: "going", node: instead, since: version, ...(cause && { cause }) } };
 }
@@ -107,12 +123,29 @@ function withoutHolder(holders: Holders, node: string): Holders {
   return change?.kind === "coming" && change.node !== node ? { ...rest, holds, change } : { ...rest, holds };
 }
 
+/** Removes a holder that stays a member. Behind a network partition, it may still continue the sum of a counter that
+ *  the others have deleted. So they keep their tombstones for it (replica/gc/tombstone-gc.ts). */
+function asFormer(state: ControlState, holders: Holders, node: string, since: number): Holders {
+  const rest = withoutHolder(holders, node);
+  if (!hasFeature(state, "formerHolders")) return rest;
+  return { ...rest, former: [...(rest.former ?? []), { node, since }].slice(-FORMER_HOLDERS_MAX) };
+}
+
+function withoutFormer(holders: Holders, node: string): Holders {
+  const { former = [], ...rest } = holders;
+  const left = former.filter((entry) => entry.node !== node);
+  if (left.length === former.length) return holders;
+  return left.length > 0 ? { ...rest, former: left } : rest;
+}
+
 /** Removes a former member from all holders. A shard whose last replica was on that node has no holder afterwards. */
 export function withoutNode(before: ControlState, node: string, version: number): ControlState {
   const state = withoutNewcomers(before, [node]);
-  if (!shardsByNode(state).has(node)) return state;
+  const isListed = (holders: Holders): boolean =>
+    nodesOf(holders).includes(node) || formerSince(holders, node) !== undefined;
+  if (![...state.homes.values()].some(({ holders }) => holders.some(isListed))) return state;
   const left = (holders: Holders): Holders =>
-    nodesOf(holders).includes(node) ? withoutHolder(holders, node) : holders;
+    withoutFormer(nodesOf(holders).includes(node) ? withoutHolder(holders, node) : holders, node);
   const homes = [...state.homes].map(([name, home]) => [name, { ...home, holders: home.holders.map(left) }] as const);
   return withHomes(state, new Map(homes), version);
 }

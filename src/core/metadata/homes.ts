@@ -63,6 +63,9 @@ const changeSchema = z.discriminatedUnion("kind", [
   z.strictObject({ kind: z.literal("going"), ...changeFields }),
 ]);
 
+/** The most former holders that a shard remembers. Beyond that, it forgets the earliest. */
+export const FORMER_HOLDERS_MAX = 8;
+
 const holdersSchema = z.strictObject({
   /** Sorted. */
   holds: nodesSchema,
@@ -72,6 +75,13 @@ const holdersSchema = z.strictObject({
   awaitsRestore: z.literal(true).exactOptional(),
   /** The last holder that was added on an operator's request or for load, and when it began to join. From feature level 4 on. */
   placed: z.strictObject({ node: name, cause: z.enum(PLACING_CAUSES), atMs: timeMs }).exactOptional(),
+  /** Members that have left the holders or were given up, each with the version in which that happened. They accept
+   *  writes until they learn of it, and stay listed until they have handed these over. From feature level 6 on. */
+  former: z
+    .array(z.strictObject({ node: name, since: count }))
+    .min(1)
+    .max(FORMER_HOLDERS_MAX)
+    .exactOptional(),
   /** One change at a time, so that majorities before and after the change always share a node. */
   change: changeSchema.exactOptional(),
 });
@@ -156,6 +166,11 @@ export function isInside({ regions }: Pick<HomeSettings, "regions">, region: str
 /** The nodes that have a folder of the shard, or are to make one. */
 export function nodesOf({ holds, change }: Holders): readonly string[] {
   return change?.kind === "coming" ? [...holds, change.node] : holds;
+}
+
+/** The version in which the node left the holders, if it has yet to report that it has handed over its last writes. */
+export function formerSince(holders: Holders | undefined, node: string): number | undefined {
+  return holders?.former?.find((entry) => entry.node === node)?.since;
 }
 
 /** How many shards each node holds or is getting. */

@@ -1,4 +1,5 @@
 import type { Configuration, GroupChange } from "../raft/configuration.ts";
+import type { SyncedAmong } from "./quorum-overlap.ts";
 import type { Member } from "./schemas.ts";
 import type { ControlState } from "./state.ts";
 
@@ -39,6 +40,8 @@ export interface Situation {
   readonly state: ControlState;
   readonly group: GroupView;
   readonly gossipStatus: ReadonlyMap<string, GossipStatus>;
+  /** What a holder has last reported about a shard. */
+  readonly syncedAmong?: (node: string, shard: number) => SyncedAmong;
   readonly nowMs: number;
 }
 

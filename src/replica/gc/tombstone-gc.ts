@@ -31,6 +31,9 @@ import { INDEX_PAGE, tombstoneRowOf } from "./tombstone-index.ts";
 // 2. All owners have those removals. Only now is the tombstone removed. Otherwise its removal could reach a node first,
 //    and a deleted counter would show again there.
 //
+// A former holder of a shard may not know that it was replaced, and may still continue a sum. So both rounds also wait
+// until it has stopped writing and has handed over its writes, or is no longer a member.
+//
 // The first round also serves to fold counters: one such round precedes a fold intent, and another precedes its fold
 // (crdt/fold-plan.ts).
 
@@ -153,7 +156,7 @@ export class TombstoneGc {
   /** Does each owner have these vectors, and does this node have all that the owner had written by then? */
   #isEverywhere(vectors: readonly VersionVector[]): boolean {
     const { owners, partitions } = this.#options;
-    if (owners.notServing !== null || owners.mayBeMore()) return false;
+    if (owners.notServing !== null || owners.mayBeMore() || owners.awaitsFormerOwner) return false;
     return partitions.every(({ id, stable, shown, state }) => {
       const vector = vectors[id] as VersionVector;
       const hasIt = (theirs?: VersionVector): boolean =>

@@ -59,6 +59,8 @@ export class ReplicaSet {
   refusesEntries = false;
   /** Could there be other owners, though this node knows of none? */
   mayBeMore: () => boolean = () => false;
+  /** True while a node that no longer owns the replica may have writes that it hasn't handed over. */
+  awaitsFormerOwner = false;
   /** Throws if a write belongs to another replica. Null while the cluster has no homes. */
   fence: ((request: Write) => void) | null = null;
   /** May this node send the replica's records to that node? */

@@ -65,6 +65,7 @@ it("names and zones at their longest make no reason that a command can't have: t
     figures: { ...NO_FIGURES, messagesReceived: 0, messagesRefused: 0 },
   };
   const steward = new AutopilotRunner(env, {
+    syncedAmong: () => null,
     status: () => status,
     state: () => machine.state,
     hearsay: () => () => ({ isAlive: true, sinceMs: 0 }),

@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { levelNeeded } from "../../../src/core/metadata/commands.ts";
 import type { HomeSettings } from "../../../src/core/metadata/homes.ts";
+import { holdersTag } from "../../../src/core/metadata/quorum-overlap.ts";
 import type { Decision } from "../../../src/core/metadata/raft-roles.ts";
 import { autopilotSchema } from "../../../src/core/metadata/schemas.ts";
 import { Cluster, nodeNamed } from "./cluster.ts";
@@ -56,6 +57,20 @@ describe("a member that is silent for days", () => {
     expect([membersOf(some).length, whyOf(some)]).toEqual([5, expect.stringContaining("confirmed at w=quorum")]);
     some.dead.delete("n4");
     expect(membersOf(later(some, 1))).toEqual(["n1", "n2", "n3", "n4"]);
+  });
+
+  it("stays until the other holder of its shard reports that it has synced since the last loss", () => {
+    const some = env(["eu", "eu", "eu", "eu", "eu"]);
+    const regions = [{ region: "eu", copies: 2 }];
+    const settings: HomeSettings = { buckets: ["b"], regions, shards: 1, outside: "send-on", together: null };
+    some.cluster.ok("set-home", { home: "eu", settings, holders: [["n4", "n5"]] });
+    some.kill("n5");
+    let syncedAmong = ["n3", "n4", "n5"];
+    const situation = some.situation.bind(some);
+    some.situation = (hearsay) => ({ ...situation(hearsay), syncedAmong: () => holdersTag(syncedAmong) });
+    expect(membersOf(later(some, 8))).toContain("n5");
+    syncedAmong = ["n4", "n5"];
+    expect(membersOf(later(some, 1))).not.toContain("n5");
   });
 
   it("stays where nobody asked for that", () => {

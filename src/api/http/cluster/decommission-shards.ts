@@ -48,12 +48,11 @@ export function lastReplicasAt(state: ControlState, node: string): LastReplicas 
 export function quorumLossAt(api: Api, state: ControlState, node: string): string {
   const atRisk = allShards(state).filter((shard) => {
     const [home, holds = []] = [state.homes.get(shard.home), holdersOf(state, shard)?.holds];
-    const readyHolders = holds.filter(
-      (holder) => holder !== node && reportsAt(api)(holder)?.shards.get(shard.number)?.isReady,
-    );
-    return (
-      home && holds.length > 1 && holds.includes(node) && mayLoseQuorumWrites(home, holds.length, readyHolders.length)
-    );
+    const ready = holds.flatMap((holder) => {
+      const report = reportsAt(api)(holder)?.shards.get(shard.number);
+      return holder !== node && report?.isReady ? [report.syncedAmong] : [];
+    });
+    return home && holds.length > 1 && holds.includes(node) && mayLoseQuorumWrites(home, holds, ready);
   });
   if (atRisk.length === 0) return "";
   return `. The other holders of ${listed(atRisk.map(({ name }) => name))} may be missing writes that were confirmed at w=quorum: the removal accepts that loss, and reads at r=quorum won't reveal it`;

@@ -56,14 +56,14 @@ export function whyNotToGiveUp(layout: PlannedLayout, planned: PlannedShard, los
   const { region } = lost;
   const living = layout.membersIn(region).filter(({ isLiving }) => isLiving);
   if (living.length === 0) return `no node of region ${region} is reachable, which may be a network partition`;
-  const hasReplica = (node: string): boolean =>
-    layout.members.get(node)?.isLiving === true &&
-    layout.inputs.reports.of(node)?.shards.get(planned.shard.number)?.isReady === true;
   const { holds } = planned.holders;
-  const reachable = holds.filter(hasReplica).length;
-  if (reachable === 0) return "no live holder has a complete copy";
+  const reachable = holds.flatMap((node) => {
+    const report = layout.inputs.reports.of(node)?.shards.get(planned.shard.number);
+    return layout.members.get(node)?.isLiving && report?.isReady ? [report.syncedAmong] : [];
+  });
+  if (reachable.length === 0) return "no live holder has a complete copy";
   const unreplaced = whyNotReplaced(layout, planned, lost, living);
-  if (unreplaced !== null || !mayLoseQuorumWrites(planned.home, holds.length, reachable)) return unreplaced;
+  if (unreplaced !== null || !mayLoseQuorumWrites(planned.home, holds, reachable)) return unreplaced;
   return `the reachable holders may be missing writes that were confirmed at w=quorum: bring ${lost.id} back, or accept that loss with \`starling cluster remove ${lost.id}\``;
 }
 

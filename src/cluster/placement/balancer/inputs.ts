@@ -11,7 +11,7 @@ export const SHEDS_BELOW = 0.08;
 /** A node that is down for longer than this is not just restarting, so no transfer waits for it any more. */
 const RESTART_MS_MAX = 5 * 60_000;
 
-export type ReportedShard = Pick<ShardReport, "bytes" | "reads" | "writes" | "isReady" | "waits">;
+export type ReportedShard = Pick<ShardReport, "bytes" | "reads" | "writes" | "isReady" | "syncedAmong" | "waits">;
 
 export interface ReportedNode extends Pick<NodeReport, "freeBytes" | "totalBytes" | "utilization"> {
   readonly shards: ReadonlyMap<number, ReportedShard>;

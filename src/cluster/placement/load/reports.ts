@@ -40,6 +40,8 @@ const shardReport = z.object({
   digest: z.string().max(64),
   damagedLeaves: count,
   isReady: z.boolean(),
+  /** See core/metadata/quorum-overlap.ts. Earlier versions don't report it. */
+  syncedAmong: count.nullable().exactOptional(),
   /** Set if the holder's disk is full or slow. Earlier versions don't report it. */
   isDegraded: z.literal(true).exactOptional(),
   /** What the holder waits for while it copies the shard, starts or leaves. */
@@ -228,6 +230,7 @@ export class Reports {
       conflicts,
       digest,
       isReady: held.isReady,
+      syncedAmong: held.synced.tag,
       ...(replica.degradation !== null && { isDegraded: true }),
       reads: perSecond("reads"),
       writes: perSecond("writes"),

@@ -1,4 +1,4 @@
-import type { Holders } from "../../../core/metadata/homes.ts";
+import { formerSince, type Holders } from "../../../core/metadata/homes.ts";
 import type { HeldShard } from "./held-shard.ts";
 
 // Shard handoff: the conditions under which a holder may join and leave without losing an acknowledged write.
@@ -9,7 +9,7 @@ export type HandoffStep =
   | { readonly kind: "waits"; readonly why: string }
   /** Report to the control plane that the folder of a new or restored shard exists. */
   | { readonly kind: "opened" }
-  /** Report to the control plane that this node has joined the holders, or can leave them. */
+  /** Report to the control plane that this node has joined the holders, can leave them, or has handed over its last writes. */
   | { readonly kind: "done"; readonly since: number }
   /** Let the holders fetch a snapshot from this node. The node rejoins as a holder if it can. */
   | { readonly kind: "return" }
@@ -31,13 +31,14 @@ export class Handoff {
   }
 
   async nextStep(holders: Holders): Promise<HandoffStep> {
-    const { role, replica, others } = this.held;
+    const { role, replica, others, synced } = this.held;
     if (holders.awaitsRestore && this.held.isComplete) return { kind: "opened" };
-    if (role === "left") return this.#afterLeaving();
+    if (role === "left") return this.#afterLeaving(formerSince(holders, replica.node));
     const { change, unopened } = holders;
-    if (!this.held.isReady) others.probeNow();
+    if (!this.held.isReady || synced.isAfterLoss) others.probeNow();
     if (role === "coming" && change) return this.#join(change.since);
     if (!this.held.isComplete) return this.#afterLoss();
+    await synced.renew();
     if (unopened?.includes(replica.node)) return { kind: "opened" };
     if (role === "going" && change) return this.#handOver(change.since) ?? { kind: "done", since: change.since };
     return this.held.isReady ? { kind: "nothing" } : waits("catching up with the other holders");
@@ -95,9 +96,11 @@ export class Handoff {
   }
 
   /** A holder that the balancer replaced may return with acknowledged writes that no other node has. If those writes
-   *  are no longer in its log, the holders must fetch a snapshot from it. */
-  #afterLeaving(): HandoffStep {
+   *  are no longer in its log, the holders must fetch a snapshot from it.
+   *  @param since set while the holder table lists this node as a former holder */
+  #afterLeaving(since: number | undefined): HandoffStep {
     const pendingStep = this.#handOver("left");
-    return pendingStep && this.held.others.needSnapshot ? { kind: "return" } : (pendingStep ?? { kind: "erase" });
+    if (pendingStep) return this.held.others.needSnapshot ? { kind: "return" } : pendingStep;
+    return since === undefined ? { kind: "erase" } : { kind: "done", since };
   }
 }

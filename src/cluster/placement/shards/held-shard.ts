@@ -28,6 +28,7 @@ import { openEditing } from "./open-documents.ts";
 import { OtherHolders } from "./other-holders.ts";
 import { ShardLoad } from "./shard-load.ts";
 import { SoleHolder, type SoleHolderOptions } from "./sole-holder.ts";
+import { SyncedHolder } from "./synced-holder.ts";
 import { fenceOf } from "./write-fence.ts";
 
 // The composition root of one local shard.
@@ -81,6 +82,7 @@ export class HeldShard {
   readonly hub: Hub;
   readonly chunks: Chunks;
   readonly others: OtherHolders;
+  readonly synced: SyncedHolder;
   /** False if the folder was created when the shard was opened this time. */
   readonly folderExisted: boolean;
   readonly load: ShardLoad = new ShardLoad();
@@ -133,6 +135,7 @@ export class HeldShard {
     this.closers = closers;
     this.#isComplete = replica.remembered.get(WHOLE_NOTE) === "yes";
     this.others = new OtherHolders(replica, parts.isAlive);
+    this.synced = new SyncedHolder(replica, env.clock);
     this.folderExisted = replica.remembered.has(SHARD_NOTE);
     const sole = new SoleHolder({ plane, shard, owners: replica.owners, follow: (state) => this.follow(state) });
     if (this.folderExisted) replica.owners.mayBeMore = () => sole.isInDoubt();
@@ -212,6 +215,7 @@ export class HeldShard {
     // A former holder that starts with an outdated holder table still requests the entries that it is missing.
     owners.maySendTo = (other) => mayHaveData(state, this.shard, other);
     owners.isLeft = this.role === "left";
+    owners.awaitsFormerOwner = holders?.former !== undefined;
     const next = ownersAmong(state, holders?.holds ?? [], config.cluster);
     if (!isSame(next, owners.all)) owners.set(next);
     this.#updateServing();

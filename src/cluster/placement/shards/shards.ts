@@ -1,7 +1,7 @@
 import { InputError } from "../../../core/kernel/assert.ts";
 import type { NodeId } from "../../../core/kernel/ids.ts";
 import type { Step } from "../../../core/metadata/holder-commands.ts";
-import { isInside } from "../../../core/metadata/homes.ts";
+import { formerSince, isInside } from "../../../core/metadata/homes.ts";
 import type { ControlState } from "../../../core/metadata/state.ts";
 import type { ConflictChange } from "../../../replica/api.ts";
 import { PeriodicTask } from "../../../runtime/async/periodic-task.ts";
@@ -241,10 +241,25 @@ export class Shards {
     const done = steps.flatMap(([{ held }, step]) =>
       step.kind === "done" ? [{ shard: held.shard.number, since: step.since }] : [],
     );
+    done.push(...this.#leftWithoutFolder());
     if (opened.length + done.length === 0) return;
     const member = config.node.id;
     const origin = { by: member, reason: null, ifVersion: null };
     await plane.propose({ kind: "holder-report", member, opened, done, ...origin }, COMMIT_TIMEOUT_MS);
+  }
+
+  /** The shards that wait for this node as a former holder, although it has nothing to hand over, as after the loss of
+   *  its disk. */
+  #leftWithoutFolder(): { shard: number; since: number }[] {
+    const { plane, config } = this.#parts;
+    return [...(plane.state?.homes.values() ?? [])].flatMap(({ first, holders }) =>
+      holders.flatMap((ofShard, index) => {
+        const [shard, since] = [first + index, formerSince(ofShard, config.node.id)];
+        // The folder of a shard that this node is joining again may be closed for a moment.
+        if (since === undefined || roleIn(ofShard, config.node.id) !== "left") return [];
+        return this.#handoffs.has(shard) || this.#unopenedFolders?.has(shard) ? [] : { shard, since };
+      }),
+    );
   }
 
   /** Rejoins as a holder; the balancer later removes the surplus holder. The balancer would cancel the join of a draining member, so a

@@ -39,6 +39,7 @@ const home: Full<Home> = {
       unopened: ["eu1"],
       awaitsRestore: true,
       placed: { node: "eu1", cause: "operator", atMs: 5 },
+      former: [{ node: "eu2", since: 9 }],
       change: { kind: "going", node: "eu1", since: 11, cause: "drain" },
     },
   ],
